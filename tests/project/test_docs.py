@@ -169,7 +169,7 @@ def test_statistics_named_in_operations_exist(peers):
 def test_every_setting_is_documented():
     from peerage import settings
 
-    documented = {n for n in names_of_table("docs/GUIDE.md", "Settings") if n.isupper()}
+    documented = {n for n in names_of_table("docs/SETTINGS.md", "Variables") if n.isupper()}
     assert documented == {setting.variable for setting in settings.SETTINGS}
 
 
