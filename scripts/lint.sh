@@ -1,0 +1,68 @@
+#!/usr/bin/env bash
+# Runs ruff on Python files, mypy on those outside tests/, and clang-tidy on C files.
+#
+#   scripts/lint.sh [FILE or FOLDER...]         without arguments, the whole tree
+#
+# The files in .ci/lint-exempt.txt are left out. The rules are in pyproject.toml and native/.clang-tidy.
+set -euo pipefail
+# shellcheck source-path=SCRIPTDIR source=lib/setup.sh
+. "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
+
+paths=()
+for path in "$@"; do
+    [ -e "$path" ] || die "no such file: $path"
+    paths+=("$(realpath --relative-to="$ROOT" -- "$path")")
+done
+[ $# -gt 0 ] || paths=(deploy docs native python scripts tests)
+cd "$ROOT"
+
+install_tools()
+{
+    lock_setup
+    needs_build
+    need cmocka libcmocka-dev has_cmocka
+    need clang-tidy clang-tidy has_command clang-tidy
+    install_packages
+    make_venv
+    install_peerage test
+    unlock_setup
+}
+
+# check NAME PATTERN COMMAND...: runs the command on the files that match the pattern, if there are any.
+check()
+{
+    local name=$1 files
+    mapfile -t files < <(find "${paths[@]}" \( -name build -o -name .venv \) -prune -o -type f -print |
+        sed 's|^\./||' | grep -E "$2" | grep -vxFf .ci/lint-exempt.txt | sort -u)
+    shift 2
+    [ ${#files[@]} -gt 0 ] || return 0
+    say "$name: ${#files[@]} files"
+    "$@" "${files[@]}" || failed+=("$name")
+}
+
+# Scripts call older modules and libraries that have no annotations. tests/project/test_types.py checks the
+# package without these allowances.
+check_types()
+{
+    MYPYPATH=python:scripts:scripts/lib:tests/support "$VENV/bin/python" -m mypy --strict --cache-dir build/mypy \
+        --explicit-package-bases --follow-imports=silent --no-error-summary --ignore-missing-imports \
+        --allow-untyped-calls --allow-untyped-decorators --allow-subclassing-any --implicit-reexport \
+        --no-warn-return-any --no-warn-unused-ignores "$@"
+}
+
+check_c()
+{
+    local include flags
+    include=$("$VENV/bin/python" -c 'import sysconfig; print(sysconfig.get_path("include"))')
+    read -ra flags < <(make -s --no-print-directory -C native print-cflags)
+    printf '%s\n' "$@" | xargs -P "$JOBS" -I{} clang-tidy --quiet {} -- -x c -std=c11 -D_GNU_SOURCE \
+        -fno-caret-diagnostics -Inative -Inative/include -isystem "$include" "${flags[@]}"
+}
+
+{ has_command clang-tidy && "$VENV/bin/python" -c 'import mypy, ruff'; } >/dev/null 2>&1 || install_tools
+failed=()
+check ruff '\.pyi?$' "$VENV/bin/python" -m ruff check --quiet
+check mypy '^(deploy|python|scripts)/.*\.pyi?$' check_types
+check clang-tidy '\.[ch]$' check_c
+[ ${#failed[@]} -eq 0 ] || die "failed: ${failed[*]}"
+say "No findings"
