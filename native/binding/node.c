@@ -27,7 +27,7 @@ static const struct {
     OPTION(timeout_s, OPTION_SECONDS), OPTION(load_timeout_s, OPTION_SECONDS),
     OPTION(backup, OPTION_FLAG),
     OPTION(unix_sockets, OPTION_FLAG), OPTION(busy_poll_us, OPTION_INT),
-    OPTION(observer, OPTION_FLAG),
+    OPTION(observer, OPTION_FLAG), OPTION(guest, OPTION_FLAG), OPTION(zone, OPTION_TEXT),
     OPTION(cache_bytes, OPTION_BYTES), OPTION(redis_url, OPTION_TEXT),
     OPTION(redis_prefix, OPTION_TEXT), OPTION(redis_authorities, OPTION_TEXT),
 #undef OPTION

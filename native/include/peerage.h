@@ -89,6 +89,8 @@ struct peerage_options {
     const char *redis_prefix;   /* [PEER_REDIS_PREFIX] "peerage:v1" */
     const char *redis_authorities;      /* [REDIS_URL] a file or folder of certificates to trust
                                            for rediss://, beside those that OpenSSL finds; NULL */
+    int guest;                  /* [PEER_ROLE] 0; 1: own keys only while the fleet has no worker */
+    const char *zone;           /* [PEER_ZONE] NULL: nodes with one IP address fail together */
 };
 
 PEERAGE_API void peerage_options_default(struct peerage_options *);

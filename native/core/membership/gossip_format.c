@@ -1,7 +1,7 @@
 /* Payloads to bytes and back. */
 #include "core/membership/gossip_format.h"
 
-enum { BITS_STATE = 3, BITS_V6 = 4, BITS_DISPUTED = 8, BITS_ACCUSERS_SHIFT = 4 };
+enum { BITS_STATE = 3, BITS_V6 = 4, BITS_DISPUTED = 8, BITS_ACCUSERS_SHIFT = 4, BITS_ZONE = 128 };
 
 /* The fields of a head behind the sender's address, in this order. */
 enum { SEQUENCE = 1, TABLE = 2, TARGET = 4, TOKEN = 8, COMPLETE = 16 };
@@ -110,7 +110,7 @@ bool member_update_put(struct writer *out, const struct member_update *u)
     struct writer w = writer_of(buffer, sizeof buffer);
     uint8_t accusers = u->m.state == SWIM_SUSPECT ? u->accuser_count : 0;
     put_u8(&w, (uint8_t)(u->m.state | (addr_is_v4(&u->m.addr) ? 0 : BITS_V6)
-                         | (u->disputed ? BITS_DISPUTED : 0)
+                         | (u->disputed ? BITS_DISPUTED : 0) | (u->m.zone ? BITS_ZONE : 0)
                          | (unsigned)accusers << BITS_ACCUSERS_SHIFT));
     put_ip(&w, &u->m.addr);
     put_u16(&w, u->m.addr.port);
@@ -126,6 +126,8 @@ bool member_update_put(struct writer *out, const struct member_update *u)
         put_u8(&w, addr_is_v4(&u->accusers[k]) ? 4 : 16);
         put_ip(&w, &u->accusers[k]);
     }
+    if (u->m.zone)
+        put_u32(&w, u->m.zone);
     assert(!w.failed);
     if (writer_room(out) < writer_bytes(&w) + 1)
         return false;
@@ -165,6 +167,8 @@ bool member_update_take(struct reader *r, struct member_update *u)
         if (u->accuser_count < ACCUSERS_MAX)
             u->accusers[u->accuser_count++] = host;
     }
+    if (bits & BITS_ZONE)
+        u->m.zone = take_u32(&in);
     if (in.failed || u->m.addr.port == 0 || u->m.node_id == 0
         || (u->m.state == SWIM_SUSPECT && u->accuser_count == 0)) {
         r->failed = true;

@@ -179,15 +179,17 @@ static void discover(struct swim *s)
 }
 
 /* While a node joins, the owners of the keys get to know it. If nobody owns any, because the node
- * is the first or all others leave, it owns at once. */
+ * is the first or all others leave, it owns at once. A worker does not wait for guests. */
 static uint64_t joining_end_ms(const struct swim *s)
 {
     const struct members *t = &s->members;
+    unsigned no_owner = SWIM_JOINING | SWIM_DRAINING | SWIM_OBSERVER
+        | (self_of(s)->flags & SWIM_GUEST ? 0 : SWIM_GUEST);
     if (s->joining_until_ms == NEVER_MS)
         return NEVER_MS;
     for (uint32_t i = members_from(t, 1); i != MEMBER_NONE; i = members_from(t, i + 1)) {
         const struct member *m = members_at(t, i);
-        if (member_is_live(m) && !(m->flags & (SWIM_JOINING | SWIM_DRAINING | SWIM_OBSERVER)))
+        if (member_is_live(m) && !(m->flags & no_owner))
             return s->joining_until_ms;
     }
     return 0;

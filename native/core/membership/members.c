@@ -188,6 +188,7 @@ static void fill(struct member *m, const struct member *s)
     m->flags = s->flags;
     m->speaks_min = s->speaks_min;
     m->speaks_max = s->speaks_max;
+    m->zone = s->zone;
     m->node_id = s->node_id;
     m->started_ms = s->started_ms;
     m->version = s->version;

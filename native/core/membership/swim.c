@@ -114,6 +114,7 @@ int swim_new(struct swim **out, const struct swim_config *config, uint64_t now_m
                             .flags = (uint8_t)(config->flags | SWIM_JOINING),
                             .speaks_min = config->speaks_min,
                             .speaks_max = config->speaks_max,
+                            .zone = config->zone,
                             .node_id = config->node_id,
                             .started_ms = config->started_ms,
                             .version = 1};
@@ -160,7 +161,9 @@ static uint32_t accusation(const struct swim *s, uint32_t i)
 static void ping(struct swim *s, const struct addr *to, uint64_t node_id, uint32_t sequence)
 {
     struct swim_message m = {.kind = SWIM_PING, .sequence = sequence};
-    swim_send(s, to, node_id, &m, accusation(s, members_find(&s->members, to)), WITH_NEWS);
+    bool tells_zone = s->config.zone && s->phase != SWIM_PHASE_DISCOVERING;     /* see merge_zone */
+    swim_send(s, to, node_id, &m, accusation(s, members_find(&s->members, to)),
+              WITH_NEWS | (tells_zone ? WITH_SELF : 0));
 }
 
 /* Time for a ping, then for a helper's: each way there and back. */

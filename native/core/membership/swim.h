@@ -35,6 +35,7 @@ enum swim_flags {
     SWIM_JOINING = 2,           /* owns nothing yet */
     SWIM_DRAINING = 4,          /* owns nothing any more */
     SWIM_OBSERVER = 8,          /* never owns, helps or witnesses, and is not counted in N */
+    SWIM_GUEST = 16,            /* owns only while the fleet has no worker (owners.c) */
 };
 
 enum swim_state { SWIM_ALIVE, SWIM_SUSPECT, SWIM_DEAD, SWIM_LEFT };
@@ -48,7 +49,7 @@ enum swim_phase {
     SWIM_PHASE_GONE,            /* left, or stopped by a conflict */
 };
 
-/* One member's record: 64 bytes, kept small because a simulation holds a hundred million. */
+/* One member's record: 72 bytes, kept small because a simulation holds a hundred million. */
 struct member {
     struct addr addr;
     uint8_t state;              /* enum swim_state */
@@ -62,6 +63,7 @@ struct member {
     uint32_t since_s;           /* dead, left: since when; suspect: its suspicion */
     uint32_t queue_prev, queue_next;
     uint32_t order_at;          /* place in the probe order */
+    uint32_t zone;              /* hash of PEER_ZONE; 0: none, or not known yet (merge.c) */
 };
 
 /* Ownership counts a suspect as alive, and is not told of suspicions. */
@@ -98,7 +100,8 @@ struct swim_config {
     struct addr self;                   /* advertised */
     uint64_t node_id;                   /* random, not 0 */
     uint64_t started_ms;                /* wall clock at start */
-    uint8_t flags;                      /* SWIM_OBSERVER, or 0 */
+    uint8_t flags;                      /* SWIM_OBSERVER, SWIM_GUEST, or 0 */
+    uint32_t zone;
     uint8_t speaks_min, speaks_max;
     size_t payload_bytes_max;           /* of one datagram, without frame; at least 512 */
     uint64_t seed;                      /* of the random numbers */

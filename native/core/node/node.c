@@ -104,6 +104,9 @@ static void add_member(struct node *n, struct member_list *list, const struct me
         .joining = m->flags & SWIM_JOINING,
         .draining = m->flags & SWIM_DRAINING,
         .observer = m->flags & SWIM_OBSERVER,
+        .guest = m->flags & SWIM_GUEST,
+        .zone = m->zone,
+        .speaks_max = m->speaks_max,
     };
 }
 

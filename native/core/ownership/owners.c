@@ -7,6 +7,7 @@
 
 #include "core/base/limits.h"
 #include "core/base/memory.h"
+#include "core/protocol/frame.h"
 
 /* The hashed text of a member: family, address (IPv4 mapped), port big-endian. */
 #define MEMBER_BYTES 19
@@ -108,13 +109,37 @@ static int by_address(const void *a, const void *b)
                         &((const struct listed_member *)b)->addr);
 }
 
+static bool has_legacy_member(const struct member_list *list)
+{
+    for (unsigned i = 0; i < list->count; i++) {
+        if (!list->members[i].observer && list->members[i].speaks_max < FRAME_VERSION)
+            return true;
+    }
+    return false;
+}
+
+/* A joining worker does not count yet, so that guests own until it takes over. A draining one still
+ * counts: its entries are safer in a snapshot than with a guest. */
+static bool has_worker(const struct member_list *list)
+{
+    for (unsigned i = 0; i < list->count; i++) {
+        const struct listed_member *m = &list->members[i];
+        if (!m->guest && !m->observer && !m->joining)
+            return true;
+    }
+    return false;
+}
+
 void member_list_finish(struct member_list *list)
 {
+    list->legacy = has_legacy_member(list);
+    bool guests_own = list->legacy || !has_worker(list);    /* protocol 1 takes them for owners */
+
     qsort(list->members, list->count, sizeof list->members[0], by_address);
     list->self = list->coordinator = -1;
     for (unsigned i = 0; i < list->count; i++) {
         struct listed_member *m = &list->members[i];
-        m->candidate = !m->joining && !m->draining && !m->observer;
+        m->candidate = !m->joining && !m->draining && !m->observer && (guests_own || !m->guest);
         if (m->candidate) {
             list->hashes[list->candidates] = m->hash;
             list->places[list->candidates++] = (uint16_t)i;

@@ -44,10 +44,13 @@ struct listed_member {
     uint64_t node_id;
     uint64_t hash;              /* rendezvous_member */
     uint64_t started_ms;
+    uint32_t zone;              /* hash of PEER_ZONE; 0: none */
+    uint8_t speaks_max;         /* its newest protocol version */
     bool self;
     bool suspect;               /* it has not answered, and may be gone soon */
     bool joining, draining, observer;
-    bool candidate;             /* may own channels: none of the three */
+    bool guest;                 /* a command, a shell or a job: it may end or stall at any time */
+    bool candidate;             /* may own channels (member_list_finish) */
     struct peer_health {        /* as connections and questions found it */
         struct rtt rtt;
         uint64_t silent_until_ms;   /* it gave no answer, so leave it alone; 0: it did */
@@ -61,6 +64,7 @@ struct member_list {
     enum phase phase;           /* this node's own */
     unsigned count;             /* self and observers included */
     bool had_peers;             /* this node has ever seen another (member_list_follow) */
+    bool legacy;                /* a member that is no observer speaks only an older protocol */
     int self;                   /* index, -1: not (yet) a member */
     int coordinator;            /* the candidate with the lowest address, -1: none. It tells new
                                    members all counts (counter_exchange.c) */

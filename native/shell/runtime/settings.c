@@ -7,6 +7,7 @@
 
 #include "core/base/errors.h"
 #include "core/base/memory.h"
+#include "core/ownership/owners.h"
 #include "shell/system/sockets.h"
 
 #define CACHE_BYTES_MIN 65536u
@@ -236,6 +237,13 @@ static int read_redis(struct settings *s, const struct peerage_options *o,
     return 0;
 }
 
+static uint32_t hash_zone(const char *name)
+{
+    static const struct rendezvous unkeyed;
+
+    return name && *name ? (uint32_t)rendezvous_channel(&unkeyed, span_text(name)) | 1 : 0;
+}
+
 int settings_read(struct settings *s, const struct peerage_options *o, char line[PEERAGE_LINE_MAX])
 {
     int rc;
@@ -244,6 +252,8 @@ int settings_read(struct settings *s, const struct peerage_options *o, char line
     s->enabled = o->enabled;
     s->backup = o->backup;
     s->observer = o->observer;
+    s->guest = o->guest;
+    s->zone = hash_zone(o->zone);
     s->encryption = o->encryption;
     s->unix_sockets = o->unix_sockets;
     if (strlen(o->label) == 0 || strlen(o->label) >= sizeof s->label)

@@ -20,7 +20,7 @@ struct peer_seed {
 };
 
 struct settings {
-    bool enabled, backup, observer, encryption, unix_sockets;
+    bool enabled, backup, observer, guest, encryption, unix_sockets;
     bool allow_written;         /* PEER_ALLOW_CIDR was given */
     bool advertise_given;
     bool redis_given;           /* REDIS_URL was, and this build can use it */
@@ -33,6 +33,7 @@ struct settings {
     struct peer_seed seeds[SEEDS_MAX];
     unsigned seed_count;
     char label[256];
+    uint32_t zone;              /* hash of PEER_ZONE; 0: none */
     uint32_t timeout_ms, load_timeout_ms, busy_poll_us;
     size_t cache_bytes;
     struct seal seal;           /* if enabled, or for Redis */

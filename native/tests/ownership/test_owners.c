@@ -12,6 +12,7 @@
 #include "core/base/memory.h"
 #include "core/base/random.h"
 #include "core/ownership/owners.h"
+#include "core/protocol/frame.h"
 #include "tests/support/rendezvous_vectors.h"
 
 static void the_score_is_pinned_by_vectors(void **state)
@@ -213,6 +214,33 @@ static void the_lowest_address_coordinates(void **state)
     mem_free(v);
 }
 
+static bool guest_owns_beside(struct listed_member other)
+{
+    struct member_list *v = member_list_new(2);
+
+    assert_non_null(v);
+    other.addr.port = 1;
+    v->members[v->count++] = (struct listed_member){.guest = true, .speaks_max = FRAME_VERSION};
+    v->members[v->count++] = other;
+    member_list_finish(v);
+    bool owns = v->members[0].candidate;
+    mem_free(v);
+    return owns;
+}
+
+static void guests_own_only_without_workers(void **state)
+{
+    const uint8_t now = FRAME_VERSION;
+
+    (void)state;
+    assert_false(guest_owns_beside((struct listed_member){.speaks_max = now}));
+    assert_false(guest_owns_beside((struct listed_member){.speaks_max = now, .draining = true}));
+    assert_true(guest_owns_beside((struct listed_member){.speaks_max = now, .joining = true}));
+    assert_true(guest_owns_beside((struct listed_member){.speaks_max = now, .guest = true}));
+    assert_true(guest_owns_beside((struct listed_member){.speaks_max = now, .observer = true}));
+    assert_true(guest_owns_beside((struct listed_member){.speaks_max = now - 1}));
+}
+
 static struct member_list *random_list(const struct rendezvous *r, struct prng *prng)
 {
     unsigned room = 1 + (unsigned)prng_below(prng, 60);
@@ -355,6 +383,7 @@ int main(void)
         cmocka_unit_test(a_change_of_members_moves_only_what_it_must),
         cmocka_unit_test(ranks_are_those_of_a_full_sort),
         cmocka_unit_test(equal_scores_go_to_the_lower_address),
+        cmocka_unit_test(guests_own_only_without_workers),
         cmocka_unit_test(the_lowest_address_coordinates),
         cmocka_unit_test(a_list_knows_whether_the_candidates_are_the_same),
         cmocka_unit_test(what_is_remembered_is_what_a_look_at_all_members_gives),
