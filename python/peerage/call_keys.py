@@ -10,6 +10,7 @@ from inspect import Parameter
 from typing import Any
 
 from . import checks, key_values, keys
+from ._values.signatures import signature_of
 
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
@@ -29,7 +30,7 @@ class Signature:
         self._prefix = name + b":"
         self._vary = vary
         self.varies = vary is not None
-        self._signature = inspect.signature(function)
+        self._signature = signature_of(function)
         self._parameters = dict(self._signature.parameters)
         self._positional = [name for name, p in self._parameters.items() if p.kind in POSITIONAL]
         self._chosen = self._choose(template, ignore)

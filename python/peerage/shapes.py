@@ -19,6 +19,8 @@ from enum import Enum
 from hashlib import blake2b
 from typing import Any
 
+from ._values.signatures import annotations_of
+
 Packed = tuple[str, Any]            # the fingerprint of a class, and a plain value: the object's state
 
 _unread: weakref.WeakSet[Returned] = weakref.WeakSet()
@@ -62,7 +64,7 @@ class Search:
         for name, cell in zip(function.__code__.co_freevars if cells else (), cells, strict=True):
             with contextlib.suppress(ValueError):       # nothing is in it yet
                 self._local[name] = cell.cell_contents
-        self._read(_annotations(function).get("return"), getattr(function, "__globals__", {}))
+        self._read(annotations_of(function).get("return"), getattr(function, "__globals__", {}))
 
     def _read(self, hint: Any, names: dict[str, Any]) -> None:
         """Look through a hint that stands where these names are global."""
@@ -91,14 +93,6 @@ class Search:
             self._look_at(part)
 
 
-def _annotations(of: Any) -> Mapping[str, Any]:
-    if sys.version_info >= (3, 14):
-        import annotationlib
-
-        return annotationlib.get_annotations(of, format=annotationlib.Format.FORWARDREF)
-    return getattr(of, "__annotations__", {})
-
-
 def fields_of(cls: type) -> Mapping[str, Any] | None:
     """The fields of a class and their hints. None: its objects can't be rebuilt."""
     if issubclass(cls, Enum) or (issubclass(cls, str) and cls is not str):
@@ -108,9 +102,9 @@ def fields_of(cls: type) -> Mapping[str, Any] | None:
     if isinstance(model := getattr(cls, "model_fields", None), dict):
         return {name: field.annotation for name, field in model.items()}
     if issubclass(cls, tuple) and hasattr(cls, "_fields"):
-        return {name: _annotations(cls).get(name) for name in cls._fields}
+        return {name: annotations_of(cls).get(name) for name in cls._fields}
     if typing.is_typeddict(cls):        # plain, but there may be objects in it
-        return _annotations(cls)
+        return annotations_of(cls)
     return None
 
 

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import inspect
 import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
@@ -25,6 +24,7 @@ from django.utils.http import parse_http_date_safe
 
 from ... import checks
 from ..._native import MISS, Error
+from ..._values.signatures import signature_of
 from ...asking import achange, alookup, change, lookup
 from ...checks import Seconds
 from ...keys import Key, place
@@ -53,7 +53,7 @@ def cache_page(
     tags = tuple(checks.several("tags", tags))
 
     def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
-        signature = inspect.signature(view)
+        signature = signature_of(view)
 
         def visit(request: HttpRequest, args: Any, kwargs: Any) -> _Visit:
             run = functools.partial(view, request, *args, **kwargs)

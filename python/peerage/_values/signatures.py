@@ -1,0 +1,29 @@
+"""Signatures and annotations, read without evaluating names that are not defined yet.
+
+Python 3.14 evaluates annotations on first access, and `inspect.signature` accesses them. A decorator runs before its
+own class exists, and some names exist only for type checkers.
+"""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Callable, Mapping
+from typing import Any
+
+if sys.version_info >= (3, 14):
+    from annotationlib import Format, get_annotations
+
+    def signature_of(function: Callable[..., Any]) -> inspect.Signature:
+        return inspect.signature(function, annotation_format=Format.FORWARDREF)
+
+    def annotations_of(owner: Any) -> Mapping[str, Any]:
+        return get_annotations(owner, format=Format.FORWARDREF)
+
+else:
+
+    def signature_of(function: Callable[..., Any]) -> inspect.Signature:
+        return inspect.signature(function)
+
+    def annotations_of(owner: Any) -> Mapping[str, Any]:
+        return getattr(owner, "__annotations__", {})
