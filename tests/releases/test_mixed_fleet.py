@@ -1,0 +1,150 @@
+"""f43e0bc and the present code in one fleet: a rolling upgrade and a rollback, under continuous writes."""
+
+import concurrent.futures
+import itertools
+import os
+import random
+import threading
+
+import pytest
+from releases import PRESENT, PROTOCOL_1, python
+from workers import Worker, joined, until
+
+pytestmark = pytest.mark.timeout(600)       # the first run builds the release
+
+CACHES = ("copies", "sessions")
+WORKERS = 3
+
+
+class Traffic:
+    """One client that writes through any serving worker, and knows what each key must hold."""
+
+    def __init__(self, serving):
+        self.serving = serving
+        self.pause = threading.Lock()
+        self.stop = threading.Event()
+        self.random = random.Random(int(os.environ.get("PEERAGE_TEST_SEED", "1")))
+        self.expected = {cache: {} for cache in CACHES}
+        self.history = {}
+        self.writes = 0
+
+    def run(self):
+        while not self.stop.wait(0.01):
+            with self.pause:
+                self.write(self.random.choice(self.serving), self.random.choice(CACHES))
+
+    def write(self, worker, cache):
+        self.writes += 1
+        expected = self.expected[cache]
+        verb = self.random.choice(["set", "set", "delete", "add", "incr"])
+        # Hot keys change during each handoff; cold ones must outlive several.
+        key = f"n{self.random.randrange(8)}" if verb == "incr" else f"k{self.random.randrange(self.random.choice([10, 150]))}"
+        history = self.history.setdefault((cache, key), [])
+        history.append(f"{self.writes}: {verb} at {worker.name}")
+        if verb == "set":
+            worker("call", cache, "set", key, self.writes)
+            expected[key] = self.writes
+        elif verb == "delete":
+            worker("call", cache, "delete", key)
+            expected[key] = None
+        elif verb == "add":
+            is_missing = expected.get(key) is None
+            assert worker("call", cache, "add", key, self.writes) == is_missing, (cache, key, history[-4:])
+            if is_missing:
+                expected[key] = self.writes
+        else:
+            expected[key] = expected.get(key, 0) + 1
+            assert worker("call", cache, "incr", key, initial=0) == expected[key], (cache, key, history[-4:])
+
+    def check(self):
+        """Every worker reads every key. That also leaves copies, which later writes must remove."""
+        for worker, (cache, expected) in itertools.product(self.serving, self.expected.items()):
+            wrong = [
+                f"{key} is {got}, not {expected[key]}, after {self.history[cache, key][-3:]}"
+                for key, got in worker("read", cache, list(expected)).items() if got != expected[key]]
+            assert not wrong, f"{cache} at {worker.name}, after {self.writes} writes:\n" + "\n".join(wrong)
+
+
+def check_loads(serving, step):
+    for i, first in enumerate(serving * 3):
+        key = f"load-{step}-{i}"
+        assert [worker("load", key, worker.name) for worker in (first, *serving)] == [first.name] * (WORKERS + 1)
+
+
+def check_tags(serving):
+    keys = [f"tagged-{i}" for i in range(6)]
+    for (writer, deleter), cache in itertools.product(itertools.permutations(serving[::2]), CACHES):
+        writer("call", cache, "set_many", dict.fromkeys(keys, 1), tags=["tag"])
+        assert deleter("read", cache, keys) == dict.fromkeys(keys, 1)
+        deleter("call", cache, "invalidate_tag", "tag")
+        assert [worker("read", cache, keys) for worker in serving] == [dict.fromkeys(keys)] * WORKERS
+
+
+def check_messages(serving, step):
+    def numbers(receiver, sender):
+        return [message[2] for message in receiver("messages") if message[:2] == [step, sender.name]]
+
+    for sender, number in itertools.product(serving, range(3)):
+        sender("publish", [step, sender.name, number])
+    until(lambda: all(numbers(*pair) == [0, 1, 2] for pair in itertools.product(serving, serving)), 30,
+          "messages did not arrive once and in order")
+
+
+def check_leases(serving, epochs):
+    for (holder, other), best_effort in itertools.product(itertools.permutations(serving[::2]), (False, True)):
+        epoch = holder("acquire", "job", best_effort, 25)
+        assert epoch is not None
+        assert other("acquire", "job", best_effort, 0) is None
+        holder("release", "job")
+        if not best_effort:
+            epochs.append(epoch)
+    assert epochs == sorted(set(epochs))
+
+
+@pytest.mark.parametrize("hosts", [1, 2], ids=["one host", "two hosts, encrypted"])
+def test_a_rolling_upgrade_and_a_rollback_lose_nothing(hosts, peer_env, tmp_path, request):
+    numbers = itertools.count()
+
+    def start(release):
+        number = next(numbers)
+        host = f"127.0.0.{1 + number % hosts}"
+        env = peer_env(
+            PEER_LISTEN=host, PEER_ADVERTISE_ADDR=host, PEER_ENCRYPTION=hosts > 1, PEER_ARBITER="host",
+            PEERS=",".join(f"127.0.0.{1 + i}" for i in range(hosts)), PEER_TIMEOUT=3)
+        name = f"{number}-{release}"
+        worker = Worker(env, tmp_path / f"{name}.log", python(release, "import release_worker; release_worker.main()"))
+        request.addfinalizer(worker.end)
+        worker.name = name
+        worker("start")
+        return worker
+
+    serving = joined([start(PROTOCOL_1) for _ in range(WORKERS)], 60)
+    traffic, epochs = Traffic(serving), []
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        client = pool.submit(traffic.run)
+
+        def let_write(count):
+            goal = traffic.writes + count
+            until(lambda: client.result() if client.done() else traffic.writes >= goal, 60, "the writes stalled")
+
+        try:
+            let_write(100)
+            for step, release in enumerate([PRESENT] * WORKERS + [PROTOCOL_1] * WORKERS):
+                joining = start(release)
+                joined([*serving, joining], 60)
+                with traffic.pause:
+                    leaving = serving.pop(0)
+                    serving.append(joining)
+                leaving("close")
+                joined(serving, 60)
+                let_write(50)
+                with traffic.pause:
+                    traffic.check()
+                check_loads(serving, step)
+                check_tags(serving)
+                check_messages(serving, step)
+                check_leases(serving, epochs)
+        finally:
+            traffic.stop.set()
+        client.result()
+    traffic.check()

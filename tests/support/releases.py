@@ -1,0 +1,72 @@
+"""Earlier releases, taken from git history and kept under build/releases."""
+
+import contextlib
+import fcntl
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).resolve().parents[2]
+FOLDER = ROOT / "build" / "releases"
+
+FIRST = "12028b4"           # its wire format is another, so it joins no later release
+PROTOCOL_1 = "f43e0bc"
+RELEASES = (FIRST, PROTOCOL_1)
+PRESENT = "present"
+
+
+@contextlib.contextmanager
+def _locked(release):
+    """With pytest -n, several processes may need the same release."""
+    FOLDER.mkdir(parents=True, exist_ok=True)
+    with open(FOLDER / f"{release}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def source(release):
+    """The folder with the files of a release. Skips the test if git does not have them."""
+    if release == PRESENT:
+        return ROOT
+    tree = FOLDER / release
+    with _locked(release):
+        if not tree.exists():
+            archive = shutil.which("git") and subprocess.run(
+                ["git", "-C", ROOT, "archive", release], capture_output=True, check=False)
+            if not archive or archive.returncode:
+                pytest.skip(f"release {release} is built from git history, which this tree lacks (git fetch --unshallow)")
+            partial = tree.with_suffix(".partial")
+            partial.mkdir(exist_ok=True)
+            subprocess.run(["tar", "-x", "-C", partial], input=archive.stdout, check=True)
+            partial.rename(tree)
+    return tree
+
+
+def built(release):
+    """The same folder, with the extension for this Python. It is not optimized, which builds faster."""
+    tree = source(release)
+    if release == PRESENT:
+        return tree
+    done = tree / f"built-{sys.implementation.cache_tag}"
+    with _locked(release):
+        if not done.exists():
+            env = {name: value for name, value in os.environ.items() if not name.startswith("PEERAGE_")}
+            made = subprocess.run(
+                [sys.executable, "setup.py", "-q", "build_ext", "--inplace"], cwd=tree, check=False,
+                env=env | {"CFLAGS": "-O0 -g0"}, capture_output=True, text=True)
+            assert made.returncode == 0, made.stderr[-4000:]
+            done.touch()
+    return tree
+
+
+def python(release, code):
+    """The command that runs `code` with the peerage of a release."""
+    if release == PRESENT:
+        return [sys.executable, "-c", code]
+    path = str(built(release) / "python")
+    prelude = f"import sys; sys.path.insert(0, {path!r}); import peerage; assert peerage.__file__.startswith({path!r})"
+    return [sys.executable, "-c", f"{prelude}\n{code}"]
