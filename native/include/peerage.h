@@ -154,6 +154,7 @@ enum peerage_ask_flags {
                                    that others have, and leaves that as it is */
     PEERAGE_NO_WAIT = 8,        /* load here rather than wait for another caller's load */
     PEERAGE_STALE = 16,         /* a stale value will do */
+    PEERAGE_SKIP_LOADS = 32,    /* without PEERAGE_LOADS: a key that is being loaded is a miss */
 };
 
 struct peerage_ask {

@@ -18,6 +18,7 @@ LOADS: int
 FRESH: int
 HERE: int
 STALE: int
+SKIP_LOADS: int
 NO_WAIT: int
 NOTICE_LOG: int
 NOTICE_MEMBERS: int

@@ -176,6 +176,8 @@ async def _aload(node: Node, key: bytes, channel: bytes, work: Work, flags: int)
 def _question(
     terms: Terms, key: bytes, channel: bytes, flags: int, work: Work | None = None
 ) -> tuple[Any, ...]:
+    if work is None:
+        flags |= terms.lookup_flags
     return (
         key, channel, work.loader if work is not None else b"", terms.ttl_ms, terms.stale_ms,
         terms.load_timeout_ms, terms.timeout_ms, flags, terms.pickle,

@@ -78,7 +78,7 @@ class Terms:
 
     __slots__ = (
         "names", "ttl", "jitter", "negative_ms", "load_timeout_ms", "timeout_ms",
-        "pickle", "ttl_ms", "stale_ms", "early_ms", "function_name", "classes", "usage",
+        "pickle", "ttl_ms", "stale_ms", "early_ms", "function_name", "classes", "usage", "lookup_flags",
     )  # fmt: skip
 
     def __init__(
@@ -108,6 +108,7 @@ class Terms:
         self.load_timeout_ms = to_ms(load_timeout) if load_timeout is not None else 0
         self.timeout_ms = to_ms(timeout) if timeout is not None else 0
         self.pickle = pickle
+        self.lookup_flags = 0       # of every question without a loader
         self.usage = Usage(names)
         self.function_name = f"a loader of {self.usage.cache}"
         self.classes: Mapping[type, Any] | Returned = {}

@@ -100,12 +100,24 @@ void fill_hit(struct cache *s, const struct store_hit *hit, struct span key, str
 
 /* A local question. */
 
+/* A flight that wants the second tier's lease waits for the load of whoever holds it. */
+static bool waits_for_load(const struct cache *s, const struct flight *f)
+{
+    bool wants_lease = f->wants == TIER_WANT_LEASE || f->role == FLIGHT_ASKS;
+
+    return f->load_seen || (f->state == FLIGHT_TIER && wants_lease && can_load(s, f));
+}
+
 void join(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms,
           struct effects *fx)
 {
     w->flight = f;
     w->leads = false;
     list_add_tail(&f->waiters, &w->link);
+    if (w->skips_loads && waits_for_load(s, f)) {
+        complete(s, w, &(struct answer){.outcome = OUTCOME_MISS}, now_ms, fx);
+        return;
+    }
     if (f->state == FLIGHT_RUNNING || f->state == FLIGHT_PERMITTED) {
         if (w->remote) {
             w->accepted = true;
@@ -262,6 +274,7 @@ void cache_ask(struct cache *s, const struct question *q, struct waiter *w, uint
     w->flight = NULL;
     w->loads = ask->flags & MESSAGE_LOADS;
     w->no_wait = ask->flags & MESSAGE_NO_WAIT;
+    w->skips_loads = q->skips_loads;
     w->chain_count = ask->chain_count;
     memcpy(w->chain, ask->chain, ask->chain_count * sizeof w->chain[0]);
     w->circular = false;
@@ -375,6 +388,7 @@ void cache_working(struct cache *s, uint64_t load_id, const struct message *m, u
 
     if (!f || f->state != FLIGHT_ASKING)
         return;
+    cache_load_seen(s, f, now_ms, fx);
     told_waits(s, f, m, now_ms, fx);
     stop_if_deserted(s, f, fx);
 }

@@ -76,6 +76,8 @@ struct question {
     bool by_thread;             /* a blocked thread asks other nodes only while it waits */
     bool here;                  /* a refresh that asks nobody: this process loads, and keeps the
                                    value in its own store */
+    bool skips_loads;           /* a key that is being loaded is a miss. It still waits for a value
+                                   that another node has, unlike MESSAGE_NO_WAIT */
 };
 
 /* Fills *answer. After OUTCOME_WAIT or OUTCOME_ASK, which also sets ranks and *count, `waiter` is
@@ -132,7 +134,7 @@ bool cache_permitted(struct cache *, uint64_t load_id, unsigned flags, struct wa
 void cache_answered_load(struct cache *, uint64_t load_id, enum failover_step, uint64_t now_ms,
                          struct effects *);
 
-/* The owner says that the load still runs, and for which others it waits. */
+/* The owner says that the load runs, and for which others it waits. */
 void cache_working(struct cache *, uint64_t load_id, const struct message *, uint64_t now_ms,
                    struct effects *);
 

@@ -153,6 +153,8 @@ void refresh_behind(struct cache *, const struct message *ask, uint64_t now_ms, 
 const struct loader *loader_find(const struct cache *, struct span name);
 uint32_t loader_early_ms(const struct cache *, struct span name);   /* 0: no early refresh */
 uint32_t load_timeout_of(const struct cache *, const struct flight *);
+/* A function runs for this flight: answer those who skip loads. */
+void cache_load_seen(struct cache *, struct flight *, uint64_t now_ms, struct effects *);
 /* Tell the remote waiters ACCEPTED or WORKING. True: do so again later. */
 bool accept_all(struct cache *, struct flight *, uint8_t kind, uint64_t now_ms, struct effects *);
 

@@ -132,6 +132,7 @@ struct waiter {
     bool remote;
     bool loads;                 /* has a function that makes the value */
     bool no_wait;               /* runs it rather than wait for somebody else's run */
+    bool skips_loads;           /* local: gets a miss rather than wait for a load */
     bool accepted;              /* has been told ACCEPTED */
     uint8_t chain_count;        /* the loads for which it asks */
     uint64_t chain[CHAIN_MAX];
@@ -165,6 +166,7 @@ struct flight {
     bool tiered;                /* has asked the second tier, which it does once */
     bool fresh;                 /* a refresh: what others have is not wanted */
     bool joining;               /* begun while this node was joining */
+    bool load_seen;             /* a function has begun, here or on a node that said so */
     bool taking;                /* PEEKING: the value is on its way (cache_begin_take) */
     struct waiter *holder;      /* PERMITTED: the last remote waiter that loads */
     struct addr holder_addr;    /* PERMITTED: its node's; zero: this node does not know it yet */

@@ -75,12 +75,23 @@ uint32_t load_timeout_of(const struct cache *s, const struct flight *f)
     return f->load_timeout_ms ? f->load_timeout_ms : s->config.load_timeout_ms;
 }
 
+void cache_load_seen(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
+{
+    f->load_seen = true;
+    FOREACH_WAITER(f, w) {
+        /* One that asks another node ends its request itself. */
+        if (w->skips_loads && !(w->leads && f->state == FLIGHT_ASKING))
+            complete(s, w, &(struct answer){.outcome = OUTCOME_MISS}, now_ms, fx);
+    }
+}
+
 bool accept_all(struct cache *s, struct flight *f, uint8_t kind, uint64_t now_ms,
                 struct effects *fx)
 {
     struct message m = {.kind = kind};
     bool waits = false;
 
+    cache_load_seen(s, f, now_ms, fx);
     if (kind == MESSAGE_WORKING)
         tell_waits(s, f->key, now_ms, &m);
     FOREACH_WAITER(f, w) {

@@ -41,7 +41,9 @@ static void read_ask(const struct peerage *p, const struct peerage_ask *in, stru
         ask->flags |= MESSAGE_NO_WAIT;
     if (in->flags & PEERAGE_STALE)
         ask->flags |= MESSAGE_STALE;
-    ask->chain_count = (uint8_t)min_size(in->chain_count, CHAIN_MAX);
+    out->skips_loads = in->flags & PEERAGE_SKIP_LOADS;
+    /* A lookup that waits for no load is part of no cycle. */
+    ask->chain_count = out->skips_loads ? 0 : (uint8_t)min_size(in->chain_count, CHAIN_MAX);
     for (unsigned i = 0; i < ask->chain_count; i++)
         ask->chain[i] = in->chain[i];
     if (in->trace)
@@ -509,7 +511,12 @@ static void take_answer(struct request *r, const struct message *m, struct blob 
     struct locked t;
 
     q->last_kind = m->kind;
-    if (m->kind == MESSAGE_WORKING) {       /* the load still works, and may wait for others */
+    if (m->kind == MESSAGE_ACCEPTED || m->kind == MESSAGE_WORKING) {    /* a load runs */
+        if (q->question.skips_loads) {
+            request_leave(r, true);
+            finish_asking(q, FAILOVER_MISSED);
+            return;
+        }
         client_locked_begin(q->client, &t);
         cache_working(node_cache(p->node), q->load_id, m, t.now_ms, &t.effects);
         client_locked_end(q->client, &t);

@@ -17,7 +17,7 @@ from django.core.exceptions import ImproperlyConfigured, SynchronousOnlyOperatio
 from django.db.models import QuerySet
 
 from ... import default as of_process
-from ..._native import NumberError
+from ..._native import SKIP_LOADS, NumberError
 from ...cache import Cache
 from ...errors import log_too_big
 from ...terms import Loaded
@@ -193,7 +193,9 @@ def _open(name: str) -> Cache:
     """Django makes a backend for each thread and each task. They share this."""
     for warning in sessions.warnings(PeerageCache):        # a web server runs no checks
         log.warning("%s %s", warning.msg, warning.hint)
-    return of_process.cache(name, copies=False, pickle=True)
+    cache = of_process.cache(name, copies=False, pickle=True)
+    cache._terms.lookup_flags = SKIP_LOADS      # in Django, `get` never waits for a `get_or_set`
+    return cache
 
 
 @contextmanager
