@@ -22,6 +22,7 @@ WORKDIR /source
 RUN python -m venv /app
 # Only the sources of the package, so that a change of the tests does not cause a new build.
 COPY setup.py pyproject.toml README.md LICENSE MANIFEST.in ./
+COPY licenses licenses
 COPY native native
 COPY python/peerage python/peerage
 RUN /app/bin/pip install --no-cache-dir ".[demo,prometheus,server]"

@@ -1,7 +1,8 @@
-# The workers of one server, for `docker compose` v2 and docker-compose 1.29.
+# The workers of one server, for Compose 2.30 or newer. inline-env.sh converts it for older ones, back to 1.29.
 #
 # It needs two files of NAME=value lines beside it, which may be empty: app.env has the settings of the
 # application, and .env those of the release. If both have a setting, .env wins. remote-deploy.sh writes both.
+# Values in app.env are literal, or Compose would cut a secret at its first $.
 #
 # For another application, change IMAGE, APPLICATION and HEALTH_PATH.
 #
@@ -30,7 +31,7 @@ services:
       - "${PEER_BIND:-127.0.0.1}:${PEER_PORT:-7946}-${PEER_PORT_LAST:-7950}:${PEER_PORT:-7946}-${PEER_PORT_LAST:-7950}/tcp"
       - "${PEER_BIND:-127.0.0.1}:${PEER_PORT:-7946}-${PEER_PORT_LAST:-7950}:${PEER_PORT:-7946}-${PEER_PORT_LAST:-7950}/udp"
     env_file:
-      - app.env
+      - {path: app.env, format: raw}
       - .env
     # These must match the ports above. Set them in .env.
     environment:

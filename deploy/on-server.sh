@@ -117,7 +117,13 @@ process_up()
     # the variables of the release and of nothing else
     (
         cd "$folder/$1"
-        mapfile -t settings < <(grep -hvE '^(#|$)' app.env .env)
+        settings=()
+        while IFS= read -r line; do
+            case $line in
+            $'\t'*) settings[-1]+=$'\n'${line:1} ;;      # the next line of a value
+            *) settings+=("$line") ;;
+            esac
+        done < <(grep -ahvE '^(#|$)' app.env .env)
         exec env -i HOME="${HOME:-/root}" PATH="$PATH" "${settings[@]}" \
             setsid "$python" -m gunicorn -c gunicorn.conf.py --pid "$folder/gunicorn.pid"
     ) >>"$folder/gunicorn.log" 2>&1 &

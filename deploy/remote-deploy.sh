@@ -8,7 +8,7 @@
 #
 #     --engine compose|process   run containers (the default), or gunicorn without containers
 #     --send-image               send the local image over ssh instead of pulling it there
-#     --env-file FILE            settings of the application, as NAME=value lines
+#     --env-file FILE            settings of the application, as NAME=value lines (docs/SETTINGS.md); needs python3
 #     --wheel FILE               with process: run the demo from this wheel of peerage
 #     --dry-run                  check everything, change nothing
 #
@@ -21,11 +21,12 @@
 #   ENABLE_PEERS           false; with true:
 #   PEER_SECRET            64 hex characters. Two secrets while you change it: first old,new, then new,old (see
 #                          docs/OPERATIONS.md). Never printed
+#   PEER_SECRET_FILE       a file on this machine that holds PEER_SECRET
 #   PEERS                  default: the servers of this command line
 #   PEER_PORT              7946; each server uses one port per worker, and one more
 #   PEER_ALLOW_CIDR        default: private networks
 #   PEER_DOCKER_SUBNET     172.31.77.0/24, the network of the containers; no server may have an address in it
-#   PEER_ENCRYPTION, PEER_LABEL, PEER_CACHE_BYTES, REDIS_URL, DEMO_UPSTREAM
+#   PEER_ENCRYPTION, PEER_LABEL, PEER_CACHE_BYTES, PEER_REDIS_URL, REDIS_URL, DEMO_UPSTREAM
 #   REMOTE_DIR             peerage, in the home folder of the server
 #   REMOTE_PYTHON          with process, without --wheel: a Python on the server that has your application,
 #                          peerage and gunicorn installed
@@ -50,6 +51,7 @@ engine=compose
 send_image=
 wheel=
 env_file=
+app_env=
 dry_run=
 hosts=()
 while [ $# -gt 0 ]; do
@@ -76,16 +78,26 @@ truth()         # NAME VALUE
     case $2 in true | false) ;; *) die "$1 got '$2', takes true or false" ;; esac
 }
 
+with_commas()   # LIST, separated by commas, spaces or line breaks
+{
+    printf '%s' "$1" | tr -s ',[:space:]' ',' | sed 's/^,//; s/,$//'
+}
+
+if [ -n "${PEER_SECRET_FILE:-}" ]; then
+    [ -z "${PEER_SECRET:-}" ] || die "PEER_SECRET_FILE got PEER_SECRET as well, takes only one of the two"
+    PEER_SECRET=$(cat -- "$PEER_SECRET_FILE" 2>/dev/null) || die "PEER_SECRET_FILE takes the path of a readable file"
+fi
+
 IMAGE=${IMAGE:-}
 APPLICATION=${APPLICATION:-}
 WEB_BIND=${WEB_BIND:-0.0.0.0}
 WEB_PORT=${WEB_PORT:-8000}
 WEB_CONCURRENCY=${WEB_CONCURRENCY:-4}
 ENABLE_PEERS=${ENABLE_PEERS:-false}
-PEER_SECRET=${PEER_SECRET:-}
-PEERS=${PEERS:-}
+PEER_SECRET=$(with_commas "${PEER_SECRET:-}")
+PEERS=$(with_commas "${PEERS:-}")
 PEER_PORT=${PEER_PORT:-7946}
-PEER_ALLOW_CIDR=${PEER_ALLOW_CIDR:-}
+PEER_ALLOW_CIDR=$(with_commas "${PEER_ALLOW_CIDR:-}")
 PEER_ENCRYPTION=${PEER_ENCRYPTION:-}
 PEER_DOCKER_SUBNET=${PEER_DOCKER_SUBNET:-172.31.77.0/24}
 REMOTE_DIR=${REMOTE_DIR:-peerage}
@@ -101,8 +113,7 @@ case $engine in compose | process) ;; *) die "--engine got '$engine', takes comp
 [ -z "$wheel" ] || REMOTE_PYTHON=      # a wheel gets an environment of its own
 if [ -n "$env_file" ]; then
     [ -f "$env_file" ] || die "--env-file got '$env_file', takes a file"
-    wrong=$(grep -nvE '^[A-Za-z_][A-Za-z0-9_]*=|^#|^$' "$env_file" | head -n 1 | cut -d: -f1) || true
-    [ -z "$wrong" ] || die "--env-file: line $wrong of $env_file is not NAME=value"
+    app_env=$(python3 -I "$here/../python/peerage/_config/env_file.py" "$env_file" 2>&1) || die "--env-file: $app_env"
 fi
 number WEB_PORT "$WEB_PORT" 1 65535
 number WEB_CONCURRENCY "$WEB_CONCURRENCY" 1 256
@@ -116,7 +127,7 @@ if [ "$ENABLE_PEERS" = true ]; then
     [[ $PEER_SECRET =~ ^[0-9a-fA-F]{64}(,[0-9a-fA-F]{64})?$ ]] ||
         die "PEER_SECRET got ${#PEER_SECRET} characters, takes 64 hex characters, or two such with a comma between (it is not shown here)"
 fi
-IFS=, read -ra advertised <<<"${PEER_ADVERTISE_ADDR:-}"
+IFS=, read -ra advertised <<<"$(with_commas "${PEER_ADVERTISE_ADDR:-}")"
 [ ${#advertised[@]} -eq 0 ] || [ ${#advertised[@]} -eq ${#hosts[@]} ] ||
     die "PEER_ADVERTISE_ADDR got '$PEER_ADVERTISE_ADDR', takes one address for each of the ${#hosts[@]} hosts, separated by commas"
 port_count=$((WEB_CONCURRENCY + 1))
@@ -126,7 +137,7 @@ if [ "$ENABLE_PEERS" = true ] && [ "$WEB_PORT" -ge "$PEER_PORT" ] && [ "$WEB_POR
 fi
 
 # Each setting becomes a line of an environment file, without quotes.
-for name in IMAGE APPLICATION WEB_BIND PEERS PEER_ALLOW_CIDR PEER_DOCKER_SUBNET PEER_LABEL PEER_CACHE_BYTES REDIS_URL DEMO_UPSTREAM HEALTH_PATH; do
+for name in IMAGE APPLICATION WEB_BIND PEERS PEER_ALLOW_CIDR PEER_DOCKER_SUBNET PEER_LABEL PEER_CACHE_BYTES PEER_REDIS_URL REDIS_URL DEMO_UPSTREAM HEALTH_PATH; do
     [[ ${!name:-} != *[$'\n\r\'"$`\\#']* ]] || die "$name has a character that cannot be passed on: quotes, \$, \`, \\, # or a line end"
 done
 
@@ -217,6 +228,7 @@ environment()
     [ "$engine" != process ] || line WEB_LISTEN "$WEB_BIND:$WEB_PORT"
     line WEB_CONCURRENCY "$WEB_CONCURRENCY"
     line HEALTH_PATH "$HEALTH_PATH"
+    line PEER_REDIS_URL "${PEER_REDIS_URL:-}"
     line REDIS_URL "${REDIS_URL:-}"
     line PYTHON "${REMOTE_PYTHON:-}"
     [ -n "$send_image" ] || line PULL true
@@ -242,8 +254,10 @@ send()
     local next
     next=$(printf %q "${folder[$1]}/next")
     environment "$1" | on "$1" "umask 077 && rm -rf $next && mkdir -p $next && cat >$next/.env"
-    { [ -z "$env_file" ] || cat "$env_file"; } | on "$1" "umask 077 && cat >$next/app.env"
+    printf '%s\n' "$app_env" | on "$1" "umask 077 && cat >$next/app.env"
     tar -C "$here" -cf - compose.prod.yaml gunicorn.conf.py | on "$1" "umask 077 && tar -C $next -xf -"
+    [ "$engine" != compose ] ||
+        on "$1" "umask 077 && cd $next && bash -s >inlined && mv inlined compose.prod.yaml" <"$here/inline-env.sh" || return
     [ -z "$wheel" ] || tar -C "$(dirname "$wheel")" -cf - "$(basename "$wheel")" | on "$1" "tar -C $next -xf -"
     # the demo is not in the package; gunicorn finds it in the folder in which it starts
     [ "$engine" != process ] || [ -n "$APPLICATION" ] ||

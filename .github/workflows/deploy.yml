@@ -58,6 +58,7 @@ jobs:
           PEER_ADVERTISE_ADDR: ${{ vars.PEER_ADVERTISE_ADDR }}
           PEER_ALLOW_CIDR: ${{ vars.PEER_ALLOW_CIDR }}
           PEER_ENCRYPTION: ${{ vars.PEER_ENCRYPTION }}
+          PEER_REDIS_URL: ${{ secrets.PEER_REDIS_URL }}
           REDIS_URL: ${{ secrets.REDIS_URL }}
         run: |
           printf '%s\n' "$APP_ENV" > app.env

@@ -76,8 +76,15 @@ def several(what: str, value: Any) -> Any:
 # A duration.
 Seconds = float | timedelta | str
 
-UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
-_PART = r"(\d+(?:\.\d+)?)\s*(ms|[smhd])\s*"
+UNITS = {
+    word: seconds
+    for words, seconds in {
+        "ms msec msecs millisecond milliseconds": 0.001, "s sec secs second seconds": 1, "m min mins minute minutes": 60,
+        "h hr hrs hour hours": 3600, "d day days": 86400, "w week weeks": 7 * 86400,
+    }.items()
+    for word in words.split()
+}  # fmt: skip
+_PART = r"([0-9]+(?:\.[0-9]+)?|\.[0-9]+)\s*([A-Za-z]+),?\s*"
 
 
 def seconds(what: str, value: Any) -> float:
@@ -111,16 +118,18 @@ def duration(what: str, value: object) -> float:
 
 
 def is_duration(text: str) -> bool:
-    return re.fullmatch(f"({_PART})+", text, re.ASCII) is not None
+    """In its short form. "7days" may well be a name."""
+    return re.fullmatch(r"(\d+(\.\d+)?\s*(ms|[smhd])\s*)+", text, re.ASCII) is not None
 
 
 def _read_seconds(what: str, text: str) -> float:
     parts = text.strip()
     if parts.replace(".", "", 1).isdigit():
         parts += "s"
-    if not is_duration(parts):
+    found = re.findall(_PART, parts) if re.fullmatch(f"({_PART})+", parts) else []
+    if not found or any(unit == "M" or unit.lower() not in UNITS for _, unit in found):     # M may mean months
         raise ValueError(f"{what}: seconds, or a text such as '250ms' or '1h30m', not {shown(text)}")
-    return math.fsum(float(number) * UNITS[unit] for number, unit in re.findall(_PART, parts))
+    return math.fsum(float(number) * UNITS[unit.lower()] for number, unit in found)
 
 
 def whole(what: str, value: Any, most: int, least: int = 0) -> int:

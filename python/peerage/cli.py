@@ -31,6 +31,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from . import _native, explain as explaining, settings
+from ._config import env_file
 from ._native import Error, SettingError
 from .doctor import (
     PROVEN, SLOW_S, THREADS, Doctor, Finding, Seen, join_address, probe, round_trip, span, split_address,
@@ -346,17 +347,10 @@ def doctor(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 
 def read_env_file(path: str) -> dict[str, str]:
-    """Read lines such as NAME=value, as in systemd's EnvironmentFile and docker's --env-file."""
-    found = {}
     try:
-        with open(path, encoding="utf-8") as lines:
-            for line in lines:
-                name, sign, value = line.strip().partition("=")
-                if sign and not name.startswith("#"):
-                    found[name.removeprefix("export ").strip()] = value.strip().strip("\"'")
-    except (OSError, UnicodeDecodeError) as error:
+        return env_file.read(path)
+    except (OSError, env_file.EnvFileError) as error:
         raise Wrong(f"--env-file: {error}") from None
-    return found
 
 
 def parser() -> argparse.ArgumentParser:
@@ -397,7 +391,10 @@ def parser() -> argparse.ArgumentParser:
 def run(options: argparse.Namespace) -> int:
     env = dict(os.environ)
     if getattr(options, "env_file", None):
-        env |= read_env_file(options.env_file)
+        of_file = read_env_file(options.env_file)
+        if of_file.get("PEER_SECRET") or of_file.get("PEER_SECRET_FILE"):       # either replaces both
+            env |= {"PEER_SECRET": "", "PEER_SECRET_FILE": ""}
+        env |= of_file
     if getattr(options, "peers", None) is not None:
         env["PEERS"] = options.peers
     log = logging.getLogger("peerage")

@@ -28,6 +28,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
 from . import _native, settings
+from ._config import environment
 from ._native import Error, SettingError
 from .peers import Peers
 
@@ -198,7 +199,7 @@ class Doctor:
 
     def settings(self) -> bool:
         try:
-            self.given = settings.from_env(self.env)
+            self.given = environment.checked(self.env, lambda said: self.find("note", "settings", "ignored", said))
             Peers.from_env(self.env, enable_peers=True)     # also runs the checks of the native part
         except (SettingError, TypeError) as error:
             kind = "secret" if str(error).startswith("PEER_SECRET") else "settings"
@@ -407,7 +408,7 @@ class Doctor:
 
     def _observer(self, others: str) -> Peers:
         """A node of this host that looks for these others alone."""
-        env = {k: v for k, v in self.env.items() if k not in ("PEERS", "REDIS_URL")}
+        env = {k: v for k, v in self.env.items() if k not in ("PEERS", "REDIS_URL", "PEER_REDIS_URL")}
         return Peers.from_env(env, observer=True, enable_peers=True, peers=others, port=self.own_port, port_range=1)
 
     def _join(self, address: str) -> tuple[bool, dict[str, Any], str]:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
 from . import _native, checks, settings
+from ._config import environment
 from .bus import Bus
 from .cache import Cache
 from .checks import Seconds
@@ -71,9 +72,10 @@ class Peers:
     def from_env(cls, env: Mapping[str, str] | None = None, **overrides: Any) -> Peers:
         """A `Peers` with the settings of the environment, or of the dict `env`. Keyword arguments replace single
         settings."""
-        given = {**settings.read_env(env), **settings.hide(overrides)}
+        found, given = environment.variables(env), settings.hide(overrides)
         del env, overrides      # a traceback may show local variables, and these hold the secret
-        return cls(**given)
+        observer = given.pop("observer", False)
+        return cls(observer=observer, **environment.select(found, given))
 
     def __repr__(self) -> str:
         if not hasattr(self, "_node"):      # in a traceback that shows why it could not be made

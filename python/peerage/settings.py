@@ -7,26 +7,23 @@ errors.
 
 from __future__ import annotations
 
-import difflib
-import functools
-import logging
 import math
 import operator
 import os
+import re
 from collections.abc import Callable, Iterable, Mapping
+from fractions import Fraction
 from types import NoneType
 from typing import Any, NamedTuple
 
 from . import checks
 from ._native import SettingError
-from .checks import line, mapping, shown
-
-log = logging.getLogger("peerage")
+from .checks import line, shown
 
 FLAGS = {"true": True, "1": True, "yes": True, "on": True,
          "false": False, "0": False, "no": False, "off": False}  # fmt: skip
 ARBITERS = ("redis://", "rediss://", "valkey://", "valkeys://", "unix://", "postgres://", "postgresql://")
-UNITS = {"": 1, "b": 1, "kib": 1 << 10, "mib": 1 << 20, "gib": 1 << 30, "tib": 1 << 40}
+SECRET_FILE_CHARS_MAX = 4096
 
 
 class Wrong(Exception):
@@ -95,13 +92,12 @@ def seconds(value: Any) -> float:
 
 
 def size(value: Any) -> int:
-    takes = "bytes, as a number or with KiB, MiB, GiB"
-    text = written(value, takes)
-    digits = text.rstrip("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ ")
-    unit = UNITS.get(text[len(digits) :].strip().lower())
-    if unit is None or not (digits.isascii() and digits.isdigit()) or len(digits) > 18:
+    takes = "bytes, such as 64MiB, 1.5 GB or 512Mi"
+    found = re.fullmatch(r"(\d{0,18}\.?\d{1,18})\s*(?:([kmgt])(i?))?(?:b|bytes?)?", written(value, takes).lower())
+    if found is None:
         raise Wrong(takes)
-    number = int(digits) * unit
+    power = "kmgt".index(found[2]) + 1 if found[2] else 0
+    number = int(Fraction(found[1]) * (1024 if found[3] else 1000) ** power)
     if not 0 < number < 1 << 63:
         raise Wrong(takes)
     return number
@@ -113,14 +109,37 @@ def text(value: Any) -> str:
     return value
 
 
+def stripped(value: Any) -> str:
+    return text(value).strip()
+
+
 def texts(value: Any) -> str:
-    """A list of texts, or one text with commas."""
+    """A list of texts, or one text with commas, spaces or line breaks. The native part takes commas."""
     if isinstance(value, Iterable) and not isinstance(value, (str, bytes, Mapping)):
         parts = list(value)
-        if all(isinstance(part, str) for part in parts):
-            return ",".join(parts)
-        raise Wrong("a list of texts")
-    return text(value)
+        if not all(isinstance(part, str) for part in parts):
+            raise Wrong("a list of texts")
+        value = ",".join(parts)
+    return ",".join(text(value).replace(",", " ").split()) or text(value)
+
+
+def secret_file(value: Any) -> str:
+    """The secrets in this file."""
+    try:
+        with open(value if isinstance(value, os.PathLike) else stripped(value), encoding="utf-8-sig") as file:
+            found = texts(file.read(SECRET_FILE_CHARS_MAX))
+    except OSError as error:
+        raise Wrong(f"the path of a readable file ({error.strerror})") from None
+    except ValueError:      # no text, or no path
+        found = ""
+    if not re.fullmatch(r"[0-9a-fA-F]{64}(,[0-9a-fA-F]{64})?", found):
+        raise Wrong("the path of a file with one or two secrets of 64 hex characters")
+    return found
+
+
+def redis_url(value: Any) -> str:
+    url = stripped(value)
+    return "" if FLAGS.get(url.lower()) is False else url
 
 
 def arbiter(value: Any) -> str:
@@ -147,11 +166,12 @@ class Setting(NamedTuple):
 SETTINGS = [
     Setting("ENABLE_PEERS", "enable_peers", "enabled", flag),
     Setting("PEER_SECRET", "secret", "secret", texts),
+    Setting("PEER_SECRET_FILE", "secret_file", None, secret_file),
     Setting("PEERS", "peers", "peers", texts),
     Setting("PEER_PORT", "port", "port", whole(1, 65535, "a port")),
     Setting("PEER_PORT_RANGE", "port_range", "port_range", whole(1, 1024, "how many ports")),
-    Setting("PEER_LISTEN", "listen", "listen", text),
-    Setting("PEER_ADVERTISE_ADDR", "advertise_addr", "advertise", text),
+    Setting("PEER_LISTEN", "listen", "listen", stripped),
+    Setting("PEER_ADVERTISE_ADDR", "advertise_addr", "advertise", stripped),
     Setting("PEER_ALLOW_CIDR", "allow_cidr", "allow_cidr", texts),
     Setting("PEER_ENCRYPTION", "encryption", "encryption", flag),
     Setting("PEER_LABEL", "label", "label", text),
@@ -162,14 +182,13 @@ SETTINGS = [
     Setting("PEER_UNIX_SOCKETS", "unix_sockets", "unix_sockets", flag),
     Setting("PEER_BUSY_POLL_US", "busy_poll_us", "busy_poll_us", whole(0, 200, "microseconds")),
     Setting("PEER_CACHE_BYTES", "cache_bytes", "cache_bytes", size),
-    Setting("REDIS_URL", "redis_url", "redis_url", text),
+    Setting("PEER_REDIS_URL", "redis_url", "redis_url", redis_url),
+    Setting("REDIS_URL", "redis_url", "redis_url", redis_url),
     Setting("PEER_REDIS_PREFIX", "redis_prefix", "redis_prefix", text),
     Setting("PEER_ARBITER", "arbiter", None, arbiter),
     Setting("PEER_LEASE_TTL", "lease_ttl", None, lease_ttl),
 ]
-# Of deploy/, which hands them to its containers as well.
-OTHERS = {"PEER_BIND", "PEER_CIDR", "PEER_DOCKER_SUBNET", "PEER_PORT_LAST"}
-SECRETS = {"secret", "redis_url", "arbiter"}   # keywords; never shown
+SECRETS = {"secret", "secret_file", "redis_url", "arbiter"}   # keywords; never shown
 BY_KEYWORD = {setting.keyword: setting for setting in SETTINGS}
 DEFAULTS = {"enable_peers": False, "load_threads": 32, "lease_ttl": 15.0}
 
@@ -224,30 +243,17 @@ def check(given: Mapping[str, Any]) -> dict[str, Any]:
         except Wrong as error:
             takes = str(error)
         raise wrong(setting, value, takes)      # outside of `except`, for a short traceback
+    if "secret_file" in checked:
+        if "secret" in checked:
+            raise SettingError("PEER_SECRET_FILE: got PEER_SECRET as well, takes only one of the two")
+        checked["secret"] = checked.pop("secret_file")
     return checked
 
 
-def read_env(env: Mapping[str, str] | None = None) -> dict[str, Any]:
-    """The settings of the environment, unchecked. An empty variable counts as unset."""
-    env = os.environ if env is None else env
-    mapping("env: variables and their values", env)
-    _warn_of_unknown(tuple(sorted(name for name in env if name.startswith(("PEER_", "ENABLE_PEER")))))
-    given = {s.keyword: env.get(s.variable) for s in SETTINGS}
-    return hide({k: v for k, v in given.items() if not isinstance(v, str) or v.strip()})
-
-
-@functools.cache        # so that a process says it once
-def _warn_of_unknown(variables: tuple[str, ...]) -> None:
-    known = {s.variable for s in SETTINGS}
-    wrong = [name for name in variables if name not in known | OTHERS]
-    near = [difflib.get_close_matches(name, known, 1, 0.0)[0] for name in wrong]
-    if wrong:
-        log.warning("no settings of peerage: %s", ", ".join(
-            f"{line(name)} (did you mean {right}?)" for name, right in zip(wrong, near, strict=True)))
-
-
 def from_env(env: Mapping[str, str] | None = None) -> dict[str, Any]:
-    return check(read_env(env))
+    from ._config import environment        # it imports this module
+
+    return environment.checked(env)
 
 
 def native_options(settings: Mapping[str, Any], observer: bool) -> dict[str, Any]:
@@ -262,7 +268,7 @@ def native_options(settings: Mapping[str, Any], observer: bool) -> dict[str, Any
 
 def authorities(redis_url: str) -> str | None:
     """The certificates that Python trusts. An OpenSSL inside a wheel can't know where they are."""
-    if not redis_url.startswith("rediss:"):
+    if not redis_url.lower().startswith(("rediss", "valkeys")):
         return None
     try:
         import ssl

@@ -21,8 +21,9 @@ setup()
 # what a person asks of the rendering, whichever command made it: "host:port->port/protocol"
 render()
 {
+    "$ROOT/deploy/inline-env.sh" >inlined.yaml
     # shellcheck disable=SC2086
-    env -i PATH="$PATH" HOME="$BATS_TEST_TMPDIR" $compose -p peerage -f compose.prod.yaml config >rendered
+    env -i PATH="$PATH" HOME="$BATS_TEST_TMPDIR" $compose -p peerage -f inlined.yaml config >rendered
     "${PYTHON:-python3}" - <<'END'
 import os
 

@@ -1,0 +1,110 @@
+"""Picks peerage's settings from the environment, which also belongs to the application and its platform.
+
+A wrong value is an error only if the variable is surely meant for peerage. `REDIS_URL` is often the broker's, and while
+the peer layer is off, a name such as `PEERS` may be anybody's.
+"""
+
+from __future__ import annotations
+
+import difflib
+import functools
+import logging
+import os
+import re
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from .. import _native, checks, settings
+
+log = logging.getLogger("peerage")
+
+OF_DEPLOY = {"PEER_BIND", "PEER_CIDR", "PEER_DOCKER_SUBNET", "PEER_PORT_LAST"}      # deploy/ passes them to workers
+# These take effect without the peer layer, and no other program has such names.
+ALWAYS_OURS = ("ENABLE_PEERS", "PEER_ARBITER", "PEER_CACHE_", "PEER_LEASE_", "PEER_LOAD_", "PEER_REDIS_", "PEER_STATE_")
+
+
+@functools.cache
+def warn_once(text: str) -> None:
+    log.warning("%s", text)
+
+
+def variables(env: Mapping[str, Any] | None) -> dict[str, settings.Hidden]:
+    """The variables that are set, hidden from tracebacks. An empty one counts as unset."""
+    env = os.environ if env is None else env
+    checks.mapping("env: variables and their values", env)
+    return {name: settings.Hidden(value) for name, value in env.items() if _is_set(name, value)}
+
+
+def _is_set(name: str, value: Any) -> bool:
+    if not isinstance(value, str):
+        return value is not None
+    # Kubernetes describes a service named "peer" in PEER_PORT, PEER_SERVICE_HOST and so on.
+    is_service_link = re.search(r"_SERVICE_(HOST|PORT)|_PORT_\d+_(TCP|UDP|SCTP)", name) or (
+        name.endswith("_PORT") and value.startswith(("tcp://", "udp://", "sctp://")))
+    return bool(value.strip()) and not is_service_link
+
+
+def misspelt(found: Mapping[str, settings.Hidden]) -> Iterator[str]:
+    """Names that look like settings and are none, each with the nearest setting."""
+    known = {setting.variable for setting in settings.SETTINGS}
+    for name in sorted(found.keys() - known - OF_DEPLOY):
+        if name.startswith(("PEER_", "ENABLE_PEER")):
+            near = difflib.get_close_matches(name, known, 1, 0.0)
+        elif re.match(r"(?i)PE|ENABL", name):
+            near = difflib.get_close_matches(name.upper(), known, 1, 0.85)
+        else:
+            continue
+        yield from (f"{checks.line(name)} (did you mean {right}?)" for right in near)
+
+
+def select(
+    found: Mapping[str, settings.Hidden], overrides: Mapping[str, Any], warn: Callable[[str], None] = warn_once
+) -> dict[str, Any]:
+    """Keyword arguments for `Peers`: the overrides, and the variables that they leave. Raises SettingError."""
+    if unknown := ", ".join(misspelt(found)):
+        warn(f"no settings of peerage: {unknown}")
+    replaced = set(overrides)
+    if replaced & {"secret", "secret_file"}:
+        replaced |= {"secret", "secret_file"}
+    used = {s.variable: s.keyword for s in settings.SETTINGS if s.variable in found and s.keyword not in replaced}
+    if "PEER_REDIS_URL" in used:
+        used.pop("REDIS_URL", None)
+    while True:
+        given = settings.hide({keyword: found[name].shown for name, keyword in used.items()}) | dict(overrides)
+        problem = _problem(given)
+        if problem is None:
+            return given
+        if problem.startswith("REDIS_URL") and "PEER_REDIS_URL" in used:
+            problem = "PEER_" + problem
+        # By prefix: a port that is too high shows as a problem of PEER_PORT_RANGE.
+        name = max(filter(problem.startswith, used), key=len, default=None)
+        if name is None or not isinstance(found[name].shown, str) or _is_ours(name, given, "REDIS_URL" not in used):
+            raise _native.SettingError(problem)
+        warn(f"{name} is ignored, because it may be meant for another program ({problem})")
+        del used[name]
+
+
+def _problem(given: Mapping[str, Any]) -> str | None:
+    """The first wrong setting. The native part checks some, and a node that is only made starts nothing."""
+    try:
+        _native.Node(settings.native_options(settings.check(given), False), lambda: None)
+    except _native.SettingError as error:
+        return str(error)
+    return None
+
+
+def _is_ours(name: str, given: Mapping[str, Any], is_redis_ours: bool) -> bool:
+    if name == "REDIS_URL":
+        return False
+    if name.startswith(ALWAYS_OURS):
+        return True
+    switches = ("enable_peers", "arbiter", "redis_url") if is_redis_ours else ("enable_peers", "arbiter")
+    checked = settings.check({keyword: given.get(keyword) for keyword in switches})
+    return any(settings.show(checked.get(keyword)) for keyword in switches)
+
+
+def checked(env: Mapping[str, Any] | None, warn: Callable[[str], None] = warn_once) -> dict[str, Any]:
+    """The settings of the environment, in their own types."""
+    found = variables(env)
+    del env     # a traceback may show local variables
+    return settings.check(select(found, {}, warn))
