@@ -17,7 +17,7 @@ import pytest
 
 sys.path.insert(0, str(Path(__file__).parent / "support"))
 from chromium import open_page  # noqa: E402, F401
-from environment import clean_environment  # noqa: E402
+from environment import PATIENT_S, clean_environment  # noqa: E402
 from ports import Ports  # noqa: E402
 
 # If a shell runs the tests in the background, SIGINT is ignored. Tests of Ctrl-C need the usual handler.
@@ -149,6 +149,7 @@ def peer_env(secret, label, base_port, unix_sockets):
             "PEER_LISTEN": "127.0.0.1",
             "PEER_ADVERTISE_ADDR": "127.0.0.1",
             "PEER_UNIX_SOCKETS": unix_sockets,
+            "PEER_TIMEOUT": str(PATIENT_S),
         }
         for name, value in changes.items():
             if value is None:
@@ -242,7 +243,7 @@ def fleet(worker):
     def make(count, **changes):
         workers = [worker(**changes) for _ in range(count)]
         for started in [one.ask("astart") for one in workers]:
-            started.result(20)
+            started.result(60)
         return joined(workers)
 
     return make

@@ -139,7 +139,7 @@ def test_aget_behaves_like_a_coroutine(cache):
     async def main():
         await with_a_client(cache)
         assert await asyncio.create_task(cache.aget("a", 1)) == 1
-        assert await asyncio.wait_for(cache.aget("a", 1), 1) == 1
+        assert await asyncio.wait_for(cache.aget("a", 1), 30) == 1
         assert await asyncio.gather(cache.aget("a", 1), cache.aget("b", 2)) == [1, 2]
         task = asyncio.create_task(cache.aget("a"))
         assert "Cache.aget" in repr(task)
@@ -153,7 +153,8 @@ def test_aget_behaves_like_a_coroutine(cache):
             future = question.send(None)
             assert asyncio.isfuture(future) and future.get_loop() is asyncio.get_running_loop()
             loading.go.set()
-            await asyncio.sleep(0.05)
+            while not future.done():
+                await asyncio.sleep(0.01)
             with pytest.raises(StopIteration) as stop:
                 question.send(None)
             assert stop.value.value == "made"

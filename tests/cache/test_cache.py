@@ -12,6 +12,7 @@ import weakref
 import pytest
 
 import peerage
+from workers import until_waiting
 
 pytestmark = pytest.mark.quick
 
@@ -148,10 +149,11 @@ def test_a_value_expires_after_its_ttl(peers):
         calls.append(1)
         return len(calls)
 
-    assert [cache.get_or_load("k", loader) for _ in range(3)] == [1, 1, 1]
+    assert [cache.get_or_load("long", loader, ttl=60) for _ in range(3)] == [1, 1, 1]
+    assert cache.get_or_load("k", loader) == 2
     time.sleep(0.25)
     assert cache.get("k") is None
-    assert cache.get_or_load("k", loader) == 2
+    assert (cache.get_or_load("k", loader), cache.get("long")) == (3, 1)
 
 
 def test_one_caller_renews_a_stale_value_and_the_others_get_it_at_once(peers):
@@ -168,7 +170,7 @@ def test_one_caller_renews_a_stale_value_and_the_others_get_it_at_once(peers):
     assert cache.get_or_load("k", loader) == 1
     time.sleep(0.3)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        renewed = pool.submit(cache.get_or_load, "k", loader)
+        renewed = pool.submit(cache.get_or_load, "k", loader, ttl=60)
         assert renewing.wait(5)
         assert [cache.get_or_load("k", loader) for _ in range(3)] == [1, 1, 1]
         go.set()
@@ -218,7 +220,8 @@ def test_a_stale_value_is_renewed_on_an_event_loop(peers):
         assert await f(1) == 1
         await asyncio.sleep(0.3)
         renewed = asyncio.create_task(f(1))
-        await asyncio.sleep(0.02)
+        while len(calls) < 2:
+            await asyncio.sleep(0)
         hit = await f.lookup(1)
         assert (hit.value, hit.stale) == (1, True)
         assert await renewed == 2
@@ -386,7 +389,7 @@ def test_close_ends_all_waits_and_keeps_local_hits(cache, peers):
         pool.submit(cache.get_or_load, "k", loader)
         assert started.wait(5)
         waiter = pool.submit(cache.get_or_load, "k", loader)
-        time.sleep(0.1)
+        until_waiting([peers], 1)
         peers.close(0)
         go.set()
         assert waiter.result(5) == "made"
@@ -450,8 +453,8 @@ def test_repeated_hits_see_each_change_of_the_store(peers):
     assert cache.get("k") is second and cache.get("k") is second
     cache.delete("k")
     assert cache.get("k") is None
-    short.set("k", first)
-    assert short.get("k") is first and short.get("k") is first
+    while not (short.get("k") is first and short.get("k") is first):    # again, if it expired in between
+        short.set("k", first)
     time.sleep(0.4)
     assert short.get("k") is None
 

@@ -10,7 +10,7 @@ import time
 
 import pytest
 from redis_server import PROGRAM, RedisServer
-from workers import joined
+from workers import joined, until_waiting
 
 import peerage
 
@@ -86,7 +86,7 @@ def test_wrong_tags_are_errors(cache):
 
 @pytest.mark.quick
 @pytest.mark.parametrize("tag", [True, False])
-def test_a_running_load_does_not_bring_an_old_value_back(cache, tag):
+def test_a_running_load_does_not_bring_an_old_value_back(peers, cache, tag):
     """Its caller gets the value, and so do those who waited before. Nobody else does."""
     begun, go_on, runs = threading.Event(), threading.Event(), []
 
@@ -101,7 +101,7 @@ def test_a_running_load_does_not_bring_an_old_value_back(cache, tag):
         before = [pool.submit(slow)]
         assert begun.wait(10)
         before += [pool.submit(slow) for _ in range(2)]
-        time.sleep(0.1)
+        until_waiting([peers], 2)
         cache.invalidate_tag("t") if tag else cache.clear()
         after = [pool.submit(slow) for _ in range(3)]
         time.sleep(0.1)

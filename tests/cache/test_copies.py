@@ -9,7 +9,7 @@ pytestmark = pytest.mark.quick
 
 
 def test_without_copies_two_nodes_keep_a_value_and_the_others_ask():
-    with peerage.testing.fleet(4) as nodes:
+    with peerage.testing.fleet(4, timeout=10) as nodes:
         caches = [node.cache("sessions", ttl="1h", copies=False) for node in nodes]
         for i in range(12):
             key, value = f"user{i}", bytes([i]) * 2000

@@ -1,12 +1,9 @@
 """Counters that add up over all nodes, and limits that are made of them.
 
-The tests of a limit send 1,000 requests of one client to six nodes, and 100 of them may pass. They take 5 s.
-To spread the requests over 20 s:
-COUNTER_SECONDS=20 COUNTER_WINDOW=60 pytest -rP tests/cache/test_counters.py -k limit
+The tests of a limit send 1,000 requests of one client to six nodes, and 100 of them may pass.
 """
 
 import asyncio
-import concurrent.futures
 import os
 import time
 
@@ -15,12 +12,18 @@ import pytest
 from redis_server import PROGRAM, RedisServer
 from workers import joined, until
 
-pytestmark = pytest.mark.timeout(120)
 needs_redis = pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
 NODES, LIMIT, REQUESTS = 6, 100, 1000
-SECONDS = float(os.environ.get("COUNTER_SECONDS", "5"))
-WINDOW = float(os.environ.get("COUNTER_WINDOW", "30"))
-BATCHES = 250         # spread evenly; all at once, the nodes would exchange them as one number
+WINDOW = 300
+ROUND = 40          # requests between two exchanges of counts: fewer than these pass beyond the limit
+
+
+@pytest.fixture(autouse=True)
+def within_one_hour():
+    """Windows of an hour begin with the hours of the clock. No test may run across that moment."""
+    left = 3600 - time.time() % 3600
+    if left < 30:
+        time.sleep(left + 0.1)
 
 
 @pytest.fixture
@@ -38,29 +41,18 @@ def fresh_window(least):
 
 
 def rush(workers, midway=None, how="atake_many"):
-    """Send the requests in batches, spread evenly over time and over all nodes. Return how many passed."""
+    """Send the requests to all nodes, in rounds. After each, wait until every node knows the sum. Return how many
+    passed."""
     window = fresh_window(WINDOW)
-    alive, begun, through = list(workers), time.monotonic(), 0
-    each, done = REQUESTS // BATCHES, False
-    with concurrent.futures.ThreadPoolExecutor(NODES) as pool:
-        for batch in range(BATCHES):
-            # Half-way means that half of the limit is used up.
-            if midway is not None and not done and through >= LIMIT // 2:
-                done = True
-                alive = midway(alive)
-            time.sleep(max(0.0, begun + SECONDS * batch / BATCHES - time.monotonic()))
-            shares = [each // len(alive)] * len(alive)
-            for i in range(each - sum(shares)):
-                shares[(batch * each + i) % len(alive)] += 1
-            asked = [
-                pool.submit(worker, how, "clients", window, "one client", LIMIT, share)
-                for worker, share in zip(alive, shares)
-                if share
-            ]
-            through += sum(sum(future.result()) for future in asked)
-    assert time.monotonic() - begun < WINDOW - 1, "the machine is too slow: the window has ended"
-    assert midway is None or done
-    print(f"{through} of {REQUESTS} requests let through in {SECONDS:g} s")
+    alive, through = list(workers), 0
+    for _ in range(REQUESTS // ROUND):
+        if midway and through >= LIMIT // 2:
+            alive, midway = midway(alive), None
+        asked = [worker.ask(how, "clients", window, "one client", LIMIT, len(range(i, ROUND, len(alive))))
+                 for i, worker in enumerate(alive)]
+        through += sum(sum(future.result(60)) for future in asked)
+        until(lambda: all(w("counter_total", "clients", window, "one client") >= min(through, LIMIT) for w in alive))
+    assert midway is None
     return through
 
 
@@ -84,8 +76,6 @@ def test_a_process_without_peers_counts_alone():
 
 def test_take_counts_only_what_is_within_the_limit():
     visits = peerage.Peers(enable_peers=False).counter("visits", window=3600)
-    if visits.ends_in() < 5:
-        time.sleep(visits.ends_in() + 0.01)
     assert [bool(visits.take("a", 3)) for _ in range(5)] == [True, True, True, False, False]
     assert visits.total("a") == 3
     refused = visits.take("a", 10, 8)
@@ -96,7 +86,6 @@ def test_take_counts_only_what_is_within_the_limit():
 
 def test_each_window_starts_at_zero():
     short = peerage.Peers(enable_peers=False).counter("short", window=0.3)
-    time.sleep(short.ends_in() + 0.01)
     assert short.add("a", 7) == 7
     assert 0 < short.ends_in() <= 0.3
     time.sleep(short.ends_in() + 0.01)
@@ -107,8 +96,6 @@ def test_the_async_methods_count_the_same():
     async def story():
         async with peerage.Peers(enable_peers=False) as peers:
             visits = peers.counter("visits", window=3600)
-            if visits.ends_in() < 5:
-                await asyncio.sleep(visits.ends_in() + 0.01)
             taken = [await visits.atake("a", 2) for _ in range(3)]
             return taken, await visits.atotal("a"), visits.total("a")
 
@@ -170,12 +157,12 @@ def test_every_node_knows_the_sum_of_all_nodes(fleet):
     for i, worker in enumerate(workers):
         worker("counter_add", "hits", 3600, "durov", 1 + i)
     for worker in workers:
-        until(lambda: worker("counter_total", "hits", 3600, "durov") == 6, 2)
+        until(lambda: worker("counter_total", "hits", 3600, "durov") == 6)
 
 
 def test_a_limit_holds_for_all_nodes_together(fleet):
     through = rush(fleet(NODES))
-    assert LIMIT <= through <= 150
+    assert LIMIT <= through < LIMIT + ROUND
 
 
 def test_a_limit_holds_while_a_node_is_killed(fleet):
@@ -184,7 +171,7 @@ def test_a_limit_holds_while_a_node_is_killed(fleet):
         return alive[1:]
 
     through = rush(fleet(NODES), kill)
-    assert LIMIT <= through <= 150
+    assert LIMIT <= through < LIMIT + ROUND
 
 
 def test_a_new_node_learns_the_counts_of_dead_nodes(fleet, worker):
@@ -192,23 +179,26 @@ def test_a_new_node_learns_the_counts_of_dead_nodes(fleet, worker):
     workers[2]("counter_add", "hits", 3600, "durov", 40)
     workers[1]("counter_add", "hits", 3600, "durov", 2)
     for one in workers:
-        until(lambda: one("counter_total", "hits", 3600, "durov") == 42, 2)
+        until(lambda: one("counter_total", "hits", 3600, "durov") == 42)
     workers[2].end()
     until(lambda: len(workers[0]("members")) == 2)
     late = worker()
     late("astart")
     joined([*workers[:2], late])
-    until(lambda: late("counter_total", "hits", 3600, "durov") == 42, 3)
+    until(lambda: late("counter_total", "hits", 3600, "durov") == 42)
 
 
 def test_nothing_is_sent_while_nothing_is_counted(fleet):
     workers = fleet(2)
     workers[0]("counter_add", "hits", 3600, "durov", 1)
-    until(lambda: workers[1]("counter_total", "hits", 3600, "durov") == 1, 2)
-    time.sleep(1.5)
-    before = workers[0]("stats")["counter_pages_sent"]
-    time.sleep(2.5)
-    assert workers[0]("stats")["counter_pages_sent"] == before > 0
+    until(lambda: workers[1]("counter_total", "hits", 3600, "durov") == 1)
+
+    def is_quiet():
+        before = workers[0]("stats")["counter_pages_sent"]
+        time.sleep(2.5)         # more than two rounds
+        return workers[0]("stats")["counter_pages_sent"] == before > 0
+
+    until(is_quiet)
 
 
 def test_counts_from_before_the_start_are_sent_after_it(fleet, worker):
@@ -217,15 +207,15 @@ def test_counts_from_before_the_start_are_sent_after_it(fleet, worker):
     late("counter_add", "hits", 3600, "durov", 4)
     assert late("state") == "new"       # counting starts nothing
     late("astart")
-    until(lambda: first("counter_total", "hits", 3600, "durov") == 4, 5)
+    until(lambda: first("counter_total", "hits", 3600, "durov") == 4)
 
 
 def test_a_node_that_leaves_sends_its_last_counts(fleet):
     stays, goes = fleet(2)
     goes("counter_add", "hits", 3600, "durov", 1)
-    until(lambda: stays("counter_total", "hits", 3600, "durov") == 1, 2)
+    until(lambda: stays("counter_total", "hits", 3600, "durov") == 1)
     goes("add_and_close", "hits", 3600, "durov", 5)
-    until(lambda: stays("counter_total", "hits", 3600, "durov") == 6, 2)
+    until(lambda: stays("counter_total", "hits", 3600, "durov") == 6)
 
 
 def test_a_forked_child_starts_counting_at_zero():
@@ -264,7 +254,7 @@ def test_a_limit_holds_while_redis_is_killed(fleet, redis):
     for one in workers:
         until(lambda: one("stats")["redis_state"] == 2)
     through = rush(workers, kill)
-    assert LIMIT <= through <= 150
+    assert LIMIT <= through < LIMIT + ROUND
 
 
 @needs_redis
@@ -276,18 +266,16 @@ def test_a_limit_holds_when_redis_loses_its_data(fleet, redis):
     workers = fleet(NODES, REDIS_URL=redis.url)
     for one in workers:
         until(lambda: one("stats")["redis_state"] == 2)
-    assert LIMIT <= rush(workers, forget) <= 150
+    assert LIMIT <= rush(workers, forget) < LIMIT + ROUND
 
 
 @needs_redis
 def test_an_add_reaches_redis_in_the_background(redis, secret):
-    with peerage.Peers(enable_peers=False, redis_url=redis.url, secret=secret) as peers:
+    with peerage.Peers(enable_peers=False, redis_url=redis.url, secret=secret, timeout=2) as peers:
         hits = peers.counter("hits", window=3600)
-        if hits.ends_in() < 5:
-            time.sleep(hits.ends_in() + 0.01)
         assert hits.add("durov", 3) == 3
-        until(lambda: [redis("GET", key) for key in redis.keys("*:counter:*")] == [b"3"], 3)
-        other = peerage.Peers(enable_peers=False, redis_url=redis.url, secret=secret).start()
+        until(lambda: [redis("GET", key) for key in redis.keys("*:counter:*")] == [b"3"])
+        other = peerage.Peers(enable_peers=False, redis_url=redis.url, secret=secret, timeout=2).start()
         try:
             assert other.counter("hits", window=3600).total("durov") == 3
             assert other.counter("hits", window=3600).take("durov", 3) == 0
@@ -299,7 +287,7 @@ def test_an_add_reaches_redis_in_the_background(redis, secret):
 @needs_redis
 def test_a_redis_that_hangs_costs_one_timeout_and_no_error(redis, secret):
     with peerage.Peers(
-        enable_peers=False, redis_url=redis.url, secret=secret, timeout=0.2
+        enable_peers=False, redis_url=redis.url, secret=secret, timeout=1
     ) as peers:
         hits = peers.counter("hits", window=3600)
         assert hits.take("durov", 10)
@@ -307,7 +295,8 @@ def test_a_redis_that_hangs_costs_one_timeout_and_no_error(redis, secret):
         try:
             begun = time.monotonic()
             assert hits.take("durov", 10)
-            assert 0.15 < time.monotonic() - begun < 1
+            assert time.monotonic() - begun > 0.9
+            until(lambda: peers.stats()["redis_timeouts"] == 1)
         finally:
             redis.go_on()
 

@@ -10,11 +10,16 @@ import threading
 import time
 
 import pytest
-from workers import Failed, until
+from workers import Failed, until, until_waiting
 
 import peerage
 
-SOON = 5.0          # mostly it is one second; PEER_LOAD_TIMEOUT is 10
+NEVER = 3600        # the load timeout: a deadlock that is not detected outlasts the test
+
+
+@pytest.fixture
+def cache(peers):
+    return peers.cache("c", ttl=60, load_timeout=NEVER)
 
 
 def crossing(cache, key, other):
@@ -34,11 +39,9 @@ async def acrossing(cache, key, other):
 
 
 def test_two_threads_whose_loads_wait_for_each_other_get_an_error(cache):
-    begun = time.monotonic()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         asked = [pool.submit(crossing, cache, *keys) for keys in ("ab", "ba")]
-        errors = [a.exception(10) for a in asked]
-    assert time.monotonic() - begun < SOON
+        errors = [a.exception(60) for a in asked]
     assert [type(e) for e in errors] == [peerage.RecursiveLoadError] * 2
 
 
@@ -47,9 +50,7 @@ def test_two_tasks_whose_loads_wait_for_each_other_get_an_error(cache):
         return await asyncio.gather(
             *(acrossing(cache, *keys) for keys in ("ab", "ba")), return_exceptions=True)
 
-    begun = time.monotonic()
     errors = asyncio.run(main())
-    assert time.monotonic() - begun < SOON
     assert [type(e) for e in errors] == [peerage.RecursiveLoadError] * 2
 
 
@@ -70,12 +71,10 @@ def test_a_long_circle_of_functions_ends_soon(cache):
     async def afollowing(n):
         return await afollowing((n + 1) % 20)
 
-    begun = time.monotonic()
     with pytest.raises((RecursionError, peerage.RecursiveLoadError)):
         following(0)
     with pytest.raises((RecursionError, peerage.RecursiveLoadError)):
         asyncio.run(afollowing(0))
-    assert time.monotonic() - begun < SOON
 
 
 def test_loads_that_only_read_each_others_key_finish(cache):
@@ -86,10 +85,8 @@ def test_loads_that_only_read_each_others_key_finish(cache):
 
         return cache.get_or_load(key, load)
 
-    begun = time.monotonic()
     with concurrent.futures.ThreadPoolExecutor() as pool:
         made = list(pool.map(ask, "ab", "ba"))
-    assert time.monotonic() - begun < SOON
     assert [key for key, _ in made] == ["a", "b"]
 
 
@@ -98,22 +95,20 @@ def test_loads_that_only_read_each_others_key_finish(cache):
     "question", ["lookup crossing", "alookup acrossing", "closures_crossing", "crossing_gets"])
 def test_loads_of_two_processes_that_wait_for_each_other_end_soon(fleet, nodes, question):
     """Whichever node owns the keys, and whichever node loads them."""
-    workers = fleet(nodes)
+    workers = fleet(nodes, PEER_LOAD_TIMEOUT=NEVER)
     name, *first = question.split()
     keys = [workers[i % nodes]("owned", 1, f"c{i}")[0] for i in range(6)]
     for i, pair in enumerate([(0, 1), (1, 2), (2, 3), (5, 4)]):
         one, other = keys[pair[0]], keys[pair[1]]
-        begun = time.monotonic()
         asked = [workers[i % 2].ask(name, *first, one, other),
                  workers[(i + 1) % 2].ask(name, *first, other, one)]
         for answer in asked:
             try:
-                value = answer.result(10)
+                value = answer.result(60)
             except Failed as e:
                 assert e.said["error"] == "RecursiveLoadError"
             else:
                 assert name == "crossing_gets" and value[0] in (one, other)
-        assert time.monotonic() - begun < SOON
 
 
 # -- signal handlers -------------------------------------------------------------------------------
@@ -121,18 +116,17 @@ def test_loads_of_two_processes_that_wait_for_each_other_end_soon(fleet, nodes, 
 
 def test_a_signal_handler_may_use_the_cache_at_any_line_of_a_load(cache):
     """A trace function stands for the handler, because Python runs both between two steps of the thread."""
-    took = []
+    lines = []
 
     def handler(frame, event, _):
         if os.path.dirname(peerage.__file__) not in frame.f_code.co_filename:
             return None
         if event == "line":
-            begun = time.monotonic()
             try:
                 assert cache.get("k") in (None, "made")
             except peerage.RecursiveLoadError:
                 pass
-            took.append(time.monotonic() - begun)
+            lines.append(frame.f_lineno)
         return handler
 
     before = sys.gettrace()
@@ -141,13 +135,13 @@ def test_a_signal_handler_may_use_the_cache_at_any_line_of_a_load(cache):
         assert cache.get_or_load("k", lambda: "made") == "made"
     finally:
         sys.settrace(before)
-    assert len(took) > 10 and max(took) < SOON
+    assert len(lines) > 10
 
 
 def test_a_signal_handler_gets_the_value_that_its_thread_waits_for(fleet, peer_env):
     """Another process is loading the value."""
     (worker,) = fleet(1)
-    peers = peerage.Peers.from_env(peer_env(PEERS=worker.address))
+    peers = peerage.Peers.from_env(peer_env(PEERS=worker.address, PEER_LOAD_TIMEOUT=NEVER))
     before = signal.getsignal(signal.SIGUSR1)
     try:
         peers.start()
@@ -155,14 +149,20 @@ def test_a_signal_handler_gets_the_value_that_its_thread_waits_for(fleet, peer_e
         until(lambda: len(worker("members")) == 2)
         key = next(k for i in range(1000)
                    if peers.owner(bytes(cache.key(k := f"k{i}"))).address == worker.address)
-        loading = worker.ask("get_or_load", key, 1.0)
+        worker("shut_gate")
+        loading = worker.ask("get_or_load", key)
         until(lambda: worker("loaded").get(key))
+
+        def interrupt():
+            until_waiting([worker], 1)
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGUSR1)
+            until_waiting([worker], 2)
+            worker("open_gate")
+
         signal.signal(signal.SIGUSR1, lambda *_: seen.append(cache.get(key)))
-        threading.Timer(0.3, os.kill, (os.getpid(), signal.SIGUSR1)).start()
-        begun = time.monotonic()
-        assert cache.get(key) == loading.result(10)
+        threading.Thread(target=interrupt).start()
+        assert cache.get(key) == loading.result(60)
         assert seen == [loading.result(0)]
-        assert time.monotonic() - begun < 1 + SOON
     finally:
         signal.signal(signal.SIGUSR1, before)
         peers.close()

@@ -1,7 +1,6 @@
 """A duration is a number of seconds, a timedelta or a text, wherever one is taken."""
 
 import datetime
-import time
 
 import pytest
 
@@ -29,12 +28,10 @@ def test_a_text_that_is_no_duration_is_refused(value):
 def test_every_time_takes_them(peers):
     half = datetime.timedelta(seconds=0.5)
     cache = peers.cache("c", ttl="1h", jitter="1m", stale=half, negative_ttl="1s", load_timeout="10s")
-    short = cache.cached(lambda x: peerage.Loaded(x, ttl="50ms"))
+    short = cache.cached(lambda x: peerage.Loaded(x, ttl="10m"))
     short(1)
-    cache.set("k", 1, ttl="50ms", stale="0")
-    assert cache.get("k") == 1 and short.lookup(1).tier == "local"
-    time.sleep(0.06)
-    assert cache.get("k") is None and short.lookup(1).tier == "load"
+    cache.set("k", 1, ttl="10m", stale="0")
+    assert 480_000 < cache.lookup("k").ttl_ms <= 600_100 and 480_000 < short.lookup(1).ttl_ms <= 600_100
     assert peers.counter("visits", window="1h").window == 3600
     assert peerage.Peers.from_env({"PEER_TIMEOUT": "250ms"})
     peers.close("100ms")

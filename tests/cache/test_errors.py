@@ -9,6 +9,7 @@ import weakref
 
 import pytest
 from threads import run_together
+from workers import until_waiting
 
 import peerage
 from peerage.errors import encode, rebuild
@@ -46,13 +47,13 @@ def test_attributes_that_are_kept_in_c_travel_too(error, names):
     assert [getattr(again, name) for name in names.split()] == [getattr(error, name) for name in names.split()]
 
 
-def test_the_first_failure_is_its_callers_and_the_second_goes_to_all_who_wait(cache):
+def test_the_first_failure_is_its_callers_and_the_second_goes_to_all_who_wait(peers, cache):
     calls = []
 
     def loader():
         calls.append(1)
         number = len(calls)
-        time.sleep(0.2)
+        until_waiting([peers], 5)
         raise KeyError(number)
 
     errors = run_together(lambda: cache.get_or_load("k", loader), 6)
@@ -144,14 +145,14 @@ def test_a_task_that_a_loader_began_may_ask_for_its_key_later(cache):
 
 
 @pytest.mark.parametrize("error", [KeyboardInterrupt, SystemExit, asyncio.CancelledError])
-def test_an_exit_in_a_loader_reaches_only_its_own_caller(cache, error):
+def test_an_exit_in_a_loader_reaches_only_its_own_caller(peers, cache, error):
     """The next one who waits loads again."""
     started, calls = threading.Event(), []
 
     def loader():
         calls.append(1)
         started.set()
-        time.sleep(0.2)
+        until_waiting([peers], 1)
         if len(calls) == 1:
             raise error
         return "second"

@@ -184,7 +184,7 @@ def test_a_refresh_is_not_forgotten_if_its_event_loop_closes(cache, two_loops):
     time.sleep(0.15)
     assert second.run_until_complete(function("a")) == 1, "stale"
     first.close()
-    until(lambda: second.run_until_complete(function("a")) > 1, 5)
+    until(lambda: second.run_until_complete(function("a")) > 1)
 
 
 def test_a_function_goes_on_without_its_caller_although_no_other_loop_could_run_it(cache, two_loops):
@@ -221,7 +221,7 @@ def test_a_hit_of_an_async_function_behaves_like_a_coroutine(cache):
         await f((1, 2))
         assert await f((1, 2)) == (1, 2)
         assert await asyncio.create_task(f((1, 2))) == (1, 2)
-        assert await asyncio.wait_for(f((1, 2)), 1) == (1, 2)
+        assert await asyncio.wait_for(f((1, 2)), 30) == (1, 2)
         assert await asyncio.gather(f((1, 2)), f((3,))) == [(1, 2), (3,)]
         ready = f((1, 2))
         await ready

@@ -131,7 +131,7 @@ def test_a_child_forked_while_threads_ask_does_not_hang():
                     status = 0
                 finally:
                     os._exit(status)
-            end = time.monotonic() + 10
+            end = time.monotonic() + 60
             while True:
                 done, how = os.waitpid(pid, os.WNOHANG)
                 if done:

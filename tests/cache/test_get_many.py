@@ -82,11 +82,11 @@ def test_an_owner_that_does_not_answer_costs_only_its_own_keys(fleet, way, kill)
 
 def test_a_silent_owner_costs_only_its_own_keys_if_the_caller_has_a_timeout(fleet, peer_env, way):
     live, silent = fleet(2, PEER_BACKUP="false")
-    with peerage.Peers.from_env(peer_env(PEER_TIMEOUT=3)) as peers:
+    with peerage.Peers.from_env(peer_env(PEER_TIMEOUT=30)) as peers:
         until(lambda: sum(m.owns and not m.joining for m in peers.members()) == 3)
         keys = filled([live], 40)
         lost = {key for key in keys if live("owner_of", key) == silent.address}
-        cache = peers.cache("tests", ttl=60, timeout=0.5)
+        cache = peers.cache("tests", ttl=60, timeout=2)
         stop(silent)
         found = cache.get_many(keys) if way == "thread" else asyncio.run(_awaited(cache.aget_many(keys)))
         os.kill(silent.pid, signal.SIGCONT)
@@ -116,11 +116,12 @@ def test_an_answer_from_before_a_delete_that_missed_this_node_is_not_kept(fleet)
     keys = [key for key in filled([other], 60) if other("owner_of", key) == owner.address]
     assert len(asker("get_many", "thread", keys[:2])) == 2       # so there is a connection
     stop(owner)
+    sent = asker("stats")["frames_out"]
     asked = asker.ask("get_many", "thread", keys[2:])
-    time.sleep(1)               # it is on its way
+    until(lambda: asker("stats")["frames_out"] > sent)
     stop(asker)
     os.kill(owner.pid, signal.SIGCONT)
-    until(lambda: all(asker.address not in [m["address"] for m in w("members")] for w in (owner, other)), 30)
+    until(lambda: all(asker.address not in [m["address"] for m in w("members")] for w in (owner, other)))
     other("delete_many", keys[2:])
     os.kill(asker.pid, signal.SIGCONT)
     asked.result(20)
@@ -130,16 +131,22 @@ def test_an_answer_from_before_a_delete_that_missed_this_node_is_not_kept(fleet)
 def test_ctrl_c_ends_the_wait_for_a_silent_owner(fleet, peer_env):
     """The other owner's answers are there already. Nobody reads them any more."""
     fast, silent = fleet(2, PEER_BACKUP="false")
-    with peerage.Peers.from_env(peer_env(PEER_TIMEOUT=3)) as peers:
+    with peerage.Peers.from_env(peer_env(PEER_TIMEOUT=60)) as peers:
         until(lambda: sum(m.owns and not m.joining for m in peers.members()) == 3)
         keys = sorted((f"k{n}" for n in range(40)), key=lambda key: fast("owner_of", key) != fast.address)
         fast("put_decimals", keys)
         stop(silent)
-        threading.Timer(0.3, signal.pthread_kill, (threading.main_thread().ident, signal.SIGINT)).start()
-        begun = time.monotonic()
+        cache, served = peers.cache("tests", ttl=60), fast("stats")["frames_in"]
+
+        def interrupt():
+            until(lambda: fast("stats")["frames_in"] > served)
+            time.sleep(0.3)
+            signal.pthread_kill(threading.main_thread().ident, signal.SIGINT)
+
         with pytest.raises(KeyboardInterrupt):
-            peers.cache("tests", ttl=60).get_many(keys)
-        assert time.monotonic() - begun < 0.9
+            threading.Thread(target=interrupt).start()
+            cache.get_many(keys)
+        assert len(peers.members()) == 3, "it waited until the owner was declared dead"
         os.kill(silent.pid, signal.SIGCONT)     # or closing would wait for it
 
 
@@ -148,7 +155,7 @@ def test_without_descriptors_an_event_loop_waits_for_nobody(fleet, peer_env):
     fleet(1)
 
     async def ask():
-        async with peerage.Peers.from_env(peer_env(PEER_TIMEOUT=9)) as peers:
+        async with peerage.Peers.from_env(peer_env(PEER_TIMEOUT=60)) as peers:
             while sum(m.owns and not m.joining for m in peers.members()) < 2:
                 await asyncio.sleep(0.05)
             cache = peers.cache("tests", ttl=60)
@@ -160,7 +167,7 @@ def test_without_descriptors_an_event_loop_waits_for_nobody(fleet, peer_env):
                 assert await cache.aget_many([f"none{n}" for n in range(20)]) == {}
             finally:
                 resource.setrlimit(resource.RLIMIT_NOFILE, limits)
-            assert time.monotonic() - begun < 1
+            assert time.monotonic() - begun < 6, "it waited for a part of PEER_TIMEOUT"
 
     asyncio.run(ask())
 

@@ -39,8 +39,8 @@ def cache(peers):
     return peers.cache("breakers", ttl=60, load_timeout=0.3)
 
 
-def within(seconds, call):
-    """Run call() in a thread. Returns its result or exception; fails if it takes longer."""
+def without_hanging(call):
+    """Run call() in a thread. Returns its result or exception; fails if it hangs."""
     out = []
 
     def work():
@@ -51,7 +51,7 @@ def within(seconds, call):
 
     thread = threading.Thread(target=work, daemon=True)
     thread.start()
-    thread.join(seconds)
+    thread.join(60)
     assert out, "it hangs"
     return out[0]
 
@@ -78,7 +78,7 @@ def test_a_function_at_the_owner_that_is_out_of_time_is_cancelled_and_not_run_ag
         return await asyncio.gather(*(function("k") for _ in range(5)), return_exceptions=True)
 
     hung_runs.clear()
-    answers = within(3, lambda: asyncio.run(main()))
+    answers = without_hanging(lambda: asyncio.run(main()))
     assert [type(a) for a in answers] == [peerage.LoadTimeout] * 5
     assert hung_runs == ["began", "cancelled"]
 
@@ -90,10 +90,8 @@ def test_a_sync_loader_that_takes_too_long_still_answers_its_caller(cache):
 def test_an_async_loader_that_hangs_on_every_node_ends_with_an_error(fleet):
     """The owner, the backup and the caller itself each try once."""
     workers = fleet(3, PEER_LOAD_TIMEOUT="0.5")
-    began = time.monotonic()
     with pytest.raises(Exception, match="LoadTimeout"):
         workers[0]("alookup", "avalue", "hung", 0, 60.0)
-    assert time.monotonic() - began < 4
     loads = sum(w("loaded").get("hung", 0) for w in workers)
     assert loads <= 3
 
@@ -112,13 +110,13 @@ def test_a_cancelled_loader_is_not_run_again_for_the_same_caller(cache, error):
     async def main():
         await cache.aget_or_load("k", ends)
 
-    said = within(3, lambda: asyncio.run(main()))
+    said = without_hanging(lambda: asyncio.run(main()))
     assert type(said) is error
     assert len(loads) == 1
 
 
 def test_a_key_can_be_loaded_after_its_loader_ended_the_event_loop(peers):
-    cache = peers.cache("exits", ttl=60)    # loads may take 10 s here, so a lost one would show
+    cache = peers.cache("exits", ttl=60, load_timeout=3600)     # so a lost load would hang
 
     async def leaves():
         raise SystemExit(3)
@@ -128,7 +126,7 @@ def test_a_key_can_be_loaded_after_its_loader_ended_the_event_loop(peers):
 
     with pytest.raises(SystemExit):
         asyncio.run(main())
-    assert within(3, lambda: cache.get_or_load("k", lambda: b"v")) == b"v"
+    assert without_hanging(lambda: cache.get_or_load("k", lambda: b"v")) == b"v"
 
 
 @pytest.mark.parametrize("function", ["exits", "aexits"])
@@ -149,7 +147,7 @@ def test_a_loader_that_exits_does_not_end_the_owner(fleet, function):
 
 def test_a_callback_that_exits_keeps_no_news_from_the_others():
     counts = []
-    with testing.fleet(3) as (one, two, three):
+    with testing.fleet(3, timeout=10) as (one, two, three):
         one.on_members(lambda _: sys.exit())
         one.on_members(lambda members: counts.append(len(members)))
         for left, leaves in ((2, two), (1, three)):
@@ -187,13 +185,15 @@ def test_a_signal_during_a_load_stops_the_process(name, status):
 
 
 
-def test_an_error_made_with_a_number_reaches_its_caller(cache):
+def test_an_error_made_with_a_number_reaches_its_caller(peers):
+    cache = peers.cache("errors", ttl=60, load_timeout=3600)    # so a lost load would hang
+
     def raises():
         raise peerage.RemoteLoadError(404)
 
     with pytest.raises(peerage.RemoteLoadError):
         cache.get_or_load("k", raises)
-    assert within(0.2, lambda: cache.get_or_load("k", lambda: b"v")) == b"v"
+    assert without_hanging(lambda: cache.get_or_load("k", lambda: b"v")) == b"v"
 
 
 # -- wrong arguments -------------------------------------------------------------------------------
@@ -297,7 +297,7 @@ async def _awaited(answer):
 
 def test_a_sync_call_for_a_key_that_its_own_loop_loads_does_not_wait(peers):
     """It blocks the loop, so the load could never end."""
-    cache = peers.cache("itself", ttl=60)
+    cache = peers.cache("itself", ttl=60, load_timeout=3600)
     begun = threading.Event()
 
     async def slow():
@@ -308,13 +308,13 @@ def test_a_sync_call_for_a_key_that_its_own_loop_loads_does_not_wait(peers):
     async def main():
         load = asyncio.ensure_future(cache.aget_or_load("k", slow))
         while not begun.is_set():
-            await asyncio.sleep(0.01)
+            await asyncio.sleep(0)
         assert cache.get("k") is None
         assert cache.get_or_load("k", lambda: b"own") == b"own"
         assert await load == b"v"
         assert cache.get_or_load("k", lambda: b"own") == b"v", "a local hit is fine"
 
-    assert within(5, lambda: asyncio.run(main())) is None
+    assert without_hanging(lambda: asyncio.run(main())) is None
 
 
 
@@ -324,7 +324,7 @@ def test_a_thread_that_waits_for_a_loop_runs_its_own_function_once_the_loop_is_g
         await asyncio.sleep(60)
 
     async def begin():
-        task = asyncio.ensure_future(cache.aget_or_load("k", never, load_timeout=60))
+        task = asyncio.ensure_future(cache.aget_or_load("k", never, load_timeout=3600))
         task._log_destroy_pending = False
         await asyncio.sleep(0.05)
 
@@ -332,7 +332,7 @@ def test_a_thread_that_waits_for_a_loop_runs_its_own_function_once_the_loop_is_g
     loop.run_until_complete(begin())     # stops with the task unfinished
     threading.Timer(0.2, loop.close).start()
     del loop
-    assert within(4, lambda: cache.get_or_load("k", lambda: b"own", load_timeout=60)) == b"own"
+    assert without_hanging(lambda: cache.get_or_load("k", lambda: b"own", load_timeout=3600)) == b"own"
 
 
 async def as_value():

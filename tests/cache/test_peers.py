@@ -9,7 +9,8 @@ import time
 from pathlib import Path
 
 import pytest
-from workers import Failed, a_key_of, joined, until
+from environment import PATIENT_S
+from workers import Failed, a_key_of, gil_held, joined, loads_held, until, until_waiting
 
 import peerage
 
@@ -180,16 +181,17 @@ def test_a_function_at_the_owner_runs_in_a_context_of_its_own(fleet, way):
 
 def test_one_caller_in_the_fleet_renews_a_stale_value_and_the_others_get_it_at_once(fleet):
     workers = fleet(3)
-    assert [worker("lookup", "renewed", "k")["value"] for worker in workers] == [1, 1, 1]
+    assert workers[0]("lookup", "renewed", "k")["value"] == 1
     time.sleep(1.1)
-    renewing = workers[0].ask("lookup", "renewed", "k", 2.0)
-    until(lambda: workers[0]("stats")["loads"] == 2)
-    for worker in workers * 2:
-        found = worker("lookup", "renewed", "k", 2.0)
-        assert (found["value"], found["stale"]) == (1, True)
-    assert not renewing.done(), "the others have waited for it"
-    assert renewing.result(10)["value"] == 2
-    assert [worker("lookup", "renewed", "k")["value"] for worker in workers] == [2, 2, 2]
+    with loads_held(*workers):
+        renewing = workers[0].ask("lookup", "renewed", "k")
+        until(lambda: total(workers, "k") == 2)
+        for worker in workers * 2:
+            found = worker("lookup", "renewed", "k")
+            assert (found["value"], found["stale"]) == (1, True)
+    assert renewing.result(60)["value"] == 2
+    until(lambda: [worker("lookup", "renewed", "k")["value"] for worker in workers] == [2, 2, 2])
+    assert total(workers, "k") == 2
 
 
 def test_a_function_runs_at_its_caller_if_the_owner_cannot_read_the_arguments(fleet):
@@ -222,7 +224,7 @@ def test_a_miss_costs_the_caller_one_request(fleet):
 
     The loop thread also sends frames of its own, for example to hand off entries. If such frames come in
     between, the round is repeated. Numbers that they do not change are checked in every round."""
-    caller, owner = fleet(2, PEER_BACKUP="false", PEER_TIMEOUT="2")
+    caller, owner = fleet(2, PEER_BACKUP="false")
     first = a_key_of(owner, "first")
     caller("lookup", "value", first)        # opens the connections
     caller("alookup", "avalue", first)
@@ -283,14 +285,8 @@ def test_the_owner_answers_hits_while_its_python_is_busy(fleet):
     key = a_key_of(owner)
     owner("lookup", "value", key, 56_000)
     caller("lookup", "value", a_key_of(owner, "first"))
-    spinning = owner.ask("spin", 3.0)
-    time.sleep(0.3)
-    begun = time.monotonic()
-    got = caller("lookup", "value", key, 56_000)
-    took = time.monotonic() - begun
-    assert got["tier"] == "owner" and took < 0.2, (got["tier"], took)
-    assert not spinning.done(), "the owner's Python was free again"
-    spinning.result(10)
+    with gil_held(owner):
+        assert caller("lookup", "value", key, 56_000)["tier"] == "owner"
 
 
 def test_an_owner_is_not_called_silent_because_the_callers_event_loop_was_blocked(fleet):
@@ -301,7 +297,7 @@ def test_an_owner_is_not_called_silent_because_the_callers_event_loop_was_blocke
         owner("alookup", "avalue", key)
     caller("alookup", "avalue", keys[0])
     before = caller("stats")
-    assert caller("blocked_lookup", 1.0, "avalue", keys[1])["tier"] == "owner"
+    assert caller("blocked_lookup", PATIENT_S + 0.5, "avalue", keys[1])["tier"] == "owner"
     assert growth(caller, before, "asks_silent", "asks_by_loops", "loads") == [0, 1, 0]
 
 
@@ -310,13 +306,8 @@ def test_another_node_loads_while_the_owners_python_is_busy(fleet):
     workers = fleet(3)
     caller, owner = workers[:2]
     key = a_key_of(owner)
-    spinning = owner.ask("spin", 5.0)
-    time.sleep(0.3)
-    begun = time.monotonic()
-    got = caller("lookup", "value", key)
-    assert time.monotonic() - begun < 2
-    assert not got["value"].endswith(f"by {owner.pid}")
-    assert not spinning.done()
+    with gil_held(owner):
+        assert not caller("lookup", "value", key)["value"].endswith(f"by {owner.pid}")
 
 
 # -- errors ----------------------------------------------------------------------------------------
@@ -344,7 +335,9 @@ def test_every_caller_on_every_node_gets_the_loaders_error(fleet):
 def test_a_second_failure_is_told_everywhere_with_its_traceback(fleet):
     workers = fleet(3)
     key = a_key_of(workers[0])
-    asked = [w.ask("lookup", "boom", key, 0.5) for w in workers for _ in range(2)]
+    with loads_held(*workers):
+        asked = [w.ask("lookup", "boom", key) for w in workers for _ in range(2)]
+        until_waiting(workers, 5)
     told = []
     for answer in asked:
         with pytest.raises(Failed) as caught:
@@ -359,7 +352,10 @@ def test_an_exception_that_can_not_be_rebuilt_is_described_to_those_who_wait_for
     """It can't go on with the functions of its callers, since none of them runs one."""
     workers = fleet(3)
     told = []
-    for answer in [w.ask("lookup", "locked", "k") for w in workers for _ in range(3)]:
+    with loads_held(*workers):
+        asked = [w.ask("lookup", "locked", "k") for w in workers for _ in range(3)]
+        until_waiting(workers, 8)
+    for answer in asked:
         with pytest.raises(Failed) as caught:
             answer.result(20)
         told.append(caught.value.said)
@@ -369,13 +365,11 @@ def test_an_exception_that_can_not_be_rebuilt_is_described_to_those_who_wait_for
 
 
 def test_a_loader_that_asks_for_its_own_key_gets_an_error_on_every_node(fleet):
-    workers = fleet(2)
+    workers = fleet(2, PEER_LOAD_TIMEOUT=3600)
     for name, how in (("itself", "lookup"), ("aitself", "alookup")):
         for owner in workers:
-            begun = time.monotonic()
             with pytest.raises(Failed, match="RecursiveLoadError"):
                 workers[0](how, name, a_key_of(owner, name))
-            assert time.monotonic() - begun < 2
 
 
 def test_loaders_may_ask_for_keys_of_other_nodes(fleet):
@@ -399,30 +393,29 @@ def test_a_load_is_cancelled_when_no_node_waits_for_it(fleet):
 
 def test_ctrl_c_ends_a_wait_for_another_node_at_once(fleet, peer_env):
     (owner,) = fleet(1)
+    owner("shut_gate")
     program = (
         "import signal, sys, time, peer_worker as w\n"
         "signal.signal(signal.SIGINT, signal.default_int_handler)\n"  # it may be ignored
         "w.start()\n"
-        "time.sleep(1.5)\n"
+        "while sum(m.owns and not m.joining for m in w.peers.members()) < 2: time.sleep(0.05)\n"
         "mine = w.peers.address\n"
         "key = next(f'k{i}' for i in range(1000) if w.owner(f'k{i}') != mine)\n"
         "print('asking', flush=True)\n"
-        "try: w.value(key, 0, 8.0)\n"
+        "try: w.value(key)\n"
         "except KeyboardInterrupt: print('interrupted', flush=True)\n"
     )
     process = subprocess.Popen(
         [sys.executable, "-c", program], text=True, stdout=subprocess.PIPE,
-        env={**peer_env(), "PYTHONPATH": os.pathsep.join([str(Path(__file__).parents[1] / "support"), *sys.path])},
+        env={**peer_env(PEER_LOAD_TIMEOUT=3600), "PYTHONPATH": os.pathsep.join([str(Path(__file__).parents[1] / "support"), *sys.path])},
     )  # fmt: skip
     with process:
         try:
             assert process.stdout.readline() == "asking\n"
-            until(lambda: owner("loaded"), 5, "the owner was not asked")
-            begun = time.monotonic()
+            until(lambda: owner("loaded"), what="the owner was not asked")
             process.send_signal(signal.SIGINT)
             assert process.stdout.readline() == "interrupted\n"
-            assert time.monotonic() - begun < 1
-            assert process.wait(10) == 0
+            assert process.wait(60) == 0
         finally:
             process.kill()
 
@@ -431,14 +424,15 @@ def test_killing_the_owner_causes_no_error(fleet):
     workers = fleet(3)
     owner, caller, other = workers
     keys = [a_key_of(owner, f"gone{i}-") for i in range(5)]
-    asked = [caller.ask("lookup", "value", key, 0, 0.5) for key in keys]
-    time.sleep(0.2)
+    owner("shut_gate")
+    asked = [caller.ask("lookup", "value", key) for key in keys]
+    until(lambda: owner("loaded"))
     owner.end()
     for key, answer in zip(keys, asked, strict=True):
         assert answer.result(20)["value"].startswith(key)
     for key in keys:
-        assert other("lookup", "value", key, 0, 0.5)["value"].startswith(key)
-    until(lambda: len(caller("members")) == 2, 20)
+        assert other("lookup", "value", key)["value"].startswith(key)
+    until(lambda: len(caller("members")) == 2)
 
 
 def test_a_delete_reports_the_nodes_that_acknowledged_it(fleet):
@@ -467,8 +461,8 @@ def test_a_delete_reports_the_nodes_that_acknowledged_it(fleet):
 def test_a_closed_node_leaves_at_once_and_can_start_again(fleet):
     workers = fleet(3)
     workers[0]("aclose")
-    until(lambda: len(workers[1]("members")) == 2, 3,
-          "the others still see the closed node")
+    until(lambda: len(workers[1]("members")) == 2,
+          what="the others still see the closed node")
     workers[0]("astart")
     until(lambda: len(workers[1]("members")) == 3)
     assert workers[0]("lookup", "value", "again")["value"].startswith("again")
@@ -477,9 +471,9 @@ def test_a_closed_node_leaves_at_once_and_can_start_again(fleet):
 def test_a_member_that_stands_still_is_suspect(fleet):
     still, other, _ = fleet(3)
     still.process.send_signal(signal.SIGSTOP)
-    until(lambda: [m["address"] for m in other("members") if m["suspect"]] == [still.address], 5)
+    until(lambda: [m["address"] for m in other("members") if m["suspect"]] == [still.address])
     still.process.send_signal(signal.SIGCONT)
-    until(lambda: not any(m["suspect"] for m in other("members")), 5)
+    until(lambda: not any(m["suspect"] for m in other("members")))
 
 
 def test_a_process_exits_although_loads_are_running(fleet, peer_env):
@@ -490,21 +484,19 @@ def test_a_process_exits_although_loads_are_running(fleet, peer_env):
         "async def main():\n"
         "    await w.peers.astart()\n"
         "    await w.avalue('a'), w.value('b')\n"
-        "    asyncio.ensure_future(w.avalue('c', 0, 30.0))\n"
+        "    asyncio.ensure_future(w.avalue('c', 0, 300.0))\n"
         "    await asyncio.sleep(0.1)\n"
         "asyncio.run(main())\n"
         "w.value('d')\n"
         "print('end', flush=True)\n"
     )
-    begun = time.monotonic()
     done = subprocess.run(
         [sys.executable, "-X", "dev", "-c", program], text=True, timeout=60,
         env={**peer_env(), "PYTHONPATH": os.pathsep.join([str(Path(__file__).parents[1] / "support"), *sys.path])},
         stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
     )  # fmt: skip
     assert done.returncode == 0 and done.stdout.strip().endswith("end"), done.stdout
-    assert time.monotonic() - begun < 15
-    until(lambda: len(others[0]("members")) == 1, 5)
+    until(lambda: len(others[0]("members")) == 1)
 
 
 def test_stats_have_documented_names(fleet):

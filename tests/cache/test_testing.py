@@ -80,7 +80,7 @@ def test_verify_finds_a_result_that_changes():
 
 @pytest.mark.moves_clock
 def test_a_fleet_shares_and_outlives_a_jump_of_the_clock():
-    with peerage.testing.fleet(3) as nodes:
+    with peerage.testing.fleet(3, timeout=10) as nodes:
         first, *others = (node.cache("pages", ttl="1h") for node in nodes)
         first.set("home", "hello")
         assert [cache.get("home") for cache in others] == ["hello", "hello"]

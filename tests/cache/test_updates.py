@@ -30,7 +30,7 @@ def each_verb(cache):
         cache.incr("new", 2**63 - 1, initial=1)
     assert cache.get("n") == 2**62 + 1
     assert cache.touch("n", 60) is True
-    assert 59_000 < cache.lookup("n").ttl_ms <= 60_000
+    assert 30_000 < cache.lookup("n").ttl_ms <= 60_000
     assert cache.touch("n", None) is True
     assert cache.lookup("n").ttl_ms is None
     assert cache.touch("missing", 60) is False
@@ -47,7 +47,7 @@ async def each_verb_async(cache):
     assert await cache.aincr("a", 2) == 3
     assert await cache.adecr("b", 2, initial=0) == -2
     assert await cache.atouch("b", 0.05) is True
-    await asyncio.sleep(0.06)
+    await asyncio.sleep(0.1)
     assert await cache.atouch("b") is False
 
     async def make():

@@ -1,6 +1,7 @@
 """Type checkers see through the decorator: they accept right calls and find wrong ones. The package itself is
 checked too."""
 
+import fcntl
 import json
 import re
 import subprocess
@@ -16,26 +17,35 @@ TYPED = Path(__file__).parent / "typed"
 pytestmark = pytest.mark.timeout(400)       # mypy reads all libraries that the package may use
 
 
-@pytest.fixture(scope="module")
-def cache(tmp_path_factory):
-    """Of mypy, for all tests together."""
-    return tmp_path_factory.mktemp("mypy")
+@pytest.fixture
+def cache():
+    """Of mypy, for all tests and processes together, one at a time: filling it takes most of their time."""
+    folder = ROOT / "build/mypy-tests"
+    folder.mkdir(parents=True, exist_ok=True)
+    with open(folder / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield folder
 
 
 def run(file, *command):
-    return subprocess.run(
-        [sys.executable, "-m", *command, file.name], cwd=file.parent, text=True, stdout=subprocess.PIPE).stdout
+    return subprocess.run([sys.executable, "-m", *command, file.name], cwd=file.parent, text=True, capture_output=True)
+
+
+def verdict(done, lines):
+    """The lines with errors, and the output. A checker that crashed, or failed for another file, has not passed."""
+    assert done.returncode == (1 if lines else 0), done.stdout + done.stderr
+    return lines, done.stdout
 
 
 def mypy(file, cache):
-    said = run(file, "mypy", "--strict", "--cache-dir", cache, "--no-error-summary")
-    return {int(number) for number in re.findall(rf"^{file.name}:(\d+): error", said, re.M)}, said
+    done = run(file, "mypy", "--strict", "--cache-dir", cache, "--no-error-summary")
+    return verdict(done, {int(number) for number in re.findall(rf"^{file.name}:(\d+): error", done.stdout, re.M)})
 
 
 def pyright(file, cache):
-    said = run(file, "pyright", "--outputjson", "--pythonpath", sys.executable)
-    found = [d for d in json.loads(said)["generalDiagnostics"] if d["severity"] == "error"]
-    return {d["range"]["start"]["line"] + 1 for d in found}, said
+    done = run(file, "pyright", "--outputjson", "--pythonpath", sys.executable)
+    found = [d for d in json.loads(done.stdout)["generalDiagnostics"] if d["severity"] == "error"]
+    return verdict(done, {d["range"]["start"]["line"] + 1 for d in found})
 
 
 @pytest.mark.parametrize("checker", [mypy, pyright])
@@ -59,5 +69,5 @@ def test_a_type_checker_accepts_the_guide(checker, cache, tmp_path):
 
 
 def test_the_package_itself_has_no_type_error(cache):
-    said = run(ROOT / "python/peerage", "mypy", "--strict", "--cache-dir", cache)
-    assert said.startswith("Success"), said
+    done = run(ROOT / "python/peerage", "mypy", "--strict", "--cache-dir", cache)
+    assert done.returncode == 0, done.stdout + done.stderr

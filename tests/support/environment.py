@@ -2,6 +2,9 @@
 
 import os
 
+# PEER_TIMEOUT of the tests' nodes. With the default, a node that waits for the CPU looks silent, and keys load twice.
+PATIENT_S = 2
+
 
 def clean_environment():
     return {

@@ -8,6 +8,7 @@ order, with the id of their command.
 import asyncio
 import contextlib
 import contextvars
+import ctypes
 import dataclasses
 import datetime
 import decimal
@@ -37,8 +38,16 @@ class Refused(Exception):
 
 
 def count(key):
+    """Count a load, and hold it while the gate is shut."""
+    number = loads[key] = loads.get(key, 0) + 1
+    gate.wait()
+    return number
+
+
+async def acount(key):
     loads[key] = loads.get(key, 0) + 1
-    return loads[key]
+    while not gate.is_set():
+        await asyncio.sleep(0.01)
 
 
 # -- what the application would write --------------------------------------------------------------
@@ -55,14 +64,13 @@ def plain(key, size=0, seconds=0.0):
 @cache.cached("{key}/{size}/{seconds}", channel="{key}", at_owner=True)
 def value(key, size=0, seconds=0.0):
     count(key)
-    gate.wait()
     time.sleep(seconds)
     return f"{key} by {os.getpid()}".encode() + b"." * size
 
 
-@cache.cached("{key}/{seconds}", channel="{key}", timeout=2, at_owner=True)
+@cache.cached("{key}/{seconds}", channel="{key}", timeout=20, at_owner=True)
 def hurried(key, seconds=0.0):
-    """Its callers have two seconds."""
+    """Its callers have a timeout."""
     count(key)
     time.sleep(seconds)
     return f"{key} by {os.getpid()}"
@@ -78,7 +86,7 @@ def numbered(key, seconds=0.0):
 
 @cache.cached("{key}/{size}/{seconds}", channel="{key}", at_owner=True)
 async def avalue(key, size=0, seconds=0.0):
-    count(key)
+    await acount(key)
     await asyncio.sleep(seconds)
     return f"{key} by {os.getpid()}".encode() + b"." * size
 
@@ -110,10 +118,9 @@ async def aboom(key, seconds=0.0):
     raise Refused(f"no {key}")
 
 
-@cache.cached("{key}", channel="{key}", ttl=2, early=0.8, at_owner=True)
+@cache.cached("{key}", channel="{key}", ttl=4, early=2.5, at_owner=True)
 def hot(key):
     count(key)
-    time.sleep(0.4)
     return f"{key}#{loads[key]} by {os.getpid()}"
 
 
@@ -130,11 +137,11 @@ def aging(key):
     return f"{key}#{loads[key]} by {os.getpid()}"
 
 
-@cache.cached("{key}", channel="{key}", ttl=1, stale=30, ignore=["seconds"])
-def renewed(key, seconds=0.0):
+@cache.cached("{key}", channel="{key}", ttl=1, stale=300)
+def renewed(key):
     """As `aging`, but it runs where it was called."""
-    time.sleep(seconds)
-    return count(key)
+    number = count(key)
+    return number if number == 1 else peerage.Loaded(number, ttl=300)
 
 
 of_caller = contextvars.ContextVar("of_caller", default=None)
@@ -178,7 +185,6 @@ class Locked(Exception):
 @cache.cached(at_owner=True)
 def locked(key):
     count(key)
-    time.sleep(0.3)
     raise Locked
 
 
@@ -188,7 +194,7 @@ def refused(key):
     raise Refused(f"no {key}")
 
 
-@cache.cached("{key}", channel="{key}", ttl=3, jitter=2.5)
+@cache.cached("{key}", channel="{key}", ttl=3000, jitter=2500)
 def uneven(key):
     count(key)
     return key
@@ -375,6 +381,14 @@ def hit(found):
     return {"value": value_, "tier": found.tier, "age_ms": found.age_ms, "stale": found.stale}
 
 
+def ttls_ms(name, keys):
+    """How long the result for each key lives from now on."""
+    function = FUNCTIONS[name]
+    for key in keys:
+        function(key)
+    return [function.lookup(key).ttl_ms for key in keys]
+
+
 def start():
     peers.start()
     return peers.address
@@ -554,7 +568,7 @@ async def aget_or_load(key, seconds=0.0, timeout=None):
     return await cache.aget_or_load(key, closure, timeout=timeout)
 
 
-async def cancelled(key, after=0.05, seconds=5.0):
+async def cancelled(key, after=0.05, seconds=60.0):
     """Ask on the event loop and give up after a while. Was the loader cancelled?"""
     told = []
 
@@ -584,7 +598,7 @@ async def callers(key, patience, seconds):
     """Ask for the key once for each timeout in `patience`, all at once. Return what each caller got."""
 
     async def closure():
-        count(key)
+        await acount(key)
         await asyncio.sleep(seconds)
         return f"{key} by {os.getpid()}"
 
@@ -779,14 +793,10 @@ def open_gate():
     gate.set()
 
 
-def spin(seconds):
-    """Hold the GIL, so that no other Python thread of this process runs."""
-    interval = sys.getswitchinterval()
-    sys.setswitchinterval(1000)
-    until = time.monotonic() + seconds
-    while time.monotonic() < until:
-        pass
-    sys.setswitchinterval(interval)
+def hold_gil(fifo):
+    """Until the test closes the FIFO: the write does not fit into it, and PyDLL keeps the GIL during a call."""
+    with open(fifo, "wb") as file:
+        ctypes.PyDLL(None).write(file.fileno(), bytes(1 << 21), 1 << 21)
 
 
 def fork(name, *args):

@@ -27,7 +27,7 @@ class RedisServer:
                  "--dir", str(self.folder), *self.arguments],
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=os.environ | self.env,
             )  # fmt: skip
-        end = time.monotonic() + 10
+        end = time.monotonic() + 60
         while True:
             try:
                 socket.create_connection(("127.0.0.1", self.port), 1).close()

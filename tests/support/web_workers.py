@@ -28,7 +28,7 @@ class Site:
         spawn([sys.executable, "-m", "gunicorn", "-w", "4", "-k", kind, "-b", f"127.0.0.1:{self.port}",
                "-c", "python:peerage.integrations.gunicorn", application],
               env=env | {"PYTHONPATH": os.pathsep.join([str(SUPPORT), *filter(None, sys.path)])})  # fmt: skip
-        until(lambda: self.count_joined() >= 12, 40, "the workers did not meet")
+        until(lambda: self.count_joined() >= 12, what="the workers did not meet")
 
     def count_joined(self):
         """Of several answers, from whatever worker, those that know all four."""

@@ -1,6 +1,7 @@
 """Worker processes for tests. They get their commands as lines of JSON (see peer_worker.py)."""
 
 import concurrent.futures
+import contextlib
 import json
 import os
 import signal
@@ -12,6 +13,7 @@ from pathlib import Path
 
 TESTS = Path(__file__).parent
 COMMAND = [sys.executable, "-c", "import peer_worker; peer_worker.main()"]
+DEADLINE_S = 60     # only a hang reaches it, however busy the machine is
 
 
 class Failed(Exception):
@@ -61,7 +63,7 @@ class Worker:
         return future
 
     def __call__(self, do, *args, **kwargs):
-        return self.ask(do, *args, **kwargs).result(30)
+        return self.ask(do, *args, **kwargs).result(DEADLINE_S)
 
     def end(self):
         self.process.kill()
@@ -74,7 +76,7 @@ class Worker:
             pass    # the worker did not read everything
 
 
-def until(condition, seconds=15.0, what="it did not come true"):
+def until(condition, seconds=DEADLINE_S, what="it did not come true"):
     """Wait until the condition is true. Returns its value."""
     end = time.monotonic() + seconds
     while True:
@@ -91,10 +93,41 @@ def stop(worker):
     tasks = Path(f"/proc/{worker.pid}/task")
     until(lambda: all(
         stat.read_text().rpartition(")")[2].split()[0] == "T" for stat in tasks.glob("*/stat")
-    ), 5, "it was not stopped")  # fmt: skip
+    ), what="it was not stopped")  # fmt: skip
 
 
-def joined(workers, seconds=15.0):
+@contextlib.contextmanager
+def gil_held(worker):
+    """During the block, no Python code of the worker runs. Its native threads go on."""
+    path = worker.log.with_suffix(".fifo")
+    os.mkfifo(path)
+    holding = worker.ask("hold_gil", str(path))
+    with open(path, "rb", buffering=0) as fifo:
+        fifo.read(1)
+        yield
+    holding.result(DEADLINE_S)
+    path.unlink()
+
+
+@contextlib.contextmanager
+def loads_held(*workers):
+    """During the block, the cached functions of these workers begin, but don't return."""
+    for worker in workers:
+        worker("shut_gate")
+    yield
+    for worker in workers:
+        worker("open_gate")
+
+
+def until_waiting(nodes, count):
+    """Wait until `count` callers have joined a running load, at these workers or Peers together."""
+    def waiting():
+        return sum((node("stats") if isinstance(node, Worker) else node.stats())["loads_joined"] for node in nodes)
+
+    until(lambda: waiting() >= count, what="too few callers wait for the load")
+
+
+def joined(workers, seconds=DEADLINE_S):
     """Wait until all workers have joined and see each other."""
 
     def see():
