@@ -6,6 +6,8 @@
 
 #include "core/base/memory.h"
 
+#define RETRANSMIT_MS 15000u    /* a frame that a partition delays for longer is lost */
+
 void *fleet_grow(void *at, size_t count, size_t size)
 {
     if (count & (count - 1))
@@ -25,29 +27,34 @@ static bool earlier(const struct event *a, const struct event *b)
 
 void fleet_post(struct fleet *f, uint64_t after_ms, const struct event *e)
 {
-    f->events = fleet_grow(f->events, f->event_count, sizeof *e);
+    struct event *fresh = malloc(sizeof *fresh);
+
+    if (!fresh)
+        abort();
+    f->events = fleet_grow(f->events, f->event_count, sizeof(struct event *));
     size_t i = f->event_count++;
-    struct event fresh = *e;
-    fresh.due_ms = f->now_ms + after_ms;
-    fresh.order = f->order++;
-    for (; i > 0 && earlier(&fresh, &f->events[(i - 1) / 2]); i = (i - 1) / 2)
+    *fresh = *e;
+    fresh->due_ms = f->now_ms + after_ms;
+    fresh->order = f->order++;
+    for (; i > 0 && earlier(fresh, f->events[(i - 1) / 2]); i = (i - 1) / 2)
         f->events[i] = f->events[(i - 1) / 2];
     f->events[i] = fresh;
 }
 
 static struct event pop(struct fleet *f)
 {
-    struct event first = f->events[0], last = f->events[--f->event_count];
+    struct event *top = f->events[0], *last = f->events[--f->event_count], first = *top;
     size_t i = 0;
 
     for (size_t child; (child = 2 * i + 1) < f->event_count; i = child) {
-        if (child + 1 < f->event_count && earlier(&f->events[child + 1], &f->events[child]))
+        if (child + 1 < f->event_count && earlier(f->events[child + 1], f->events[child]))
             child++;
-        if (!earlier(&f->events[child], &last))
+        if (!earlier(f->events[child], last))
             break;
         f->events[i] = f->events[child];
     }
     f->events[i] = last;
+    free(top);
     return first;
 }
 
@@ -69,7 +76,15 @@ struct cache *fleet_cache(struct fleet *f, unsigned i)
     return node_cache(f->stations[i].node);
 }
 
-static void make_node(struct fleet *f, unsigned i)
+static void free_station(struct station *at)
+{
+    for (size_t j = 0; j < at->held_count; j++)
+        drop_frame(&at->held[j].frame);
+    free(at->held);
+    node_free(at->node);
+}
+
+void fleet_make_node(struct fleet *f, unsigned i, const struct swim_config *swim)
 {
     struct station *at = &f->stations[i];
     struct node_config config = {
@@ -81,16 +96,16 @@ static void make_node(struct fleet *f, unsigned i)
             .backup = f->config.backup,
         },
         .seed = prng_next(&f->prng),
-        .node_id = ++f->last_node_id,
-        .wall_ms = fleet_wall_ms(f) + i * f->config.skew_ms,
+        .peers = swim != NULL,
+        .node_id = swim ? swim->node_id : ++f->last_node_id,
+        .wall_ms = fleet_wall_ms(f) + at->skew_ms,
     };
 
-    memset(at, 0, sizeof *at);
-    addr_parse("10.0.0.1", &at->addr);
-    at->addr.ip[15] = (uint8_t)(1 + i);
-    at->addr.port = 7946;
-    at->node_id = f->last_node_id;
-    at->started_ms = f->now_ms;
+    if (swim)
+        config.swim = *swim;
+    free_station(at);
+    *at = (struct station){.addr = at->addr, .skew_ms = at->skew_ms, .node_id = config.node_id,
+                           .started_ms = f->now_ms};
     if (node_new(&at->node, &config, f->now_ms) != 0)
         abort();
     cache_register(node_cache(at->node), span_text("registered"), false);
@@ -98,17 +113,23 @@ static void make_node(struct fleet *f, unsigned i)
 
 struct node *fleet_node(struct fleet *f, unsigned i) { return f->stations[i].node; }
 
-void fleet_apply(struct fleet *f, unsigned i, struct effects *fx);
+void fleet_tell_members(struct fleet *f, unsigned i, struct member_list *list)
+{
+    struct effects fx;
+
+    effects_init(&fx);
+    node_set_members(f->stations[i].node, list, f->now_ms, &fx);
+    fleet_apply(f, i, &fx);
+    effects_deinit(&fx);
+}
 
 static void set_members(struct fleet *f, unsigned i, uint32_t members, uint32_t joining,
                       bool swapped)
 {
     struct member_list *v = member_list_new(FLEET_NODES_MAX);
-    struct effects fx;
 
     if (!v)
         abort();
-    effects_init(&fx);
     v->epoch = ++f->epoch;
     v->phase = f->draining >> i & 1  ? PHASE_DRAINING
                : joining >> i & 1 ? PHASE_JOINING
@@ -128,9 +149,7 @@ static void set_members(struct fleet *f, unsigned i, uint32_t members, uint32_t 
         }
     }
     member_list_finish(v);
-    node_set_members(f->stations[i].node, v, f->now_ms, &fx);
-    fleet_apply(f, i, &fx);
-    effects_deinit(&fx);
+    fleet_tell_members(f, i, v);
 }
 
 void fleet_set_members(struct fleet *f, unsigned i, uint32_t members, uint32_t joining)
@@ -157,7 +176,7 @@ bool fleet_handed_off(struct fleet *f, unsigned i)
     return cache_handed_off(fleet_cache(f, i)) && node_updates_handed_off(f->stations[i].node);
 }
 
-struct fleet *fleet_new(const struct fleet_config *config)
+struct fleet *fleet_new_empty(const struct fleet_config *config)
 {
     struct fleet *f = calloc(1, sizeof *f);
 
@@ -166,8 +185,21 @@ struct fleet *fleet_new(const struct fleet_config *config)
     f->config = *config;
     f->now_ms = 1000000;
     prng_seed(&f->prng, config->seed);
-    for (unsigned i = 0; i < config->nodes; i++)
-        make_node(f, i);
+    return f;
+}
+
+struct fleet *fleet_new(const struct fleet_config *config)
+{
+    struct fleet *f = fleet_new_empty(config);
+
+    for (unsigned i = 0; i < config->nodes; i++) {
+        struct station *at = &f->stations[i];
+        addr_parse("10.0.0.1", &at->addr);
+        at->addr.ip[15] = (uint8_t)(1 + i);
+        at->addr.port = 7946;
+        at->skew_ms = i * config->skew_ms;
+        fleet_make_node(f, i, NULL);
+    }
     fleet_set_all_members(f, (1u << config->nodes) - 1);
     /* Nodes ask former owners only after a change of the members. */
     f->now_ms += 10000000;
@@ -176,6 +208,8 @@ struct fleet *fleet_new(const struct fleet_config *config)
 
 void fleet_free(struct fleet *f)
 {
+    fleet_gossip_free(f);
+    fleet_retransmit(f);
     while (f->event_count) {
         struct event e = pop(f);
         drop_frame(&e.frame);
@@ -186,17 +220,14 @@ void fleet_free(struct fleet *f)
         bundle_unref(f->callers[i]->gathered);
         free(f->callers[i]);
     }
-    for (unsigned i = 0; i < f->config.nodes; i++) {
-        for (size_t j = 0; j < f->stations[i].held_count; j++)
-            drop_frame(&f->stations[i].held[j].frame);
-        free(f->stations[i].held);
-        node_free(f->stations[i].node);
-    }
+    for (unsigned i = 0; i < f->config.nodes; i++)
+        free_station(&f->stations[i]);
     for (size_t i = 0; i < f->changer_count; i++) {
         answer_deinit(&f->changers[i]->waiter.answer);
         free(f->changers[i]);
     }
     free(f->events);
+    free(f->delayed);
     free(f->conns);
     free(f->callers);
     free(f->changers);
@@ -226,6 +257,13 @@ bool fleet_reaches(const struct fleet *f, const struct sim_connection *c)
 {
     const struct station *to = &f->stations[c->to];
     return !to->dead && to->node_id == c->to_id && !c->closed;
+}
+
+/* Across a partition, a refusal is lost like everything else. */
+bool fleet_refuses(const struct fleet *f, const struct sim_connection *c)
+{
+    return !fleet_reaches(f, c) && !fleet_is_cut(f, c->from, c->to) &&
+           !fleet_is_cut(f, c->to, c->from);
 }
 
 /* The same for all frames between two nodes, so that none overtakes another. */
@@ -262,20 +300,33 @@ void fleet_transmit(struct fleet *f, uint64_t conn, const struct message *m,
     effects_deinit(&fx);
 }
 
-/* Effects. */
-
-static struct caller *caller_of(struct fleet *f, const struct waiter *w)
+static bool meets_partition(struct fleet *f, const struct event *e)
 {
-    for (size_t i = 0; i < f->caller_count; i++) {
-        if (&f->callers[i]->waiter == w)
-            return f->callers[i];
-    }
-    return NULL;
+    if (e->kind != EVENT_REQUEST && e->kind != EVENT_REPLY && e->kind != EVENT_HUNG_UP)
+        return false;
+    const struct sim_connection *c = fleet_conn(f, e->conn);
+    return fleet_is_cut(f, e->kind == EVENT_REPLY ? c->to : c->from, e->node);
 }
+
+/* As TCP does, unless the sender has reset the connection. */
+void fleet_retransmit(struct fleet *f)
+{
+    for (size_t k = 0; k < f->delayed_count; k++) {
+        struct event *e = &f->delayed[k];
+        const struct sim_connection *c = fleet_conn(f, e->conn);
+        if (f->now_ms - e->due_ms > RETRANSMIT_MS || (c->closed && c->changes))
+            drop_frame(&e->frame);
+        else
+            fleet_post(f, 0, e);
+    }
+    f->delayed_count = 0;
+}
+
+/* Effects. */
 
 static void completed(struct fleet *f, struct waiter *w)
 {
-    struct caller *a = caller_of(f, w);
+    struct caller *a = w->client;
 
     list_remove(&w->link);
     if (a) {
@@ -284,20 +335,7 @@ static void completed(struct fleet *f, struct waiter *w)
         fleet_settle(f, a, &answer);
         return;
     }
-    struct changer *c = CONTAINER_OF(w, struct changer, waiter);
-    struct node_report report;
-    if (c->updates) {
-        c->updated.said = w->answer.outcome == OUTCOME_VALUE
-                              ? node_update_result(blob_span(w->answer.blob), &c->updated.sum)
-                              : -1;
-        c->updated.done = true;
-        return;
-    }
-    c->result.done = true;
-    if (w->answer.blob && node_report_read(blob_span(w->answer.blob), &report)) {
-        c->result.acknowledged = report.acknowledged_count;
-        c->result.unreached = report.unreached_count;
-    }
+    fleet_written(f, w);
 }
 
 /* The caller stops waiting for its answer, and tells the other node. */
@@ -332,7 +370,7 @@ static void call(struct fleet *f, unsigned i, struct effect *e)
     c->call_id = e->call_id;
     c->changes = message_is_change(&e->message);
     e->message.request_id = 1;
-    if (!fleet_reaches(f, c)) {
+    if (fleet_refuses(f, c)) {
         failed.kind = EVENT_CLOSED;
         fleet_post(f, f->config.latency_ms, &failed);
         return;
@@ -390,6 +428,7 @@ void fleet_apply(struct fleet *f, unsigned i, struct effects *fx)
     }
     while (!list_empty(&done))
         completed(f, CONTAINER_OF(done.next, struct waiter, link));
+    fleet_trace_store(f, i);
     blob_free_all(store_take_dropped(cache_store(fleet_cache(f, i))));
 }
 
@@ -414,7 +453,8 @@ static void reply(struct fleet *f, struct event *e, bool closed, struct effects 
     }
     if (c->closed)
         return;
-    if (!m || (m->kind != MESSAGE_ACCEPTED && m->kind != MESSAGE_WORKING))
+    if (!m || (m->kind != MESSAGE_ACCEPTED && m->kind != MESSAGE_WORKING &&
+               !(m->flags & MESSAGE_MORE)))
         c->closed = true;
     struct node *n = f->stations[c->from].node;
     if (node_call_is_counter(c->call_id))
@@ -433,10 +473,13 @@ static void give_up(struct fleet *f, struct event *e, struct effects *fx)
     reply(f, e, true, fx);
     if (late.closed || !late.changes)
         return;
-    for (size_t id = 1; id <= count; id++) {
+    while (f->calls_ended < count &&
+           (f->conns[f->calls_ended].closed || !f->conns[f->calls_ended].call_id))
+        f->calls_ended++;
+    for (size_t id = f->calls_ended + 1; id <= count; id++) {
         const struct sim_connection *c = fleet_conn(f, id);
         struct event behind = {.conn = id};
-        if (c->from == late.from && c->to_id == late.to_id && c->call_id)
+        if (c->from_id == late.from_id && c->to_id == late.to_id && c->call_id)
             reply(f, &behind, true, fx);
     }
 }
@@ -542,6 +585,7 @@ static void happen(struct fleet *f, struct event *e)
         at->held[at->held_count++] = *e;
         return;
     }
+    fleet_trace_event(f, e);
     effects_init(&fx);
     switch (e->kind) {
     case EVENT_REQUEST:
@@ -552,6 +596,9 @@ static void happen(struct fleet *f, struct event *e)
         break;
     case EVENT_CLOSED:
         reply(f, e, true, &fx);
+        break;
+    case EVENT_HUNG_UP:
+        node_closed(at->node, e->conn, f->now_ms, &fx);
         break;
     case EVENT_DEADLINE:
         deadline(f, e, &fx);
@@ -571,30 +618,51 @@ static void happen(struct fleet *f, struct event *e)
     effects_deinit(&fx);
 }
 
+static void arrive(struct fleet *f, struct event *e)
+{
+    if (!meets_partition(f, e)) {
+        happen(f, e);
+        return;
+    }
+    f->delayed = fleet_grow(f->delayed, f->delayed_count, sizeof *e);
+    f->delayed[f->delayed_count++] = *e;
+}
+
+/* Returns when node i is due next. */
+static uint64_t tick(struct fleet *f, unsigned i)
+{
+    struct station *at = &f->stations[i];
+    struct effects fx;
+
+    if (at->dead || at->silent)
+        return NEVER_MS;
+    if (node_due_ms(at->node) <= f->now_ms) {
+        effects_init(&fx);
+        node_tick(at->node, f->now_ms, fleet_wall_ms(f) + at->skew_ms, &fx);
+        fleet_apply(f, i, &fx);
+        effects_deinit(&fx);
+    }
+    return max_u64(node_due_ms(at->node), f->now_ms + 1);
+}
+
 void fleet_run(struct fleet *f, uint32_t ms)
 {
     uint64_t end_ms = f->now_ms + ms;
 
-    while (f->now_ms <= end_ms) {
-        while (f->event_count && f->events[0].due_ms <= f->now_ms) {
+    for (;;) {
+        uint64_t next_ms = fleet_gossip_tick(f);
+        while (f->event_count && f->events[0]->due_ms <= f->now_ms) {
             struct event e = pop(f);
-            happen(f, &e);
+            arrive(f, &e);
         }
-        for (unsigned i = 0; i < f->config.nodes; i++) {
-            struct effects fx;
-            if (!lives(f, i) || f->stations[i].silent ||
-                node_due_ms(f->stations[i].node) > f->now_ms)
-                continue;
-            effects_init(&fx);
-            node_tick(f->stations[i].node, f->now_ms, fleet_wall_ms(f), &fx);
-            fleet_apply(f, i, &fx);
-            effects_deinit(&fx);
-        }
-        if (f->event_count && f->events[0].due_ms <= f->now_ms)
-            continue;
-        f->now_ms++;
+        for (unsigned i = 0; i < f->config.nodes; i++)
+            next_ms = min_u64(next_ms, tick(f, i));
+        if (f->event_count)
+            next_ms = min_u64(next_ms, f->events[0]->due_ms);
+        if (next_ms > end_ms && f->now_ms == end_ms)
+            return;
+        f->now_ms = max_u64(f->now_ms, min_u64(next_ms, end_ms));
     }
-    f->now_ms = end_ms;
 }
 
 /* Faults. */
@@ -611,14 +679,12 @@ void fleet_kill(struct fleet *f, unsigned i)
         if (c->closed)
             continue;
         if (c->to_id == node_id && c->from_id != node_id) {
-            fleet_post(f, f->config.latency_ms, &e);
-        } else if (c->from_id == node_id && fleet_reaches(f, c)) {
-            struct effects fx;
-            effects_init(&fx);
+            if (!fleet_is_cut(f, i, c->from))
+                fleet_post(f, latency_ms(f, i, c->from), &e);
+        } else if (c->from_id == node_id) {
             c->closed = true;
-            node_closed(f->stations[c->to].node, id, f->now_ms, &fx);
-            fleet_apply(f, c->to, &fx);
-            effects_deinit(&fx);
+            arrive(f, &(struct event){.kind = EVENT_HUNG_UP, .conn = id, .node = c->to,
+                                      .node_id = c->to_id, .due_ms = f->now_ms});
         }
     }
     for (size_t k = 0; k < f->caller_count; k++) {
@@ -634,12 +700,8 @@ void fleet_kill(struct fleet *f, unsigned i)
 void fleet_start(struct fleet *f, unsigned i)
 {
     assert(f->stations[i].dead);
-    for (size_t j = 0; j < f->stations[i].held_count; j++)
-        drop_frame(&f->stations[i].held[j].frame);
-    free(f->stations[i].held);
-    node_free(f->stations[i].node);
     f->draining &= ~(1u << i);
-    make_node(f, i);
+    fleet_make_node(f, i, NULL);
 }
 
 void fleet_silence(struct fleet *f, unsigned i, bool silent)
@@ -708,6 +770,8 @@ unsigned fleet_rank(struct fleet *f, const char *key, unsigned rank)
     return nodes[order[rank]];
 }
 
+size_t fleet_requests(const struct fleet *f) { return f->conn_count; }
+
 unsigned fleet_loads(const struct fleet *f, const char *key)
 {
     return fleet_loads_of((struct fleet *)f, key)->begun;
@@ -718,7 +782,7 @@ unsigned fleet_loads_ended(const struct fleet *f, const char *key)
     return fleet_loads_of((struct fleet *)f, key)->ended;
 }
 
-static bool find(struct fleet *f, unsigned i, const char *key, struct store_hit *hit)
+bool fleet_find(struct fleet *f, unsigned i, const char *key, struct store_hit *hit)
 {
     return store_get(cache_store(fleet_cache(f, i)), span_text(key), f->now_ms, false, hit);
 }
@@ -726,19 +790,19 @@ static bool find(struct fleet *f, unsigned i, const char *key, struct store_hit 
 bool fleet_holds(struct fleet *f, unsigned i, const char *key)
 {
     struct store_hit hit;
-    return find(f, i, key, &hit);
+    return fleet_find(f, i, key, &hit);
 }
 
 bool fleet_holds_copy(struct fleet *f, unsigned i, const char *key)
 {
     struct store_hit hit;
-    return find(f, i, key, &hit) && hit.is_copy;
+    return fleet_find(f, i, key, &hit) && hit.is_copy;
 }
 
 bool fleet_holds_value(struct fleet *f, unsigned i, const char *key, const char *value)
 {
     struct store_hit hit;
-    return find(f, i, key, &hit) && span_equal(hit.bytes, span_text(value));
+    return fleet_find(f, i, key, &hit) && span_equal(hit.bytes, span_text(value));
 }
 
 const struct cache_stats *fleet_stats(struct fleet *f, unsigned i)

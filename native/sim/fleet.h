@@ -1,12 +1,14 @@
 /* A few whole nodes on simulated time. The test sets their member lists, asks for keys, and lets
  * nodes die, fall silent or get stuck. Then it checks how each question ended, and when and how
  * often each key was loaded. The network only delays. The same seed gives the same run.
+ * fleet_gossip.h adds real membership, hosts and partitions.
  */
 #ifndef PEERAGE_SIM_FLEET_H
 #define PEERAGE_SIM_FLEET_H
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include "core/node/counter_exchange.h"
 #include "core/node/node.h"
@@ -22,6 +24,7 @@ struct fleet_config {
     uint32_t skew_ms;           /* node i's wall clock is ahead by i times this */
     uint32_t timeout_ms, load_timeout_ms;
     bool backup;
+    uint32_t horizon_ms, broken_rules;      /* as in node_config */
     uint64_t seed;
 };
 
@@ -38,6 +41,7 @@ struct fleet_ask {
     enum outcome outcome;
     enum tier tier;
     uint64_t asked_ms, done_ms;
+    uint64_t load_began_ms;     /* 0: this caller ran no function */
     char value[64];
 };
 
@@ -83,11 +87,30 @@ const struct fleet_ask *fleet_ask(struct fleet *, unsigned i, const char *key, u
                                   uint32_t ttl_ms, uint32_t stale_ms);
 /* The caller gives up (as a cancelled task does). */
 void fleet_leave(struct fleet *, const struct fleet_ask *);
-/* Ask node i to delete the key, or to set it. */
+
+enum fleet_verb { FLEET_SET, FLEET_DELETE, FLEET_ADD, FLEET_INCR, FLEET_TOUCH, FLEET_DELETE_CHANNEL,
+                  FLEET_MARK };
+
+struct fleet_write {
+    enum fleet_verb verb;
+    const char *key;            /* or the channel, or the tag */
+    const char *text;           /* the value, */
+    int64_t number;             /* or else this one, unless it is 0 */
+    int64_t amount;
+    uint32_t ttl_ms;
+};
+
 struct fleet_change {
     bool done;
+    int said;                   /* enum update_said; of a delete, whether there was a value.
+                                   -1: nobody knows whether it has run */
+    int64_t sum;
     unsigned acknowledged, unreached;       /* nodes */
+    uint64_t done_ms;
 };
+
+/* Node i writes; the result lives as long as the fleet. The functions below are short for it. */
+const struct fleet_change *fleet_write(struct fleet *, unsigned i, const struct fleet_write *);
 const struct fleet_change *fleet_delete(struct fleet *, unsigned i, const char *key);
 const struct fleet_change *fleet_delete_channel(struct fleet *, unsigned i, const char *channel);
 /* Mark a tag. The key up to `=` is one, too. The values of "pages=a+t" have the tag "t". */
@@ -96,19 +119,20 @@ const struct fleet_change *fleet_set(struct fleet *, unsigned i, const char *key
                                      const char *value, uint32_t ttl_ms);
 
 /* Node i updates the key atomically. An ADD or INCR brings `first`, unless it is 0. */
-struct fleet_update {
-    bool done;                  /* with `said` -1: nobody knows whether it has run */
-    int said;
-    int64_t sum;
-};
-const struct fleet_update *fleet_update(struct fleet *, unsigned i, const char *key,
+const struct fleet_change *fleet_update(struct fleet *, unsigned i, const char *key,
                                         enum update_verb, int64_t amount, int64_t first,
                                         uint32_t ttl_ms);
 
+/* The number in a value; 0 if it is text. */
+int64_t fleet_number(struct span value);
+
+/* How many requests all nodes have sent. */
+size_t fleet_requests(const struct fleet *);
 /* How many loads of the key began, and how many ended. */
 unsigned fleet_loads(const struct fleet *, const char *key);
 unsigned fleet_loads_ended(const struct fleet *, const char *key);
 /* Does node i's store hold the key now? */
+bool fleet_find(struct fleet *, unsigned i, const char *key, struct store_hit *);
 bool fleet_holds(struct fleet *, unsigned i, const char *key);
 /* And does it go first if memory is full? */
 bool fleet_holds_copy(struct fleet *, unsigned i, const char *key);
@@ -116,5 +140,7 @@ bool fleet_holds_copy(struct fleet *, unsigned i, const char *key);
 bool fleet_holds_value(struct fleet *, unsigned i, const char *key, const char *value);
 const struct cache_stats *fleet_stats(struct fleet *, unsigned i);
 size_t fleet_flights(struct fleet *, unsigned i);
+/* From now on, print what happens to this key. Borrows it. */
+void fleet_trace(struct fleet *, const char *key, FILE *);
 
 #endif

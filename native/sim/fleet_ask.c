@@ -67,6 +67,7 @@ void fleet_load_by(struct fleet *f, struct caller *a, uint64_t load_id)
 
     if (!a->permitted)
         a->load_id = load_id;
+    a->result.load_began_ms = f->now_ms;
     fleet_start_load(f, a->node, load_id, a, ask->key, ask->ttl_ms, ask->stale_ms);
 }
 
@@ -116,7 +117,7 @@ static void send_question(struct fleet *f, struct caller *a)
     a->sent_ms = f->now_ms;
     bundle_unref(a->gathered);
     a->gathered = NULL;
-    if (fleet_reaches(f, fleet_conn(f, a->conn))) {
+    if (!fleet_refuses(f, fleet_conn(f, a->conn))) {
         fleet_transmit(f, a->conn, &m, NULL);
     } else {
         struct event e = {.kind = EVENT_CLOSED, .conn = a->conn, .node = a->node,
@@ -247,93 +248,6 @@ void fleet_leave(struct fleet *f, const struct fleet_ask *ask)
     cache_leave(fleet_cache(f, a->node), &a->waiter, &fx);
     fleet_apply(f, a->node, &fx);
     effects_deinit(&fx);
-}
-
-static struct changer *new_changer(struct fleet *f)
-{
-    struct changer *c = calloc(1, sizeof *c);
-
-    f->changers = fleet_grow(f->changers, f->changer_count, sizeof(struct changer *));
-    if (!c)
-        abort();
-    f->changers[f->changer_count++] = c;
-    return c;
-}
-
-static const struct fleet_change *change(struct fleet *f, unsigned i, const struct message *name,
-                                         bool by_channel, const struct loaded *item)
-{
-    struct changer *c = new_changer(f);
-    struct effects fx;
-
-    effects_init(&fx);
-    node_change(f->stations[i].node, name, by_channel, item, &c->waiter, f->now_ms, &fx);
-    fleet_apply(f, i, &fx);
-    effects_deinit(&fx);
-    return &c->result;
-}
-
-static struct message name_of(const char *key)
-{
-    struct span channel = fleet_channel(key);
-
-    return (struct message){.key = span_text(key),
-                            .channel = channel.bytes == strlen(key) ? SPAN_NONE : channel};
-}
-
-const struct fleet_change *fleet_delete(struct fleet *f, unsigned i, const char *key)
-{
-    struct message name = name_of(key);
-    return change(f, i, &name, false, NULL);
-}
-
-const struct fleet_change *fleet_set(struct fleet *f, unsigned i, const char *key,
-                                     const char *value, uint32_t ttl_ms)
-{
-    struct message name = name_of(key);
-    struct loaded item = {.key = name.key, .blob = blob_copy(span_text(value)), .ttl_ms = ttl_ms,
-                          .tags = fleet_tags(f, key)};
-    const struct fleet_change *c;
-
-    if (!item.blob)
-        abort();
-    c = change(f, i, &name, false, &item);
-    blob_unref(item.blob);
-    return c;
-}
-
-const struct fleet_update *fleet_update(struct fleet *f, unsigned i, const char *key,
-                                        enum update_verb verb, int64_t amount, int64_t first,
-                                        uint32_t ttl_ms)
-{
-    struct changer *c = new_changer(f);
-    struct message name = name_of(key);
-    /* A small number as the Python package packs it. */
-    struct blob *number = blob_copy(span_of((uint8_t[]){4, (uint8_t)(2 * first)}, 2));
-    struct update u = {.verb = verb, .amount = amount,
-                       .item = {.blob = first ? number : NULL, .value_type = VALUE_PLAIN,
-                                .ttl_ms = ttl_ms}};
-    struct effects fx;
-
-    c->updates = true;
-    effects_init(&fx);
-    node_update(f->stations[i].node, &name, &u, &c->waiter, f->now_ms, &fx);
-    fleet_apply(f, i, &fx);
-    effects_deinit(&fx);
-    blob_unref(number);
-    return &c->updated;
-}
-
-const struct fleet_change *fleet_delete_channel(struct fleet *f, unsigned i, const char *channel)
-{
-    struct message name = {.key = span_text(channel)};
-    return change(f, i, &name, true, NULL);
-}
-
-const struct fleet_change *fleet_mark(struct fleet *f, unsigned i, const char *tag)
-{
-    struct message name = {.key = span_text(tag), .channel = MARKS_CHANNEL};
-    return change(f, i, &name, true, NULL);
 }
 
 void fleet_reply(struct fleet *f, struct caller *a, struct event *e, struct effects *fx)

@@ -1,4 +1,4 @@
-/* Shared by fleet.c (the network, the nodes) and fleet_ask.c (the callers). */
+/* Shared by the fleet_*.c files. */
 #ifndef PEERAGE_SIM_FLEET_STATE_H
 #define PEERAGE_SIM_FLEET_STATE_H
 
@@ -9,6 +9,7 @@ enum event_kind {
     EVENT_REQUEST,      /* a frame reaches the server of a connection */
     EVENT_REPLY,        /* a frame reaches its client */
     EVENT_CLOSED,       /* the client learns that its connection is closed, or was refused */
+    EVENT_HUNG_UP,      /* the server learns that its client has ended */
     EVENT_DEADLINE,     /* of a connection's call, or of a caller's question */
     EVENT_TAKE,         /* Python starts registered loads */
     EVENT_INNER,        /* a loader asks for another key */
@@ -22,6 +23,7 @@ struct sim_connection {
     unsigned from, to;
     uint64_t from_id, to_id;        /* node ids: they change with a restart */
     bool closed;
+    bool requested, traced;
     uint64_t call_id;               /* a call of the node `from`, */
     bool changes;                   /* which is a set or delete */
     struct caller *caller;            /* or a question of its caller */
@@ -62,7 +64,6 @@ struct caller {
 
 struct changer {
     struct fleet_change result;
-    struct fleet_update updated;
     bool updates;
     struct waiter waiter;
 };
@@ -76,9 +77,11 @@ struct station {
     struct node *node;
     struct addr addr;
     uint64_t node_id, started_ms;
+    uint32_t skew_ms;               /* its wall clock is ahead by this */
     bool dead, silent, stuck;
     struct event *held;             /* events while it was silent */
     size_t held_count;
+    char traced_state[64];
 };
 
 struct fleet {
@@ -86,10 +89,14 @@ struct fleet {
     struct prng prng;
     uint64_t now_ms, order;
     struct station stations[FLEET_NODES_MAX];
-    struct event *events;           /* a heap by (due_ms, order) */
+    struct fleet_gossip *gossip;    /* NULL: the test sets the member lists */
+    struct event *delayed;          /* frames that wait for a partition to heal */
+    size_t delayed_count;
+    struct event **events;          /* a heap by (due_ms, order) */
     size_t event_count, event_room;
     struct sim_connection *conns;       /* id - 1 */
     size_t conn_count;
+    size_t calls_ended;             /* none of so many first connections has an open call */
     struct caller **callers;
     size_t caller_count;
     struct changer **changers;
@@ -99,6 +106,8 @@ struct fleet {
     struct nesting nestings[8];
     unsigned nesting_count;
     uint64_t last_node_id;
+    const char *traced_key;
+    FILE *trace;
     bool loads_fail;
     uint32_t draining;              /* bit i: node i */
     uint64_t epoch;                 /* of the last member list */
@@ -106,14 +115,33 @@ struct fleet {
 
 /* fleet.c: the network and the nodes */
 void *fleet_grow(void *at, size_t count, size_t size);
+struct fleet *fleet_new_empty(const struct fleet_config *);
+/* A new node in the place of station i's. `swim` NULL: without membership. */
+void fleet_make_node(struct fleet *, unsigned i, const struct swim_config *swim);
+void fleet_tell_members(struct fleet *, unsigned i, struct member_list *);
+void fleet_retransmit(struct fleet *);
 void fleet_post(struct fleet *, uint64_t after_ms, const struct event *);
 struct cache *fleet_cache(struct fleet *, unsigned i);
 uint64_t fleet_connect(struct fleet *, unsigned from, const struct addr *to, uint64_t node_id);
 struct sim_connection *fleet_conn(struct fleet *, uint64_t id);
 bool fleet_reaches(const struct fleet *, const struct sim_connection *);
+bool fleet_refuses(const struct fleet *, const struct sim_connection *);
 void fleet_transmit(struct fleet *, uint64_t conn, const struct message *, struct blob *value);
 struct tags fleet_tags(struct fleet *, const char *key);
 void fleet_apply(struct fleet *, unsigned i, struct effects *);
+
+/* fleet_gossip.c: membership. Each is fine for a fleet without it. */
+bool fleet_is_cut(const struct fleet *, unsigned from, unsigned to);
+/* Do what is due now. Returns when there is more. */
+uint64_t fleet_gossip_tick(struct fleet *);
+void fleet_gossip_free(struct fleet *);
+
+/* fleet_trace.c */
+void fleet_trace_event(struct fleet *, const struct event *);
+void fleet_trace_store(struct fleet *, unsigned i);
+
+/* fleet_write.c */
+void fleet_written(struct fleet *, struct waiter *);
 
 /* fleet_ask.c: the callers */
 struct key_loads *fleet_loads_of(struct fleet *, const char *key);

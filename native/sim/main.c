@@ -4,6 +4,7 @@
 #include "sim/bus_chaos.h"
 #include "sim/check.h"
 #include "sim/figures.h"
+#include "sim/write_chaos.h"
 
 #include <getopt.h>
 #include <stdlib.h>
@@ -12,6 +13,11 @@ static const char usage[] =
     "peerage-sim [--seed S] [--seeds M]                 chaos, calm and mutations, M seeds each\n"
     "peerage-sim --chaos|--calm|--mutations [--seed S] [--seeds M] [--trace]\n"
     "peerage-sim --bus [--seed S] [--seeds M]           messages between nodes that fail\n"
+    "peerage-sim --writes --seeds M [--seed S]          the promises about writes, under faults\n"
+    "peerage-sim --writes --seed S [--trace]            one seed, with the offending key's history\n"
+    "            [--fault NAME]      only this kind of fault\n"
+    "            [--broken BITS]     without these rules of replication\n"
+    "peerage-sim --history < FILE                       the same checks of a recorded history\n"
     "peerage-sim --nodes N [--hosts H] [--crash K] [--loss P] [--seconds S] [--seeds M] [--json]\n"
     "            [--latency MS]      one way between hosts, and a tenth of it as jitter\n"
     "            [--vanish]          the hosts of crashed nodes are gone, too\n"
@@ -115,7 +121,8 @@ static bool bus(uint64_t seed, uint64_t seeds)
 int main(int argc, char **argv)
 {
     enum { NODES = 256, HOSTS, CRASH, LOSS, SECONDS, SEED, SEEDS, JSON, JOIN, STALL, RUN, DEAF,
-           LATENCY, PARTITION, CHAOS, CALM, MUTATIONS, TRACE, HOST_DOWN, VANISH, BUS };
+           LATENCY, PARTITION, CHAOS, CALM, MUTATIONS, TRACE, HOST_DOWN, VANISH, BUS,
+           WRITES, FAULT, BROKEN, HISTORY };
     static const struct option options[] = {
         {"nodes", 1, NULL, NODES}, {"hosts", 1, NULL, HOSTS}, {"crash", 1, NULL, CRASH},
         {"loss", 1, NULL, LOSS}, {"seconds", 1, NULL, SECONDS}, {"seed", 1, NULL, SEED},
@@ -124,9 +131,12 @@ int main(int argc, char **argv)
         {"latency", 1, NULL, LATENCY}, {"partition", 1, NULL, PARTITION},
         {"chaos", 0, NULL, CHAOS}, {"calm", 0, NULL, CALM},
         {"mutations", 0, NULL, MUTATIONS}, {"trace", 0, NULL, TRACE},
+        {"writes", 0, NULL, WRITES}, {"fault", 1, NULL, FAULT}, {"broken", 1, NULL, BROKEN},
+        {"history", 0, NULL, HISTORY},
         {"bus", 0, NULL, BUS}, {"host-down", 0, NULL, HOST_DOWN}, {"vanish", 0, NULL, VANISH}, {NULL, 0, NULL, 0},
     };
     struct scenario c = {.hosts = 1, .seconds = 60, .seed = 1};
+    struct write_options writes = {.out = stdout};
     int what = 0, option;
     bool json = false;
     FILE *trace = NULL;
@@ -154,9 +164,17 @@ int main(int argc, char **argv)
         case HOST_DOWN: c.host_down = true; break;
         case VANISH: c.vanish = true; break;
         case TRACE: trace = stdout; break;
-        case CHAOS: case CALM: case MUTATIONS: case BUS: what = option; break;
+        case CHAOS: case CALM: case MUTATIONS: case BUS: case WRITES: what = option; break;
+        case FAULT: writes.fault = optarg; break;
+        case BROKEN: writes.broken_rules = (uint32_t)number; break;
+        case HISTORY: return history_check_file(stdin, stdout) ? 0 : 1;
         default: fputs(usage, stderr); return 2;
         }
+    }
+    if (what == WRITES) {
+        writes.explains = c.seeds <= 1;
+        writes.traces = trace != NULL;
+        return write_chaos(c.seed, max_u64(c.seeds, 1), &writes) ? 0 : 1;
     }
     if (c.nodes > 0) {
         struct figures f;

@@ -127,7 +127,8 @@ void sim_deinit(struct sim *sim)
 {
     sim_check_end(sim);
     for (uint32_t k = 0; k < sim->count; k++) {
-        swim_free(sim->nodes[k].swim);
+        if (!sim->embedder.ctx)
+            swim_free(sim->nodes[k].swim);
         drop_inbox(&sim->nodes[k]);
     }
     for (size_t k = 0; k < sim->heap_count; k++) {
@@ -181,7 +182,7 @@ bool sim_is_up(const struct sim *sim, uint32_t node)
 
 /* The network. */
 
-static bool is_cut(const struct sim *sim, uint32_t from, uint32_t to)
+bool sim_is_cut(const struct sim *sim, uint32_t from, uint32_t to)
 {
     const struct sim_node *a = &sim->nodes[from], *b = &sim->nodes[to];
     if (a->mute || b->deaf || a->side != b->side)
@@ -213,7 +214,7 @@ static void send_packet(struct sim *sim, uint32_t from, const struct swim_effect
         copies++;
     sim->counts.duplicated += copies - 1;
     for (; copies > 0; copies--) {
-        if (is_cut(sim, from, to)
+        if (sim_is_cut(sim, from, to)
             || (sim->net.loss > 0 && prng_unit(&sim->prng) < sim->net.loss)) {
             sim->counts.lost++;
             continue;
@@ -243,14 +244,14 @@ static bool tcp_reaches(const struct sim *sim, uint32_t from, const struct sim_t
     uint32_t to = node_at(sim, &t->addr);
     return to != SIM_NOBODY && sim_is_up(sim, to) && sim->nodes[to].id == t->id
         && sim->nodes[to].label == sim->nodes[from].label
-        && !is_cut(sim, from, to) && !is_cut(sim, to, from);
+        && !sim_is_cut(sim, from, to) && !sim_is_cut(sim, to, from);
 }
 
 /* Its host answers, but nobody listens at the port. */
 static bool tcp_refuses(const struct sim *sim, uint32_t from, const struct sim_tcp *t)
 {
     return t->peer != SIM_NOBODY && !sim_is_up(sim, t->peer) && !sim->nodes[t->peer].vanished
-        && !is_cut(sim, from, t->peer) && !is_cut(sim, t->peer, from);
+        && !sim_is_cut(sim, from, t->peer) && !sim_is_cut(sim, t->peer, from);
 }
 
 static void dial(struct sim *sim, uint32_t from, const struct swim_effect *e, uint8_t kind)
@@ -361,7 +362,10 @@ static void carry_out(struct sim *sim, uint32_t node, const struct swim_from *fr
             break;
         }
     }
+    uint32_t news = sim->out.news;
     swim_out_reset(&sim->out);
+    if (sim->embedder.ctx)
+        sim->embedder.stepped(sim->embedder.ctx, node, news);
     arm(sim, node);
 }
 
@@ -383,7 +387,9 @@ void sim_start(struct sim *sim, uint32_t node, const uint32_t *seeds, size_t see
         .speaks_min = 1, .speaks_max = 1, .payload_bytes_max = sim->payload_bytes_max,
         .seed = prng_next(&sim->prng), .params = sim->params,
     };
-    if (swim_new(&n->swim, &config, sim_now_ms(sim)) < 0)
+    if (sim->embedder.ctx)
+        n->swim = sim->embedder.start(sim->embedder.ctx, node, &config);
+    else if (swim_new(&n->swim, &config, sim_now_ms(sim)) < 0)
         abort();
     struct addr range[SIM_PORTS];
     for (uint32_t p = 0; p < SIM_PORTS; p++)
@@ -403,7 +409,8 @@ static void stop(struct sim *sim, uint32_t node)
 {
     struct sim_node *n = &sim->nodes[node];
     swim_stats(n->swim, &n->last);
-    swim_free(n->swim);
+    if (!sim->embedder.ctx)
+        swim_free(n->swim);
     n->swim = NULL;
     n->life++;
     drop_inbox(n);
@@ -423,7 +430,7 @@ static bool watches(const struct sim *sim, uint32_t node, uint32_t other)
     size_t count = sim_is_up(sim, node) ? swim_watched(sim->nodes[node].swim, watched) : 0;
     for (size_t k = 0; k < count; k++) {
         if (watched[k]->node_id == sim->nodes[other].id)
-            return !is_cut(sim, node, other) && !is_cut(sim, other, node);
+            return !sim_is_cut(sim, node, other) && !sim_is_cut(sim, other, node);
     }
     return false;
 }
@@ -443,6 +450,12 @@ void sim_crash(struct sim *sim, uint32_t node)
         t->peer = node;
         push(sim, sim->now_us + round_trip_us(sim, k, node) * 3 / 2, SIM_CLOSED, k, t);
     }
+}
+
+void sim_drain(struct sim *sim, uint32_t node)
+{
+    swim_set_flags(sim->nodes[node].swim, sim_now_ms(sim), SWIM_DRAINING, SWIM_DRAINING, &sim->out);
+    carry_out(sim, node, NULL, 0);
 }
 
 void sim_leave(struct sim *sim, uint32_t node)

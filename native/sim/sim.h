@@ -89,6 +89,13 @@ struct sim;
 /* Called with every log effect, for measurements. */
 typedef void sim_watch(struct sim *, uint32_t node, const struct swim_effect *, void *ctx);
 
+/* For membership that is part of a whole node (fleet_gossip.c), which makes and frees it. */
+struct sim_embedder {
+    struct swim *(*start)(void *ctx, uint32_t node, const struct swim_config *);
+    void (*stepped)(void *ctx, uint32_t node, uint32_t news);
+    void *ctx;                          /* NULL: membership runs alone */
+};
+
 struct sim {
     uint64_t seed;
     uint64_t now_us;
@@ -109,6 +116,7 @@ struct sim {
 
     struct swim_out out;
     struct sim_counts counts;
+    struct sim_embedder embedder;
     sim_watch *watch;
     void *watch_ctx;
     FILE *trace;                        /* NULL: silent */
@@ -130,6 +138,7 @@ uint32_t sim_add(struct sim *, uint32_t host, uint32_t port);
 void sim_start(struct sim *, uint32_t node, const uint32_t *seeds, size_t seed_count);
 void sim_crash(struct sim *, uint32_t node);       /* its process ends without a word */
 void sim_vanish(struct sim *, uint32_t node);      /* the same, but its host is gone as well */
+void sim_drain(struct sim *, uint32_t node);
 void sim_leave(struct sim *, uint32_t node);
 void sim_stall(struct sim *, uint32_t node, uint64_t for_ms);
 void sim_stall_host(struct sim *, uint32_t host, uint64_t for_ms);
@@ -143,6 +152,7 @@ void sim_run(struct sim *, uint64_t for_ms);        /* stops early at a failed c
 bool sim_step(struct sim *);                        /* one event; false: none left, or failed */
 
 bool sim_is_up(const struct sim *, uint32_t node);
+bool sim_is_cut(const struct sim *, uint32_t from, uint32_t to);
 uint64_t sim_now_ms(const struct sim *);
 
 /* Does each node that runs list exactly the running nodes of its label, with their ids, and is it

@@ -24,7 +24,7 @@ static const struct fleet_config usual = {
 
 static int64_t now_at(struct fleet *f, unsigned i, const char *key)
 {
-    const struct fleet_update *u = fleet_update(f, i, key, UPDATE_INCR, 0, 0, TTL);
+    const struct fleet_change *u = fleet_update(f, i, key, UPDATE_INCR, 0, 0, TTL);
 
     fleet_run(f, 12000);
     assert_true(u->done);
@@ -35,7 +35,7 @@ static void test_every_verb(void **state)
 {
     (void)state;
     struct fleet *f = fleet_new(&usual);
-    const struct fleet_update *u[6];
+    const struct fleet_change *u[6];
 
     u[0] = fleet_update(f, 0, "k", UPDATE_TOUCH, 0, 0, TTL);
     fleet_run(f, 50);
@@ -92,7 +92,7 @@ static void test_a_node_that_stood_in_for_the_backup_drops_its_copy(void **state
 
     for (unsigned round = 0; round < 4; round++) {
         fleet_silence(f, backup, round == 1);
-        const struct fleet_update *u = fleet_update(f, owner, "k", UPDATE_INCR, 1, 1, TTL);
+        const struct fleet_change *u = fleet_update(f, owner, "k", UPDATE_INCR, 1, 1, TTL);
         fleet_run(f, 1000);
         assert_true(u->done);
     }
@@ -113,7 +113,7 @@ struct run {
     bool left_out;                          /* the others take the silent one for dead */
     uint64_t next_ms;                       /* the next fault */
     uint64_t heard_ms;                      /* the last list was delivered */
-    const struct fleet_update *calls[CALLS_MAX], *adds[CALLS_MAX][3];
+    const struct fleet_change *calls[CALLS_MAX], *adds[CALLS_MAX][3];
     unsigned node[CALLS_MAX], lives[CALLS_MAX], count, add_count;
 };
 
@@ -406,7 +406,7 @@ static void test_many_busy_keys_move_to_a_new_backup(void **state)
     config.nodes = 2;
     struct fleet *f = fleet_new(&config);
     unsigned owner = fleet_rank(f, "c/", 0), backup = 1 - owner;
-    const struct fleet_update *calls[200];
+    const struct fleet_change *calls[200];
     char key[16];
 
     fleet_silence(f, backup, true);

@@ -1,0 +1,222 @@
+/* See fleet_gossip.h. This file stands in for shell/loop/membership.c. */
+#include "sim/fleet_gossip.h"
+
+#include <stdlib.h>
+
+#include "sim/fleet_state.h"
+#include "sim/sim.h"
+
+#define STALL_NOTICED_MS 2500u  /* as in shell/loop/loop.c */
+#define DRAIN_POLL_MS 2u
+#define SWEEP_EVERY_MS 1000u
+#define SWEEP_STEPS 64u
+
+struct fleet_gossip {
+    struct sim sim;
+    uint64_t sweep_ms;
+    uint32_t stalled, draining;
+    uint64_t stalled_ms[FLEET_NODES_MAX], wakes_ms[FLEET_NODES_MAX], leaves_ms[FLEET_NODES_MAX];
+};
+
+static struct swim *start_node(void *ctx, uint32_t i, const struct swim_config *config)
+{
+    fleet_make_node(ctx, i, config);
+    return node_swim(fleet_node(ctx, i));
+}
+
+static void take_news(void *ctx, uint32_t i, uint32_t news)
+{
+    struct fleet *f = ctx;
+    struct node *node = fleet_node(f, i);
+
+    if (news & SWIM_NEWS_SELF_DEAD)
+        cache_drop_all(node_cache(node));
+    if (news & (SWIM_NEWS_MEMBERS | SWIM_NEWS_PHASE))
+        fleet_tell_members(f, i, node_member_list(node));
+    else if (news & SWIM_NEWS_SUSPECTS)
+        node_mark_suspects(node);
+}
+
+struct fleet *fleet_on_hosts(const struct fleet_config *config, const unsigned *hosts, FILE *trace)
+{
+    struct fleet *f = fleet_new_empty(config);
+    uint32_t port = 0, skew_ms = 0;
+
+    f->gossip = calloc(1, sizeof *f->gossip);
+    if (!f->gossip)
+        abort();
+    struct sim *sim = &f->gossip->sim;
+    sim_init(sim, config->seed, FLEET_NODES_MAX + 1);
+    sim->now_us = f->now_ms * 1000;
+    sim->net.latency_us = config->latency_ms * 1000;
+    sim->embedder = (struct sim_embedder){start_node, take_news, f};
+    sim->trace = trace;
+    for (unsigned i = 0; i < config->nodes; i++) {
+        if (i == 0 || hosts[i] != hosts[i - 1]) {
+            port = 0;
+            skew_ms = (uint32_t)prng_below(&f->prng, config->skew_ms + 1);
+        }
+        sim_add(sim, 1 + hosts[i], port++);
+        sim->nodes[i].skew_ms = skew_ms;
+        f->stations[i] = (struct station){.addr = sim->nodes[i].addr, .skew_ms = skew_ms,
+                                          .dead = true};
+    }
+    return f;
+}
+
+void fleet_gossip_free(struct fleet *f)
+{
+    if (f->gossip)
+        sim_deinit(&f->gossip->sim);
+    free(f->gossip);
+}
+
+/* Faults. */
+
+void fleet_boot(struct fleet *f, uint32_t nodes)
+{
+    uint32_t seeds[FLEET_NODES_MAX];
+
+    for (unsigned i = 0; i < f->config.nodes; i++)
+        seeds[i] = i;
+    FLEET_EACH(i, nodes)
+        sim_start(&f->gossip->sim, i, seeds, f->config.nodes);
+}
+
+void fleet_shut_down(struct fleet *f, uint32_t nodes)
+{
+    f->gossip->draining |= nodes;
+    FLEET_EACH(i, nodes) {
+        f->gossip->leaves_ms[i] = f->now_ms + DRAIN_MS_MAX;
+        sim_drain(&f->gossip->sim, i);
+    }
+}
+
+static void end_nodes(struct fleet *f, uint32_t nodes, void (*how)(struct sim *, uint32_t))
+{
+    f->gossip->stalled &= ~nodes;
+    f->gossip->draining &= ~nodes;
+    FLEET_EACH(i, nodes) {
+        how(&f->gossip->sim, i);
+        fleet_kill(f, i);
+    }
+}
+
+void fleet_crash(struct fleet *f, uint32_t nodes) { end_nodes(f, nodes, sim_crash); }
+void fleet_vanish(struct fleet *f, uint32_t nodes) { end_nodes(f, nodes, sim_vanish); }
+
+void fleet_stall(struct fleet *f, uint32_t nodes, uint32_t ms)
+{
+    f->gossip->stalled |= nodes;
+    FLEET_EACH(i, nodes) {
+        f->gossip->stalled_ms[i] = f->now_ms;
+        f->gossip->wakes_ms[i] = f->now_ms + ms;
+        sim_stall(&f->gossip->sim, i, ms);
+        fleet_silence(f, i, true);
+    }
+}
+
+void fleet_cut(struct fleet *f, uint32_t from, uint32_t to)
+{
+    FLEET_EACH(i, from) {
+        FLEET_EACH(j, to)
+            sim_cut(&f->gossip->sim, i, j);
+    }
+}
+
+void fleet_heal(struct fleet *f)
+{
+    sim_mend(&f->gossip->sim);
+    fleet_retransmit(f);
+}
+
+bool fleet_is_cut(const struct fleet *f, unsigned from, unsigned to)
+{
+    if (!f->gossip)
+        return false;
+    const struct sim *sim = &f->gossip->sim;
+    return sim->nodes[from].vanished || sim_is_cut(sim, from, to);
+}
+
+/* Time. */
+
+static void wake(struct fleet *f, unsigned i)
+{
+    f->gossip->stalled &= ~(1u << i);
+    fleet_silence(f, i, false);
+    if (f->now_ms - f->gossip->stalled_ms[i] >= STALL_NOTICED_MS)
+        cache_drop_all(fleet_cache(f, i));
+}
+
+static void sweep(struct fleet *f)
+{
+    uint32_t awake = fleet_running(f) & ~f->gossip->stalled;
+
+    f->gossip->sweep_ms = f->now_ms + SWEEP_EVERY_MS;
+    FLEET_EACH(i, awake)
+        cache_sweep(fleet_cache(f, i), f->now_ms, SWEEP_STEPS);
+}
+
+uint64_t fleet_gossip_tick(struct fleet *f)
+{
+    struct fleet_gossip *g = f->gossip;
+    uint64_t last_us = f->now_ms * 1000 + 999;
+
+    if (!g)
+        return NEVER_MS;
+    FLEET_EACH(i, g->stalled) {
+        if (g->wakes_ms[i] <= f->now_ms)
+            wake(f, i);
+    }
+    while (g->sim.heap_count && g->sim.heap[0].at_us <= last_us) {
+        if (!sim_step(&g->sim))
+            abort();
+    }
+    g->sim.now_us = last_us;
+    FLEET_EACH(i, g->draining & ~g->stalled) {
+        if (g->leaves_ms[i] <= f->now_ms || (!fleet_flights(f, i) && fleet_handed_off(f, i)))
+            end_nodes(f, 1u << i, sim_leave);
+    }
+    if (g->sweep_ms <= f->now_ms)
+        sweep(f);
+    return min_u64(g->draining ? f->now_ms + DRAIN_POLL_MS : NEVER_MS,
+                   g->sim.heap_count ? g->sim.heap[0].at_us / 1000 : NEVER_MS);
+}
+
+/* Who is there. */
+
+uint32_t fleet_running(const struct fleet *f)
+{
+    uint32_t nodes = 0;
+
+    for (unsigned i = 0; i < f->config.nodes; i++)
+        nodes |= (uint32_t)!f->stations[i].dead << i;
+    return nodes;
+}
+
+uint32_t fleet_serving(struct fleet *f)
+{
+    uint32_t nodes = fleet_running(f) & ~f->gossip->stalled & ~f->gossip->draining;
+
+    FLEET_EACH(i, nodes) {
+        if (swim_phase(node_swim(fleet_node(f, i))) == SWIM_PHASE_DISCOVERING)
+            nodes &= ~(1u << i);
+    }
+    return nodes;
+}
+
+bool fleet_agrees(struct fleet *f, uint32_t nodes)
+{
+    FLEET_EACH(i, nodes) {
+        const struct swim *swim = node_swim(fleet_node(f, i));
+        if (swim_live(swim) != (size_t)__builtin_popcount(nodes))
+            return false;
+        FLEET_EACH(j, nodes) {
+            const struct member *m = swim_find(swim, &f->stations[j].addr);
+            if (!m || m->node_id != f->stations[j].node_id || m->state != SWIM_ALIVE ||
+                m->flags & (SWIM_JOINING | SWIM_DRAINING))
+                return false;
+        }
+    }
+    return true;
+}

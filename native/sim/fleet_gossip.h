@@ -1,0 +1,31 @@
+/* A fleet (fleet.h) whose nodes run real membership on the network of sim.h. They live on hosts,
+ * and a partition stops both their gossip and their connections. A set of nodes is a bit mask.
+ */
+#ifndef PEERAGE_SIM_FLEET_GOSSIP_H
+#define PEERAGE_SIM_FLEET_GOSSIP_H
+
+#include <stdio.h>
+
+#include "sim/fleet.h"
+
+#define FLEET_EACH(i, nodes) for (unsigned i = 0; (nodes) >> (i); (i)++) if ((nodes) >> (i) & 1)
+
+/* Node i is on hosts[i]; the numbers must not decrease, so that node 0 has the lowest address. No
+ * node runs yet. The hosts' clocks differ by up to skew_ms. `trace` gets membership's log. */
+struct fleet *fleet_on_hosts(const struct fleet_config *, const unsigned *hosts, FILE *trace);
+
+void fleet_boot(struct fleet *, uint32_t nodes);
+void fleet_shut_down(struct fleet *, uint32_t nodes);   /* they drain, then leave */
+void fleet_crash(struct fleet *, uint32_t nodes);
+void fleet_vanish(struct fleet *, uint32_t nodes);      /* with their host: nothing is refused */
+void fleet_stall(struct fleet *, uint32_t nodes, uint32_t ms);
+void fleet_cut(struct fleet *, uint32_t from, uint32_t to);     /* one way */
+void fleet_heal(struct fleet *);
+
+uint32_t fleet_running(const struct fleet *);
+/* The nodes whose application makes calls: started, and neither stalled nor shutting down. */
+uint32_t fleet_serving(struct fleet *);
+/* Does each of these nodes list exactly these, all of them ready and none suspected? */
+bool fleet_agrees(struct fleet *, uint32_t nodes);
+
+#endif

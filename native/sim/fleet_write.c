@@ -1,0 +1,126 @@
+/* Callers that write (see fleet.h). */
+#include "fleet_state.h"
+
+#include <stdlib.h>
+
+#define PACKED_INT 4u           /* the Python package's tag; a zigzag varint follows */
+
+static struct blob *pack_number(int64_t number)
+{
+    uint8_t bytes[11] = {PACKED_INT};
+    size_t count = 1;
+
+    assert(number > 0);
+    for (uint64_t rest = 2 * (uint64_t)number; rest; rest >>= 7)
+        bytes[count++] = (uint8_t)(rest > 127 ? rest | 128 : rest);
+    return blob_copy(span_of(bytes, count));
+}
+
+int64_t fleet_number(struct span value)
+{
+    uint64_t zigzag = 0;
+
+    if (value.bytes == 0 || value.at[0] != PACKED_INT)
+        return 0;
+    for (size_t k = value.bytes - 1; k > 0; k--)
+        zigzag = zigzag << 7 | (value.at[k] & 127u);
+    return (int64_t)(zigzag / 2);
+}
+
+static struct message name_of(const struct fleet_write *w)
+{
+    struct message name = {.key = span_text(w->key)};
+
+    if (w->verb == FLEET_MARK)
+        name.channel = MARKS_CHANNEL;
+    else if (strchr(w->key, '/'))
+        name.channel = fleet_channel(w->key);
+    return name;
+}
+
+static struct loaded item_of(struct fleet *f, const struct fleet_write *w)
+{
+    struct loaded item = {.key = span_text(w->key), .ttl_ms = w->ttl_ms,
+                          .tags = fleet_tags(f, w->key)};
+
+    if (w->text) {
+        item.blob = blob_copy(span_text(w->text));
+    } else if (w->number) {
+        item.blob = pack_number(w->number);
+        item.value_type = VALUE_PLAIN;
+    }
+    return item;
+}
+
+const struct fleet_change *fleet_write(struct fleet *f, unsigned i, const struct fleet_write *w)
+{
+    struct changer *c = calloc(1, sizeof *c);
+    struct message name = name_of(w);
+    struct loaded item = item_of(f, w);
+    struct effects fx;
+
+    if (!c)
+        abort();
+    f->changers = fleet_grow(f->changers, f->changer_count, sizeof(struct changer *));
+    f->changers[f->changer_count++] = c;
+    c->updates = w->verb >= FLEET_ADD && w->verb <= FLEET_TOUCH;
+    effects_init(&fx);
+    if (c->updates) {
+        struct update u = {(enum update_verb)(w->verb - FLEET_ADD + UPDATE_ADD), w->amount, item};
+        node_update(fleet_node(f, i), &name, &u, &c->waiter, f->now_ms, &fx);
+    } else {
+        node_change(fleet_node(f, i), &name, w->verb >= FLEET_DELETE_CHANNEL,
+                    item.blob ? &item : NULL, &c->waiter, f->now_ms, &fx);
+    }
+    fleet_apply(f, i, &fx);
+    effects_deinit(&fx);
+    blob_unref(item.blob);
+    return &c->result;
+}
+
+void fleet_written(struct fleet *f, struct waiter *w)
+{
+    struct changer *c = CONTAINER_OF(w, struct changer, waiter);
+    struct node_report report;
+
+    c->result = (struct fleet_change){.done = true, .done_ms = f->now_ms, .said = -1};
+    if (w->answer.outcome != OUTCOME_VALUE)
+        return;
+    if (c->updates) {
+        c->result.said = node_update_result(blob_span(w->answer.blob), &c->result.sum);
+    } else if (node_report_read(blob_span(w->answer.blob), &report)) {
+        c->result.said = report.existed;
+        c->result.acknowledged = report.acknowledged_count;
+        c->result.unreached = report.unreached_count;
+    }
+}
+
+const struct fleet_change *fleet_set(struct fleet *f, unsigned i, const char *key,
+                                     const char *value, uint32_t ttl_ms)
+{
+    return fleet_write(f, i, &(struct fleet_write){FLEET_SET, key, value, .ttl_ms = ttl_ms});
+}
+
+const struct fleet_change *fleet_delete(struct fleet *f, unsigned i, const char *key)
+{
+    return fleet_write(f, i, &(struct fleet_write){FLEET_DELETE, .key = key});
+}
+
+const struct fleet_change *fleet_delete_channel(struct fleet *f, unsigned i, const char *channel)
+{
+    return fleet_write(f, i, &(struct fleet_write){FLEET_DELETE_CHANNEL, .key = channel});
+}
+
+const struct fleet_change *fleet_mark(struct fleet *f, unsigned i, const char *tag)
+{
+    return fleet_write(f, i, &(struct fleet_write){FLEET_MARK, .key = tag});
+}
+
+const struct fleet_change *fleet_update(struct fleet *f, unsigned i, const char *key,
+                                        enum update_verb verb, int64_t amount, int64_t first,
+                                        uint32_t ttl_ms)
+{
+    enum fleet_verb same = (enum fleet_verb)(verb - UPDATE_ADD + FLEET_ADD);
+
+    return fleet_write(f, i, &(struct fleet_write){same, key, NULL, first, amount, ttl_ms});
+}

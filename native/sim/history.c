@@ -1,0 +1,283 @@
+/* See history.h. */
+#include "sim/history.h"
+
+#include <stdlib.h>
+
+#define EXPIRY_SLACK_MS 500u    /* a ttl travels as a duration, so each hop shifts the expiry */
+#define CLOCK_GRAIN_MS 2u
+#define IN_FLIGHT_MS 5000u      /* a write so shortly before a heal may cross it */
+
+static void *grow(void *at, size_t count, size_t size)
+{
+    void *grown = count & (count - 1) ? at : realloc(at, (count ? 2 * count : 1) * size);
+
+    if (!grown)
+        abort();
+    return grown;
+}
+
+void history_add(struct history *h, const struct op *op)
+{
+    h->ops = grow(h->ops, h->count, sizeof *op);
+    h->ops[h->count++] = *op;
+}
+
+struct fault_period *timeline_add(struct timeline *t)
+{
+    t->periods = grow(t->periods, t->count, sizeof *t->periods);
+    return memset(&t->periods[t->count++], 0, sizeof *t->periods);
+}
+
+/* Faults. */
+
+static const struct fault_period *worst_period(const struct timeline *t, uint64_t from_ms,
+                                               uint64_t until_ms)
+{
+    static const struct fault_period calm;
+    const struct fault_period *worst = &calm;
+
+    for (const struct fault_period *p = t->periods; p < t->periods + t->count; p++) {
+        if (p->begin_ms <= until_ms && from_ms < p->end_ms && p->level > worst->level)
+            worst = p;
+    }
+    return worst;
+}
+
+static bool is_on(const struct op *op, uint32_t nodes) { return nodes >> op->node & 1; }
+
+static bool is_apart(const struct op *op)
+{
+    const struct fault_period *p = op->period;
+    return p->apart_ms && op->begin_ms >= p->apart_ms && op->end_ms < p->healed_ms;
+}
+
+static bool share_a_side(const struct op *a, const struct op *b)
+{
+    const uint32_t *sides = a->period->sides;
+    return a->period == b->period && is_apart(a) && is_apart(b) &&
+           is_on(a, sides[0]) == is_on(b, sides[0]) && is_on(a, sides[1]) == is_on(b, sides[1]);
+}
+
+/* What a call says about the state before it, and what it leaves. */
+
+enum { NO_VALUE = 0, SOME_VALUE = 1, NOT_OBSERVED = 2 };       /* or a value */
+
+static bool is_atomic(const struct op *op) { return op->verb >= OP_ADD && op->verb <= OP_TOUCH; }
+
+static int64_t observed(const struct op *op)
+{
+    bool yes = op->result == RESULT_YES;
+
+    if (op->result == RESULT_UNKNOWN)
+        return NOT_OBSERVED;
+    switch (op->verb) {
+    case OP_GET:
+        return op->value;
+    case OP_LOAD:
+        return NO_VALUE;
+    case OP_ADD:
+        return yes ? NO_VALUE : SOME_VALUE;
+    case OP_INCR:
+        return yes && op->value % HISTORY_VALUE_STEP ? op->value - 1 : NO_VALUE;
+    case OP_TOUCH:
+        return yes ? SOME_VALUE : NO_VALUE;
+    case OP_DELETE:             /* after a failover, it may find its own work */
+        if (yes)
+            return SOME_VALUE;
+        return op->period->level == LEVEL_CALM ? NO_VALUE : NOT_OBSERVED;
+    default:
+        return NOT_OBSERVED;
+    }
+}
+
+static bool may_write(const struct op *op)
+{
+    return op->verb != OP_GET && !(is_atomic(op) && op->result == RESULT_NO);
+}
+
+static bool may_leave(const struct op *write, int64_t state, uint64_t by_ms)
+{
+    if (!may_write(write) || write->begin_ms > by_ms)
+        return false;
+    if (state == NO_VALUE && write->ttl_ms)
+        return write->begin_ms + write->ttl_ms <= by_ms + EXPIRY_SLACK_MS;
+    if (write->verb == OP_TOUCH)
+        return false;
+    if (write->verb == OP_INCR && write->result == RESULT_UNKNOWN)
+        return state > 0 && (state % HISTORY_VALUE_STEP || state == write->value);
+    if (state == NO_VALUE)      /* nobody promises to keep a loaded value */
+        return write->value <= 0;
+    return state == SOME_VALUE ? write->value != 0 : write->value == state;
+}
+
+/* The promises. */
+
+/* Must the write outlast the fault during which it was made? */
+static bool is_durable(const struct op *write)
+{
+    const struct fault_period *p = write->period;
+
+    if (is_on(write, p->may_empty))
+        return false;
+    /* Its replicas may both have been on the side that empties itself. */
+    if (p->may_empty && write->begin_ms <= p->begin_ms)
+        return false;
+    return write->confirmed || write->begin_ms > p->loss_ms || p->level == LEVEL_LOSS;
+}
+
+/* Must `reader` see this write, or a later one? */
+static bool binds(const struct op *write, const struct op *reader)
+{
+    if (write->end_ms >= reader->begin_ms || !may_write(write) ||
+        write->result == RESULT_UNKNOWN || write->verb == OP_LOAD || write->verb == OP_FORFEIT)
+        return false;
+    if (share_a_side(write, reader))
+        return true;
+    if (write->period != reader->period || reader->period->level == LEVEL_CALM)
+        return is_durable(write);
+    return is_durable(write) && reader->period->level < LEVEL_SPLIT && is_atomic(reader);
+}
+
+/* Must `later` win over `earlier`? */
+static bool outranks(const struct timeline *t, const struct op *later, const struct op *earlier)
+{
+    enum fault_level level = share_a_side(later, earlier) ? LEVEL_CALM : later->period->level;
+
+    /* Across a partition, these two may have changed a value that loses. */
+    if (level == LEVEL_SPLIT && later->verb == OP_TOUCH)
+        return false;
+    if (level == LEVEL_SPLIT && later->verb == OP_INCR &&
+        later->value / HISTORY_VALUE_STEP != earlier->value / HISTORY_VALUE_STEP)
+        return false;
+    return earlier->end_ms + (level >= LEVEL_STALL ? t->skew_ms + CLOCK_GRAIN_MS : 0) <
+           later->begin_ms;
+}
+
+struct inquiry {
+    const struct timeline *timeline;
+    struct op *first, *end;
+    const struct op *reader;
+};
+
+/* The write that hides `source` from the reader, or NULL. A touch hides only an expiry time. */
+static const struct op *superseder(const struct inquiry *q, const struct op *source, bool of_expiry)
+{
+    for (const struct op *op = source + 1; op < q->end; op++) {
+        if ((op->verb != OP_TOUCH || of_expiry) && binds(op, q->reader) &&
+            outranks(q->timeline, op, source))
+            return op;
+    }
+    return NULL;
+}
+
+static bool was_emptied(const struct op *source, const struct op *reader)
+{
+    const struct fault_period *p = source->period;
+    return p->must_empty && is_on(source, p->may_empty) && is_apart(source) &&
+           source->end_ms + IN_FLIGHT_MS < p->healed_ms && reader->begin_ms >= p->end_ms;
+}
+
+/* A fault may delay a frame, and with it the expiry of the value in it. */
+static bool has_expired(const struct inquiry *q, const struct op *source)
+{
+    if (worst_period(q->timeline, source->begin_ms, q->reader->end_ms)->level != LEVEL_CALM)
+        return false;
+    for (const struct op *op = q->first; op < q->end; op++) {
+        bool touches = op->verb == OP_TOUCH && op != q->reader && may_write(op) &&
+                       op->end_ms >= source->begin_ms;
+        if ((op == source || touches) && !superseder(q, op, true) &&
+            (!op->ttl_ms || op->end_ms + op->ttl_ms + EXPIRY_SLACK_MS >= q->reader->begin_ms))
+            return false;
+    }
+    return true;
+}
+
+/* Why can't the reader have its state from this source? */
+static struct violation objection(const struct inquiry *q, const struct op *source, int64_t state)
+{
+    const struct op *reader = q->reader, *later = superseder(q, source, state == NO_VALUE);
+
+    if (state == NO_VALUE)
+        return (struct violation){later ? "a value is missing" : NULL, reader, later};
+    if (later)
+        return (struct violation){later->value ? "an overwritten value is back"
+                                               : "a deleted value is back", reader, later};
+    if (was_emptied(source, reader))
+        return (struct violation){"the smaller side kept a value", reader, source};
+    return (struct violation){has_expired(q, source) ? "a value outlived its ttl" : NULL, reader,
+                              source};
+}
+
+/* `source` is the only one that the reader can have. */
+static struct violation consume(struct op *source, const struct op *reader)
+{
+    const struct op *rival = source->consumer;
+    bool consumes = reader->result == RESULT_YES && reader->period->level < LEVEL_SPLIT &&
+                    (reader->verb == OP_ADD || reader->verb == OP_INCR || reader->verb == OP_DELETE);
+
+    if (!consumes || !is_durable(reader) || source->verb == OP_LOAD || source->verb == OP_FORFEIT ||
+        source->verb == OP_MARK || source->ttl_ms)
+        return (struct violation){0};
+    source->consumer = reader;
+    return (struct violation){rival ? "two atomic changes found the same state" : NULL, reader, rival};
+}
+
+/* In a partition both replicas may be on another side, unless this side has written since. */
+static bool may_be_out_of_reach(const struct inquiry *q)
+{
+    if (q->reader->period->level != LEVEL_SPLIT)
+        return false;
+    for (const struct op *op = q->first; op < q->end; op++) {
+        if (share_a_side(op, q->reader) && binds(op, q->reader))
+            return false;
+    }
+    return true;
+}
+
+static struct violation check_op(const struct inquiry *q)
+{
+    const struct op *reader = q->reader;
+    struct violation found = {"a value that nobody wrote", reader, NULL};
+    int64_t state = observed(reader);
+    struct op *source = NULL;
+
+    if (state == NOT_OBSERVED || (state == NO_VALUE && may_be_out_of_reach(q)))
+        return (struct violation){0};
+    for (struct op *op = q->first; op < q->end; op++) {
+        if (op == reader || !may_leave(op, state, reader->end_ms))
+            continue;
+        struct violation against = objection(q, op, state);
+        if (against.what)
+            found = against;
+        else if (source)
+            return against;
+        else
+            source = op;
+    }
+    return source ? consume(source, reader) : found;
+}
+
+static int by_begin(const void *a, const void *b)
+{
+    const struct op *x = a, *y = b;
+    return (x->begin_ms > y->begin_ms) - (x->begin_ms < y->begin_ms);
+}
+
+struct violation history_check(struct history *h, const struct timeline *t)
+{
+    struct violation found = {0};
+
+    qsort(h->ops + h->checked, h->count - h->checked, sizeof *h->ops, by_begin);
+    for (struct op *op = h->ops; op < h->ops + h->count; op++) {
+        op->period = worst_period(t, op->begin_ms, op->end_ms);
+        op->consumer = NULL;
+    }
+    while (!found.what && h->checked < h->count) {
+        struct op *reader = &h->ops[h->checked++];
+        struct inquiry q = {t, h->ops, reader, reader};
+        while (q.end < h->ops + h->count && q.end->begin_ms <= reader->end_ms)
+            q.end++;
+        found = check_op(&q);
+    }
+    return found;
+}

@@ -1,0 +1,96 @@
+/* The history of one key as its clients saw it, checked against docs/GUARANTEES.md.
+ *
+ * The checker knows nothing of versions or replicas. The key is a regular register (Lamport, "On
+ * Interprocess Communication", 1986): whatever a call observes needs a *source*, a write that left
+ * this state and that no other write had superseded when the call began. Every write brings a value
+ * of its own, and incr adds 1, so a value names its source. A fault weakens "superseded" as far as
+ * the promises allow. Two atomic changes must not consume the same source.
+ *
+ * The simulator (write_chaos.c) and real processes (scripts/write_faults.py) share this checker.
+ */
+#ifndef PEERAGE_SIM_HISTORY_H
+#define PEERAGE_SIM_HISTORY_H
+
+#include <stdio.h>
+
+#include "core/base/base.h"
+
+#define HISTORY_VALUE_STEP 10000    /* written values are multiples of it; loaded ones negative */
+#define HISTORY_NAME_BYTES 48
+
+/* Each level allows what those before it do. */
+enum fault_level {
+    LEVEL_CALM,         /* joins and graceful leaves at most */
+    LEVEL_LOSS,         /* a node or a host ends: a get may lag behind the writes of this period */
+    LEVEL_STALL,        /* writes that are closer than the clock skew may be reordered */
+    LEVEL_SPLIT,        /* any call may lag or miss, unless the write was on its own side */
+};
+
+/* From the start of a fault until repair has had its time. Times that don't apply are 0. */
+struct fault_period {
+    char name[HISTORY_NAME_BYTES];
+    enum fault_level level;
+    uint64_t begin_ms, healed_ms, end_ms;
+    uint64_t loss_ms;           /* a node or a host ended without a handoff */
+    uint64_t apart_ms;          /* from then until healed_ms, each side had settled by itself */
+    uint32_t sides[2];          /* nodes, as bits; all others are the third side */
+    uint32_t may_empty;         /* the smaller sides, if the absence came near the horizon */
+    bool must_empty;            /* it went well beyond */
+};
+
+enum op_verb {
+    OP_GET, OP_LOAD, OP_SET, OP_DELETE, OP_ADD, OP_INCR, OP_TOUCH,
+    OP_MARK,            /* a clear or a tag invalidation that concerns the key */
+    OP_AGREED,          /* no call: all nodes read this value, so it must stay */
+    OP_FORFEIT,         /* no call: no promise covers the value that the key had then */
+    OP_VERBS
+};
+
+/* Whether there was a value; of add and incr, whether they wrote. */
+enum op_result { RESULT_NO, RESULT_YES, RESULT_UNKNOWN };
+
+struct op {
+    enum op_verb verb;
+    enum op_result result;
+    unsigned node;
+    uint64_t begin_ms, end_ms;  /* a load ends when its function begins; a call with an unknown
+                                   result when it can have no more effect */
+    int64_t value;              /* read or written; 0: none */
+    uint32_t ttl_ms;            /* 0: longer than the run */
+    bool confirmed;             /* by two nodes, and none was unreached */
+    const struct fault_period *period;      /* the checker's: the one that the call overlaps */
+    const struct op *consumer;              /* the checker's */
+};
+
+/* It begins with an OP_AGREED of no value. */
+struct history {
+    char key[HISTORY_NAME_BYTES];
+    struct op *ops;
+    size_t count, checked;
+};
+
+struct timeline {
+    struct fault_period *periods;
+    size_t count;
+    uint32_t skew_ms;
+};
+
+struct violation {
+    const char *what;           /* NULL: none */
+    const struct op *op, *witness;      /* valid until the history grows; may be NULL */
+};
+
+void history_add(struct history *, const struct op *);
+struct fault_period *timeline_add(struct timeline *);
+/* Checks the calls added since the last time, up to the first violation. None may be under way. */
+struct violation history_check(struct history *, const struct timeline *);
+
+/* history_text.c */
+
+/* The calls and faults that led to the violation. */
+void history_explain(const struct history *, const struct timeline *, const struct violation *,
+                     FILE *);
+/* Check recorded histories, and explain the violations. False if there is one, or a bad line. */
+bool history_check_file(FILE *in, FILE *out);
+
+#endif

@@ -1,0 +1,194 @@
+/* The clients of write_chaos.h: they make calls at random, and record what they see. */
+#include "sim/write_state.h"
+
+#include <stdlib.h>
+
+#define CALL_MS_MAX 30000u
+#define PAUSE_MS_MIN 60u
+
+static const char *const caches[] = {"pages", "(sessions"};    /* with copies, and without */
+
+static unsigned cache_of(unsigned key) { return key / KEY_USES % 2; }
+static bool is_tagged(unsigned key) { return key < 2 * KEY_USES; }
+
+void clients_init(struct write_run *r)
+{
+    static const char *const uses[] = {"session", "count", "loaded", "expiring"};
+
+    for (unsigned key = 0; key < RUN_KEYS; key++) {
+        struct history *h = &r->keys[key];
+        snprintf(h->key, sizeof h->key, "%s=%s%u.%u%s", caches[cache_of(key)], uses[key_use(key)],
+                 key, run_below(r, 1000), is_tagged(key) ? "+tag" : "");
+        history_add(h, &(struct op){.verb = OP_AGREED, .confirmed = true});
+    }
+}
+
+/* Invalidate the key's tag, or else clear its cache. */
+static void mark(struct write_run *r, struct client_call *call, unsigned key)
+{
+    for (unsigned other = 0; other < RUN_KEYS; other++) {
+        if (is_tagged(key) ? is_tagged(other) : cache_of(other) == cache_of(key))
+            call->keys |= 1u << other;
+    }
+    call->write = fleet_mark(r->fleet, call->op.node, is_tagged(key) ? "tag" : caches[cache_of(key)]);
+}
+
+static void write_key(struct write_run *r, struct client_call *call, unsigned key)
+{
+    static const enum fleet_verb verbs[] = {
+        [OP_SET] = FLEET_SET, [OP_DELETE] = FLEET_DELETE, [OP_ADD] = FLEET_ADD,
+        [OP_INCR] = FLEET_INCR, [OP_TOUCH] = FLEET_TOUCH,
+    };
+    struct op *op = &call->op;
+
+    if (op->verb == OP_SET || op->verb == OP_ADD || (op->verb == OP_INCR && run_below(r, 2)))
+        op->value = (int64_t)r->calls_made * HISTORY_VALUE_STEP;
+    if (key_use(key) == USE_EXPIRING && op->verb != OP_DELETE && run_below(r, 2))
+        op->ttl_ms = 1000 + run_below(r, 4000);
+    struct fleet_write w = {.verb = verbs[op->verb], .key = r->keys[key].key, .number = op->value,
+                            .amount = 1, .ttl_ms = op->ttl_ms ? op->ttl_ms : RUN_LONG_TTL_MS};
+    call->write = fleet_write(r->fleet, op->node, &w);
+}
+
+const struct client_call *clients_call(struct write_run *r, unsigned node, unsigned key,
+                                       enum op_verb verb)
+{
+    assert(r->call_count < RUN_CALLS_MAX);
+    struct client_call *call = &r->calls[r->call_count++];
+
+    r->calls_made++;
+    *call = (struct client_call){
+        .op = {.verb = verb, .node = node, .begin_ms = fleet_now_ms(r->fleet)}, .keys = 1u << key};
+    if (verb == OP_GET || verb == OP_LOAD)
+        call->read = fleet_ask(r->fleet, node, r->keys[key].key, verb == OP_LOAD ? FLEET_LOADS : 0,
+                               RUN_LONG_TTL_MS, 0);
+    else if (verb == OP_MARK)
+        mark(r, call, key);
+    else
+        write_key(r, call, key);
+    return call;
+}
+
+/* Results. */
+
+int64_t clients_value(const struct fleet_ask *read)
+{
+    int64_t number = fleet_number(span_text(read->value));
+    const char *load = strchr(read->value, '#');
+
+    return number || !load ? number : -strtoll(load + 1, NULL, 10);
+}
+
+static bool has_returned(const struct client_call *call)
+{
+    return call->read ? call->read->done : call->write->done;
+}
+
+static bool has_result(const struct client_call *call)
+{
+    if (!has_returned(call))
+        return false;
+    return call->read ? call->read->outcome == OUTCOME_VALUE || call->read->outcome == OUTCOME_MISS
+                      : call->write->said >= 0;
+}
+
+static void record(struct write_run *r, const struct client_call *call)
+{
+    struct op op = call->op;
+
+    if (!has_result(call)) {
+        op.verb = call->read ? OP_GET : op.verb;
+        op.result = RESULT_UNKNOWN;
+        op.end_ms = fleet_now_ms(r->fleet);
+    } else if (call->read) {
+        op.verb = call->read->load_began_ms ? OP_LOAD : OP_GET;
+        op.end_ms = op.verb == OP_LOAD ? call->read->load_began_ms : call->read->done_ms;
+        op.value = clients_value(call->read);
+    } else {
+        op.result = call->write->said ? RESULT_YES : RESULT_NO;
+        op.end_ms = call->write->done_ms;
+        op.confirmed = call->write->acknowledged >= 2 && call->write->unreached == 0;
+        if (op.verb == OP_INCR)
+            op.value = call->write->said ? call->write->sum : 0;
+    }
+    FLEET_EACH(key, call->keys)
+        history_add(&r->keys[key], &op);
+}
+
+/* Returns how many calls must still return. */
+static unsigned collect(struct write_run *r)
+{
+    unsigned kept = 0, waiting = 0;
+
+    for (const struct client_call *call = r->calls; call < r->calls + r->call_count; call++) {
+        waiting += !has_returned(call) && !call->orphaned;
+        if (has_result(call))
+            record(r, call);
+        else
+            r->calls[kept++] = *call;
+    }
+    r->call_count = kept;
+    return waiting;
+}
+
+void clients_orphan(struct write_run *r, uint32_t nodes)
+{
+    for (unsigned k = 0; k < r->call_count; k++)
+        r->calls[k].orphaned |= nodes >> r->calls[k].op.node & 1;
+}
+
+void clients_finish(struct write_run *r)
+{
+    const struct timeline *t = &r->timeline;
+    bool calm = t->count == 0 || t->periods[t->count - 1].level == LEVEL_CALM;
+
+    for (uint32_t waited_ms = 0; collect(r) && waited_ms < CALL_MS_MAX; waited_ms += 10)
+        fleet_run(r->fleet, 10);
+    for (const struct client_call *call = r->calls; call < r->calls + r->call_count; call++) {
+        record(r, call);
+        if (!call->orphaned && (calm || !has_returned(call)))
+            run_fail(r, run_pick(r, call->keys),
+                     has_returned(call) ? "a call failed without a fault" : "a call never returned");
+    }
+    r->call_count = 0;
+    fleet_run(r->fleet, 1);
+}
+
+/* The workload. */
+
+static enum op_verb choose_verb(struct write_run *r, unsigned key)
+{
+    static const enum op_verb mixes[KEY_USES][10] = {      /* the rest of each is OP_GET */
+        [USE_SESSION] = {OP_SET, OP_SET, OP_DELETE, OP_DELETE, OP_ADD, OP_ADD, OP_TOUCH},
+        [USE_COUNT] = {OP_INCR, OP_INCR, OP_INCR, OP_INCR, OP_INCR, OP_SET, OP_DELETE},
+        [USE_LOADED] = {OP_LOAD, OP_LOAD, OP_LOAD, OP_LOAD, OP_SET, OP_DELETE, OP_DELETE, OP_ADD},
+        [USE_EXPIRING] = {OP_SET, OP_SET, OP_TOUCH, OP_TOUCH, OP_ADD, OP_DELETE},
+    };
+
+    if (!(r->busy_keys >> key & 1))
+        return OP_GET;
+    return run_below(r, 150) ? mixes[key_use(key)][run_below(r, 10)] : OP_MARK;
+}
+
+void clients_work(struct write_run *r, uint32_t ms)
+{
+    unsigned key = run_below(r, RUN_KEYS);
+
+    for (uint32_t spent_ms = 0; spent_ms < ms;) {
+        uint32_t serving = fleet_serving(r->fleet);
+        uint32_t edge_ms = (uint32_t)min_u64(spent_ms, ms - spent_ms);
+        bool races = run_below(r, 2);       /* the next call, for the same key */
+
+        collect(r);
+        if (serving && r->call_count < RUN_CALLS_MAX) {
+            unsigned node = run_pick(r, serving);
+            clients_call(r, node, key, choose_verb(r, key));
+        }
+        uint32_t pause_ms = run_below(r, races ? 8 * r->config.latency_ms : PAUSE_MS_MIN + edge_ms / 3);
+        pause_ms = (uint32_t)min_u64(pause_ms, ms - spent_ms);
+        fleet_run(r->fleet, pause_ms);
+        spent_ms += pause_ms;
+        if (!races)
+            key = run_below(r, RUN_KEYS);
+    }
+}

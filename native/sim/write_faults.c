@@ -1,0 +1,311 @@
+/* The faults of write_chaos.h. Each notes in its period what the promises excuse. None ends more
+ * than one replica of a key before repair, because nothing is promised then.
+ */
+#include "sim/write_state.h"
+
+#include <math.h>
+
+#define AGREE_MS_MAX 120000u
+#define POLL_MS 500u
+/* Nodes notice the start and the end of an absence late, so around the horizon both results count. */
+#define SHORT_MS_MAX (RUN_HORIZON_MS - 25000u)
+#define LONG_MS_MIN (RUN_HORIZON_MS + 45000u)
+
+static uint64_t now_ms(const struct write_run *r) { return fleet_now_ms(r->fleet); }
+static uint32_t running(const struct write_run *r) { return fleet_running(r->fleet); }
+static uint32_t everybody(const struct write_run *r) { return (1u << r->config.nodes) - 1; }
+static uint32_t one_of(struct write_run *r, uint32_t nodes) { return 1u << run_pick(r, nodes); }
+
+/* A host, or one node if these are all on one. */
+static uint32_t host_among(struct write_run *r, uint32_t nodes)
+{
+    uint32_t host = run_host_of(r, run_pick(r, nodes)) & nodes;
+    return host == nodes ? one_of(r, nodes) : host;
+}
+
+/* From 0.1 s, each order of magnitude as likely as the others. */
+static uint32_t short_ms(struct write_run *r)
+{
+    return (uint32_t)(100 * pow(SHORT_MS_MAX / 100.0, prng_unit(&r->prng)));
+}
+
+static uint32_t long_ms(struct write_run *r) { return SHORT_MS_MAX + run_below(r, 2 * RUN_HORIZON_MS); }
+
+/* A few calls, and a pause. */
+static void linger(struct write_run *r)
+{
+    clients_work(r, POLL_MS / 10);
+    fleet_run(r->fleet, POLL_MS - POLL_MS / 10);
+}
+
+static void await_side(struct write_run *r, uint32_t side)
+{
+    for (uint32_t ms = 0; !fleet_agrees(r->fleet, side & running(r)); ms += POLL_MS) {
+        if (ms > AGREE_MS_MAX) {
+            run_fail(r, 0, "the nodes never agreed on the members");
+            return;
+        }
+        linger(r);
+    }
+}
+
+void faults_await_members(struct write_run *r) { await_side(r, everybody(r)); }
+
+/* Joins and graceful leaves. */
+
+static void shut_down(struct write_run *r, uint32_t nodes)
+{
+    clients_orphan(r, nodes);
+    fleet_shut_down(r->fleet, nodes);
+    while (running(r) & nodes)
+        clients_work(r, 50);
+}
+
+static void nothing(struct write_run *r, struct fault_period *p)
+{
+    (void)p;
+    clients_work(r, 3000);
+}
+
+static void recycle(struct write_run *r, struct fault_period *p)
+{
+    for (unsigned left = 1 + run_below(r, 4); left > 0; left--) {
+        uint32_t node = one_of(r, fleet_serving(r->fleet));
+        p->sides[0] |= node;
+        shut_down(r, node);
+        fleet_boot(r->fleet, node);
+        clients_work(r, 200 + run_below(r, 2500));
+    }
+}
+
+/* Some workers leave at once. When they start again, all others leave, as after gunicorn's HUP. */
+static void reload(struct write_run *r, struct fault_period *p)
+{
+    p->sides[0] = 1 + run_below(r, everybody(r) - 1);
+    p->sides[1] = everybody(r) & ~p->sides[0];
+    shut_down(r, p->sides[0]);
+    clients_work(r, run_below(r, 3000));
+    fleet_boot(r->fleet, p->sides[0]);
+    clients_work(r, run_below(r, 2500));
+    shut_down(r, p->sides[1]);
+}
+
+/* Losses. */
+
+static void lose(struct write_run *r, struct fault_period *p, uint32_t nodes, bool with_host)
+{
+    p->loss_ms = now_ms(r);
+    clients_orphan(r, nodes);
+    (with_host ? fleet_vanish : fleet_crash)(r->fleet, nodes);
+}
+
+static void crash(struct write_run *r, struct fault_period *p)
+{
+    p->sides[0] = one_of(r, running(r));
+    lose(r, p, p->sides[0], false);
+    clients_work(r, run_below(r, 1500));
+    if (run_below(r, 2))
+        fleet_boot(r->fleet, p->sides[0]);
+}
+
+static void host_loss(struct write_run *r, struct fault_period *p)
+{
+    p->sides[0] = host_among(r, running(r));
+    lose(r, p, p->sides[0], run_below(r, 3));
+    clients_work(r, 3000);
+}
+
+/* Absences. */
+
+static uint32_t third_side(const struct write_run *r, const struct fault_period *p)
+{
+    return everybody(r) & ~p->sides[0] & ~p->sides[1];
+}
+
+/* On a tie, the one with the lowest address. */
+static uint32_t larger(uint32_t a, uint32_t b)
+{
+    if (count_bits(a) != count_bits(b))
+        return count_bits(a) > count_bits(b) ? a : b;
+    return (a & -a) < (b & -b) ? a : b;
+}
+
+/* All sides but the largest may empty themselves, and with them goes what they alone hold. */
+static void pass_horizon(struct write_run *r, struct fault_period *p, uint32_t ms)
+{
+    uint32_t stays = larger(larger(p->sides[0], p->sides[1]), third_side(r, p));
+
+    clients_finish(r);
+    p->begin_ms = now_ms(r);
+    p->may_empty = everybody(r) & ~stays;
+    p->must_empty = ms >= LONG_MS_MIN;
+    for (unsigned key = 0; key < RUN_KEYS; key++) {
+        if (!(run_replicas(r, key, 0) & stays))
+            history_add(&r->keys[key], &(struct op){.verb = OP_FORFEIT, .begin_ms = p->begin_ms,
+                                                    .end_ms = p->begin_ms});
+    }
+}
+
+static void stall_for(struct write_run *r, struct fault_period *p, uint32_t ms)
+{
+    fleet_stall(r->fleet, p->sides[0], ms);
+    clients_work(r, ms);
+}
+
+static void stall(struct write_run *r, struct fault_period *p)
+{
+    p->sides[0] = run_below(r, 3) ? one_of(r, running(r)) : host_among(r, running(r));
+    stall_for(r, p, short_ms(r));
+}
+
+/* Both replicas of a key may be among them, so this is as bad as a partition. */
+static void stall_many(struct write_run *r, struct fault_period *p)
+{
+    p->sides[0] = 1 + run_below(r, everybody(r) - 1);
+    stall_for(r, p, short_ms(r));
+}
+
+static void stall_all(struct write_run *r, struct fault_period *p)
+{
+    p->sides[0] = running(r);
+    stall_for(r, p, run_below(r, 2) ? short_ms(r) : long_ms(r));
+}
+
+static void long_stall(struct write_run *r, struct fault_period *p)
+{
+    uint32_t ms = long_ms(r), host = host_among(r, running(r));
+
+    p->sides[0] = 2 * count_bits(host) < r->config.nodes ? host : one_of(r, host);
+    pass_horizon(r, p, ms);
+    stall_for(r, p, ms);
+}
+
+static void choose_sides(struct write_run *r, struct fault_period *p, bool three)
+{
+    p->sides[0] = host_among(r, running(r));
+    if (three && count_bits(third_side(r, p)) > 1)
+        p->sides[1] = host_among(r, third_side(r, p));
+}
+
+static void cut_sides(struct write_run *r, const struct fault_period *p)
+{
+    uint32_t sides[] = {p->sides[0], p->sides[1], third_side(r, p)};
+
+    for (unsigned k = 0; k < ARRAY_COUNT(sides); k++)
+        fleet_cut(r->fleet, sides[k], everybody(r) & ~sides[k]);
+}
+
+/* One after the other, so that in the end no process may be left that saw the partition begin. */
+static void recycle_side(struct write_run *r, uint32_t side, uint64_t until_ms)
+{
+    FLEET_EACH(i, side) {
+        if (count_bits(side) < 2 || now_ms(r) + DRAIN_MS_MAX > until_ms)
+            return;
+        shut_down(r, 1u << i);
+        fleet_boot(r->fleet, 1u << i);
+        await_side(r, side);
+    }
+}
+
+static void partition_for(struct write_run *r, struct fault_period *p, uint32_t ms, bool recycles)
+{
+    uint64_t until_ms = now_ms(r) + ms;
+
+    cut_sides(r, p);
+    clients_work(r, (uint32_t)min_u64(ms, 2000));
+    while (!p->apart_ms && now_ms(r) + POLL_MS < until_ms) {
+        linger(r);
+        if (fleet_agrees(r->fleet, p->sides[0]) && fleet_agrees(r->fleet, p->sides[1]) &&
+            fleet_agrees(r->fleet, third_side(r, p)))
+            p->apart_ms = now_ms(r) + RUN_REPAIR_MS;
+    }
+    if (recycles && run_below(r, 3))
+        recycle_side(r, p->sides[0], until_ms);
+    if (recycles && run_below(r, 3))
+        recycle_side(r, third_side(r, p), until_ms);
+    clients_work(r, (uint32_t)(until_ms - min_u64(until_ms, now_ms(r))));
+}
+
+static void split(struct write_run *r, struct fault_period *p)
+{
+    choose_sides(r, p, false);
+    partition_for(r, p, short_ms(r), false);
+}
+
+static void three_way(struct write_run *r, struct fault_period *p)
+{
+    choose_sides(r, p, true);
+    partition_for(r, p, short_ms(r), false);
+}
+
+static void split_recycle(struct write_run *r, struct fault_period *p)
+{
+    choose_sides(r, p, run_below(r, 2));
+    partition_for(r, p, SHORT_MS_MAX, true);
+}
+
+static void split_beyond_horizon(struct write_run *r, struct fault_period *p, bool recycles)
+{
+    uint32_t ms = long_ms(r);
+
+    choose_sides(r, p, run_below(r, 2));
+    pass_horizon(r, p, ms);
+    partition_for(r, p, ms, recycles);
+}
+
+static void long_split(struct write_run *r, struct fault_period *p) { split_beyond_horizon(r, p, false); }
+static void long_recycle(struct write_run *r, struct fault_period *p) { split_beyond_horizon(r, p, true); }
+
+/* Between two hosts, of which a third may still reach both, or between a host and all others. */
+static void one_way(struct write_run *r, struct fault_period *p)
+{
+    unsigned from = run_below(r, 2);
+
+    choose_sides(r, p, run_below(r, 2));
+    if (!p->sides[1])
+        p->sides[1] = third_side(r, p);
+    fleet_cut(r->fleet, p->sides[from], p->sides[1 - from]);
+    clients_work(r, short_ms(r));
+}
+
+/* The next partition begins while the last one is being repaired. */
+static void flap(struct write_run *r, struct fault_period *p)
+{
+    for (unsigned k = 0; k < 3; k++) {
+        choose_sides(r, p, false);
+        cut_sides(r, p);
+        clients_work(r, short_ms(r) / 4);
+        fleet_heal(r->fleet);
+        clients_work(r, run_below(r, 2000));
+    }
+}
+
+static void split_crash(struct write_run *r, struct fault_period *p)
+{
+    choose_sides(r, p, false);
+    cut_sides(r, p);
+    clients_work(r, short_ms(r) / 2);
+    lose(r, p, one_of(r, running(r)), false);
+    clients_work(r, short_ms(r) / 2);
+}
+
+const struct fault_kind fault_kinds[] = {
+    {"none", LEVEL_CALM, nothing},
+    {"recycle", LEVEL_CALM, recycle},
+    {"reload", LEVEL_CALM, reload},
+    {"crash", LEVEL_LOSS, crash},
+    {"host-loss", LEVEL_LOSS, host_loss},
+    {"stall", LEVEL_STALL, stall},
+    {"stall-all", LEVEL_STALL, stall_all},
+    {"stall-many", LEVEL_SPLIT, stall_many},
+    {"long-stall", LEVEL_SPLIT, long_stall},
+    {"split", LEVEL_SPLIT, split},
+    {"three-way", LEVEL_SPLIT, three_way},
+    {"one-way", LEVEL_SPLIT, one_way},
+    {"flap", LEVEL_SPLIT, flap},
+    {"split-crash", LEVEL_SPLIT, split_crash},
+    {"split-recycle", LEVEL_SPLIT, split_recycle},
+    {"long-split", LEVEL_SPLIT, long_split},
+    {"long-recycle", LEVEL_SPLIT, long_recycle},
+};
+const unsigned fault_kind_count = ARRAY_COUNT(fault_kinds);

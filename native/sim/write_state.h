@@ -1,0 +1,79 @@
+/* One seed of write_chaos.h, shared by the write_*.c files. */
+#ifndef PEERAGE_SIM_WRITE_STATE_H
+#define PEERAGE_SIM_WRITE_STATE_H
+
+#include "core/base/random.h"
+#include "sim/fleet_gossip.h"
+#include "sim/write_chaos.h"
+
+#define RUN_KEYS 24u
+#define RUN_CALLS_MAX 512u      /* under way */
+#define RUN_HORIZON_MS 60000u
+#define RUN_REPAIR_MS 5000u
+#define RUN_LONG_TTL_MS 36000000u
+
+enum key_use { USE_SESSION, USE_COUNT, USE_LOADED, USE_EXPIRING, KEY_USES };
+
+static inline enum key_use key_use(unsigned key) { return (enum key_use)(key % KEY_USES); }
+
+struct client_call {
+    struct op op;
+    uint32_t keys;              /* that it concerns, as bits */
+    const struct fleet_ask *read;
+    const struct fleet_change *write;
+    bool orphaned;              /* its node has ended, or is about to */
+};
+
+struct write_run {
+    struct prng prng;
+    struct fleet *fleet;
+    struct fleet_config config;
+    unsigned hosts[FLEET_NODES_MAX], host_count;
+    struct timeline timeline;
+    struct history keys[RUN_KEYS];
+    struct client_call calls[RUN_CALLS_MAX];
+    unsigned call_count;
+    uint32_t busy_keys;         /* the others rest, so that no new write hides a lost one */
+    uint64_t calls_made;
+    struct violation violation;
+    unsigned offending_key;
+};
+
+static inline uint32_t run_below(struct write_run *r, uint32_t bound)
+{
+    return (uint32_t)prng_below(&r->prng, bound);
+}
+
+static inline unsigned count_bits(uint32_t bits) { return (unsigned)__builtin_popcount(bits); }
+
+/* write_chaos.c */
+unsigned run_pick(struct write_run *, uint32_t bits);      /* the index of one of them */
+uint32_t run_host_of(const struct write_run *, unsigned node);      /* all its nodes */
+/* The running nodes that hold this key as a set value, and not as a copy. 0: any value. */
+uint32_t run_replicas(struct write_run *, unsigned key, int64_t value);
+void run_fail(struct write_run *, unsigned key, const char *what);  /* the first one counts */
+
+/* write_clients.c */
+void clients_init(struct write_run *);
+const struct client_call *clients_call(struct write_run *, unsigned node, unsigned key, enum op_verb);
+/* Let time pass, with calls at random: most of them near its start and its end. */
+void clients_work(struct write_run *, uint32_t ms);
+void clients_orphan(struct write_run *, uint32_t nodes);
+/* Wait for the calls under way, and put all into the histories. */
+void clients_finish(struct write_run *);
+int64_t clients_value(const struct fleet_ask *);
+
+/* write_faults.c */
+struct fault_kind {
+    const char *name;
+    enum fault_level level;
+    void (*inject)(struct write_run *, struct fault_period *);     /* returns when it is over */
+};
+
+extern const struct fault_kind fault_kinds[];
+extern const unsigned fault_kind_count;
+
+/* Let the clients work until the running nodes agree on the members. */
+void faults_await_members(struct write_run *);
+
+#endif
