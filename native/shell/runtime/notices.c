@@ -64,7 +64,7 @@ static struct line *add_span(struct notices *n, int kind, int level, struct span
 static void add(struct notices *n, int kind, int level, const char *text)
 {
     if (!add_span(n, kind, level, span_text(text)))
-        n->left_out++;
+        n->left_out[level / 10]++;
 }
 
 static bool may_log(struct notices *n)
@@ -77,21 +77,30 @@ static bool may_log(struct notices *n)
     return true;
 }
 
+/* Each count has the level of its lines, so it shows only where they would have. */
+static void report_left_out(struct notices *n)
+{
+    char text[64];
+
+    for (int level = LOG_DEBUG; level <= LOG_ERROR; level += 10) {
+        uint64_t *count = &n->left_out[level / 10];
+        if (!*count)
+            continue;
+        snprintf(text, sizeof text, "%llu log lines left out", (unsigned long long)*count);
+        if (add_span(n, PEERAGE_NOTICE_LOG, level, span_text(text)))
+            *count = 0;
+    }
+}
+
 static void log_text(struct notices *n, int level, const char *text)
 {
-    char more[64];
-
     pthread_mutex_lock(&n->lock);
-    bool may = may_log(n);
-    if (may && n->left_out) {
-        snprintf(more, sizeof more, "%llu log lines left out", (unsigned long long)n->left_out);
-        n->left_out = 0;
-        add(n, PEERAGE_NOTICE_LOG, LOG_WARNING, more);
-    }
-    if (may)
+    if (may_log(n)) {
+        report_left_out(n);
         add(n, PEERAGE_NOTICE_LOG, level, text);
-    else
-        n->left_out++;
+    } else {
+        n->left_out[level / 10]++;
+    }
     pthread_mutex_unlock(&n->lock);
 }
 

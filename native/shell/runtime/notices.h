@@ -13,6 +13,8 @@
 #include "core/base/base.h"
 #include "peerage.h"
 
+enum { LOG_DEBUG = 10, LOG_INFO = 20, LOG_WARNING = 30, LOG_ERROR = 40 };
+
 struct notices {
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -21,10 +23,8 @@ struct notices {
     unsigned pool_wanted;           /* threads to start */
     bool closed;
     uint64_t line_ms;               /* when the last line would be due at an even rate */
-    uint64_t left_out;
+    uint64_t left_out[LOG_ERROR / 10 + 1];      /* by level / 10 */
 };
-
-enum { LOG_DEBUG = 10, LOG_INFO = 20, LOG_WARNING = 30, LOG_ERROR = 40 };
 
 void notice_init(struct notices *);
 void notice_deinit(struct notices *);
