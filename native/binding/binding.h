@@ -27,7 +27,7 @@ extern struct state {
     PyObject *errors[ERROR_COUNT];      /* by negated code */
     PyObject *miss, *pass;              /* the constants MISS and PASS */
     PyObject *tiers[PEERAGE_TIER_LOAD + 1];
-    PyObject *pickle_dumps, *pickle_loads;
+    PyObject *pickle_dumps, *pickle_loads, *stand_in;
     PyObject *uuid, *decimal;
     PyObject *chain;                    /* ContextVar: the keys whose loads led to this call. A
                                            loader's questions carry them, so a load that asks for
@@ -57,10 +57,17 @@ static inline void release_check(void)
 
 /* value.c: Python values as bytes, and back */
 int value_start(void);
-/* Encode a value: its type, and new `bytes` in *out. classes[its class](object) gives the plain
- * value that an object of another class travels as; a LookupError there refuses the object, as does
- * NULL. */
-int value_encode(PyObject *value, bool pickle, PyObject *classes, PyObject **out);
+struct value_rules {
+    const char *what;           /* for the error: "a message" */
+    Py_ssize_t bytes_max;       /* encoding stops here, with a TooBigError */
+    bool pickle;
+    /* classes[its class](object) gives the fingerprint and state of an object of no plain type; a
+     * LookupError refuses it. NULL: a subclass of a plain type travels as that type. */
+    PyObject *classes;
+};
+extern const struct value_rules value_message_rules;
+/* Encode a value: its type, and new `bytes` in *out. */
+int value_encode(PyObject *value, const struct value_rules *, PyObject **out);
 PyObject *value_decode(int type, const void *at, size_t bytes, bool pickle);
 
 /* node.c: a native node, kept while anybody is inside a call of it */

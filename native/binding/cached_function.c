@@ -105,21 +105,21 @@ static void remember(struct cached_function *f, PyObject *key, const struct peer
 
 /* Methods of a cache. */
 
-/* The key with its prefix, written into `room`. Bytes of a subclass are a Key, which is already
+/* The key with its prefix, written into `room`. A Key is already
  * whole. An empty span: `slow` says what is wrong with the key. */
 static struct span whole_key(const struct cached_function *f, PyObject *key, uint8_t room[KEY_MAX])
 {
     const char *text = NULL;
     Py_ssize_t bytes = 0, prefix_bytes = PyBytes_GET_SIZE(f->key);
 
-    if (PyUnicode_CheckExact(key)) {
+    if (PyUnicode_CheckExact(key) && PyUnicode_GET_LENGTH(key) <= KEY_MAX) {
         text = PyUnicode_AsUTF8AndSize(key, &bytes);
         if (!text)
             PyErr_Clear();
     } else if (PyBytes_Check(key)) {
         text = PyBytes_AS_STRING(key);
         bytes = PyBytes_GET_SIZE(key);
-        if (!PyBytes_CheckExact(key))
+        if (!PyBytes_CheckExact(key) && strcmp(Py_TYPE(key)->tp_name, "Key") == 0)
             return span_of(text, (size_t)bytes);
     }
     if (!text || bytes == 0 || prefix_bytes + bytes > KEY_MAX)

@@ -63,6 +63,8 @@ static bool put_bytes(struct writer *w, PyObject *bytes)
 static bool put_value(const struct call_key *k, struct writer *w, PyObject *value)
 {
     if (PyUnicode_CheckExact(value)) {
+        if (PyUnicode_GET_LENGTH(value) > KEY_MAX)
+            return false;
         Py_ssize_t bytes;
         const char *utf8 = PyUnicode_AsUTF8AndSize(value, &bytes);
         if (utf8) {

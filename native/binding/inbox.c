@@ -55,7 +55,7 @@ PyObject *inbox_publish(struct node_object *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "SO", &topic, &message))
         return NULL;
     release_check();
-    int type = value_encode(message, false, NULL, &bytes);
+    int type = value_encode(message, &value_message_rules, &bytes);
     struct native_node *native = type < 0 ? NULL : node_native(self);     /* encoding may run Python code */
     if (!native) {
         Py_XDECREF(bytes);

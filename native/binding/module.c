@@ -6,6 +6,8 @@
  */
 #include "binding.h"
 
+#include "core/base/limits.h"
+
 struct state state;
 
 PyTypeObject *type_add(PyObject *module, PyType_Spec *spec, const char *name)
@@ -41,12 +43,13 @@ static int add_texts(void)
 
 static int add_imports(void)
 {
-    state.pickle_dumps = attribute("pickle", "dumps");
+    state.pickle_dumps = attribute("peerage._values.pickles", "dumps");
+    state.stand_in = attribute("peerage._values.plain", "stand_in");
     state.pickle_loads = attribute("pickle", "loads");
     state.uuid = attribute("uuid", "UUID");
     state.decimal = attribute("decimal", "Decimal");
-    return state.pickle_dumps && state.pickle_loads && state.uuid && state.decimal ? value_start()
-                                                                                   : -1;
+    bool found = state.pickle_dumps && state.stand_in && state.pickle_loads && state.uuid && state.decimal;
+    return found ? value_start() : -1;
 }
 
 static int add_chain(PyObject *module)
@@ -65,7 +68,7 @@ static int add_constants(PyObject *module)
     } constants[] = {
         {"LOADS", PEERAGE_LOADS}, {"FRESH", PEERAGE_FRESH}, {"HERE", PEERAGE_HERE},
         {"NO_WAIT", PEERAGE_NO_WAIT}, {"STALE", PEERAGE_STALE}, {"PASS_TYPE", PEERAGE_PASS},
-        {"SKIP_LOADS", PEERAGE_SKIP_LOADS},
+        {"SKIP_LOADS", PEERAGE_SKIP_LOADS}, {"VALUE_BYTES_MAX", FRAME_BYTES_MAX},
         {"NOTICE_LOG", PEERAGE_NOTICE_LOG}, {"NOTICE_MEMBERS", PEERAGE_NOTICE_MEMBERS},
         {"NOTICE_POOL", PEERAGE_NOTICE_POOL}, {"NOTICE_ASKED", PEERAGE_NOTICE_ASKED},
     };
@@ -97,16 +100,19 @@ static int execute(PyObject *module)
     return 0;
 }
 
-/* encode(value, pickle, classes={}) -> (type, bytes) */
+/* encode(value, pickle, classes=None, bytes_max=VALUE_BYTES_MAX) -> (type, bytes) */
 static PyObject *encode(PyObject *module, PyObject *args)
 {
-    PyObject *value, *classes = NULL, *out = NULL;
+    PyObject *value, *classes = Py_None, *out = NULL;
+    struct value_rules rules = {.what = "a value", .bytes_max = FRAME_BYTES_MAX};
     int pickle;
 
     (void)module;
-    if (!PyArg_ParseTuple(args, "Op|O", &value, &pickle, &classes))
+    if (!PyArg_ParseTuple(args, "Op|On", &value, &pickle, &classes, &rules.bytes_max))
         return NULL;
-    int type = value_encode(value, pickle, classes, &out);
+    rules.pickle = pickle;
+    rules.classes = classes == Py_None ? NULL : classes;
+    int type = value_encode(value, &rules, &out);
     return type < 0 ? NULL : Py_BuildValue("iN", type, out);
 }
 

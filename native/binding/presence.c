@@ -3,11 +3,14 @@
 
 #include "core/base/bytes.h"
 
+static const struct value_rules id_rules = {.what = "an id", .bytes_max = 1 << 10};
+static const struct value_rules about_rules = {.what = "`about`", .bytes_max = 4 << 10};
+
 /* New bytes that stand for an id. */
 static PyObject *encode_id(PyObject *id)
 {
     PyObject *bytes = NULL;
-    int type = value_encode(id, false, NULL, &bytes);
+    int type = value_encode(id, &id_rules, &bytes);
 
     if (type < 0)
         return NULL;
@@ -34,7 +37,7 @@ PyObject *presence_here(struct node_object *self, PyObject *args)
 
     if (!PyArg_ParseTuple(args, "KSOOO", &number, &place, &id, &about, &receiver))
         return NULL;
-    int type = (id_bytes = encode_id(id)) ? value_encode(about, false, NULL, &about_bytes) : -1;
+    int type = (id_bytes = encode_id(id)) ? value_encode(about, &about_rules, &about_bytes) : -1;
     struct native_node *native = type < 0 ? NULL : node_native(self);     /* encoding may run Python code */
     peerage_subscription *mail = native ? inbox_subscription(native, receiver) : NULL;
     if (native && !PyErr_Occurred()) {
@@ -124,8 +127,14 @@ PyObject *presence_present(struct node_object *self, PyObject *args)
     peerage_blob *blob;
     struct span found;
 
-    if (!PyArg_ParseTuple(args, "S|O", &place, &id) || (id && !(id_bytes = encode_id(id))))
+    if (!PyArg_ParseTuple(args, "S|O", &place, &id))
         return NULL;
+    if (id && !(id_bytes = encode_id(id))) {
+        if (!PyErr_ExceptionMatches(state.errors[-PEERAGE_E_TOO_BIG]))
+            return NULL;
+        PyErr_Clear();          /* nobody has such an id */
+        return PyList_New(0);
+    }
     struct native_node *native = node_native(self);
     int rc = !native ? 0
                      : peerage_present(native->p, PyBytes_AS_STRING(place), (size_t)PyBytes_GET_SIZE(place),
@@ -155,7 +164,7 @@ PyObject *presence_send_to(struct node_object *self, PyObject *args)
 
     if (!PyArg_ParseTuple(args, "KKO", &node_id, &number, &message))
         return NULL;
-    int type = value_encode(message, false, NULL, &bytes);
+    int type = value_encode(message, &value_message_rules, &bytes);
     struct native_node *native = type < 0 ? NULL : node_native(self);
     if (!native) {
         Py_XDECREF(bytes);
@@ -166,8 +175,7 @@ PyObject *presence_send_to(struct node_object *self, PyObject *args)
     Py_DECREF(bytes);
     if (rc == PEERAGE_E_UNREACHABLE)
         return errors_raise(rc, "that connection is gone, or takes no messages");
-    return rc < 0 ? errors_raise(rc, rc == PEERAGE_E_TOO_BIG ? "too big: a message has at most 1 MiB" : NULL)
-                  : Py_NewRef(Py_None);
+    return rc < 0 ? errors_raise(rc, NULL) : Py_NewRef(Py_None);
 }
 
 /* presence_news(bytes) -> (has it come, place: bytes, id) */

@@ -66,8 +66,9 @@ static PyObject *waiting(long rc)
 /* send(value) -> how many bytes wait for flush(). Encoding may run Python code, which may close this. */
 static PyObject *send_value(struct relay *r, PyObject *value)
 {
+    static const struct value_rules rules = {.what = "a relayed message", .bytes_max = 31 << 20};
     PyObject *bytes = NULL;
-    int type = value_encode(value, false, NULL, &bytes);
+    int type = value_encode(value, &rules, &bytes);
 
     if (type < 0)
         return NULL;

@@ -5,8 +5,8 @@
  * docs/PROTOCOL.md describes the format. JSON would lose tuples, dates and a dict's int keys, and
  * takes longer. Pickle is written and read only where the application asked for it.
  *
- * Only exact types count: a subclass may hold more than its base, and would come back as the base.
- * For objects of other classes, python/peerage/shapes.py says which plain value stands for them.
+ * Only exact types are packed here. Python says which plain value stands for any other object:
+ * python/peerage/shapes.py if it must come back in its class, else python/peerage/_values/plain.py.
  *
  * The reader trusts nothing: another release may have written the value, or a damaged node. Every
  * item takes a byte at least, so containers can't announce more items in all than there are bytes.
@@ -16,9 +16,11 @@
 #include <datetime.h>
 
 #include "core/base/bytes.h"
+#include "core/base/limits.h"
 
 #define DEPTH_MAX 200
 #define COUNT_BYTES_MAX 10
+#define SEEN_MAX 16384
 #define NAMES 512
 #define NAME_BYTES_MAX 32
 
@@ -27,6 +29,9 @@ enum tag {
     NONE = 1, FALSE, TRUE, INT, LONG_INT, FLOAT, STR, BYTES, TUPLE, LIST, DICT, SET, FROZENSET,
     DECIMAL, UUID, DATE, TIME, DATETIME, TIMEDELTA, TIMEZONE, ZONEINFO, OBJECT,
 };
+
+const struct value_rules value_message_rules = {.what = "a message",
+                                                .bytes_max = BUS_MESSAGE_BYTES_MAX};
 
 int value_start(void)
 {
@@ -37,7 +42,8 @@ int value_start(void)
 /* Packing. These functions return false with an exception. */
 
 struct packing {
-    PyObject *classes;          /* see value_encode */
+    const struct value_rules *rules;
+    PyObject *seen;             /* see pack_once; NULL until it is needed */
     PyObject *out;              /* `bytes`, with room behind what is written */
     Py_ssize_t bytes;
     unsigned depth;
@@ -50,6 +56,28 @@ static bool refuse(PyObject *value, const char *why)
     PyErr_Format(PyExc_TypeError, "a value of type %.100s can't be shared as it is: %s",
                  Py_TYPE(value)->tp_name, why);
     return false;
+}
+
+static bool fits(const struct value_rules *rules, Py_ssize_t bytes)
+{
+    if (bytes <= rules->bytes_max)
+        return true;
+    bool is_small = rules->bytes_max < 1 << 20;
+    PyErr_Format(state.errors[-PEERAGE_E_TOO_BIG], "too big: %s has at most %zd %s", rules->what,
+                 rules->bytes_max >> (is_small ? 10 : 20), is_small ? "KiB" : "MiB");
+    return false;
+}
+
+/* The least that a value takes, known before anything is copied. */
+static Py_ssize_t bytes_min(PyObject *value)
+{
+    if (PyUnicode_Check(value))
+        return PyUnicode_GET_LENGTH(value);
+    if (PyBytes_Check(value) || PyByteArray_Check(value) || PyList_Check(value) || PyTuple_Check(value))
+        return Py_SIZE(value);
+    if (PyDict_Check(value))
+        return PyDict_GET_SIZE(value) * 2;
+    return PyMemoryView_Check(value) ? PyMemoryView_GET_BUFFER(value)->len : 0;
 }
 
 /* New bytes, or NULL. */
@@ -66,7 +94,11 @@ static PyObject *encode_text(PyObject *text)
 static char *room(struct packing *p, Py_ssize_t bytes)
 {
     Py_ssize_t needed = p->bytes + bytes;
-    if (needed > PyBytes_GET_SIZE(p->out) && _PyBytes_Resize(&p->out, needed * 2) < 0)
+    /* A count may use less than its room, so value_encode checks the exact size. */
+    if (!fits(p->rules, needed - COUNT_BYTES_MAX))
+        return NULL;
+    if (needed > PyBytes_GET_SIZE(p->out) &&
+        _PyBytes_Resize(&p->out, Py_MIN(needed * 2, p->rules->bytes_max + COUNT_BYTES_MAX)) < 0)
         return NULL;
     return PyBytes_AS_STRING(p->out) + p->bytes;
 }
@@ -128,18 +160,25 @@ static bool pack_str(struct packing *p, PyObject *value)
 {
     if (PyUnicode_IS_COMPACT_ASCII(value))
         return pack_text(p, STR, PyUnicode_DATA(value), PyUnicode_GET_LENGTH(value));
-    PyObject *text = encode_text(value);
+    PyObject *text = fits(p->rules, bytes_min(value)) ? encode_text(value) : NULL;
     bool packed = text && pack_text(p, STR, PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text));
     Py_XDECREF(text);
     return packed;
+}
+
+static bool pack_long_int(struct packing *p, PyObject *value)
+{
+    PyObject *bits = PyObject_CallMethod(value, "bit_length", NULL);
+    bool has_room = bits && fits(p->rules, PyLong_AsSsize_t(bits) / 4);
+    Py_XDECREF(bits);
+    return has_room && pack_by(p, LONG_INT, PyNumber_ToBase(value, 16));
 }
 
 static bool pack_int(struct packing *p, PyObject *value)
 {
     int overflow;
     long long number = PyLong_AsLongLongAndOverflow(value, &overflow);
-    return overflow ? pack_by(p, LONG_INT, PyNumber_ToBase(value, 16))
-                    : pack_tag(p, INT) && pack_number(p, number);
+    return overflow ? pack_long_int(p, value) : pack_tag(p, INT) && pack_number(p, number);
 }
 
 static bool pack_float(struct packing *p, PyObject *value)
@@ -208,6 +247,17 @@ static bool pack_timedelta(struct packing *p, PyObject *value)
     return pack_numbers(p, TIMEDELTA, numbers, 3);
 }
 
+/* By its name, because importing its module takes 20 ms. */
+static bool is_zoneinfo(PyObject *value)
+{
+    return strcmp(Py_TYPE(value)->tp_name, "zoneinfo.ZoneInfo") == 0;
+}
+
+static bool is_standard_zone(PyObject *zone)
+{
+    return zone == Py_None || Py_IS_TYPE(zone, Py_TYPE(PyDateTime_TimeZone_UTC)) || is_zoneinfo(zone);
+}
+
 static bool pack_zone(struct packing *p, PyObject *value)
 {
     PyObject *key = PyObject_GetAttrString(value, "key");
@@ -217,20 +267,77 @@ static bool pack_zone(struct packing *p, PyObject *value)
     return refuse(value, "it was made of a file, without a key");
 }
 
+/* A new reference, or NULL. */
+static PyObject *stand_in(const struct value_rules *rules, PyObject *value)
+{
+    PyObject *plain = fits(rules, bytes_min(value)) ? PyObject_CallOneArg(state.stand_in, value) : NULL;
+    if (plain == Py_None) {
+        Py_CLEAR(plain);
+        refuse(value, PyDateTime_Check(value) || PyTime_Check(value)
+                          ? "its time zone gives no offset"
+                          : "use plain values, such as a dict, or pickle=True in a cache");
+    }
+    return plain;
+}
+
+static bool pack_stand_in(struct packing *p, PyObject *value)
+{
+    PyObject *plain = stand_in(p->rules, value);
+    bool packed = plain && pack(p, plain);
+    Py_XDECREF(plain);
+    return packed;
+}
+
 static bool pack_object(struct packing *p, PyObject *value)
 {
-    PyObject *how = p->classes ? PyObject_GetItem(p->classes, (PyObject *)Py_TYPE(value)) : NULL;
-    if (!how && (!PyErr_Occurred() || PyErr_ExceptionMatches(PyExc_LookupError))) {
+    if (!fits(p->rules, bytes_min(value)))
+        return false;
+    PyObject *how = PyObject_GetItem(p->rules->classes, (PyObject *)Py_TYPE(value));
+    if (!how && PyErr_ExceptionMatches(PyExc_LookupError)) {
         PyErr_Clear();
-        return refuse(value, p->classes ? "use plain values, a return annotation that names its class, or "
-                                          "pickle=True"
-                                        : "use plain values, such as a dict");
+        return refuse(value, "use plain values, a return annotation that names its class, or pickle=True");
     }
     PyObject *pair = how ? PyObject_CallOneArg(how, value) : NULL;
     bool packed = pair && pack_tag(p, OBJECT) && pack(p, PyTuple_GET_ITEM(pair, 0)) &&
                   pack(p, PyTuple_GET_ITEM(pair, 1));
     Py_XDECREF(how);
     Py_XDECREF(pair);
+    return packed;
+}
+
+static bool pack_again(struct packing *p, Py_ssize_t from, Py_ssize_t bytes)
+{
+    /* Making room moves the source. */
+    return room(p, bytes) && pack_bytes(p, PyBytes_AS_STRING(p->out) + from, bytes);
+}
+
+static bool note_packed(struct packing *p, PyObject *id, PyObject *value, Py_ssize_t from)
+{
+    if (PyDict_GET_SIZE(p->seen) == SEEN_MAX)
+        PyDict_Clear(p->seen);
+    /* The reference keeps its address from being used again. */
+    PyObject *note = Py_BuildValue("InnO", p->depth, from, p->bytes - from, value);
+    bool noted = note && PyDict_SetItem(p->seen, id, note) == 0;
+    Py_XDECREF(note);
+    return noted;
+}
+
+/* For objects that take a step in Python. One that comes again is copied from the output, so shared
+ * children reach the limit at the speed of memcpy. Not if it lies deeper now: it may be too deep. */
+static bool pack_once(struct packing *p, PyObject *value, bool (*pack_new)(struct packing *, PyObject *))
+{
+    if (!p->seen)
+        p->seen = PyDict_New();
+    PyObject *id = p->seen ? PyLong_FromVoidPtr(value) : NULL;
+    if (!id)
+        return false;
+    PyObject *note = PyDict_GetItem(p->seen, id);
+    Py_ssize_t from = p->bytes;
+    bool packed = note && p->depth <= PyLong_AsSize_t(PyTuple_GET_ITEM(note, 0))
+                      ? pack_again(p, PyLong_AsSsize_t(PyTuple_GET_ITEM(note, 1)),
+                                   PyLong_AsSsize_t(PyTuple_GET_ITEM(note, 2)))
+                      : pack_new(p, value) && note_packed(p, id, value, from);
+    Py_DECREF(id);
     return packed;
 }
 
@@ -259,11 +366,13 @@ static bool pack_any(struct packing *p, PyObject *value)
     if (type == &PySet_Type || type == &PyFrozenSet_Type)
         return pack_by(p, type == &PySet_Type ? SET : FROZENSET, PySequence_Tuple(value));
     if (type == PyDateTimeAPI->DateTimeType)
-        return pack_datetime(p, value);
+        return is_standard_zone(PyDateTime_DATE_GET_TZINFO(value)) ? pack_datetime(p, value)
+                                                                   : pack_once(p, value, pack_stand_in);
     if (type == PyDateTimeAPI->DateType)
         return pack_date(p, value);
     if (type == PyDateTimeAPI->TimeType)
-        return pack_time(p, value);
+        return is_standard_zone(PyDateTime_TIME_GET_TZINFO(value)) ? pack_time(p, value)
+                                                                   : pack_once(p, value, pack_stand_in);
     if (type == PyDateTimeAPI->DeltaType)
         return pack_timedelta(p, value);
     if ((PyObject *)type == state.decimal)
@@ -272,10 +381,9 @@ static bool pack_any(struct packing *p, PyObject *value)
         return pack_by(p, UUID, PyObject_GetAttrString(value, "bytes"));
     if (type == Py_TYPE(PyDateTime_TimeZone_UTC))
         return pack_by(p, TIMEZONE, PyObject_CallMethod(value, "__getinitargs__", NULL));
-    /* by its name, because importing its module takes 20 ms */
-    if (strcmp(type->tp_name, "zoneinfo.ZoneInfo") == 0)
+    if (is_zoneinfo(value))
         return pack_zone(p, value);
-    return pack_object(p, value);
+    return pack_once(p, value, p->rules->classes ? pack_object : pack_stand_in);
 }
 
 static bool pack(struct packing *p, PyObject *value)
@@ -290,13 +398,14 @@ static bool pack(struct packing *p, PyObject *value)
     return packed;
 }
 
-static PyObject *pack_plain(PyObject *value, PyObject *classes)
+static PyObject *pack_plain(PyObject *value, const struct value_rules *rules)
 {
-    struct packing p = {.classes = classes, .out = PyBytes_FromStringAndSize(NULL, 256)};
+    struct packing p = {.rules = rules, .out = PyBytes_FromStringAndSize(NULL, 256)};
     if (p.out && !pack(&p, value))
         Py_CLEAR(p.out);
     if (p.out)
         _PyBytes_Resize(&p.out, p.bytes);
+    Py_XDECREF(p.seen);
     return p.out;
 }
 
@@ -576,33 +685,41 @@ static PyObject *unpack_plain(const void *at, size_t bytes)
 
 /* Any value. */
 
-static PyObject *pickled(PyObject *value)
+static PyObject *pickled(PyObject *value, const struct value_rules *rules)
 {
-    PyObject *out = PyObject_CallOneArg(state.pickle_dumps, value);
-    if (out && !PyBytes_CheckExact(out)) {
+    PyObject *out = PyObject_CallFunction(state.pickle_dumps, "On", value, rules->bytes_max);
+    if (out == Py_None) {
         Py_CLEAR(out);
-        PyErr_SetString(PyExc_TypeError, "pickle made no bytes");
+        fits(rules, PY_SSIZE_T_MAX);
     }
     return out;
 }
 
-int value_encode(PyObject *value, bool pickle, PyObject *classes, PyObject **out)
+int value_encode(PyObject *value, const struct value_rules *rules, PyObject **out)
 {
     int type;
 
+    *out = NULL;
     if (PyBytes_CheckExact(value)) {
         type = PEERAGE_BYTES;
         *out = Py_NewRef(value);
     } else if (PyUnicode_CheckExact(value)) {
         type = PEERAGE_STR;
-        *out = encode_text(value);
-    } else if (pickle && !PyLong_CheckExact(value)) {   /* `incr` reads whole numbers */
+        *out = fits(rules, bytes_min(value)) ? encode_text(value) : NULL;
+    } else if (rules->pickle && !PyLong_CheckExact(value)) {    /* `incr` reads whole numbers */
         type = PEERAGE_PICKLE;
-        *out = pickled(value);
+        *out = pickled(value, rules);
+    } else if (!rules->classes && (PyUnicode_Check(value) || PyBytes_Check(value))) {
+        /* Presence compares ids as bytes, so this must be encoded like the text that it equals. */
+        PyObject *plain = stand_in(rules, value);
+        type = plain ? value_encode(plain, rules, out) : -1;
+        Py_XDECREF(plain);
     } else {
         type = PEERAGE_PLAIN;
-        *out = pack_plain(value, classes);
+        *out = pack_plain(value, rules);
     }
+    if (*out && !fits(rules, PyBytes_GET_SIZE(*out)))
+        Py_CLEAR(*out);
     return *out ? type : -1;
 }
 

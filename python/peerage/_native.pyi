@@ -19,6 +19,7 @@ FRESH: int
 HERE: int
 STALE: int
 SKIP_LOADS: int
+VALUE_BYTES_MAX: int
 NO_WAIT: int
 NOTICE_LOG: int
 NOTICE_MEMBERS: int
@@ -227,7 +228,7 @@ class ClassFunction(CachedFunction[P, R_co]):
         self: CachedFunction[Concatenate[Any, Q], R_co], instance: object, owner: type | None = None, /
     ) -> CachedFunction[Q, R_co]: ...
 
-def encode(value: Any, pickle: bool, classes: Any = ..., /) -> tuple[int, bytes]: ...
+def encode(value: Any, pickle: bool, classes: Any = None, bytes_max: int = ..., /) -> tuple[int, bytes]: ...
 def decode(type: int, value: bytes, pickle: bool, /) -> Any: ...
 def places(
     start: bytes, keys: list[Any], other: Callable[[Any], tuple[bytes, bytes]], /

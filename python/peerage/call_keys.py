@@ -4,6 +4,7 @@ arguments the owner reads back from it."""
 from __future__ import annotations
 
 import inspect
+import secrets
 import string
 from collections.abc import Callable, Iterable
 from inspect import Parameter
@@ -39,6 +40,9 @@ class Signature:
         ignored = [self._parameters[name] for name in ignore]
         # The key alone says how to repeat a call.
         self.complete = all(_standard(p) is not Parameter.empty for p in ignored)
+        # Stands for a default that has no text, such as a sentinel or FastAPI's Query(1). Each function that another
+        # function makes may have a default of its own.
+        self._opaque_default = b"default=" + (secrets.token_hex(8).encode() if "<" in self._called else b"")
         self.plan = self._plan()
 
     def _choose(self, template: str | None, ignore: tuple[str, ...]) -> list[str]:
@@ -97,9 +101,11 @@ class Signature:
         try:
             return key_values.text(value)
         except TypeError as error:
+            if value is self._parameters[name].default:
+                return b"default=" if type(value) is object else self._opaque_default
             raise TypeError(
-                f"{self._called}(): {name!r} can't be part of a key: {error}. Or leave it out, by "
-                f"ignore=({name!r},)") from None
+                f"{self._called}(): {name!r} can't be part of a key: {error}. Only if the result does not depend on "
+                f"it, leave it out by ignore=({name!r},)") from None
 
     # -- a call's key --------------------------------------------------------------------------
 
@@ -142,9 +148,15 @@ class Signature:
         given = dict(zip(self._positional, args))
         given.update(kwargs)
         return "".join([
-            literal + (key_values.spoken(given.get(name, self._parameters[name].default)) if name else "")
+            literal + (self._spoken(name, given.get(name, self._parameters[name].default)) if name else "")
             for literal, name in parts
         ])  # fmt: skip
+
+    def _spoken(self, name: str, value: Any) -> str:
+        try:
+            return key_values.spoken(value)
+        except TypeError:       # a default without a text
+            return self._text(name, value).decode()
 
     def arguments(self, key: bytes) -> Arguments:
         """The call that has this key; what is not in the key has its default."""

@@ -9,7 +9,11 @@ from collections.abc import Iterable, Mapping
 from datetime import timedelta
 from typing import Any
 
+from ._native import TooBigError
+from ._values.log_lines import printable
+
 SHOWN_CHARS_MAX = 60
+KEY_TEXT_MAX = 32 << 20     # before it is hashed
 
 
 def kind(value: Any) -> str:
@@ -19,7 +23,7 @@ def kind(value: Any) -> str:
 def line(text: str) -> str:
     """A text as it may stand in an error's one line."""
     cut = text if len(text) <= SHOWN_CHARS_MAX else text[: SHOWN_CHARS_MAX - 3] + "..."
-    return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in cut)
+    return printable(cut)
 
 
 def shown(value: Any) -> str:
@@ -33,11 +37,11 @@ def shown(value: Any) -> str:
 
 def encoded(what: str, value: str | bytes) -> bytes:
     """Clients may send lone surrogates, so these must be no error."""
-    if isinstance(value, str):
-        return value.encode("utf-8", "surrogatepass")
-    if not isinstance(value, bytes):
+    if not isinstance(value, (str, bytes)):
         raise TypeError(f"{what} is str or bytes, not {kind(value)}")
-    return value
+    if len(value) > KEY_TEXT_MAX:
+        raise TooBigError(f"too big: {what} has more than {KEY_TEXT_MAX >> 20} MiB")
+    return value.encode("utf-8", "surrogatepass") if isinstance(value, str) else value
 
 
 def name(what: str, value: Any) -> bytes:

@@ -22,8 +22,10 @@ from urllib.parse import unquote_to_bytes
 
 from . import _native, checks
 from ._native import Error, TooBigError
+from ._values.log_lines import escape_record
 
 log = logging.getLogger("peerage")
+log.addFilter(escape_record)
 
 TEXT_BYTES_MAX = 16 << 10
 STATE_BYTES_MAX = 64 << 10
@@ -80,7 +82,7 @@ def _state(error: BaseException) -> tuple[tuple[Any, ...], dict[str, Any]] | Non
     try:
         _, args, *rest = _builtin(type(error)).__reduce__(error)
         attributes = dict(rest[0]) if rest and rest[0] else {}
-        _native.encode([args, attributes], False)       # plain data, or a TypeError
+        _native.encode([args, attributes], False, {}, STATE_BYTES_MAX)      # of exact plain types, or an error
         again = _make(type(error), args, attributes)
         same = str(again) == str(error) and all(
             getattr(again, name, None) == getattr(error, name, None) for name in _members(type(error)))

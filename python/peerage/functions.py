@@ -190,12 +190,12 @@ class Definition:
 
     # -- what hangs on the function ----------------------------------------------------------
 
-    def key(self, *args: Any, **kwargs: Any) -> Key:
+    def key(self, /, *args: Any, **kwargs: Any) -> Key:
         """The key of a call, for the methods of `Cache`."""
         return Key.of(self.cached.call_key(*args, **kwargs), self.signature.channel(args, kwargs),
                       self.signature.varies)  # fmt: skip
 
-    def lookup(self, *args: Any, **kwargs: Any) -> Any:
+    def lookup(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call the function, and get a Hit: the value, where it came from, and its age. If the function is async,
         await it."""
         key = self.cached.call_key(*args, **kwargs)
@@ -214,7 +214,7 @@ class Definition:
         self.usage.count(hit)
         return hit
 
-    def refresh(self, *args: Any, **kwargs: Any) -> Any:
+    def refresh(self, /, *args: Any, **kwargs: Any) -> Any:
         """Run the function although there is a result. Until it ends, others get the old one. Workers that have a
         copy of the old one use it until its ttl ends; `invalidate` reaches them all. If the function is async, await
         it."""
@@ -224,11 +224,11 @@ class Definition:
             return self._ask(key, args, kwargs, flags).value
         return self._named(self._aload(key, args, kwargs, flags))
 
-    def invalidate(self, *args: Any, **kwargs: Any) -> Report:
+    def invalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """Delete the result of this call on every node."""
         return change(self._node, *deletion(self.key(*args, **kwargs)))
 
-    async def ainvalidate(self, *args: Any, **kwargs: Any) -> Report:
+    async def ainvalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """`invalidate`, from an event loop."""
         return await achange(self._node, *deletion(self.key(*args, **kwargs)))
 
@@ -287,7 +287,7 @@ class BoundFunction:
         self.__func__ = function
         self.__self__ = instance
 
-    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         return self.__func__(self.__self__, *args, **kwargs)
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -317,5 +317,5 @@ class OfClass:
         function = self.definition.cached
         return BoundFunction(function, owner or type(instance)) if self.definition.of_class else function
 
-    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         return self.definition.cached(*args, **kwargs)

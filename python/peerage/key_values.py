@@ -3,32 +3,43 @@ writes the same. Different values give different texts, and so do equal values o
 
 from __future__ import annotations
 
-import dataclasses
 import datetime
 import decimal
-import enum
 import functools
+import itertools
 import pathlib
 import re
 import sys
 import uuid
 import zoneinfo
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from . import checks
+from ._native import TooBigError
+from ._values.arguments import state_of
+from ._values.zones import zone_name
 
-_SPECIAL = re.compile(rb"[\0-\x20\x7f%/:=(),]")
+VALUES_MAX = 1 << 20        # in one argument
+
+_SPECIALS = b"%" + bytes(range(0x21)) + b"\x7f/:=(),"        # "%" first, because the others bring it in
+_SPECIAL = re.compile(b"[%s]" % re.escape(_SPECIALS))
 _ESCAPE = re.compile(rb"%(..)")
 
 
 def escaped(text: str) -> bytes:
-    return _SPECIAL.sub(lambda found: b"%%%02X" % found[0][0], text.encode("utf-8", "surrogatepass"))
+    raw = text.encode("utf-8", "surrogatepass")
+    if len(raw) < 64:
+        return _SPECIAL.sub(lambda found: b"%%%02X" % found[0][0], raw)
+    for special in _SPECIALS:       # without a call for each match
+        if special in raw:
+            raw = raw.replace(b"%c" % special, b"%%%02X" % special)
+    return raw
 
 
 def _moment(letter: bytes, value: Any) -> bytes:
     """ISO 8601, and the zone's name in brackets: zones of equal offsets are not the same."""
-    zone = getattr(value.tzinfo, "key", None) or getattr(value.tzinfo, "zone", None)
+    zone = zone_name(value.tzinfo)
     return letter + escaped(f"{value.isoformat()}[{zone}]" if zone else value.isoformat())
 
 
@@ -66,45 +77,88 @@ _READ: dict[bytes, Callable[[str], Any]] = {
     b"c": decimal.Decimal, b"u": uuid.UUID, b"D": datetime.date.fromisoformat, b"T": _datetime,
     b"H": _time, b"P": lambda text: int(text) * MICROSECOND,
 }  # fmt: skip
-# Python's own classes whose text says all about their objects.
-TOLD_BY_TEXT = {"fractions", "ipaddress", "pathlib"}
-# The value of an object whose class adds nothing to one of these.
-PLAIN: dict[type, Callable[[Any], Any]] = {str: str.__str__, int: int, float: float, dict: dict}
 CONSTANTS = {None: b"n", True: b"t", False: b"f"}
 SEQUENCES: dict[type, bytes] = {tuple: b"(", list: b"l("}
 SETS: dict[type, bytes] = {set: b"S(", frozenset: b"F("}
 
 
 def text(value: Any) -> bytes:
-    """TypeError: the value has no such text. If the text has no `=` in it, `read` gives the value back."""
+    """TypeError: the value has no such text. TooBigError: it is too long. If the text has no `=` in it, `read` gives
+    the value back."""
     try:
-        return _text(value)
+        return _Writer().write(value)
     except RecursionError:
         raise TypeError(f"a {checks.kind(value)} contains itself, or is too deep") from None
 
 
 def spoken(value: Any) -> str:
-    """A value as people write it, for a channel."""
-    is_plain = type(value) in SCALARS or value is None or type(value) is bool
-    return str(value) if is_plain else text(value).decode()
+    """A value as an f-string writes it, for a tag or channel. Its text for keys takes the place of what would differ
+    between equal values: the address of an object, or the order of a set or dict."""
+    if isinstance(value, (set, frozenset, dict)):
+        return text(value).decode()
+    written = format(value)
+    return text(value).decode() if not isinstance(value, (str, bytes)) and " at 0x" in written else written
 
 
-def _text(value: Any) -> bytes:
-    kind = type(value)
-    if kind in SCALARS:
-        return SCALARS[kind](value)
-    if value is None or kind is bool:
-        return CONSTANTS[value]
-    if kind in SEQUENCES:
-        return SEQUENCES[kind] + b",".join(map(_text, value)) + b")"
-    if kind in SETS:
-        return SETS[kind] + b",".join(sorted(map(_text, value))) + b")"
-    if kind is dict:
-        return b"m(" + b",".join(sorted(_text(k) + b"," + _text(v) for k, v in value.items())) + b")"
-    if isinstance(value, type):
-        _check_name(value, None)
-        return b"C=" + _class_name(value)
-    return b"o" + _class_name(kind) + b"=" + _text(_plain(value))
+class _Writer:
+    """Writes one value, and stops at the limits. A child that is shared counts each time, but is written once."""
+
+    __slots__ = ("_bytes", "_values", "_seen")
+
+    def __init__(self) -> None:
+        self._bytes = self._values = 0
+        self._seen: dict[int, tuple[bytes, int, Any]] = {}      # by id: its text, how many values it has, and itself
+
+    def write(self, value: Any) -> bytes:
+        kind, start = type(value), self._bytes
+        if isinstance(value, (str, bytes)):
+            self._check(start + len(value))
+        if kind in SCALARS:
+            found = SCALARS[kind](value)
+        elif value is None or kind is bool:
+            found = CONSTANTS[value]
+        else:
+            found = self._write_once(value)
+        self._bytes = start + len(found)
+        self._check(self._bytes)
+        return found
+
+    def _check(self, size: int) -> None:
+        if size > checks.KEY_TEXT_MAX or self._values > VALUES_MAX:
+            raise TooBigError(
+                f"too big: an argument in a key has at most {checks.KEY_TEXT_MAX >> 20} MiB and {VALUES_MAX:,} values")
+
+    def _write_once(self, value: Any) -> bytes:
+        if id(value) in self._seen:
+            found, values, _ = self._seen[id(value)]
+            self._values += values
+            return found
+        before = self._values
+        found = self._write_composite(value)
+        if len(self._seen) == 1024:     # a text repeats those of its members, so keep few and short ones
+            self._seen.clear()
+        if len(found) < 1 << 16:
+            self._seen[id(value)] = found, self._values - before, value
+        return found
+
+    def _write_composite(self, value: Any) -> bytes:
+        kind = type(value)
+        if kind in SEQUENCES:
+            return SEQUENCES[kind] + b",".join(self._write_each(value, len(value))) + b")"
+        if kind in SETS:
+            return SETS[kind] + b",".join(sorted(self._write_each(value, len(value)))) + b")"
+        if kind is dict:
+            texts = self._write_each(itertools.chain.from_iterable(value.items()), 2 * len(value))
+            return b"m(" + b",".join(sorted(key + b"," + next(texts) for key in texts)) + b")"
+        if isinstance(value, type):
+            _check_name(value, None)
+            return b"C=" + _class_name(value)
+        return b"o" + _class_name(kind) + b"=" + self.write(_plain(value))
+
+    def _write_each(self, members: Iterable[Any], count: int) -> Iterator[bytes]:
+        self._values += count
+        self._check(self._bytes)
+        return map(self.write, members)
 
 
 def module_name(named: Any) -> str:
@@ -142,33 +196,7 @@ def _plain(value: Any) -> Any:
     if hasattr(kind, "__cache_key__"):
         return value.__cache_key__()
     _check_name(kind, kind)
-    if isinstance(value, enum.Enum):
-        return value.value if value.name is None else value.name
-    if hasattr(kind, "model_fields"):       # a Pydantic model
-        return {name: getattr(value, name) for name in (*kind.model_fields, *(value.model_extra or ()))}
-    if kind.__module__.partition(".")[0] in TOLD_BY_TEXT:
-        return str(value)
-    names = _fields(kind)
-    if names is None:
-        plain = next((c for c in PLAIN if isinstance(value, c) and not _has_attributes(value)), None)
-        if plain is not None:
-            return PLAIN[plain](value)
-        raise TypeError(f"{checks.kind(value)} needs a method __cache_key__()")
-    return {name: getattr(value, name) for name in names}
-
-
-def _has_attributes(value: Any) -> bool:
-    return bool(getattr(value, "__dict__", None)) or any(
-        getattr(c, "__slots__", None) for c in type(value).__mro__)
-
-
-def _fields(kind: Any) -> Iterable[str] | None:
-    """The names that hold all of an object's state; None: its class does not say."""
-    if issubclass(kind, tuple):
-        return getattr(kind, "_fields", None)
-    if dataclasses.is_dataclass(kind):
-        return [field.name for field in dataclasses.fields(kind)]
-    return [field.name for field in kind.__attrs_attrs__] if hasattr(kind, "__attrs_attrs__") else None
+    return state_of(value)
 
 
 _ITEM = re.compile(rb"([a-zA-Z]?)([^(),/]*)(\(?)")

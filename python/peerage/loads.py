@@ -118,7 +118,7 @@ class Running:
 
     def _finish(self, load_id: int, result: Any) -> None:
         try:
-            is_shared = self._node.finish(load_id, self._terms.items(result, self._tags))
+            is_shared = self._node.finish(load_id, self._terms.items(self._node, result, self._tags))
             if not is_shared and self._node.members():
                 errors.log_unshared(self._terms.function_name, ValueError("it has more than 8 MiB"))
         except BaseException:
@@ -187,7 +187,7 @@ def task_apart(
     running = Running(node, work, load)
     run_it = _arun_for_others if for_others else _arun
     trace = load.trace if for_others else _trace_of(load)
-    task: asyncio.Task[Any] = loop.create_task(_arun_at(trace, run_it, running), context=contextvars.Context())
+    task: asyncio.Task[Any] = contextvars.Context().run(loop.create_task, _arun_at(trace, run_it, running))
     task.add_done_callback(running.lose_unless_begun)
     return task
 

@@ -2,7 +2,8 @@
 
 An object travels as the fingerprint of its class and its state, the way pickle takes it apart. A process
 makes only objects of classes that the return annotation of one of its cached functions names, so no other
-member chooses what is made here. `__init__` is not called.
+member chooses what is made here. `__init__` is not called. Enums and subclasses of plain types need no
+annotation: see _values/subclasses.py.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from enum import Enum
 from hashlib import blake2b
 from typing import Any
 
+from ._values import subclasses
 from ._values.signatures import annotations_of
 
 Packed = tuple[str, Any]            # the fingerprint of a class, and a plain value: the object's state
@@ -50,6 +52,21 @@ class Returned:
             builders[name] = builder(cls)
         if not search.missing:
             _unread.discard(self)
+
+
+class ResultClasses:
+    """The classes whose objects may stand in a result: the annotated ones, enums, and subclasses of plain types."""
+
+    def __init__(self, annotated: Returned | None = None) -> None:
+        self._annotated: Returned | dict[type, Any] = annotated or {}
+
+    def __getitem__(self, cls: type) -> Callable[[Any], Packed]:
+        try:
+            return self._annotated[cls]
+        except KeyError:
+            if subclasses.can_pack(cls):
+                return subclasses.pack
+            raise
 
 
 class Search:
@@ -166,4 +183,4 @@ class Builders(dict[str, Callable[[Any], Any]]):
         return self[name]
 
 
-builders = Builders()
+builders = Builders({subclasses.NAME: subclasses.build})

@@ -10,12 +10,12 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Generic, TypeVar
 
 from . import checks
-from ._native import PASS_TYPE, decode, encode
+from ._native import PASS_TYPE, VALUE_BYTES_MAX, Node, TooBigError, decode, encode
 from .checks import Seconds
 from .errors import log_unshared
 from .key_values import module_name
 from .keys import Names
-from .shapes import Returned
+from .shapes import ResultClasses, Returned
 from .usage import Usage
 
 FOREVER_MS = 2**32 - 1
@@ -111,14 +111,14 @@ class Terms:
         self.lookup_flags = 0       # of every question without a loader
         self.usage = Usage(names)
         self.function_name = f"a loader of {self.usage.cache}"
-        self.classes: Mapping[type, Any] | Returned = {}
+        self.classes = ResultClasses()
 
     def of_function(self, function: Callable[..., Any]) -> Terms:
         """The same for one function, which may return what its annotation names."""
         terms = copy.copy(self)
         terms.function_name = f"{function.__module__}.{function.__qualname__}()"
         terms.usage = Usage(self.names, ".".join((module_name(function), function.__qualname__)))
-        terms.classes = Returned(function)
+        terms.classes = ResultClasses(Returned(function))
         return terms
 
     def lifetime_ms(self) -> int:
@@ -127,7 +127,7 @@ class Terms:
             return self.ttl_ms
         return to_ms(self.ttl - random.random() * self.jitter)
 
-    def items(self, result: Any, tags: Iterable[str] = ()) -> list[Item]:
+    def items(self, node: Node, result: Any, tags: Iterable[str] = ()) -> list[Item]:
         """A function's result as the entries it makes, the value itself first. In place of a value that can't
         be shared, an entry tells each caller to run the function itself."""
         if isinstance(result, Loaded) and not result.shared:
@@ -138,28 +138,44 @@ class Terms:
         values = {b"": result}
         if isinstance(result, Loaded) and result.also:
             values.update((self.names.key(key), result.also[key]) for key in result.also)
-        return [self._item_or_pass(key, value, ttl_ms, stale_ms, tags) for key, value in values.items()]
+        return [self._item_or_pass(node, key, value, (ttl_ms, stale_ms), tags) for key, value in values.items()]
 
     def _item_or_pass(
-        self, key: bytes, value: Any, ttl_ms: int, stale_ms: int, tags: Iterable[str]
+        self, node: Node, key: bytes, value: Any, lifetimes: tuple[int, int], tags: Iterable[str]
     ) -> Item:
         try:
-            item = self.item(key, value, ttl_ms, stale_ms, tags)
-            if self.pickle:
-                decode(*item[1:3], True)        # a pickle may be written, and yet be no good to anybody
-            return item
+            value, ttl_ms, stale_ms, tagged = self._unwrap(value, *lifetimes, tags)
+            return key, *self._encode_result(node, value), ttl_ms, stale_ms, tagged
         except Exception as error:
             log_unshared(self.function_name, error)
             return key, PASS_TYPE, b"", PASS_MS, 0, b""
 
+    def _encode_result(self, node: Node, value: Any) -> tuple[int, bytes]:
+        try:
+            kind, content = encode(value, self.pickle, self.classes)
+        except TooBigError:
+            if node.members():
+                # The core counts and refuses by size alone. These zeros are never touched, so they take no memory.
+                return PASS_TYPE, bytes(VALUE_BYTES_MAX)
+            # Without the peer layer, a result must only fit into the store.
+            kind, content = encode(value, self.pickle, self.classes, int(node.stats()["cache_bytes_max"]))
+        if self.pickle:
+            decode(kind, content, True)     # a pickle may be written, and yet be no good to anybody
+        return kind, content
+
     def item(
         self, key: bytes, value: Any, ttl_ms: int, stale_ms: int, tags: Iterable[str] = ()
     ) -> Item:
-        """One entry. A TypeError if its value can't be shared."""
+        """One entry to set. A TypeError if its value can't be shared."""
+        value, ttl_ms, stale_ms, tagged = self._unwrap(value, ttl_ms, stale_ms, tags)
+        return key, *encode(value, self.pickle), ttl_ms, stale_ms, tagged
+
+    def _unwrap(self, value: Any, ttl_ms: int, stale_ms: int, tags: Iterable[str]) -> tuple[Any, int, int, bytes]:
+        """A value, which may be in a Loaded, with its ttl, stale time and tags."""
         lifetimes = _lifetimes(value, ttl_ms, stale_ms)
         if isinstance(value, Loaded):
             tags, value = (*tags, *value.tags), value.value
-        return (key, *encode(value, self.pickle, self.classes), *lifetimes, self.names.tags(tags))
+        return value, *lifetimes, self.names.tags(tags)
 
 
 def _lifetimes(value: Any, ttl_ms: int, stale_ms: int) -> tuple[int, int]:

@@ -63,7 +63,10 @@ def _compare(work: Work, hit: Hit, result: Any) -> None:
 
 
 def _written(work: Work, value: Any) -> Any:
-    return work.terms.item(b"", value, 0, 0)[1:3]
+    try:
+        return _native.encode(value, work.terms.pickle, work.terms.classes)
+    except _native.TooBigError:
+        return object()
 
 
 @contextmanager

@@ -82,13 +82,7 @@ def test_many_processes_read_what_one_wrote(cache):
         "0b03" "07026964" "04d804" "070474616773" "0902" "070161" "01" "07026174" "10d41f1822"))
 
 
-class Text(str): ...
-
-
-class Number(int): ...
-
-
-def test_what_would_come_back_as_something_else_is_refused(cache):
+def test_what_has_no_plain_value_is_refused(cache):
     deep = within = []
     within.append(within)
     for _ in range(300):
@@ -96,7 +90,7 @@ def test_what_would_come_back_as_something_else_is_refused(cache):
     with open(pathlib.Path(zoneinfo.TZPATH[0], "Europe/Prague"), "rb") as file:
         zone = zoneinfo.ZoneInfo.from_file(file)        # without a key
     refused = [
-        Text("a"), [Number(1)], {"a": object()}, bytearray(b"x"), "\ud800", ["\ud800"], deep, within,
+        {"a": object()}, "\ud800", ["\ud800"], deep, within,
         (x for x in ()), zone, dt.datetime(2026, 1, 1, tzinfo=type("Own", (dt.tzinfo,), {})()),
     ]  # fmt: skip
     for value in refused:

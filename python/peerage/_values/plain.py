@@ -1,0 +1,77 @@
+"""The plain value inside an object of a subclass: the text of a `SafeString`, the number of an `IntEnum`.
+
+Messages, codes and values that are set travel as that value, as with JSON or MessagePack, so every release reads them.
+native/binding/value.c calls `stand_in` for each object whose type it does not know.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections import OrderedDict
+from collections.abc import Callable
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from types import GetSetDescriptorType, MemberDescriptorType
+from typing import Any
+from uuid import UUID
+
+from .zones import in_standard_zone
+
+# What the base type holds, whatever a subclass overrides: `str(member)` of an enum is not its value.
+CONTENTS: dict[type, Callable[[Any], Any]] = {
+    str: str.__str__,
+    int: int.__int__,
+    float: float.__float__,
+    bytes: lambda value: bytes(memoryview(value)),
+    list: list.copy,
+    tuple: lambda value: tuple(tuple.__iter__(value)),
+    set: set,
+    frozenset: frozenset,
+    dict: lambda value: dict(dict.items(value)),
+    OrderedDict: lambda value: dict(OrderedDict.items(value)),
+}
+_STAND_INS: dict[type, Callable[[Any], Any]] = {
+    **CONTENTS,
+    dict: lambda value: dict(value.lists() if hasattr(type(value), "lists") else value.items()),
+    list: list,     # Django's ErrorList keeps its items elsewhere
+    bytearray: bytes,
+    memoryview: bytes,
+    Decimal: Decimal,
+    UUID: lambda value: UUID(int=value.int),
+    datetime: lambda value: datetime.combine(datetime.date(value), datetime.timetz(value)),
+    date: lambda value: date(value.year, value.month, value.day),
+    time: lambda value: datetime.combine(date.min, value).timetz(),
+    timedelta: timedelta.__pos__,
+}
+
+
+def stand_in(value: Any) -> Any:
+    """A plain value in place of this one, or None. Its members may need stand-ins too."""
+    if type(value) in (datetime, time):
+        return in_standard_zone(value)
+    for cls in type(value).__mro__:
+        if cls in _STAND_INS:
+            return _STAND_INS[cls](value)
+    return None
+
+
+def base_of(cls: type) -> type | None:
+    """The nearest base that `CONTENTS` can read."""
+    return next((base for base in cls.__mro__ if base in CONTENTS), None)
+
+
+def attributes_of(value: Any) -> dict[str, Any]:
+    """What an object holds beside the contents of its base: its `__dict__`, slots, and fields of a class in C."""
+    cls: type = type(value)
+    slots = {name: getattr(value, name) for name in _slots(cls) if hasattr(value, name)}
+    return {**getattr(value, "__dict__", {}), **slots}
+
+
+@functools.lru_cache(maxsize=1024)
+def _slots(cls: type) -> list[str]:
+    # Numbers have getters that only derive values, such as those of NumPy.
+    kinds = MemberDescriptorType if issubclass(cls, (int, float, str)) else (MemberDescriptorType, GetSetDescriptorType)
+    return [
+        name for base in cls.__mro__ if base not in CONTENTS for name, member in vars(base).items()
+        if isinstance(member, kinds) and name not in ("__dict__", "__weakref__", "__class__")
+    ]  # fmt: skip

@@ -1,0 +1,81 @@
+"""Enums and subclasses of plain types in the result of a function, where no annotation names them.
+
+A hit must behave like the call that ran the function: a `SafeString` that came back as a `str` would be escaped twice.
+So these objects travel with the name of their class. The reader imports nothing, and runs no constructor of a
+subclass. A release that does not know this form takes the value for a miss.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import OrderedDict, defaultdict
+from enum import Enum
+from typing import Any
+
+from .plain import CONTENTS, attributes_of, base_of
+
+NAME = "subclass.1"     # in place of a fingerprint; the number is the version of the state
+FACTORIES = {cls.__name__: cls for cls in (bool, *CONTENTS)}        # of a defaultdict
+FILL: dict[type, Any] = {list: list.extend, set: set.update, dict: dict.update}
+ASKS_FOR_PLAIN = "rest_framework.utils.serializer_helpers"      # `serializer.data` pickles as a dict or list, too
+
+State = tuple[str, str, tuple[str, ...], Any, dict[str, Any]]   # module, class, its fields, contents, attributes
+
+
+def can_pack(cls: type) -> bool:
+    return (issubclass(cls, Enum) or base_of(cls) is not None) and _find(cls.__module__, cls.__qualname__) is cls
+
+
+def pack(value: Any) -> tuple[str, State]:
+    cls: Any = type(value)
+    base: Any = base_of(cls)
+    attributes = {}
+    if isinstance(value, Enum):
+        contents = value._name_ if value._name_ in cls.__members__ else (value._value_,)
+    elif cls.__module__ == ASKS_FOR_PLAIN:
+        cls, contents = base, base(value)
+    else:
+        base.__new__(cls)       # a TypeError for a class in C that needs its own constructor
+        contents, attributes = CONTENTS[base](value), attributes_of(value)
+        if isinstance(value, defaultdict) and value.default_factory in FACTORIES.values():
+            attributes["default_factory"] = attributes["default_factory"].__name__
+    return NAME, (cls.__module__, cls.__qualname__, _fields(cls), contents, attributes)
+
+
+def build(state: State) -> Any:
+    module, name, fields, contents, attributes = state
+    cls = _find(module, name)
+    if not isinstance(cls, type) or not can_pack(cls) or _fields(cls) != fields:
+        raise LookupError(f"this process has no such class: {module}.{name}")
+    if issubclass(cls, Enum):
+        return cls[contents] if isinstance(contents, str) else cls(contents[0])
+    made = _filled(cls, contents)
+    if isinstance(made, defaultdict):
+        attributes["default_factory"] = FACTORIES.get(attributes["default_factory"])
+    for attribute, value in attributes.items():
+        object.__setattr__(made, attribute, value)
+    return made
+
+
+def _filled(cls: type, contents: Any) -> Any:
+    base: Any = base_of(cls)
+    if type(contents) is not (dict if base is OrderedDict else base):
+        raise LookupError(f"the class {cls.__qualname__} has another base here")
+    made = base.__new__(cls, contents)      # mutable types begin empty
+    if base is OrderedDict:
+        for key, value in contents.items():
+            OrderedDict.__setitem__(made, key, value)
+    elif base in FILL:
+        FILL[base](made, contents)
+    return made
+
+
+def _fields(cls: type) -> tuple[str, ...]:
+    return tuple(getattr(cls, "_fields", ())) if issubclass(cls, tuple) else ()
+
+
+def _find(module: str, name: str) -> Any:
+    found: Any = sys.modules.get(module)
+    for part in name.split("."):
+        found = getattr(found, "__dict__", {}).get(part)
+    return found
