@@ -441,13 +441,14 @@ static void a_loop_that_closes_gives_everything_back(void **state)
     waiter.flags = PEERAGE_LOADS;
     waiter.loads = "from the other node";
     snprintf(waiter.key, sizeof waiter.key, "%s", far);
+    double joined = nodes_stat(nodes[1], "loads_joined");
     asker_run(&waiter);
-    nodes_sleep_ms(100);
+    NODES_UNTIL(nodes_stat(nodes[1], "loads_joined") > joined);
     peerage_client_free(client);
     client = NULL;
     asker_join(&waiter);
     assert_int_equal(waiter.answer.kind, PEERAGE_LOAD);
-    assert_true(waiter.took_ms < 2000);
+    assert_true(waiter.took_ms < NODES_BEFORE_LOAD_TIMEOUT_MS);
     a = nodes_ask_or_load(nodes[0], own, "again");
     assert_int_equal(a.kind, PEERAGE_LOAD);
 }

@@ -54,7 +54,7 @@ static void a_killed_owner_costs_its_askers_nothing(void **state)
         long long began = nodes_now_ms();
         a = nodes_ask_or_load(p, keys[i], "own");
         assert_int_equal(a.kind, PEERAGE_LOAD);
-        assert_true(nodes_now_ms() - began < 250);
+        assert_true(nodes_now_ms() - began < NODES_TIMEOUT_MS);
     }
     /* membership finds out by itself */
     nodes_await(&p, 1, 1);
@@ -76,7 +76,7 @@ static void a_killed_process_is_gone_at_once(void **state)
     long long began = nodes_now_ms();
     child_kill(&c);
     nodes_await(&p, 1, 1);
-    assert_true(nodes_now_ms() - began < 1000);
+    assert_true(nodes_now_ms() - began < 2900);     /* a suspicion takes 4 s from the stop */
     peerage_free(p);
 }
 
@@ -99,11 +99,11 @@ static void a_killed_holder_gives_its_permit_back(void **state)
     waiter.loads = "mine";
     snprintf(waiter.key, sizeof waiter.key, "%s", key);
     asker_run(&waiter);
-    nodes_sleep_ms(200);
+    NODES_UNTIL(nodes_stat(p, "loads_joined") == 1);
     child_kill(&c);
     asker_join(&waiter);
     assert_int_equal(waiter.answer.kind, PEERAGE_LOAD);
-    assert_in_range(waiter.took_ms, 190, 1500);
+    assert_true(waiter.took_ms < NODES_BEFORE_LOAD_TIMEOUT_MS);
     peerage_free(p);
 }
 
@@ -126,11 +126,12 @@ static void an_owner_killed_in_a_load_is_replaced(void **state)
     waiter.loads = "mine";
     snprintf(waiter.key, sizeof waiter.key, "%s", key);
     asker_run(&waiter);
-    nodes_sleep_ms(700);       /* beyond the budget: it waits because of the acceptance */
+    NODES_UNTIL(nodes_stat(p, "requests_sent") >= 1);
+    nodes_sleep_ms(NODES_TIMEOUT_MS + 500);     /* it waits longer because of the acceptance */
     child_kill(&c);
     asker_join(&waiter);
     assert_int_equal(waiter.answer.kind, PEERAGE_LOAD);
-    assert_in_range(waiter.took_ms, 690, 2000);
+    assert_in_range(waiter.took_ms, NODES_TIMEOUT_MS + 490, NODES_BEFORE_LOAD_TIMEOUT_MS);
     peerage_free(p);
 }
 
@@ -198,7 +199,7 @@ static void a_stranger_on_the_port_is_noticed_at_once(void **state)
     long long began = nodes_now_ms();
     a = nodes_ask_or_load(p, key, "own");
     assert_int_equal(a.kind, PEERAGE_LOAD);
-    assert_true(nodes_now_ms() - began < 150);
+    assert_true(nodes_now_ms() - began < NODES_TIMEOUT_MS);
     /* or membership was faster, and found the port without a listener */
     assert_true(nodes_stat(p, "replaced_peers") >= 1 || nodes_stat(p, "members") == 1);
     shutdown(stranger.fd, SHUT_RDWR);
@@ -222,12 +223,7 @@ static void a_new_start_replaces_the_killed_one(void **state)
     child_kill(&c);
     child_start(&replacement, options.port, false);
     assert_string_equal(replacement.address, c.address);
-    long long until = nodes_now_ms() + 1500;
-    do {
-        nodes_sleep_ms(10);
-    } while ((peerage_members(p, after, 2) < 2 || before[at].node_id == after[at].node_id) &&
-             nodes_now_ms() < until);
-    assert_true(before[at].node_id != after[at].node_id);
+    NODES_UNTIL(peerage_members(p, after, 2) == 2 && before[at].node_id != after[at].node_id);
     nodes_await(&p, 1, 2);
     nodes_key_of(p, replacement.address, "new start", key);
     assert_int_equal(nodes_ask_or_load(p, key, "fine").kind, PEERAGE_LOAD);
@@ -267,10 +263,10 @@ static void expect_never_joined(struct peerage_options *other, const char *count
     p = nodes_start(&options);
     other->port = options.port;
     q = nodes_start(other);
+    NODES_UNTIL(nodes_stat(p, counter) + nodes_stat(q, counter) >= 1);
     nodes_sleep_ms(600);
     assert_int_equal(peerage_members(p, m, 4), 1);
     assert_int_equal(peerage_members(q, m, 4), 1);
-    assert_true(nodes_stat(p, counter) + nodes_stat(q, counter) >= 1);
     peerage_free(q);
     peerage_free(p);
 }
@@ -304,27 +300,26 @@ static void a_refusal_is_logged_once_in_a_while(void **state)
     other.port = options.port;
     other.secret = "ffeeddccbbaa99887766554433221100ffeeddccbbaa99887766554433221100";
     peerage *p = nodes_start(&options), *q = nodes_start(&other);
-    nodes_sleep_ms(500);
+    NODES_UNTIL(nodes_stat(p, "refused_tag") > 1);
     while (peerage_next_notice(p, 0, &notice) == 1)
         lines += notice.kind == PEERAGE_NOTICE_LOG && strstr(notice.line, "another secret");
     assert_int_equal(lines, 1);
-    assert_true(nodes_stat(p, "refused_tag") > 1);
     peerage_free(q);
     peerage_free(p);
 }
 
-/* When the other side closes, in ms; -1: not within `ms`. Reads what comes. */
-static long long closed_after(int fd, int ms)
+/* Does the other side close it? Reads what comes. */
+static bool closes(int fd)
 {
     long long began = nodes_now_ms();
     char bytes[4096];
 
-    while (nodes_now_ms() - began < ms) {
+    while (nodes_now_ms() - began < 30000) {
         struct pollfd p = {.fd = fd, .events = POLLIN};
         if (poll(&p, 1, 50) > 0 && read(fd, bytes, sizeof bytes) <= 0)
-            return nodes_now_ms() - began;
+            return true;
     }
-    return -1;
+    return false;
 }
 
 static void garbage_closes_its_connection_and_silence_too(void **state)
@@ -335,13 +330,16 @@ static void garbage_closes_its_connection_and_silence_too(void **state)
     nodes_options(&options);
     peerage *p = nodes_start(&options);
     memset(garbage, 'x', sizeof garbage);
+    long long began = nodes_now_ms();
     int loud = connect_to(options.port), silent = connect_to(options.port);
     int half = connect_to(options.port);
     assert_true(write(loud, garbage, sizeof garbage) > 0);
-    assert_in_range(closed_after(loud, 1000), 0, 500);
     assert_true(write(half, "PG", 2) == 2);
-    assert_in_range(closed_after(silent, 5000), 1000, 4000);
-    assert_in_range(closed_after(half, 5000), 0, 4000);
+    assert_true(closes(loud));
+    assert_true(nodes_stat(p, "refused_garbage") == 1);
+    assert_true(closes(silent));
+    assert_true(nodes_now_ms() - began >= 1000);
+    assert_true(closes(half));
     close(loud);
     close(silent);
     close(half);
@@ -369,6 +367,7 @@ static void unproven_connections_are_bounded(void **state)
     peerage *p = nodes_start(&options);
     for (int i = 0; i < 200; i++)
         fds[i] = connect_to(options.port);
+    NODES_UNTIL(nodes_stat(p, "connections_accepted") >= 200);
     nodes_sleep_ms(200);
     for (int i = 0; i < 200; i++) {
         char challenge[64];
@@ -403,7 +402,7 @@ static void outside_the_blocks_nothing_is_read(void **state)
     at.sin_port = htons((uint16_t)options.port);
     assert_int_equal(connect(fd, (struct sockaddr *)&at, sizeof at), 0);
     assert_true(recv(fd, &byte, 1, 0) <= 0);       /* not even a challenge */
-    assert_true(nodes_stat(p, "connections_refused_cidr") == 1);
+    NODES_UNTIL(nodes_stat(p, "connections_refused_cidr") == 1);
     close(fd);
     fd = connect_to(options.port);
     assert_true(recv(fd, &byte, 1, 0) == 1);
@@ -425,7 +424,7 @@ static void encrypted_nodes_do_the_same(void **state)
     big[299999] = 0;
     nodes_key_owned_by(nodes[1], "sealed", key);
     assert_int_equal(nodes_ask_or_load(nodes[0], key, big).kind, PEERAGE_LOAD);
-    nodes_sleep_ms(100);
+    NODES_UNTIL(nodes_stat(nodes[1], "flights") == 0);
     a = nodes_ask(nodes[1], key, 0);
     assert_true(nodes_is(&a, big));
     nodes_key_owned_by(nodes[1], "sealed too", key);

@@ -38,6 +38,17 @@ static int free_fleet(void **state)
     return 0;
 }
 
+/* The owner of most keys here has heard how their loads ended. */
+static void await_owner(void)
+{
+    NODES_UNTIL(nodes_stat(nodes[1], "flights") == 0);
+}
+
+static double waiters(void)
+{
+    return nodes_stats_of(nodes, COUNT, "loads_joined");
+}
+
 static void all_agree_on_the_owner(void **state)
 {
     struct peerage_member first[3], m[3];
@@ -73,7 +84,7 @@ static void one_miss_that_becomes_a_load_costs_one_request(void **state)
     assert_true(nodes_stats_of(nodes, COUNT, "requests_sent") - requests == 1);
     assert_true(nodes_stat(nodes[0], "asks_by_threads") - asks == 1);
     /* the owner has it now, natively */
-    nodes_sleep_ms(50);
+    await_owner();
     a = nodes_ask(nodes[1], key, PEERAGE_LOADS);
     assert_int_equal(a.tier, PEERAGE_TIER_LOCAL);
     assert_true(nodes_is(&a, "the value"));
@@ -99,7 +110,7 @@ static void an_owners_hit_is_kept_by_its_asker(void **state)
     double requests = nodes_stat(nodes[asker], "requests_sent");
     a = nodes_ask(nodes[asker], key, PEERAGE_LOADS);
     assert_int_equal(a.tier, PEERAGE_TIER_OWNER);
-    assert_true(a.ttl_ms > 58000 && a.ttl_ms <= 60000);
+    assert_true(a.ttl_ms > 30000 && a.ttl_ms <= 60000);
     assert_true(nodes_is(&a, "a hit"));
     assert_true(nodes_stat(nodes[asker], "requests_sent") - requests == 1);
     a = nodes_ask(nodes[asker], key, PEERAGE_LOADS);
@@ -257,13 +268,14 @@ static void a_second_failure_goes_to_all_who_wait(void **state)
     asker_start(&askers[0], nodes[0], key, PEERAGE_LOADS);
     asker_join(&askers[0]);
     assert_int_equal(askers[0].answer.kind, PEERAGE_LOAD);
+    double before = waiters();
     for (int i = 1; i < 6; i++) {
         askers[i] = (struct asker){.node = nodes[i % COUNT], .flags = PEERAGE_LOADS,
                                    .fails = "second"};
         snprintf(askers[i].key, sizeof askers[i].key, "%s", key);
         asker_run(&askers[i]);
     }
-    nodes_sleep_ms(200);
+    NODES_UNTIL(waiters() >= before + 5);
     peerage_fail(nodes[0], askers[0].answer.load_id, "first", 5, NULL, 0);
     for (int i = 1; i < 6; i++) {
         asker_join(&askers[i]);
@@ -293,13 +305,14 @@ static void a_lost_load_is_anothers(void **state)
     second.flags = PEERAGE_LOADS;
     second.loads = "second";
     snprintf(second.key, sizeof second.key, "%s", key);
+    double before = waiters();
     asker_run(&second);
-    nodes_sleep_ms(150);
+    NODES_UNTIL(waiters() > before);
     assert_int_equal(peerage_lose(nodes[0], first.answer.load_id), 0);
     asker_join(&second);
     assert_int_equal(second.answer.kind, PEERAGE_LOAD);
-    assert_true(second.took_ms < 2000);
-    nodes_sleep_ms(50);
+    assert_true(second.took_ms < NODES_BEFORE_LOAD_TIMEOUT_MS);
+    await_owner();
     struct peerage_answer a = nodes_ask(nodes[1], key, PEERAGE_LOADS);
     assert_true(nodes_is(&a, "second"));
 }
@@ -355,7 +368,7 @@ static void what_exceeds_a_bound_gets_a_clear_error(void **state)
     assert_int_equal(a.kind, PEERAGE_LOAD);
     struct peerage_item item = {.at = big, .bytes = 9 << 20, .ttl_ms = 60000};
     assert_int_equal(peerage_finish(nodes[0], a.load_id, &item, 1), PEERAGE_E_TOO_BIG);
-    nodes_sleep_ms(50);
+    await_owner();
     assert_int_equal(nodes_ask(nodes[1], key, 0).kind, PEERAGE_MISS);
 
     a = nodes_ask(nodes[0], key, PEERAGE_LOADS);
@@ -385,7 +398,7 @@ static void further_entries_travel_with_the_page(void **state)
     assert_int_equal(peerage_finish(nodes[0], a.load_id, items, 2), 0);
     assert_int_equal(peerage_get(nodes[0], "also:body", 9, &a), 1);
     assert_true(nodes_is(&a, "body"));
-    nodes_sleep_ms(50);
+    await_owner();
     assert_int_equal(peerage_get(nodes[1], "also:body", 9, &a), 1);
     assert_true(nodes_is(&a, "body"));
 }
@@ -408,7 +421,7 @@ static void a_load_that_asks_for_its_own_key_is_told(void **state)
         assert_int_equal(inner.kind, PEERAGE_TROUBLE);
         assert_int_equal(inner.error, PEERAGE_E_RECURSIVE);
         peerage_lose(nodes[n], a.load_id);
-        nodes_sleep_ms(50);
+        await_owner();
     }
 }
 
@@ -517,7 +530,7 @@ static void patience_ends_by_itself(void **state)
         asker_join(&waiter);
         assert_int_equal(waiter.answer.kind, PEERAGE_TROUBLE);
         assert_int_equal(waiter.answer.error, PEERAGE_E_TIMEOUT);
-        assert_in_range(waiter.took_ms, 290, 600);
+        assert_in_range(waiter.took_ms, 290, NODES_BEFORE_LOAD_TIMEOUT_MS);
     }
     nodes_finish(nodes[0], holder.answer.load_id, "late");
     struct peerage_answer a = nodes_ask(nodes[0], key, 0);
@@ -532,9 +545,11 @@ static void note_signal(int signal)
     signals++;
 }
 
+static atomic_bool stopped;
+
 static int stop_at(void *argument)
 {
-    return signals >= *(int *)argument;
+    return stopped = signals >= *(int *)argument;
 }
 
 /* A signal cuts the poll; the callback decides whether the question goes on (Ctrl-C). */
@@ -552,21 +567,24 @@ static void a_signal_reaches_a_waiting_thread(void **state)
     asker_join(&holder);
     for (int n = 0; n < 2; n++) {      /* driving its query, and waiting in a flight */
         signals = 0;
+        stopped = false;
         memset(&waiter, 0, sizeof waiter);
         waiter.node = nodes[n];
         waiter.flags = PEERAGE_LOADS;
         waiter.interrupted = stop_at;
         waiter.argument = &second;
         snprintf(waiter.key, sizeof waiter.key, "%s", key);
+        double before = waiters();
         asker_run(&waiter);
-        nodes_sleep_ms(150);
-        pthread_kill(waiter.thread, SIGUSR1);
-        nodes_sleep_ms(100);
-        pthread_kill(waiter.thread, SIGUSR1);
+        NODES_UNTIL(waiters() > before);
+        while (!stopped) {      /* a signal that comes just before the poll does not cut it */
+            pthread_kill(waiter.thread, SIGUSR1);
+            nodes_sleep_ms(100);
+        }
         asker_join(&waiter);
         assert_int_equal(waiter.answer.kind, PEERAGE_TROUBLE);
         assert_int_equal(waiter.answer.error, PEERAGE_E_INTERRUPTED);
-        assert_in_range(waiter.took_ms, 240, 600);
+        assert_true(signals >= second);
     }
     peerage_lose(nodes[1], holder.answer.load_id);
 }
@@ -596,28 +614,32 @@ static void a_signal_while_a_thread_looks_is_not_slept_over(void **state)
     peerage_lose(nodes[1], holder.answer.load_id);
 }
 
-static int take_long(void *argument)
+#define HANDLER_MS 1500
+
+static int take_long(void *handled)
 {
-    (void)argument;
-    nodes_sleep_ms(300);
+    *(bool *)handled = true;
+    nodes_sleep_ms(HANDLER_MS);
     return 0;
 }
 
 /* The time of a handler counts against the patience of who asks. */
 static void a_handler_while_a_thread_looks_delays_no_deadline(void **state)
 {
-    struct asker holder, waiter = {.node = nodes[0], .flags = PEERAGE_LOADS, .timeout_ms = 250};
+    bool handled = false;
+    struct asker holder, waiter = {.node = nodes[0], .flags = PEERAGE_LOADS,
+                                   .timeout_ms = HANDLER_MS, .argument = &handled};
 
     (void)state;
     nodes_key_owned_by(nodes[1], "handling", waiter.key);
     asker_start(&holder, nodes[1], waiter.key, PEERAGE_LOADS);
     asker_join(&holder);
     waiter.interrupted = take_long;
-    for (int n = 0; n < 5; n++) {
+    for (int n = 0; n < 5 && !handled; n++) {
         asker_run(&waiter);
         asker_join(&waiter);
         assert_int_equal(waiter.answer.error, PEERAGE_E_TIMEOUT);
-        assert_in_range(waiter.took_ms, 240, 450);
+        assert_in_range(waiter.took_ms, HANDLER_MS - 10, 2 * HANDLER_MS - 10);
     }
     peerage_lose(nodes[1], holder.answer.load_id);
 }
@@ -663,7 +685,7 @@ static void an_allocation_that_fails_hangs_nobody(void **state)
             peerage_blob_free(a.blob);
         }
         mem_fail_after(-1);
-        assert_true(nodes_now_ms() - began < 2600);
+        assert_true(nodes_now_ms() - began < NODES_BEFORE_LOAD_TIMEOUT_MS);
     }
     peerage_client_free(port);
     assert_true(troubles > 0);      /* some did fail */

@@ -1,5 +1,6 @@
 /* Nodes with a real redis-server, and many threads at once. The Python tests cover more, but the
  * sanitizers see only these. Skipped if there is no redis-server. */
+#include <netinet/in.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -7,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -18,6 +20,17 @@
 
 static pid_t server;
 static char url[64];
+
+static bool server_listens(const char *port)
+{
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_port = htons((uint16_t)atoi(port)),
+                             .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int fd = socket(AF_INET, SOCK_STREAM, 0);
+    bool listens = connect(fd, (struct sockaddr *)&at, sizeof at) == 0;
+
+    close(fd);
+    return listens;
+}
 
 static bool start_server(void)
 {
@@ -35,9 +48,9 @@ static bool start_server(void)
                "--dir", "/tmp", (char *)NULL);
         _exit(127);
     }
-    nodes_sleep_ms(300);
-    int status;
-    return waitpid(server, &status, WNOHANG) == 0;
+    bool ended = false;
+    NODES_UNTIL(server_listens(port) || (ended = waitpid(server, NULL, WNOHANG) != 0));
+    return !ended;
 }
 
 static void kill_server(void)
@@ -61,20 +74,12 @@ static peerage *new_node(void)
 
 static void await_stat(peerage *p, const char *name, double least)
 {
-    long long until_ms = nodes_now_ms() + 15000;
-
-    while (nodes_stat(p, name) < least && nodes_now_ms() < until_ms)
-        nodes_sleep_ms(10);
-    assert_true(nodes_stat(p, name) >= least);
+    NODES_UNTIL(nodes_stat(p, name) >= least);
 }
 
 static void await_state(peerage *p, int state)
 {
-    long long until_ms = nodes_now_ms() + 15000;
-
-    while ((int)nodes_stat(p, "redis_state") != state && nodes_now_ms() < until_ms)
-        nodes_sleep_ms(10);
-    assert_int_equal(nodes_stat(p, "redis_state"), state);
+    NODES_UNTIL((int)nodes_stat(p, "redis_state") == state);
 }
 
 /* Eight threads ask for it at once. */

@@ -90,9 +90,7 @@ static unsigned count_everywhere(uint64_t limit)
 static void await_total(const char *key, uint64_t sum)
 {
     for (int i = 0; i < COUNT; i++) {
-        for (int tries = 0; tries < 100 && total(nodes[i], key) != sum; tries++)
-            nodes_sleep_ms(50);
-        assert_int_equal(total(nodes[i], key), sum);
+        NODES_UNTIL(total(nodes[i], key) == sum);
     }
 }
 

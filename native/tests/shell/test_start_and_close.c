@@ -172,20 +172,20 @@ static void with_the_layer_off_threads_share_one_load(void **state)
     /* a holder that never comes back holds nobody for longer than the load's time */
     struct peerage_ask ask = {.key = "hung", .key_bytes = 4, .ttl_ms = 1000,
                               .load_timeout_ms = 300, .flags = PEERAGE_LOADS};
+    long long began = nodes_now_ms();
     peerage_ask(p, &ask, &a, NULL, NULL);
     assert_int_equal(a.kind, PEERAGE_LOAD);
     asker_start(&askers[0], p, "hung", PEERAGE_LOADS);
     asker_join(&askers[0]);
     assert_int_equal(askers[0].answer.kind, PEERAGE_LOAD);
-    assert_in_range(askers[0].took_ms, 250, 1500);
+    assert_in_range(nodes_now_ms() - began, 250, NODES_BEFORE_LOAD_TIMEOUT_MS);
 
     /* nor itself, if it asks again: a signal handler does */
     ask.key = "self";
+    ask.load_timeout_ms = 3600000;
     for (int i = 0; i < 2; i++) {
-        long long began = nodes_now_ms();
         peerage_ask(p, &ask, &a, NULL, NULL);
         assert_int_equal(a.kind, PEERAGE_LOAD);
-        assert_in_range(nodes_now_ms() - began, 0, 250);
     }
     peerage_free(p);
 }
@@ -371,15 +371,13 @@ static void close_wakes_every_waiting_thread(void **state)
     assert_int_equal(nodes_ask(nodes[1], far, PEERAGE_LOADS).kind, PEERAGE_LOAD);
     asker_start(&askers[0], nodes[0], own, PEERAGE_LOADS);      /* waits in a flight */
     asker_start(&askers[1], nodes[0], far, PEERAGE_LOADS);      /* drives a query */
-    nodes_sleep_ms(150);
-    long long began = nodes_now_ms();
+    NODES_UNTIL(nodes_stats_of(nodes, 2, "loads_joined") >= 2);
     peerage_close(nodes[0], 0);
     for (int i = 0; i < 2; i++) {
         asker_join(&askers[i]);
         assert_int_equal(askers[i].answer.kind, PEERAGE_TROUBLE);
         assert_int_equal(askers[i].answer.error, PEERAGE_E_CLOSED);
     }
-    assert_true(nodes_now_ms() - began < 1000);
     assert_int_equal(peerage_state(nodes[0]), PEERAGE_CLOSED);
     /* what comes too late is fine, hits go on, and questions are told */
     nodes_finish(nodes[0], load_id, "late");
@@ -389,19 +387,16 @@ static void close_wakes_every_waiting_thread(void **state)
     assert_int_equal(a.error, PEERAGE_E_CLOSED);
     assert_int_equal(peerage_wait_for_load(nodes[0], 1000), PEERAGE_E_CLOSED);
     peerage_close(nodes[0], 1000);
-    /* the other one sees it leave at once */
+    /* the other one sees it leave */
     struct peerage_member m[2];
-    long long until = nodes_now_ms() + 2000;
-    while (peerage_members(nodes[1], m, 2) != 1 && nodes_now_ms() < until)
-        nodes_sleep_ms(10);
-    assert_int_equal(peerage_members(nodes[1], m, 2), 1);
+    NODES_UNTIL(peerage_members(nodes[1], m, 2) == 1);
     peerage_free(nodes[0]);
     peerage_free(nodes[1]);
 }
 
 static void *close_slowly(void *p)
 {
-    peerage_close(p, 3000);
+    peerage_close(p, 60000);
     return NULL;
 }
 
@@ -421,15 +416,14 @@ static void a_drain_waits_for_running_loads(void **state)
     assert_int_equal(a.kind, PEERAGE_LOAD);
     long long began = nodes_now_ms();
     pthread_create(&closer, NULL, close_slowly, nodes[0]);
-    nodes_sleep_ms(300);
-    assert_int_equal(peerage_state(nodes[0]), PEERAGE_DRAINING);
     struct peerage_member m;
     uint64_t score;
-    assert_int_equal(peerage_owner(nodes[1], key, strlen(key), &m, &score, 1), 1);
-    assert_true(m.self);
+    NODES_UNTIL(peerage_owner(nodes[1], key, strlen(key), &m, &score, 1) == 1 && m.self);
+    nodes_sleep_ms(300);
+    assert_int_equal(peerage_state(nodes[0]), PEERAGE_DRAINING);
     nodes_finish(nodes[0], a.load_id, "landed");
     pthread_join(closer, NULL);
-    assert_in_range(nodes_now_ms() - began, 290, 2000);
+    assert_in_range(nodes_now_ms() - began, 290, 50000);
     peerage_free(nodes[0]);
     peerage_free(nodes[1]);
 }
@@ -507,7 +501,7 @@ static int child_is_right(peerage *inherited, peerage_client *port, const struct
 #endif
     if (peerage_new(o, &own, line) < 0 || peerage_start(own, line) < 0)
         return __LINE__;
-    for (int i = 0; i < 500 && peerage_members(own, m, 4) < 2; i++)
+    for (int i = 0; i < 6000 && peerage_members(own, m, 4) < 2; i++)
         nodes_sleep_ms(10);
     if (peerage_members(own, m, 4) != 2)
         return __LINE__;

@@ -88,6 +88,7 @@ void nodes_options(struct peerage_options *o)
     o->label = label;
     o->listen = o->advertise = "127.0.0.1";
     o->port = nodes_base_port();
+    o->timeout_s = NODES_TIMEOUT_MS / 1000.0;
 }
 
 peerage *nodes_new(const struct peerage_options *o)
@@ -142,7 +143,7 @@ static bool sees(peerage *p, int members)
 
 void nodes_await(peerage **nodes, int count, int members)
 {
-    long long until = nodes_now_ms() + 20000;
+    long long until = nodes_now_ms() + 60000;
 
     for (int i = 0; i < count; i++) {
         while (!sees(nodes[i], members)) {

@@ -10,6 +10,10 @@
 #include "peerage.h"
 
 #define NODES_MAX 8
+/* PEER_TIMEOUT. With the default, a node that waits for the CPU would look silent. */
+#define NODES_TIMEOUT_MS 2000
+/* A wait that ends within this time was not ended by the load timeout, which is 10 s. */
+#define NODES_BEFORE_LOAD_TIMEOUT_MS 9000
 
 /* A range of ports of this process's own, below the ephemeral ones. */
 int nodes_base_port(void);
@@ -27,6 +31,11 @@ double nodes_stat(peerage *, const char *name);
 double nodes_stats_of(peerage **nodes, int count, const char *name);   /* the sum */
 long long nodes_now_ms(void);
 void nodes_sleep_ms(int ms);
+
+/* Poll until the condition holds. Only a hang reaches the deadline, and fails the test. */
+#define NODES_UNTIL(condition)                                                                  \
+    for (long long deadline_ms = nodes_now_ms() + 60000; !(condition); nodes_sleep_ms(5))       \
+        assert_true(nodes_now_ms() < deadline_ms)
 
 /* A key (in `out`) whose owner, as `seen_by` knows it, is at this address. */
 void nodes_key_of(peerage *seen_by, const char *owner_address, const char *prefix,
