@@ -28,7 +28,7 @@ SCRIPTS = Path(__file__).resolve().parent
 sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
-    application, bus, chart, first_request, fleet, kept, leases, local, owner, relays,
+    application, bus, chart, first_request, fleet, kept, leases, local, owner, relays, repair,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
 from benching.rivals import Missing  # noqa: E402
@@ -56,6 +56,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "hit_ratio_public": kept.hit_ratio_public,
     "shared_memory": kept.shared_memory,
     "memory_per_entry": fleet.memory_per_entry,
+    "repair": repair.repair,
     "idle": fleet.idle,
     "bus_remote": bus.bus_remote,
     "bus_host": bus.bus_host,
