@@ -47,7 +47,7 @@ groups:
           action: "Two hosts or containers have the same PEER_ADVERTISE_ADDR and the same ports: change one of them"
 
       - alert: PeerageRedisAway
-        expr: peerage_redis_state == 3
+        expr: peerage_redis_state >= 3
         for: 1m
         labels: {severity: warning}
         annotations:

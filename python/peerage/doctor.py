@@ -19,7 +19,7 @@ from __future__ import annotations
 
 import errno
 import ipaddress
-import logging
+import logging.handlers
 import os
 import socket
 import time
@@ -30,6 +30,7 @@ from typing import Any, NamedTuple
 from . import _native, settings
 from ._config import environment
 from ._native import Error, SettingError
+from .health import REDIS
 from .peers import Peers
 
 UNREACHED, SHUT, MUTE, FOREIGN, OTHER_LABEL, OTHER_MODE, REFUSED, PROVEN = range(8)
@@ -194,6 +195,24 @@ class Doctor:
         if not self.met and not self.faults:
             self.find("fault", "peers", "nobody", "no worker answers",
                       "Start a worker, or set PEERS to an address where one runs")
+        if settings.show(self.given.get("redis_url")):
+            self._redis()
+
+    def _redis(self) -> None:
+        """Connect as a worker does. Its warning says what is wrong."""
+        logged = logging.handlers.BufferingHandler(100)
+        log.addHandler(logged)
+        try:
+            with Peers.from_env(self.env, observer=True, enable_peers=False) as peers:
+                state = REDIS[int(peers.start().stats()["redis_state"])]
+        finally:
+            log.removeHandler(logged)
+        if state == "there":
+            self.find("ok", "redis", "redis", "it is a primary, and takes writes")
+            return
+        lines = [line for record in logged.buffer if "redis" in (line := record.getMessage()).lower()]
+        self.find("fault", "redis", "redis", lines[-1] if lines else f"Redis is {state}",
+                  "Set PEER_REDIS_URL to a primary or its Sentinels (docs/REDIS.md), or to off")
 
     # -- this host ---------------------------------------------------------------------------------
 

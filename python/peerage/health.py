@@ -12,7 +12,12 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from .peers import Peers
 
-REDIS = ("unused", "connecting", "there", "away")
+REDIS = ("unused", "connecting", "there", "away", "unsupported", "unsupported")      # by redis_state
+REDIS_NOTES = {
+    3: "Redis does not answer: this worker goes on without it",
+    4: "Redis is not used: it is a Redis Cluster, which peerage does not support",
+    5: "Redis is not used: it is a Sentinel, which needs redis+sentinel://host:port/service",
+}
 
 
 def health(peers: Peers) -> dict[str, Any]:
@@ -34,8 +39,8 @@ def health(peers: Peers) -> dict[str, Any]:
         notes.append("another node has this node's address: this worker works alone")
     elif alone:
         notes.append("no peer is known: this worker loads every key itself")
-    if redis == "away":
-        notes.append("Redis does not answer: this worker goes on without it")
+    if note := REDIS_NOTES.get(int(stats["redis_state"])):
+        notes.append(note)
     return {
         "ready": not peers.enabled or state not in ("new", "draining", "closed"),
         "state": state,

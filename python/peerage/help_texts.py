@@ -111,7 +111,8 @@ TEXTS = {
     "refused_fields": "Messages refused because their fields were malformed",
     "refused_value": "Messages refused because their value did not verify",
     # Redis.
-    "redis_state": "0 not used, 1 connecting for the first time, 2 connected, 3 away. At 3, look at the Redis server",
+    "redis_state": "0 not used, 1 connecting for the first time, 2 connected, 3 away, 4 a Redis Cluster, 5 a Sentinel's port. "
+                   "From 3 on, look at the log",
     "redis_misses": "Questions to Redis that found nothing",
     "redis_refused": "Values in Redis that did not verify: forged, or written with another PEER_SECRET",
     "redis_load_leases": "Leases to load, taken in Redis",
@@ -122,6 +123,7 @@ TEXTS = {
     "redis_deletes": "Deletes done in Redis",
     "redis_counters": "Sums asked for or added to in Redis",
     "redis_counters_lost": "Sums lost because Redis was away or slow. Limits then count each fleet's own requests",
+    "redis_epochs": "Times that this worker dropped the older values in Redis, which may have missed writes",
     "redis_connects": "Connections to Redis",
     "redis_timeouts": "Answers of Redis that came too late. If it rises, look at its load and the network",
     "redis_errors": "Answers of Redis that were errors. The log has them",

@@ -136,6 +136,7 @@ has_cmocka()
 has_compose() { docker compose version || docker-compose version; }
 has_sanitizers() { compiles cc "-fsanitize=address,undefined" <<<'int main(void) { return 0; }'; }
 has_postgres() { has_command pg_ctl || [ -n "$(compgen -G '/usr/lib/postgresql/*/bin/pg_ctl')" ]; }
+has_nss_wrapper() { [ -n "$(compgen -G '/usr/lib/*/libnss_wrapper.so')" ]; }
 has_faketime() { [ -n "$(compgen -G '/usr/lib/*/faketime/libfaketime.so.1')" ]; }
 # Ubuntu has Chromium only as a snap, which containers can't install. There, the tests that need it are skipped.
 has_chromium() { has_command chromium || ! grep -qs '^ID=debian' /etc/os-release; }
@@ -187,6 +188,7 @@ needs_test()
     need sshd "openssh-server openssh-client" has_command sshd ssh
     need openssl openssl has_command openssl
     need "libfaketime (a wrong clock)" libfaketime has_faketime
+    need "nss_wrapper (a name with several addresses)" libnss-wrapper has_nss_wrapper
     need irssi irssi has_command irssi
     need Chromium chromium has_chromium
 }

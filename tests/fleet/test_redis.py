@@ -13,6 +13,7 @@ import subprocess
 import sys
 import threading
 import time
+import urllib.parse
 
 import peerage
 import pytest
@@ -647,7 +648,7 @@ def test_a_process_without_the_layer_starts_while_redis_is_away(ports, secret):
 @pytest.mark.parametrize(
     "url",
     ["http://127.0.0.1", "redis://h:0", "redis://h:99999", "redis://:topsecret@h:x/0",
-     "redis://h/one", "redis://[::1", "unix://relative", "redis://:top%2@h"],
+     "redis://h?db=one", "redis://[::1", "unix://relative", "redis+sentinel://:topsecret@h"],
 )  # fmt: skip
 def test_a_wrong_redis_url_is_reported_in_one_line(url):
     with pytest.raises(peerage.SettingError) as raised:
@@ -678,8 +679,8 @@ def test_rediss_trusts_the_authorities_that_python_trusts(ports, secret, tmp_pat
         port, tmp_path, "--tls-port", str(port - 1), "--tls-cert-file", certificate,
         "--tls-key-file", key, "--tls-auth-clients", "no")
 
-    def state():
-        with peerage.Peers(redis_url=f"rediss://127.0.0.1:{port - 1}", secret=secret) as peers:
+    def state(options="", host="127.0.0.1"):
+        with peerage.Peers(redis_url=f"rediss://{host}:{port - 1}?{options}", secret=secret) as peers:
             with contextlib.suppress(peerage.UnreachableError):
                 peers.start()
             return peers.stats()["redis_state"]
@@ -690,9 +691,17 @@ def test_rediss_trusts_the_authorities_that_python_trusts(ports, secret, tmp_pat
             pytest.skip("this build has no TLS for Redis")
         assert untrusted == AWAY
         assert "certificate verify failed" in caplog.text
+        assert state("ssl_cert_reqs=none") == state(f"ssl_ca_certs={certificate}") == UP
+        assert state(urllib.parse.urlencode({"ssl_ca_data": (tmp_path / "certificate.pem").read_text()})) == UP
+        assert state(f"ssl_ca_certs={certificate}", "localhost") == AWAY
+        assert state(f"ssl_ca_certs={certificate}&ssl_check_hostname=false", "localhost") == UP
         trusted = ssl.get_default_verify_paths()._replace(cafile=certificate)
         monkeypatch.setattr(ssl, "get_default_verify_paths", lambda: trusted)
         assert state() == UP
+        server("CONFIG", "SET", "tls-ca-cert-file", certificate)
+        server("CONFIG", "SET", "tls-auth-clients", "yes")
+        assert state() == state(f"ssl_certfile={tmp_path}/absent") == AWAY
+        assert state(f"ssl_certfile={certificate}&ssl_keyfile={key}") == UP
     finally:
         server.kill()
 

@@ -1,9 +1,13 @@
 /* Redis, the optional fallback: values, leases to load, counters, and markers by which nodes find
  * each other. Everything runs on the loop thread, and nothing blocks.
  *
- *   redis_connection.c    the connection's life: resolve, connect, greet, deadlines, backoff
+ *   redis_connection.c    the connection's life: greet, deadlines, backoff
  *   redis_dial.c          connecting, with hiredis
- *   redis_values.c        values, leases and deletes (core's EFFECT_TIER_...)
+ *   redis_tls.c           TLS for that
+ *   redis_sentinel.c      which server is the primary
+ *   redis_epoch.c         voids the values in Redis when it has missed writes
+ *   redis_writes.c        the queue of sets and deletes
+ *   redis_values.c        values and leases (core's EFFECT_TIER_...)
  *   redis_scripts.h       what these run in the server
  *   redis_counters.c      sums of counters
  *   redis_updates.c       atomic changes of a key

@@ -1,10 +1,10 @@
 /* The life of the connection to Redis (see redis.h).
  *
- *   IDLE -> RESOLVING -> CONNECTING -> GREETING (AUTH, SELECT, PING) -> UP
+ *   IDLE -> CONNECTING (AUTH, INFO, SELECT, the first heartbeat) -> UP
  *
  * If an answer takes longer than PEER_TIMEOUT, everybody goes on without Redis until it has
  * answered. The connection is closed after 2 s without an answer, or after 2 s on the way to UP.
- * The next try follows after 100 ms. The pause then doubles with each failure, up to 10 s; a part
+ * The next try follows after 100 ms. The pause then doubles with each failure, up to 1 s; a part
  * of it is random, so that a fleet does not come back all at once. Each change is one line in the
  * log, without user and password.
  */
@@ -20,10 +20,10 @@
 #include "shell/system/clock.h"
 #include "shell/system/condition.h"
 
-#define CONNECT_MS 2000u
+#define START_MS 10000u     /* for several addresses or Sentinels that do not answer */
 #define COMMAND_MS 2000u
 #define BACKOFF_MS_MIN 100u
-#define BACKOFF_MS_MAX 10000u
+#define BACKOFF_MS_MAX 1000u
 
 struct command {
     struct list of;
@@ -45,18 +45,27 @@ static void set_seen(struct redis *r, enum redis_seen seen)
     redis_values_go_on(r);
 }
 
+static void set_tier(struct peerage *p, bool there)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    cache_set_tier(node_cache(p->node), there, t.now_ms, &t.effects);
+    locked_end(p, &t);
+}
+
 static void go_without(struct redis *r, const char *why)
 {
     if (atomic_load(&r->totals->seen) != REDIS_AWAY && !r->leaving)
         notice_limited(&r->peerage->notices, &r->away, LOG_WARNING,
                        "Redis at %s is away (%s): this node goes on without it, and tries again",
-                       r->settings->redis.where, why);
+                       r->where, why);
     set_seen(r, REDIS_AWAY);
 }
 
 static void go_with(struct redis *r)
 {
-    notice_log(&r->peerage->notices, LOG_INFO, "Redis at %s is %s", r->settings->redis.where,
+    notice_log(&r->peerage->notices, LOG_INFO, "Redis at %s is %s", r->where,
                r->was_up ? "back" : "there");
     r->was_up = true;
     r->late = false;
@@ -65,46 +74,48 @@ static void go_with(struct redis *r)
 
 /* Commands. */
 
-/* When the oldest command will have waited for `wait_ms`. */
+/* When the oldest command will have waited for `wait_ms`. A server that works through a burst is
+ * not late. */
 static uint64_t oldest_due_ms(const struct redis *r, uint64_t wait_ms)
 {
-    if (list_empty(&r->commands))
+    if (r->phase != PHASE_UP || list_empty(&r->commands))
         return NEVER_MS;
-    return CONTAINER_OF(r->commands.next, struct command, of)->sent_ms + wait_ms;
+    uint64_t sent_ms = CONTAINER_OF(r->commands.next, struct command, of)->sent_ms;
+    return max_u64(sent_ms, r->answered_ms) + wait_ms;
 }
 
 static void answered(redisAsyncContext *context, void *reply, void *token)
 {
-    struct redis *r = context->data;
+    struct redis *r = ((struct redis_dial *)context->data)->redis;
     struct command *c = token;
     const redisReply *a = reply;
 
     list_remove(&c->of);
-    if (a)
-        r->trip_ms = clock_now_ms() - c->sent_ms;
-    if (a && a->type == REDIS_REPLY_ERROR) {
+    if (a) {
+        r->answered_ms = clock_now_ms();
+        r->trip_ms = r->answered_ms - c->sent_ms;
+    }
+    if (a && a->type == REDIS_REPLY_ERROR && r->phase == PHASE_UP) {
         count(&r->totals->errors);
         notice_limited(&r->peerage->notices, &r->error, LOG_WARNING, "Redis at %s answers: %.100s",
-                       r->settings->redis.where, a->str);
+                       r->where, a->str);
     }
     if (c->done)
         c->done(r, c->token, a);
     mem_free(c);
-    if (a && r->late && clock_now_ms() < oldest_due_ms(r, r->settings->timeout_ms))
+    if (a && r->late && (list_empty(&r->commands) || r->trip_ms < r->settings->timeout_ms))
         go_with(r);
 }
 
-bool redis_send(struct redis *r, redis_done *done, uint64_t token, const char *format, ...)
+static bool send_command(struct redis *r, redis_done *done, uint64_t token, const char *format,
+                         va_list arguments)
 {
-    struct command *c = redis_is_up(r) ? mem_alloc(sizeof *c) : NULL;
-    va_list arguments;
+    struct command *c = r->dial.context ? mem_alloc(sizeof *c) : NULL;
 
     if (!c)
         return false;
     *c = (struct command){.sent_ms = clock_now_ms(), .done = done, .token = token};
-    va_start(arguments, format);
-    bool sent = redisvAsyncCommand(r->context, answered, c, format, arguments) == REDIS_OK;
-    va_end(arguments);
+    bool sent = redisvAsyncCommand(r->dial.context, answered, c, format, arguments) == REDIS_OK;
     if (sent)
         list_add_tail(&r->commands, &c->of);
     else
@@ -112,13 +123,33 @@ bool redis_send(struct redis *r, redis_done *done, uint64_t token, const char *f
     return sent;
 }
 
+bool redis_send(struct redis *r, redis_done *done, uint64_t token, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    bool sent = redis_is_up(r) && send_command(r, done, token, format, arguments);
+    va_end(arguments);
+    return sent;
+}
+
+bool redis_send_always(struct redis *r, redis_done *done, uint64_t token, const char *format, ...)
+{
+    va_list arguments;
+
+    va_start(arguments, format);
+    bool sent = send_command(r, done, token, format, arguments);
+    va_end(arguments);
+    return sent;
+}
+
 /* The connection. */
 
-void redis_ended(struct redis *r, const char *why)
+void redis_unavailable(struct redis *r, const char *why)
 {
     uint64_t random = 0;
 
-    r->context = NULL;
+    redis_epoch_disconnected(r, r->phase != PHASE_UP || r->late);
     r->phase = PHASE_IDLE;
     r->late = false;
     r->left = r->leaving;
@@ -129,93 +160,111 @@ void redis_ended(struct redis *r, const char *why)
     go_without(r, why);
 }
 
-static void drop(struct redis *r, const char *why)
+void redis_drop(struct redis *r, const char *why)
 {
-    redisAsyncContext *context = r->context;
-
-    resolve_stop(r->resolver);
-    r->resolver = NULL;
-    r->context = NULL;
-    r->phase = PHASE_IDLE;      /* the commands that get no answer now can't send others */
-    if (context)
-        redisAsyncFree(context);
-    redis_ended(r, why);
+    redis_dial_close(&r->dial);
+    redis_unavailable(r, why);
 }
 
-/* `last` is set for the answer to PING, the last command. */
-static void greeted(redisAsyncContext *context, void *reply, void *last)
+void redis_follow(struct redis *r, const struct redis_server *primary)
 {
-    struct redis *r = context->data;
-    const redisReply *a = reply;
+    if (primary->port == r->dial.server.port && strcmp(primary->host, r->dial.server.host) == 0)
+        return;
+    if (r->phase != PHASE_IDLE)
+        redis_drop(r, "Sentinel names another primary");
+    r->dial.server = *primary;
+    redis_server_format(primary, r->where);
+    r->phase_ms = 0;
+}
 
-    if (!a || r->context != context)
-        return;                 /* the connection is ending */
-    if (a->type == REDIS_REPLY_ERROR) {
-        count(&r->totals->errors);
-        drop(r, a->str);
-    } else if (last) {
-        count(&r->totals->connects);
-        r->phase = PHASE_UP;
-        r->phase_ms = 0;
-        r->backoff_ms = 0;
+/* The URL names a server that can't store values. The node goes on as if there were no URL. */
+static void reject(struct redis *r, enum redis_seen kind)
+{
+    const char *why = kind == REDIS_CLUSTER
+                          ? "it is a Redis Cluster, which peerage does not support"
+                          : "it is a Sentinel, which needs redis+sentinel://host:port/service";
+
+    if (r->was_up) {            /* the right server may return, and must get the writes then */
+        redis_dial_fail(&r->dial, why);
+        return;
+    }
+    notice_log(&r->peerage->notices, LOG_WARNING, "Redis at %s is not used: %s", r->where, why);
+    redis_dial_close(&r->dial);
+    r->phase = PHASE_IDLE;
+    r->left = true;
+    set_tier(r->peerage, false);
+    set_seen(r, kind);
+}
+
+void redis_refused(struct redis *r, const char *error)
+{
+    if (strstr(error, "CROSSSLOT"))
+        reject(r, REDIS_CLUSTER);
+    else
+        redis_dial_fail(&r->dial, error);
+}
+
+static void leave(struct redis *r, uint64_t token, const redisReply *a)
+{
+    (void)token;
+    (void)a;
+    r->left = true;
+}
+
+void redis_ready(struct redis *r)
+{
+    if (r->phase == PHASE_UP)
+        return;
+    count(&r->totals->connects);
+    redis_dial_settle(&r->dial);
+    r->phase = PHASE_UP;
+    r->phase_ms = r->backoff_ms = 0;
+    r->key_script_sha[0] = 0;
+    redis_writes_resend(r);
+    if (r->leaving)
+        r->left = !redis_epoch_leave(r, leave);
+    else if (r->phase == PHASE_UP)
         go_with(r);
-    }
 }
 
-/* If a command can't be sent, the next ones are not sent either, and the phase times out. */
-void redis_connected(struct redis *r)
+static void selected(struct redis *r, uint64_t token, const redisReply *a)
 {
-    const struct redis_url *u = &r->settings->redis;
-    bool sent = true;
-
-    r->phase = PHASE_GREETING;
-    if (u->password[0])         /* "%s%s" is one word: without a user there is only the password */
-        sent = redisAsyncCommand(r->context, greeted, NULL, u->user[0] ? "AUTH %s %s" : "AUTH %s%s",
-                                 u->user, u->password) == REDIS_OK;
-    if (sent && u->db)
-        sent = redisAsyncCommand(r->context, greeted, NULL, "SELECT %u", u->db) == REDIS_OK;
-    if (sent)
-        redisAsyncCommand(r->context, greeted, r, "PING");
+    (void)token;
+    if (a && a->type == REDIS_REPLY_ERROR)
+        redis_dial_fail(&r->dial, a->str);
+    else if (a)
+        redis_heartbeat(r);
 }
 
-static void resolved_host(void *owner, unsigned i, const struct addr *hosts, size_t count,
-                          const char *why)
+/* An ACL may forbid INFO. The heartbeat then finds out whether the server takes writes. */
+static void got_info(struct redis *r, uint64_t token, const redisReply *a)
 {
-    struct redis *r = owner;
-    struct addr addr;
+    const char *info = a && a->str ? a->str : "", *line = strstr(info, "\nrun_id:");
+    char run_id[RUN_ID_BYTES] = "";
 
-    (void)i;
-    resolve_stop(r->resolver);
-    r->resolver = NULL;
-    if (count == 0) {
-        redis_ended(r, why);
+    (void)token;
+    if (!a)
         return;
+    if (line)
+        sscanf(line, "\nrun_id:%40[0-9a-f]", run_id);
+    if (strstr(info, "_mode:cluster")) {        /* redis_mode, or Valkey's server_mode */
+        reject(r, REDIS_CLUSTER);
+    } else if (strstr(info, "_mode:sentinel")) {
+        reject(r, REDIS_SENTINEL);
+    } else if (strstr(info, "\nrole:slave")) {
+        redis_dial_fail(&r->dial, "it is a replica");
+    } else if (strncmp(info, "BUSY", 4) == 0 || strncmp(info, "NOAUTH", 6) == 0) {
+        redis_dial_fail(&r->dial, info);
+    } else {
+        redis_epoch_meet(r, run_id);
+        if (r->settings->redis.db)
+            redis_send_always(r, selected, 0, "SELECT %u", r->settings->redis.db);
+        else
+            redis_heartbeat(r);
     }
-    addr = hosts[0];
-    addr.port = r->settings->redis.port;
-    r->phase = PHASE_CONNECTING;
-    redis_connect(r, &addr);
 }
 
-static void begin_connecting(struct redis *r, uint64_t now_ms)
-{
-    const struct redis_url *u = &r->settings->redis;
-    struct peer_seed seed = {.port = u->port};
-    struct addr addr = {.port = 0};
-
-    r->phase_ms = now_ms + CONNECT_MS;
-    if (u->path[0] || (addr_parse(u->host, &addr) && addr.port == 0)) {
-        addr.port = u->port;
-        r->phase = PHASE_CONNECTING;
-        redis_connect(r, &addr);
-        return;
-    }
-    memcpy(seed.host, u->host, sizeof seed.host);
-    r->phase = PHASE_RESOLVING;
-    r->resolver = resolve_hosts(r->peerage, &seed, 1, false, resolved_host, r);
-    if (!r->resolver)
-        redis_ended(r, "out of memory");
-}
+static void greet(struct redis *r) { redis_send_always(r, got_info, 0, "INFO"); }
 
 /* Time. */
 
@@ -224,20 +273,24 @@ uint64_t redis_due_ms(const struct redis *r)
     if (!r)
         return NEVER_MS;
     uint64_t patience_ms = r->late ? COMMAND_MS : min_u64(r->settings->timeout_ms, COMMAND_MS);
-    return min_u64(min_u64(r->phase_ms, r->values_ms), oldest_due_ms(r, patience_ms));
+    uint64_t times_ms[] = {r->phase_ms, r->values_ms, r->dial.due_ms, r->epoch.heartbeat_ms,
+                           r->sentinel.dial.due_ms, r->sentinel.poll_ms, redis_writes_due_ms(r)};
+    uint64_t due_ms = oldest_due_ms(r, patience_ms);
+    for (size_t i = 0; i < ARRAY_COUNT(times_ms); i++)
+        due_ms = min_u64(due_ms, times_ms[i]);
+    return due_ms;
 }
 
 static void end_phase(struct redis *r, uint64_t now_ms)
 {
-    if (r->leaving) {
-        r->phase_ms = NEVER_MS;
-    } else if (r->phase == PHASE_UP) {
+    bool knows_server = r->dial.server.port || r->settings->redis.path[0];
+
+    r->phase_ms = NEVER_MS;
+    if (r->phase == PHASE_UP && !r->leaving) {
         redis_discover(r, now_ms);
-    } else if (r->phase == PHASE_IDLE) {
-        begin_connecting(r, now_ms);
-    } else {
-        count(&r->totals->timeouts);
-        drop(r, "no connection in 2 s");
+    } else if (r->phase == PHASE_IDLE && knows_server && !r->left) {
+        r->phase = PHASE_CONNECTING;
+        redis_dial_open(&r->dial);
     }
 }
 
@@ -246,28 +299,27 @@ void redis_tick(struct redis *r, uint64_t now_ms)
     if (!r)
         return;
     if (now_ms >= oldest_due_ms(r, COMMAND_MS)) {
-        drop(r, "no answer in 2 s");
+        r->late = true;
+        redis_drop(r, "no answer in 2 s");
     } else if (!r->late && now_ms >= oldest_due_ms(r, r->settings->timeout_ms)) {
         count(&r->totals->timeouts);
         r->late = true;
         go_without(r, "no answer in PEER_TIMEOUT");
     }
+    redis_sentinel_tick(r, now_ms);
+    redis_dial_tick(&r->dial, now_ms);
     if (now_ms >= r->phase_ms)
         end_phase(r, now_ms);
+    if (r->leaving)
+        r->epoch.heartbeat_ms = NEVER_MS;
+    if (now_ms >= r->epoch.heartbeat_ms)
+        redis_heartbeat(r);
     if (now_ms >= r->values_ms)
         redis_values_tick(r, now_ms);
+    redis_writes_tick(r, now_ms);
 }
 
 /* Life. */
-
-static void set_tier(struct peerage *p, bool there)
-{
-    struct locked t;
-
-    locked_begin(p, &t);
-    cache_set_tier(node_cache(p->node), there, t.now_ms, &t.effects);
-    locked_end(p, &t);
-}
 
 struct redis *redis_start(struct peerage *p, struct ev_loop *ev)
 {
@@ -281,17 +333,19 @@ struct redis *redis_start(struct peerage *p, struct ev_loop *ev)
     r->totals = &p->redis;
     gethostname(r->host, sizeof r->host - 1);
     list_init(&r->commands);
+    const struct redis_url *u = &p->settings.redis;
+    r->dial = (struct redis_dial){.redis = r, .login = &u->login, .due_ms = NEVER_MS,
+                                  .greet = greet, .ended = redis_unavailable};
+    if (!u->service[0])
+        r->dial.server = u->servers[0];
+    memcpy(r->where, u->where, sizeof r->where);
+    r->epoch.heartbeat_ms = NEVER_MS;
+    redis_sentinel_init(r);
+    redis_writes_init(r);
     redis_values_init(r);
     atomic_store(&p->redis.seen, REDIS_TRYING);
     set_tier(p, true);
     return r;
-}
-
-static void leave(struct redis *r, uint64_t token, const redisReply *a)
-{
-    (void)token;
-    (void)a;
-    r->left = true;
 }
 
 void redis_leave(struct redis *r)
@@ -301,8 +355,12 @@ void redis_leave(struct redis *r)
     redis_remove_marker(r);
     redis_values_leave(r);
     r->leaving = true;
-    /* Answers come in order: after this one everything that was written has arrived. */
-    r->left = !redis_send(r, leave, 0, "PING");
+    if (r->phase == PHASE_UP)   /* answers come in order: after this one, all writes have arrived */
+        r->left = !redis_epoch_leave(r, leave);
+    else if (r->writes.count || r->epoch.lost_ms || r->epoch.failed_ms)
+        r->phase_ms = 0;        /* one last attempt */
+    else
+        r->left = true;
 }
 
 bool redis_has_left(const struct redis *r) { return !r || r->left; }
@@ -313,8 +371,10 @@ void redis_stop(struct redis *r)
         return;
     struct peerage *p = r->peerage;
     r->leaving = true;
-    drop(r, "closing");
+    redis_dial_close(&r->sentinel.dial);
+    redis_drop(r, "closing");
     set_tier(p, false);
+    redis_writes_deinit(r);
     redis_values_deinit(r);
     mem_free(r);
     atomic_store(&p->redis.seen, REDIS_OFF);
@@ -322,7 +382,7 @@ void redis_stop(struct redis *r)
 
 bool redis_wait(struct peerage *p, char line[PEERAGE_LINE_MAX])
 {
-    uint64_t until_ms = clock_now_ms() + CONNECT_MS + CONNECT_MS / 10;
+    uint64_t until_ms = clock_now_ms() + START_MS;
 
     pthread_mutex_lock(&p->lock);
     while (atomic_load(&p->redis.seen) == REDIS_TRYING &&
@@ -330,7 +390,7 @@ bool redis_wait(struct peerage *p, char line[PEERAGE_LINE_MAX])
         ;
     pthread_mutex_unlock(&p->lock);
     int seen = atomic_load(&p->redis.seen);
-    if (seen == REDIS_UP || seen == REDIS_OFF)
+    if (seen != REDIS_TRYING && seen != REDIS_AWAY)
         return true;
     snprintf(line, PEERAGE_LINE_MAX, "REDIS_URL: Redis at %s is unreachable, and no peer was found",
              p->settings.redis.where);

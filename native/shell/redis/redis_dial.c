@@ -1,17 +1,18 @@
-/* Connecting, with hiredis 0.14 or 1.x. hiredis blocks when it resolves a name and when a connect
- * has a timeout. So it gets numeric addresses only, and the deadlines are ours (redis_connection.c). */
+/* One connection, to Redis or a Sentinel: resolve the name, try each of its addresses, log in.
+ *
+ * It works with hiredis 0.14 and 1.x. hiredis blocks when it resolves a name and when a connect has
+ * a timeout. So it gets numeric addresses only, and the deadlines are ours.
+ */
 #include <ev.h>
 #include <fcntl.h>
 #include <hiredis/adapters/libev.h>
-#ifdef PEERAGE_REDIS_TLS
-#include <hiredis/hiredis_ssl.h>
-#include <openssl/err.h>
-#include <openssl/ssl.h>
-#include <openssl/x509v3.h>
-#endif
+#include <stdio.h>
 
 #include "shell/redis/redis_state.h"
+#include "shell/system/clock.h"
 #include "shell/system/fork.h"
+
+#define CONNECT_MS 2000u
 
 static const char *why(const redisAsyncContext *context)
 {
@@ -20,13 +21,9 @@ static const char *why(const redisAsyncContext *context)
     /* hiredis gives errno's text also if no system call failed. */
     if (context->errstr && *context->errstr && strcmp(context->errstr, "Success") != 0)
         return context->errstr;
-#ifdef PEERAGE_REDIS_TLS
     /* It does not always ask OpenSSL why a handshake failed. */
-    const char *refused = context->c.privctx ? ERR_reason_error_string(ERR_peek_last_error()) : NULL;
-    if (refused)
-        return refused;
-#endif
-    return "the connection ended";
+    const char *refused = redis_tls_failure(context);
+    return refused ? refused : "the connection ended";
 }
 
 /* hiredis calls this before it frees a connection. Here the descriptor is closed, so that the list
@@ -34,121 +31,145 @@ static const char *why(const redisAsyncContext *context)
 static void clean_up(void *adapter)
 {
     redisAsyncContext *context = ((redisLibevEvents *)adapter)->context;
-    struct redis *r = context->data;
+    struct redis_dial *d = context->data;
 
     redisLibevCleanup(adapter);
     fork_close(context->c.fd);
     context->c.fd = -1;
-    if (r->context == context)
-        redis_ended(r, why(context));
+    if (d->context == context) {
+        d->context = NULL;
+        redis_dial_fail(d, why(context));
+    }
+}
+
+static void logged_in(redisAsyncContext *context, void *reply, void *unused)
+{
+    struct redis_dial *d = context->data;
+    const redisReply *a = reply;
+
+    (void)unused;
+    if (a && a->type == REDIS_REPLY_ERROR) {
+        count(&d->redis->totals->errors);
+        redis_dial_fail(d, a->str);
+    }
 }
 
 static void connected(const redisAsyncContext *context, int status)
 {
-    if (status == REDIS_OK)     /* else clean_up follows */
-        redis_connected(context->data);
+    struct redis_dial *d = context->data;
+    const struct redis_login *l = d->login;
+
+    if (status != REDIS_OK)
+        return;                 /* clean_up follows */
+    d->due_ms = clock_now_ms() + CONNECT_MS;
+    /* "%s%s" is one word: without a user there is only the password. If a command can't be sent,
+     * the attempt times out. */
+    if (!l->password[0] ||
+        redisAsyncCommand(d->context, logged_in, NULL,
+                          l->user[0] ? "AUTH %s %s" : "AUTH %s%s", l->user, l->password) == REDIS_OK)
+        d->greet(d->redis);
 }
 
-#ifdef PEERAGE_REDIS_TLS
-const char *redis_missing(bool tls)
+static void try_next_address(struct redis_dial *d)
 {
-    (void)tls;
-    return NULL;
-}
-
-/* An SSL object of our own: before 1.5, hiredis does not compare the name in the certificate. It
- * trusts the authorities that OpenSSL finds (SSL_CERT_FILE, SSL_CERT_DIR) and those of the
- * settings. */
-static SSL *new_tls(const struct redis_url *url)
-{
-    SSL_CTX *context = SSL_CTX_new(TLS_client_method());
-    SSL *tls = NULL;
-    const char *host = url->host;
-    struct addr numeric;
-
-    if (context && SSL_CTX_set_default_verify_paths(context) == 1 &&
-        (!url->authorities[0] || SSL_CTX_load_verify_store(context, url->authorities) == 1) &&
-        (tls = SSL_new(context))) {
-        bool named = addr_parse(host, &numeric)
-                         ? X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(tls), host) == 1
-                         : SSL_set1_host(tls, host) == 1 && SSL_set_tlsext_host_name(tls, host) == 1;
-        SSL_set_verify(tls, SSL_VERIFY_PEER, NULL);
-        if (!named) {
-            SSL_free(tls);
-            tls = NULL;
-        }
-    }
-    SSL_CTX_free(context);      /* tls has a reference of its own */
-    return tls;
-}
-
-/* NULL, or what is wrong. */
-static const char *start_tls(redisAsyncContext *context, const struct redis_url *url)
-{
-    ERR_clear_error();
-    SSL *tls = new_tls(url);
-
-    if (tls && redisInitiateSSL(&context->c, tls) == REDIS_OK)
-        return NULL;
-    SSL_free(tls);
-    return tls ? context->c.errstr : "TLS could not be set up";
-}
-#else
-const char *redis_missing(bool tls)
-{
-    return tls ? "REDIS_URL: rediss:// is not used, because this build has no TLS for Redis. It "
-                 "needs hiredis 1.0 or newer, as in Debian 13 and Ubuntu 24.04; Debian 12 has 0.14"
-               : NULL;
-}
-
-/* redis_missing has said so, and there is no connection. */
-static const char *start_tls(redisAsyncContext *context, const struct redis_url *url)
-{
-    (void)context;
-    return url->host;
-}
-#endif
-
-static redisAsyncContext *dial(const struct redis_url *u, const struct addr *addr)
-{
+    const struct redis_url *u = &d->redis->settings->redis;
+    const struct addr *addr = &d->addrs[d->tried++];
     char host[ADDR_TEXT_MAX];
-    struct addr bare = {.port = 0};
 
-    if (u->path[0])
-        return redisAsyncConnectUnix(u->path);
-    memcpy(bare.ip, addr->ip, sizeof bare.ip);
-    return redisAsyncConnect(addr_format(&bare, host), addr->port);
-}
-
-void redis_connect(struct redis *r, const struct addr *addr)
-{
-    const struct redis_url *u = &r->settings->redis;
-
+    d->due_ms = clock_now_ms() + (d->tried < d->addr_count ? CONNECT_MS / 2 : CONNECT_MS);
     fork_hold();
-    redisAsyncContext *context = dial(u, addr);
+    redisAsyncContext *context = u->path[0]
+                                     ? redisAsyncConnectUnix(u->path)
+                                     : redisAsyncConnect(addr_format(addr, host), d->server.port);
     bool open = context && !context->err && (context->c.fd = fork_keep(context->c.fd)) >= 0;
     if (open)
         fcntl(context->c.fd, F_SETFD, FD_CLOEXEC);
     fork_release();
-    if (open && redisLibevAttach(r->ev, context) != REDIS_OK) {
+    if (open && redisLibevAttach(d->redis->ev, context) != REDIS_OK) {
         fork_close(context->c.fd);
         context->c.fd = -1;
         open = false;
     }
+    d->context = context;
     if (!open) {
-        redis_ended(r, why(context));
-        if (context)
-            redisAsyncFree(context);
+        redis_dial_fail(d, why(context));
         return;
     }
-    context->data = r;
+    context->data = d;
     context->ev.cleanup = clean_up;
-    const char *wrong = u->tls ? start_tls(context, u) : NULL;
-    if (wrong) {
-        redis_ended(r, wrong);
-        redisAsyncFree(context);
+    const char *wrong = u->tls ? redis_tls_start(context, u, d->server.host) : NULL;
+    if (wrong)
+        redis_dial_fail(d, wrong);
+    else
+        redisAsyncSetConnectCallback(context, connected);
+}
+
+static void resolved_host(void *owner, unsigned i, const struct addr *hosts, size_t count,
+                          const char *failure)
+{
+    struct redis_dial *d = owner;
+
+    (void)i;
+    redis_dial_close(d);
+    d->addr_count = (unsigned)min_size(count, ARRAY_COUNT(d->addrs));
+    memcpy(d->addrs, hosts, d->addr_count * sizeof *hosts);
+    if (count)
+        try_next_address(d);
+    else
+        redis_dial_fail(d, failure);
+}
+
+void redis_dial_open(struct redis_dial *d)
+{
+    struct peer_seed seed = {.port = d->server.port};
+
+    d->tried = d->addr_count = 0;
+    if (d->redis->settings->redis.path[0] ||
+        (addr_parse(d->server.host, &d->addrs[0]) && d->addrs[0].port == 0)) {
+        try_next_address(d);
         return;
     }
-    r->context = context;
-    redisAsyncSetConnectCallback(context, connected);
+    memcpy(seed.host, d->server.host, sizeof seed.host);
+    d->due_ms = clock_now_ms() + CONNECT_MS;
+    d->resolver = resolve_hosts(d->redis->peerage, &seed, 1, false, resolved_host, d);
+    if (!d->resolver)
+        redis_dial_fail(d, "out of memory");
+}
+
+void redis_dial_settle(struct redis_dial *d)
+{
+    d->addr_count = 0;
+    d->due_ms = NEVER_MS;
+}
+
+void redis_dial_close(struct redis_dial *d)
+{
+    redisAsyncContext *context = d->context;
+
+    resolve_stop(d->resolver);
+    d->resolver = NULL;
+    d->context = NULL;          /* the commands that get no answer now can't send others */
+    d->due_ms = NEVER_MS;
+    if (context)
+        redisAsyncFree(context);
+}
+
+void redis_dial_fail(struct redis_dial *d, const char *failure)
+{
+    char kept[160];             /* it may be part of the context */
+
+    snprintf(kept, sizeof kept, "%s", failure);
+    redis_dial_close(d);
+    if (d->tried < d->addr_count)
+        try_next_address(d);
+    else
+        d->ended(d->redis, kept);
+}
+
+void redis_dial_tick(struct redis_dial *d, uint64_t now_ms)
+{
+    if (now_ms < d->due_ms)
+        return;
+    count(&d->redis->totals->timeouts);
+    redis_dial_fail(d, "the connection timed out");
 }

@@ -20,7 +20,7 @@
 
 /* ARGV cursor, prefix, fleet. {next cursor, address ...} */
 static const char scan_script[] =
-    "local names = ARGV[2]:gsub('[*?%[%]\\\\]', '\\\\%0') .. ':node:*' "
+    "local names = " GLOB_ESCAPED("ARGV[2]") " .. ':node:*' "
     "local page = redis.call('SCAN', ARGV[1], 'MATCH', names, 'COUNT', 500) "
     "local found = {page[1]} "
     "for _, name in ipairs(page[2]) do "

@@ -12,8 +12,48 @@
 
 #define FOUND_MAX 1024u
 #define HEX "%016" PRIx64       /* for ids, because these texts compare as the numbers do */
+#define RUN_ID_BYTES 41u
+/* In Lua: the pattern for SCAN that matches just this text. */
+#define GLOB_ESCAPED(text) text ":gsub('[*?%[%]\\\\]', '\\\\%0')"
 
-enum redis_phase { PHASE_IDLE, PHASE_RESOLVING, PHASE_CONNECTING, PHASE_GREETING, PHASE_UP };
+enum redis_phase { PHASE_IDLE, PHASE_CONNECTING, PHASE_UP };
+
+struct redis_dial {
+    struct redis *redis;
+    struct redis_server server;
+    const struct redis_login *login;
+    void (*greet)(struct redis *);  /* connected: send the first command */
+    void (*ended)(struct redis *, const char *why);     /* or no address was of use */
+    struct resolver *resolver;
+    struct addr addrs[16];
+    unsigned addr_count, tried;
+    redisAsyncContext *context;     /* NULL: no connection */
+    uint64_t due_ms;                /* it fails then */
+};
+
+struct redis_sentinel {
+    struct redis_dial dial;
+    unsigned next, failures;        /* which one to ask; how many have failed in a row */
+    uint64_t poll_ms;
+};
+
+struct redis_epoch {
+    char run_id[RUN_ID_BYTES];      /* of the server; empty: it does not say */
+    uint64_t ahead_us;              /* the server's clock minus ours, at most */
+    uint64_t heartbeat_ms;          /* the next one */
+    uint64_t members_version;       /* at the last one */
+    uint64_t wrote_ms;              /* the last write was sent */
+    bool sweeping;
+    /* Since the last heartbeat, or 0: */
+    uint64_t lost_ms;               /* the latest write that may be lost */
+    uint64_t ended_ms, failed_ms;   /* the connection ended; Redis was last found unavailable */
+    bool replaced;                  /* the run id has changed */
+};
+
+struct redis_writes {
+    struct list queue, awaited;     /* struct queued_write, the oldest first */
+    size_t count, value_bytes;
+};
 
 struct redis {
     struct ev_loop *ev;
@@ -22,20 +62,23 @@ struct redis {
     struct redis_totals *totals;
     /* redis_connection.c */
     enum redis_phase phase;
-    uint64_t phase_ms;              /* when the phase ends; UP: the next round of discovery */
+    uint64_t phase_ms;              /* IDLE: the next attempt; UP: the next round of discovery */
     uint64_t backoff_ms;
-    struct resolver *resolver;
-    redisAsyncContext *context;     /* NULL: no connection */
+    struct redis_dial dial;
+    char where[REDIS_WHERE_BYTES];  /* the server, for the log */
     struct list commands;           /* struct command, the oldest first */
     uint64_t trip_ms;               /* the last round trip */
+    uint64_t answered_ms;
     bool was_up;
     bool late;                      /* UP, but an answer is late: it gets no questions until then */
     bool leaving, left;
     struct log_limit error, away;
+    struct redis_sentinel sentinel;
+    struct redis_epoch epoch;
+    struct redis_writes writes;
     /* redis_values.c */
     struct map asks;                /* struct ask by its load id */
-    struct list removals;           /* struct removal: not acknowledged yet */
-    unsigned removal_count;
+    char key_script_sha[41];        /* empty: this connection has not sent that script yet */
     size_t put_bytes;               /* on their way */
     uint64_t marks_id;              /* the last mark that was read from Redis */
     uint64_t marks_ms;              /* no earlier are they read again */
@@ -53,26 +96,88 @@ struct redis {
 
 static inline bool redis_is_up(const struct redis *r) { return r->phase == PHASE_UP && !r->late; }
 
+/* Is the first connection still being made? Reads and writes wait for it. */
+static inline bool redis_is_starting(const struct redis *r)
+{
+    return atomic_load(&r->totals->seen) == REDIS_TRYING;
+}
+
 /* The reply, or NULL: the connection has ended. On the loop thread, never within redis_send. */
 typedef void redis_done(struct redis *, uint64_t token, const redisReply *);
 /* Send a command in hiredis' format: %s, %b (bytes and their size_t), and printf's integers.
  * `done` may be NULL; errors are logged in any case. False: not up, or out of memory; `done` is
  * then never called. */
 bool redis_send(struct redis *, redis_done *done, uint64_t token, const char *format, ...);
+/* The same on any connection, also one that is new or late. */
+bool redis_send_always(struct redis *, redis_done *done, uint64_t token, const char *format, ...);
 
-void redis_connected(struct redis *);
-void redis_ended(struct redis *, const char *why);      /* or could not be made */
+void redis_ready(struct redis *);                       /* a heartbeat was answered, */
+void redis_refused(struct redis *, const char *error);  /* or not */
+void redis_drop(struct redis *, const char *why);       /* end the connection, or the attempt */
+void redis_unavailable(struct redis *, const char *why);
+void redis_follow(struct redis *, const struct redis_server *primary);
 
-/* redis_dial.c: begin to connect. Calls redis_connected later, or redis_ended at any time. */
-void redis_connect(struct redis *, const struct addr *);
+/* redis_dial.c */
+void redis_dial_open(struct redis_dial *);      /* calls `greet` later, or `ended` at any time */
+void redis_dial_settle(struct redis_dial *);    /* this address is the right one */
+void redis_dial_fail(struct redis_dial *, const char *why);     /* the next address, or `ended` */
+void redis_dial_close(struct redis_dial *);     /* without `ended` */
+void redis_dial_tick(struct redis_dial *, uint64_t now_ms);
+
+/* redis_tls.c: both return NULL, or what is wrong. */
+const char *redis_tls_start(redisAsyncContext *connection, const struct redis_url *, const char *host);
+const char *redis_tls_failure(const redisAsyncContext *connection);
+
+/* redis_sentinel.c */
+void redis_sentinel_init(struct redis *);
+void redis_sentinel_tick(struct redis *, uint64_t now_ms);
+
+/* redis_epoch.c */
+void redis_heartbeat(struct redis *);
+void redis_epoch_meet(struct redis *, const char run_id[RUN_ID_BYTES]);     /* a new connection */
+/* `is_outage`: more than a connection that was closed. */
+void redis_epoch_disconnected(struct redis *, bool is_outage);
+/* A write of that time is lost. The next connection tells Redis, so end the present one. */
+void redis_epoch_lose(struct redis *, uint64_t at_ms);
+void redis_epoch_raised(struct redis *, const char *why);       /* counts and logs it */
+bool redis_epoch_leave(struct redis *, redis_done *);           /* as redis_send */
+uint64_t redis_server_time_us(const struct redis *, uint64_t at_ms);    /* never too early */
+
+/* redis_writes.c */
+void redis_writes_init(struct redis *);
+void redis_writes_deinit(struct redis *);
+void redis_writes_take(struct redis *, struct effect *);        /* EFFECT_TIER_DELETE */
+void redis_writes_resend(struct redis *);                       /* on a new connection */
+uint64_t redis_writes_due_ms(const struct redis *);
+void redis_writes_tick(struct redis *, uint64_t now_ms);
 
 /* redis_values.c */
 void redis_values_init(struct redis *);
 void redis_values_deinit(struct redis *);
 void redis_values_tick(struct redis *, uint64_t now_ms);
-/* Redis is up, or away: questions and deletes that waited to know it go on. */
+/* Redis is up, or away: questions that waited to know it go on. */
 void redis_values_go_on(struct redis *);
 void redis_values_leave(struct redis *);    /* lets go of all leases */
+
+/* The arguments of a script that writes. */
+struct redis_write {
+    enum { SCRIPT_KEY, SCRIPT_CHANNEL, SCRIPT_MARK, SCRIPT_PUT, SCRIPT_SWAP } script;
+    struct span key, channel;
+    const struct loaded *item;  /* NULL: no value */
+    uint64_t delete_ids[2];     /* of key and channel; of SCRIPT_SWAP the second is a digest */
+    uint64_t tag;               /* of SCRIPT_MARK */
+    uint64_t issued_ms;         /* the value was current then */
+};
+
+/* The first three scripts return {one of these, 1 if there was a value, the later version}. A set
+ * that is too old has only removed the former value. */
+enum { WRITE_APPLIED, WRITE_SUPERSEDED, WRITE_TOO_OLD, WRITE_RAISED_EPOCH };
+
+bool redis_send_write(struct redis *, const struct redis_write *, redis_done *, uint64_t token);
+struct loaded redis_item_of(const struct effect *);     /* borrows the value */
+/* Shorten the TTL by the time that the item has waited, and by the way to the server. */
+void redis_age_item(const struct redis *, struct loaded *, uint64_t waited_ms);
+uint64_t redis_read_id(const redisReply *);             /* as the scripts return it; 0: none */
 
 /* For redis_updates.c. Ask: {value, ms left, its digest, the last mark}, or the texts are empty.
  * Swap: write the value unless the old one has another digest; 1, or 0. False: not sent. */

@@ -1,12 +1,15 @@
 /* Values, leases and deletes in Redis, as core wants them (core/cache/second_tier.h).
  *
  *   <prefix>:value:<label>:<key>               a value, sealed
+ *   <prefix>:version:<label>:<key>             the version of the set that wrote it
  *   <prefix>:lease:<label>:<key>               the token of the process that loads it
  *   <prefix>:gone:<label>:<key>                the id of its last delete, until every load that
  *   <prefix>:gone-channel:<label>:<channel>    began before it must have ended
  *   <prefix>:channel:<label>:<channel>         the names of the channel's values
  *   <prefix>:marks:<label>                     each marked tag with its mark's id, and the last id
  */
+#include <openssl/evp.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
@@ -20,7 +23,7 @@
 #include "shell/runtime/locked.h"
 #include "shell/system/clock.h"
 
-#define REMOVALS_MAX 1024u          /* kept until Redis is back */
+#define UNUSED_TAG UINT64_MAX
 #define MARKS_EVERY_MS 1000u
 #define NAME_BYTES_MAX 2048u        /* more than the bounds of prefix, label and key allow */
 
@@ -36,24 +39,6 @@ struct ask {
     uint64_t known_delete_id;   /* of core, when it asked */
     uint64_t delete_ids[2];     /* the last ones of key and channel when the lease was granted */
     uint64_t mark_id;           /* and the last mark of a tag */
-};
-
-/* The arguments of a script that writes. */
-struct redis_write {
-    const char *script;
-    struct span key, channel;
-    const struct loaded *item;  /* NULL: no value */
-    uint64_t delete_ids[2];     /* of key and channel; of swap_script the second is a digest */
-    uint64_t tag;               /* of mark_script */
-};
-
-/* A delete that Redis has not acknowledged. */
-struct removal {
-    struct list of;
-    struct redis_write write;
-    uint8_t *text;              /* holds its spans */
-    uint64_t call_id, tell_ms;  /* tell_ms NEVER_MS: core has its answer */
-    bool sent;
 };
 
 static void due_by(struct redis *r, uint64_t at_ms)
@@ -182,8 +167,7 @@ static void land(struct redis *r, struct ask *a, const struct loaded *item)
     end(r, a);
 }
 
-/* An id as the scripts return it. 0: there is none. */
-static uint64_t read_id(const redisReply *id)
+uint64_t redis_read_id(const redisReply *id)
 {
     return id->str ? strtoull(id->str, NULL, 16) : 0;
 }
@@ -196,12 +180,15 @@ static void read_marks(struct redis *r, uint64_t token, const redisReply *got)
 
     (void)token;
     for (size_t i = 0; got && i + 1 < got->elements; i += 2) {
-        uint64_t id = read_id(got->element[i + 1]);
+        uint64_t id = redis_read_id(got->element[i + 1]);
         r->marks_id = max_u64(r->marks_id, id);
         if (got->element[i]->len != 16)
             continue;           /* "last" */
+        /* Older releases mark all tags when the marks in Redis overflow. That concerns no entry
+         * here, but later values must carry its id. */
+        uint64_t tag = redis_read_id(got->element[i]);
         locked_begin(p, &t);
-        store_mark(cache_store(node_cache(p->node)), read_id(got->element[i]), id);
+        store_mark(cache_store(node_cache(p->node)), tag ? tag : UNUSED_TAG, id);
         locked_end(p, &t);
     }
 }
@@ -226,7 +213,7 @@ static enum tier_reply read_reply(struct redis *r, struct ask *a, const redisRep
     if (!got || got->elements < 2)
         return TIER_AWAY;
     enum tier_reply reply = (enum tier_reply)got->element[0]->integer;
-    a->mark_id = read_id(got->element[got->elements - 1]);
+    a->mark_id = redis_read_id(got->element[got->elements - 1]);
     ask_marks(r, a->mark_id);
     if (reply == TIER_HELD)
         return TIER_HELD;
@@ -236,8 +223,8 @@ static enum tier_reply read_reply(struct redis *r, struct ask *a, const redisRep
     }
     if (reply == TIER_LEASED) {
         count(&r->totals->load_leases);
-        a->delete_ids[0] = read_id(got->element[1]);
-        a->delete_ids[1] = read_id(got->element[2]);
+        a->delete_ids[0] = redis_read_id(got->element[1]);
+        a->delete_ids[1] = redis_read_id(got->element[2]);
         return TIER_LEASED;
     }
     if (redis_read_value(r, a->key, got->element[1], got->element[2]->integer, item))
@@ -286,12 +273,6 @@ static void follow(struct redis *r, struct ask *a, enum tier_step step, uint64_t
         load(r, a, now_ms);
 }
 
-/* Is the first connection still being made? Questions and deletes wait for it. */
-static bool is_connecting(const struct redis *r)
-{
-    return atomic_load(&r->totals->seen) == REDIS_TRYING;
-}
-
 /* The question is sent at the next tick, which follows at once. */
 static void take_ask(struct redis *r, struct effect *e)
 {
@@ -305,47 +286,70 @@ static void take_ask(struct redis *r, struct effect *e)
     a->text = e->text;
     e->text = NULL;
     tier_begin(&a->tier, e->lease, clock_now_ms() + e->timeout_ms);
-    a->tier.due_ms = is_connecting(r) ? a->tier.until_ms : 0;
+    a->tier.due_ms = redis_is_starting(r) ? a->tier.until_ms : 0;
     map_add(&r->asks, &a->of_load, e->load_id);
     due_by(r, a->tier.due_ms);
 }
 
 /* Writing. */
 
-static bool send_write(struct redis *r, const struct redis_write *c, redis_done *done,
-                       uint64_t token)
+/* Sets and deletes come in bursts, so each connection sends their script once, and then its digest.
+ * If the server forgets it, the connection ends, and the next one repeats the writes. */
+static void remember_key_script(struct redis *r)
 {
+    uint8_t sha[20];
+
+    if (EVP_Digest(key_script, sizeof key_script - 1, sha, NULL, EVP_sha1(), NULL) == 1)
+        sodium_bin2hex(r->key_script_sha, sizeof r->key_script_sha, sha, sizeof sha);
+}
+
+bool redis_send_write(struct redis *r, const struct redis_write *c, redis_done *done, uint64_t token)
+{
+    static const char *const scripts[] = {
+        [SCRIPT_KEY] = key_script, [SCRIPT_CHANNEL] = channel_script, [SCRIPT_MARK] = mark_script,
+        [SCRIPT_PUT] = put_script, [SCRIPT_SWAP] = swap_script};
+    bool by_sha = c->script == SCRIPT_KEY && r->key_script_sha[0];
     char tags[TIER_TAGS_BYTES_MAX + 1];
     size_t tags_bytes = c->item ? tier_write_tags(&c->item->tags, tags) : 0;
     unsigned kept_ms = c->item ? tier_kept_ms(c->item->ttl_ms) : 0;
     struct blob *sealed = NULL;
     bool indexed = !span_equal(c->channel, c->key);
 
-    if (!redis_is_up(r))
-        return false;           /* before it is sealed */
     if (c->item && !(sealed = seal_value(r, c->key, c->item)))
         return false;
-    if (c->script == mark_script) {
+    if (c->script == SCRIPT_MARK) {
         tags_bytes = (size_t)snprintf(tags, sizeof tags, HEX, c->tag);
         kept_ms = TIER_EVER_MS;
+    } else if (c->script == SCRIPT_CHANNEL) {
+        tags_bytes = (size_t)snprintf(tags, sizeof tags, "%zu", c->key.bytes);
     }
     struct span value = blob_span(sealed);
-    bool sent = redis_send(r, done, token, "EVAL %s" NAMES "%b%b %u %u " HEX " " HEX " %u",
-                           c->script, NAMES_OF(r, c->key, c->channel), tags, tags_bytes, value.at,
-                           value.bytes, kept_ms, indexed, c->delete_ids[0], c->delete_ids[1],
-                           r->settings->load_timeout_ms);
+    bool sent = redis_send_always(
+        r, done, token, "%s %s" NAMES "%b%b %u %u " HEX " " HEX " %u %" PRIu64,
+        by_sha ? "EVALSHA" : "EVAL", by_sha ? r->key_script_sha : scripts[c->script],
+        NAMES_OF(r, c->key, c->channel), tags, tags_bytes, value.at, value.bytes, kept_ms, indexed,
+        c->delete_ids[0], c->delete_ids[1], r->settings->load_timeout_ms,
+        redis_server_time_us(r, c->issued_ms));
     blob_unref(sealed);
+    if (c->script == SCRIPT_KEY && !by_sha)
+        remember_key_script(r);
+    if (c->script != SCRIPT_PUT)
+        r->epoch.wrote_ms = clock_now_ms();
     return sent;
 }
 
-/* The value of a put or a set. The TTL is shorter by the time that the way to the server takes. */
-static struct loaded item_of(const struct redis *r, const struct effect *e)
+void redis_age_item(const struct redis *r, struct loaded *item, uint64_t waited_ms)
+{
+    if (item->ttl_ms != UINT32_MAX)
+        item->ttl_ms -= (uint32_t)min_u64(waited_ms + r->trip_ms, item->ttl_ms);
+}
+
+struct loaded redis_item_of(const struct effect *e)
 {
     const struct message *m = &e->message;
-    uint32_t way_ms = m->ttl_ms == UINT32_MAX ? 0 : (uint32_t)min_u64(r->trip_ms, m->ttl_ms);
 
     return (struct loaded){.blob = e->value, .value_type = m->value_type, .stale_ms = m->stale_ms,
-                           .ttl_ms = m->ttl_ms - way_ms, .age_ms = m->age_ms,
+                           .ttl_ms = m->ttl_ms, .age_ms = m->age_ms,
                            .updated = m->delete_id % 2, .tags = message_tags(m)};
 }
 
@@ -360,10 +364,11 @@ bool redis_ask_value(struct redis *r, redis_done *done, uint64_t token, struct s
 bool redis_swap_value(struct redis *r, redis_done *done, uint64_t token, const struct message *m,
                       const struct loaded *item, uint64_t old_digest)
 {
-    struct redis_write swap = {.script = swap_script, .key = m->key, .channel = m->channel,
-                               .item = item, .delete_ids = {m->delete_id, old_digest}};
+    struct redis_write swap = {.script = SCRIPT_SWAP, .key = m->key, .channel = m->channel,
+                               .item = item, .delete_ids = {m->delete_id, old_digest},
+                               .issued_ms = clock_now_ms()};
 
-    return send_write(r, &swap, done, token);
+    return redis_is_up(r) && redis_send_write(r, &swap, done, token);
 }
 
 static void put_done(struct redis *r, uint64_t bytes, const redisReply *a)
@@ -379,92 +384,21 @@ static void take_put(struct redis *r, const struct effect *e)
 {
     const struct ask *a = find(r, e->load_id);
     const uint64_t *delete_ids = a && a->tier.leased ? a->delete_ids : e->delete_ids;
-    struct loaded item = item_of(r, e);
-    struct redis_write put = {.script = put_script, .key = e->message.key,
+    struct loaded item = redis_item_of(e);
+    struct redis_write put = {.script = SCRIPT_PUT, .key = e->message.key,
                               .channel = e->message.channel, .item = &item,
-                              .delete_ids = {delete_ids[0], delete_ids[1]}};
+                              .delete_ids = {delete_ids[0], delete_ids[1]},
+                              .issued_ms = a && a->tier.leased ? a->asked_ms : clock_now_ms()};
     size_t bytes = blob_span(e->value).bytes;
 
     if (a && a->tier.leased)
         item.tags.mark_id = max_u64(item.tags.mark_id, a->mark_id);
+    redis_age_item(r, &item, 0);
     if (item.ttl_ms && r->put_bytes + bytes <= QUEUED_BYTES_MAX &&
-        send_write(r, &put, put_done, bytes))
+        redis_is_up(r) && redis_send_write(r, &put, put_done, bytes))
         r->put_bytes += bytes;
     else
         count(&r->totals->writes_lost);
-}
-
-/* Deleting. */
-
-static void free_removal(struct redis *r, struct removal *d)
-{
-    list_remove(&d->of);
-    r->removal_count--;
-    mem_free(d->text);
-    mem_free(d);
-}
-
-/* Tell core once whether Redis has acknowledged it. */
-static void tell(struct redis *r, struct removal *d, bool acknowledged, bool existed)
-{
-    struct peerage *p = r->peerage;
-    struct message done = {.kind = MESSAGE_DONE, .flags = existed ? MESSAGE_SET : 0};
-    struct locked t;
-
-    if (d->tell_ms == NEVER_MS)
-        return;
-    d->tell_ms = NEVER_MS;
-    locked_begin(p, &t);
-    node_reply(p->node, d->call_id, acknowledged ? &done : NULL, NULL, t.now_ms, &t.effects);
-    locked_end(p, &t);
-}
-
-static void removed(struct redis *r, uint64_t token, const redisReply *a)
-{
-    struct removal *d = (struct removal *)(uintptr_t)token;
-    bool acknowledged = a && a->type != REDIS_REPLY_ERROR;
-
-    d->sent = false;
-    if (acknowledged)
-        count(&r->totals->deletes);
-    tell(r, d, acknowledged, acknowledged && a->integer == 1);
-    if (a)
-        free_removal(r, d);     /* else it is sent again when Redis is back */
-}
-
-static void take_delete(struct redis *r, struct effect *e)
-{
-    const struct message *m = &e->message;
-    struct removal *d = mem_zalloc(sizeof *d);
-    struct loaded item = item_of(r, e);
-    bool by_channel = m->flags & MESSAGE_BY_CHANNEL;
-    bool sets = item.blob && item.ttl_ms && item.blob->bytes <= FRAME_BYTES_MAX - HEAD_BYTES_MAX;
-
-    if (!d)
-        return;
-    if (r->removal_count == REMOVALS_MAX) {
-        struct removal *oldest = CONTAINER_OF(r->removals.next, struct removal, of);
-        if (oldest->tell_ms == NEVER_MS && !oldest->sent)
-            free_removal(r, oldest);
-    }
-    d->call_id = e->call_id;
-    d->text = e->text;
-    e->text = NULL;
-    d->write = (struct redis_write){.script = by_channel ? delete_channel_script : delete_script,
-                                    .key = by_channel ? m->channel : m->key,
-                                    .channel = m->channel, .item = sets ? &item : NULL,
-                                    .delete_ids = {m->delete_id}};
-    if (span_equal(m->channel, MARKS_CHANNEL)) {
-        d->write.script = mark_script;
-        d->write.tag = cache_channel_hash(node_cache(r->peerage->node), m->key);
-    }
-    list_add_tail(&r->removals, &d->of);
-    r->removal_count++;
-    d->sent = send_write(r, &d->write, removed, (uintptr_t)d);
-    d->write.item = NULL;      /* sent again, it only deletes */
-    /* If Redis is away, the next tick tells core. */
-    d->tell_ms = clock_now_ms() + (d->sent || is_connecting(r) ? e->timeout_ms : 0);
-    due_by(r, d->tell_ms);
 }
 
 /* All of it. */
@@ -478,7 +412,7 @@ void redis_carry(struct redis *r, struct effect *e)
     else if (e->kind == EFFECT_TIER_PUT)
         take_put(r, e);
     else if (e->kind == EFFECT_TIER_DELETE)
-        take_delete(r, e);
+        redis_writes_take(r, e);
     else if (e->kind == EFFECT_TIER_COUNTER)
         redis_counter(r, e);
     else if (e->kind == EFFECT_TIER_UPDATE)
@@ -504,26 +438,12 @@ void redis_values_tick(struct redis *r, uint64_t now_ms)
             follow(r, a, tier_due(&a->tier, now_ms), now_ms);
         }
     }
-    LIST_FOREACH(&r->removals, l) {
-        struct removal *d = CONTAINER_OF(l, struct removal, of);
-        if (now_ms >= d->tell_ms)
-            tell(r, d, false, false);
-        due_by(r, d->tell_ms);
-    }
 }
 
 void redis_values_go_on(struct redis *r)
 {
-    /* First what was deleted while Redis was away, then questions. */
     r->marks_ms = 0;
     ask_marks(r, UINT64_MAX);
-    LIST_FOREACH(&r->removals, l) {
-        struct removal *d = CONTAINER_OF(l, struct removal, of);
-        if (!redis_is_up(r))
-            d->tell_ms = d->tell_ms == NEVER_MS ? NEVER_MS : 0;
-        else if (!d->sent)
-            d->sent = send_write(r, &d->write, removed, (uintptr_t)d);
-    }
     LIST_FOREACH(&r->asks.all, l) {
         struct ask *a = MAP_ELEMENT(l, struct ask, of_load);
         if (!a->tier.leased && !a->ended)
@@ -544,7 +464,6 @@ void redis_values_leave(struct redis *r)
 void redis_values_init(struct redis *r)
 {
     r->values_ms = NEVER_MS;
-    list_init(&r->removals);
     map_init(&r->asks);
 }
 
@@ -553,6 +472,4 @@ void redis_values_deinit(struct redis *r)
     while (r->asks.count)
         free_ask(r, MAP_ELEMENT(r->asks.all.next, struct ask, of_load));
     map_deinit(&r->asks);
-    while (!list_empty(&r->removals))
-        free_removal(r, CONTAINER_OF(r->removals.next, struct removal, of));
 }

@@ -21,7 +21,8 @@
 /* Here they begin with "redis_". */
 #define REDIS_TOTALS(X)                                                                         \
     X(misses) X(refused) X(load_leases) X(waits) X(writes) X(writes_refused)                     \
-    X(writes_lost) X(deletes) X(counters) X(counters_lost) X(connects) X(timeouts) X(errors)
+    X(writes_lost) X(deletes) X(counters) X(counters_lost) X(connects) X(timeouts) X(errors)    \
+    X(epochs)
 
 #define X(name) atomic_uint_fast64_t name;
 struct totals {
@@ -29,7 +30,7 @@ struct totals {
     atomic_uint_fast64_t verdicts[VERDICT_COUNT];
 };
 
-enum redis_seen { REDIS_OFF, REDIS_TRYING, REDIS_UP, REDIS_AWAY };
+enum redis_seen { REDIS_OFF, REDIS_TRYING, REDIS_UP, REDIS_AWAY, REDIS_CLUSTER, REDIS_SENTINEL };
 
 struct redis_totals {
     REDIS_TOTALS(X)

@@ -32,13 +32,21 @@ static const struct good goods[] = {
     {"rediss://h", true, "h", 6379, 0, "", "", "", "h:6379"},
     {"unix:///run/r.sock", false, "", 0, 0, "", "", "/run/r.sock", "/run/r.sock"},
     {"unix://:p@/run/r.sock?db=1", false, "", 0, 1, "", "p", "/run/r.sock", "/run/r.sock"},
+    {"unix://localhost/r.sock", false, "", 0, 0, "", "", "/r.sock", "/r.sock"},
+    {"REDIS://h:/2/#note", false, "h", 6379, 2, "", "", "", "h:6379"},
+    {"valkey://h/x?db=", false, "h", 6379, 0, "", "", "", "h:6379"},
+    {"valkeys://h/1?timeout=3&db=2&db=3&flag", true, "h", 6379, 2, "", "", "", "h:6379"},
+    {"redis://:1%zz+#%2@h?password=no", false, "h", 6379, 0, "", "1%zz+#%2", "", "h:6379"},
+    {"redis://u@h?password=a+b%26@", false, "h", 6379, 0, "u", "a b&@", "", "h:6379"},
+    {"redis://?host=h&port=7&username=u&password=p", false, "h", 7, 0, "u", "p", "", "h:7"},
+    {"rediss+sentinel://u:p@a,[::1]:7/main/4", true, "a", 26379, 4, "u", "p", "", "a:26379"},
 };
 
 static const char *const bads[] = {
-    "", "h", "http://h", "REDIS://h", "redis://h:0", "redis://h:65536", "redis://h:", "redis://h:x",
-    "redis://h/x", "redis://h/-1", "redis://h/1/2", "redis://h?db=", "redis://h?timeout=3",
-    "redis://[::1", "redis://[::1]7", "redis://%zz@h", "redis://p%@h", "redis://p%2@h",
-    "redis://a%00b@h", "unix://", "unix://r.sock", "unix://x/r.sock",
+    "", "h", "http://h", "redis://h:0", "redis://h:65536", "redis://h:x", "redis://h?db=x",
+    "redis://[::1", "redis://[::1]7", "redis://a%00b@h", "unix://", "unix://r.sock", "redis://a,b",
+    "redis+sentinel://h", "redis+sentinel://h/", "redis+cluster://h", "sentinel://h/0",
+    "redis+sentinel://a,b,c,d,e,f,g,h,i,j,k,l,m,n,o,p,q/main",
 };
 
 static void every_form_is_read(void **state)
@@ -51,11 +59,11 @@ static void every_form_is_read(void **state)
         if (takes)
             fail_msg("%s was refused", g->url);
         assert_int_equal(u.tls, g->tls);
-        assert_string_equal(u.host, g->host);
-        assert_int_equal(u.port, g->port);
+        assert_string_equal(u.servers[0].host, g->host);
+        assert_int_equal(u.servers[0].port, g->port);
         assert_int_equal(u.db, g->db);
-        assert_string_equal(u.user, g->user);
-        assert_string_equal(u.password, g->password);
+        assert_string_equal(u.login.user, g->user);
+        assert_string_equal(u.login.password, g->password);
         assert_string_equal(u.path, g->path);
         assert_string_equal(u.where, g->where);
     }
@@ -74,7 +82,7 @@ static void a_wrong_url_is_refused(void **state)
 /* Every part at its bound, and one more. */
 static void each_part_may_fill_its_room_and_no_more(void **state)
 {
-    char url[2048], part[1024];
+    char url[8192], part[5000];
     struct redis_url u;
 
     (void)state;
@@ -82,9 +90,9 @@ static void each_part_may_fill_its_room_and_no_more(void **state)
         const char *format;
         size_t most;
     } parts[] = {
-        {"redis://%s", sizeof u.host - 1},
-        {"redis://%s:p@h", sizeof u.user - 1},
-        {"redis://:%s@h", sizeof u.password - 1},
+        {"redis://%s", sizeof u.servers[0].host - 1},
+        {"redis://%s:p@h", sizeof u.login.user - 1},
+        {"redis://:%s@h", sizeof u.login.password - 1},
         {"unix:///%s", sizeof u.path - 2},
     };
     for (size_t i = 0; i < ARRAY_COUNT(parts); i++) {

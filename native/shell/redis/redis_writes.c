@@ -1,0 +1,224 @@
+/* Sets, deletes and marks: carries out core's EFFECT_TIER_DELETE.
+ *
+ * A write stays in a queue until Redis has acknowledged it. Each new connection sends the queue
+ * before any read. Versions make that safe: Redis ignores a write if it has a later one. A write
+ * that is given up raises the epoch (redis_epoch.h).
+ */
+#include "core/base/limits.h"
+#include "core/base/memory.h"
+#include "shell/redis/redis_state.h"
+#include "shell/runtime/locked.h"
+#include "shell/system/clock.h"
+
+#define OFFLINE_WRITES_MAX 16384U
+#define WRITES_MAX 262144U              /* a connection with more is given up */
+#define VALUE_BYTES_MAX (64U << 20U)    /* beyond that, a set only removes the old value */
+#define ERRORS_MAX 2U
+
+struct queued_write {
+    struct list of;
+    struct list of_awaited;     /* until core has its reply */
+    struct redis_write write;
+    struct loaded item;         /* a set's value, with a reference */
+    uint8_t *text;              /* holds the spans */
+    uint64_t call_id;
+    uint64_t taken_ms, reply_ms;
+    unsigned errors;
+    bool value_dropped, repeated;
+};
+
+static void reply_to_core(struct redis *r, struct queued_write *w, bool acknowledged, bool existed)
+{
+    struct peerage *p = r->peerage;
+    struct message done = {.kind = MESSAGE_DONE, .flags = existed ? MESSAGE_SET : 0};
+    struct locked t;
+
+    if (list_empty(&w->of_awaited))
+        return;
+    list_remove(&w->of_awaited);
+    locked_begin(p, &t);
+    node_reply(p->node, w->call_id, acknowledged ? &done : NULL, NULL, t.now_ms, &t.effects);
+    locked_end(p, &t);
+}
+
+static void free_write(struct redis *r, struct queued_write *w)
+{
+    list_remove(&w->of);
+    list_remove(&w->of_awaited);
+    r->writes.count--;
+    r->writes.value_bytes -= blob_span(w->item.blob).bytes;
+    blob_unref(w->item.blob);
+    mem_free(w->text);
+    mem_free(w);
+}
+
+static void give_up(struct redis *r, struct queued_write *w)
+{
+    count(&r->totals->writes_lost);
+    redis_epoch_lose(r, w->taken_ms);
+    reply_to_core(r, w, false, false);
+    free_write(r, w);
+}
+
+static void write_answered(struct redis *r, uint64_t token, const redisReply *a);
+
+static void send_queued(struct redis *r, struct queued_write *w)
+{
+    uint64_t now_ms = clock_now_ms();
+    struct redis_write write = w->write;
+    struct loaded item = w->item;
+
+    redis_age_item(r, &item, now_ms - w->taken_ms);
+    write.item = item.blob && item.ttl_ms ? &item : NULL;
+    /* While its caller waits, a write may take effect at any moment. */
+    write.issued_ms = list_empty(&w->of_awaited) ? w->taken_ms : now_ms;
+    if (!redis_send_write(r, &write, write_answered, (uintptr_t)w))
+        redis_dial_fail(&r->dial, "out of memory");
+}
+
+static bool is_alone(struct peerage *p)
+{
+    pthread_mutex_lock(&p->lock);
+    bool alone = cache_is_alone(node_cache(p->node));
+    pthread_mutex_unlock(&p->lock);
+    return alone;
+}
+
+/* Processes without peers share no clock, so their versions do not say which write is later. If
+ * the caller still waits, this one is, and it gets a version beyond the other's. */
+static bool outbid(struct redis *r, struct queued_write *w, uint64_t later_version)
+{
+    if (!is_alone(r->peerage))
+        return false;
+    w->write.delete_ids[0] = later_version + (later_version < UINT64_MAX);
+    return true;
+}
+
+static void write_answered(struct redis *r, uint64_t token, const redisReply *a)
+{
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): send_queued made the token */
+    struct queued_write *w = (struct queued_write *)(uintptr_t)token;
+
+    if (!a)
+        return;                 /* the next connection sends it again */
+    if (a->elements != 3) {
+        if (++w->errors == ERRORS_MAX)
+            give_up(r, w);
+        /* The reads behind it must not count. */
+        redis_dial_fail(&r->dial, a->str ? a->str : "it refused a write");
+        return;
+    }
+    long long outcome = a->element[0]->integer;
+    if (!w->repeated && !list_empty(&w->of_awaited) &&
+        (outcome == WRITE_TOO_OLD ||
+         (outcome == WRITE_SUPERSEDED && outbid(r, w, redis_read_id(a->element[2]))))) {
+        w->repeated = true;
+        send_queued(r, w);
+        return;
+    }
+    if (outcome == WRITE_RAISED_EPOCH)
+        redis_epoch_raised(r, "too many tags were invalidated");
+    bool whole = !w->value_dropped && outcome != WRITE_TOO_OLD;
+    count(whole ? &r->totals->deletes : &r->totals->writes_lost);
+    reply_to_core(r, w, whole, a->element[1]->integer == 1);
+    free_write(r, w);
+}
+
+static struct redis_write write_of(const struct redis *r, const struct message *m)
+{
+    struct redis_write write = {.script = SCRIPT_KEY, .key = m->key, .channel = m->channel,
+                                .delete_ids = {m->delete_id}};
+
+    if (span_equal(m->channel, MARKS_CHANNEL)) {
+        write.script = SCRIPT_MARK;
+        write.tag = cache_channel_hash(node_cache(r->peerage->node), m->key);
+    } else if (m->flags & MESSAGE_BY_CHANNEL) {
+        write.script = SCRIPT_CHANNEL;
+        write.key = m->channel;
+    }
+    return write;
+}
+
+static void keep_value(struct redis *r, struct queued_write *w, const struct effect *e)
+{
+    size_t bytes = blob_span(e->value).bytes;
+
+    if (!e->value || w->write.script != SCRIPT_KEY || bytes > FRAME_BYTES_MAX - HEAD_BYTES_MAX)
+        return;
+    w->value_dropped = r->writes.value_bytes + bytes > VALUE_BYTES_MAX;
+    if (w->value_dropped)
+        return;
+    w->item = redis_item_of(e);
+    blob_ref(w->item.blob);
+    r->writes.value_bytes += bytes;
+}
+
+void redis_writes_take(struct redis *r, struct effect *e)
+{
+    struct redis_writes *all = &r->writes;
+    struct queued_write *w = mem_zalloc(sizeof *w);
+    uint64_t now_ms = clock_now_ms();
+
+    if (r->phase != PHASE_IDLE && (!w || all->count >= WRITES_MAX))
+        redis_drop(r, w ? "it can't keep up with the writes" : "out of memory");
+    if (!w) {
+        redis_epoch_lose(r, now_ms);
+        return;
+    }
+    /* Only between connections, so that the first heartbeat of each tells every loss. */
+    LIST_FOREACH_SAFE(&all->queue, l) {
+        if (r->phase != PHASE_IDLE || all->count < OFFLINE_WRITES_MAX)
+            break;
+        give_up(r, CONTAINER_OF(l, struct queued_write, of));
+    }
+    w->write = write_of(r, &e->message);
+    keep_value(r, w, e);
+    w->text = e->text;
+    e->text = NULL;
+    w->call_id = e->call_id;
+    w->taken_ms = now_ms;
+    w->reply_ms = now_ms + e->timeout_ms;
+    list_add_tail(&all->queue, &w->of);
+    all->count++;
+    list_init(&w->of_awaited);
+    if (w->call_id)
+        list_add_tail(&all->awaited, &w->of_awaited);
+    if (r->phase == PHASE_UP)
+        send_queued(r, w);
+}
+
+void redis_writes_resend(struct redis *r)
+{
+    LIST_FOREACH(&r->writes.queue, l) {
+        if (r->phase == PHASE_UP)
+            send_queued(r, CONTAINER_OF(l, struct queued_write, of));
+    }
+}
+
+uint64_t redis_writes_due_ms(const struct redis *r)
+{
+    if (list_empty(&r->writes.awaited))
+        return NEVER_MS;
+    if (!redis_is_up(r) && !redis_is_starting(r))
+        return 0;
+    return CONTAINER_OF(r->writes.awaited.next, struct queued_write, of_awaited)->reply_ms;
+}
+
+void redis_writes_tick(struct redis *r, uint64_t now_ms)
+{
+    while (now_ms >= redis_writes_due_ms(r))
+        reply_to_core(r, CONTAINER_OF(r->writes.awaited.next, struct queued_write, of_awaited), false,
+                      false);
+}
+
+void redis_writes_init(struct redis *r)
+{
+    list_init(&r->writes.queue);
+    list_init(&r->writes.awaited);
+}
+
+void redis_writes_deinit(struct redis *r)
+{
+    LIST_FOREACH_SAFE(&r->writes.queue, l)
+        free_write(r, CONTAINER_OF(l, struct queued_write, of));
+}

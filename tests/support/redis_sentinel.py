@@ -1,0 +1,44 @@
+"""A primary, its replica and a Sentinel that watches them."""
+
+import subprocess
+
+from redis_server import PROGRAM, RedisServer
+from workers import until
+
+
+class SentinelGroup:
+    """Uses three ports from `port` on. The service is called "main"."""
+
+    def __init__(self, stack, port, folder):
+        def server(number, *arguments):
+            (folder / str(number)).mkdir()
+            made = RedisServer(port + number, folder / str(number), "--repl-diskless-sync-delay", "0", *arguments)
+            stack.callback(made.kill)
+            return made
+
+        self.primary = server(0)
+        self.replica = server(1, "--replicaof", "127.0.0.1", str(port))
+        until(lambda: b"master_link_status:up" in self.replica("INFO"))
+        self.sentinel = Sentinel(
+            port + 2,
+            folder,
+            f"sentinel monitor main 127.0.0.1 {port} 1",
+            "sentinel down-after-milliseconds main 2000",
+            "sentinel failover-timeout main 5000",
+        )
+        stack.callback(self.sentinel.kill)
+        until(lambda: any(b"ok" in one for one in self.sentinel("SENTINEL", "REPLICAS", "main")))
+        self.url = f"redis+sentinel://127.0.0.1:{port + 2}/main"
+
+
+class Sentinel(RedisServer):
+    """Its arguments are the lines of its configuration."""
+
+    def start(self):
+        config, log = self.folder / f"sentinel-{self.port}.conf", self.folder / f"sentinel-{self.port}.log"
+        config.write_text(
+            "\n".join([f"port {self.port}", "bind 127.0.0.1", f'dir "{self.folder}"', *self.arguments, ""])
+        )
+        with log.open("wb") as output:
+            self.process = subprocess.Popen([PROGRAM, config, "--sentinel"], stdin=subprocess.DEVNULL, stdout=output)
+        until(lambda: "Sentinel ID" in log.read_text(), what="Sentinel does not start")
