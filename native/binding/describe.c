@@ -9,10 +9,10 @@
 static PyStructSequence_Field member_fields[] = {
     {"address", NULL}, {"node_id", NULL}, {"started_ms", NULL}, {"self", NULL}, {"suspect", NULL},
     {"joining", NULL}, {"draining", NULL}, {"observer", NULL}, {"owns", "may own channels"},
-    {NULL, NULL},
+    {"guest", NULL}, {"zone", NULL}, {NULL, NULL},
 };
 static PyStructSequence_Desc member_desc = {
-    "peerage.Member", "What this node knows of one member.", member_fields, 9};
+    "peerage.Member", "What this node knows of one member.", member_fields, 11};
 
 int describe_types_add(PyObject *module)
 {
@@ -25,12 +25,14 @@ static PyObject *member(const struct peerage_member *m)
     PyObject *out = PyStructSequence_New(state.member);
     if (!out)
         return NULL;
-    const int flags[] = {m->self, m->suspect, m->joining, m->draining, m->observer, m->owns};
+    const int flags[] = {m->self, m->suspect, m->joining, m->draining, m->observer, m->owns,
+                         m->guest};
     PyStructSequence_SetItem(out, 0, PyUnicode_FromString(m->address));
     PyStructSequence_SetItem(out, 1, PyLong_FromUnsignedLongLong(m->node_id));
     PyStructSequence_SetItem(out, 2, PyLong_FromUnsignedLongLong(m->started_ms));
-    for (Py_ssize_t i = 0; i < 6; i++)
+    for (Py_ssize_t i = 0; i < 7; i++)
         PyStructSequence_SetItem(out, 3 + i, PyBool_FromLong(flags[i]));
+    PyStructSequence_SetItem(out, 10, PyLong_FromUnsignedLong(m->zone));
     if (PyErr_Occurred())
         Py_CLEAR(out);
     return out;

@@ -5,6 +5,7 @@
  * while some thread is still on its way out of the old one.
  */
 #include "binding.h"
+#include "process.h"
 
 #include <stddef.h>
 #include <stdlib.h>
@@ -27,7 +28,7 @@ static const struct {
     OPTION(timeout_s, OPTION_SECONDS), OPTION(load_timeout_s, OPTION_SECONDS),
     OPTION(backup, OPTION_FLAG),
     OPTION(unix_sockets, OPTION_FLAG), OPTION(busy_poll_us, OPTION_INT),
-    OPTION(observer, OPTION_FLAG), OPTION(guest, OPTION_FLAG), OPTION(zone, OPTION_TEXT),
+    OPTION(observer, OPTION_FLAG), OPTION(zone, OPTION_TEXT),
     OPTION(cache_bytes, OPTION_BYTES), OPTION(redis_url, OPTION_TEXT),
     OPTION(redis_prefix, OPTION_TEXT), OPTION(redis_authorities, OPTION_TEXT),
 #undef OPTION
@@ -345,6 +346,9 @@ static PyMethodDef methods[] = {
     {"counter_add", METHOD_CAST(asking_counter_add), METH_VARARGS, NULL},
     {"counter_take", METHOD_CAST(asking_counter_take), METH_VARARGS, NULL},
     {"publish", METHOD_CAST(inbox_publish), METH_VARARGS, NULL},
+    {"flush_messages", METHOD_CAST(process_flush_messages), METH_NOARGS, NULL},
+    {"set_guest", METHOD_CAST(process_set_guest), METH_O, NULL},
+    {"guard_forks", process_guard_forks, METH_O | METH_STATIC, NULL},
     {"here", METHOD_CAST(presence_here), METH_VARARGS, NULL},
     {"gone", METHOD_CAST(presence_gone), METH_O, NULL},
     {"linger", METHOD_CAST(presence_linger_ms), METH_VARARGS, NULL},

@@ -111,6 +111,9 @@ PEERAGE_API int peerage_start(peerage *, char line[PEERAGE_LINE_MAX]);
  * Redis may be away. */
 PEERAGE_API int peerage_start_quietly(peerage *, char line[PEERAGE_LINE_MAX]);
 
+/* Change options.guest, before or after the start. 0 or PEERAGE_E_NOMEM. */
+PEERAGE_API int peerage_set_guest(peerage *, int guest);
+
 /* Give up the owned keys, finish loads and hand entries off, for at most drain_ms. Then leave, wake
  * every waiting call with PEERAGE_E_CLOSED, and end the loop thread. Blocks. May be called again.
  * The local cache still answers peerage_get(). */
@@ -373,6 +376,10 @@ PEERAGE_API int peerage_counter_take(peerage *, const struct peerage_counter *, 
 PEERAGE_API int peerage_publish(peerage *, const void *topic, size_t topic_bytes, int value_type,
                                 const void *at, size_t bytes);
 
+/* Block until the messages so far have reached the other nodes, or their links have broken, which
+ * takes 3 s of silence. A guest must call it after each message: its end counts as no loss. */
+PEERAGE_API void peerage_flush_messages(peerage *);
+
 /* An inbox is for one event loop or thread at a time. Its descriptor is readable while messages
  * wait. */
 typedef struct peerage_inbox peerage_inbox;
@@ -570,6 +577,8 @@ struct peerage_member {
     int suspect;                /* it has not answered, and may be gone soon */
     int joining, draining, observer;
     int owns;                   /* may own channels */
+    int guest;
+    uint32_t zone;              /* hash of its PEER_ZONE; 0: none */
 };
 
 /* Write up to `room` members, by address. Returns how many there are. */

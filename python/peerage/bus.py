@@ -71,12 +71,15 @@ class Bus:
         return f"<peerage.Bus {self.name!r}>"
 
     def publish(self, topic: str | bytes, message: Any) -> None:
-        """Send a message to all who have subscribed to the topic. It never waits, so any thread and any event loop may
-        call it. A message is plain data of at most 1 MiB: text, numbers, lists, dicts, dates and so on. Any other object
+        """Send a message to all who have subscribed to the topic. Any thread and any event loop may call it. A worker
+        never waits; a guest, which may end at any time, waits until the message has arrived.
+
+        A message is plain data of at most 1 MiB: text, numbers, lists, dicts, dates and so on. Any other object
         is a TypeError, and a larger message a TooBigError. A FullError says that there are more than 257 workers, and a
         ClosedError that this one has closed its peer layer."""
         self._node.start_soon()
         self._node.native.publish(self._topic(topic), message)
+        self._node.flush_messages()
 
     def subscribe(
         self, topic: str | bytes, callback: Callable[[Any], Any] | None = None, *,

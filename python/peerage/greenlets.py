@@ -18,6 +18,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from types import FrameType
 from typing import Any, TypeVar
 
 from ._native import Hit, Load, LoopClient, Node, UnsupportedError
@@ -52,6 +53,15 @@ def in_main_hub() -> bool:
     import gevent  # type: ignore[import-untyped]
 
     return bool(gevent.get_hub().main_hub)
+
+
+def main_frame() -> FrameType | None:
+    """Where this thread's first greenlet waits, if another one runs."""
+    greenlet = sys.modules.get("greenlet")
+    first = greenlet.getcurrent() if greenlet else None
+    while first is not None and first.parent is not None:
+        first = first.parent
+    return None if first is None else first.gr_frame
 
 
 def run_blocking(function: Callable[..., T], *arguments: Any) -> T:

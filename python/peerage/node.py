@@ -23,6 +23,8 @@ from .figures import Figures
 from .inboxes import Inboxes
 from .loads import Registry, run_apart
 from .loops import Loops, in_loop, weakly
+from .processes import _exits, _uwsgi
+from .processes._role import Role
 from .terms import to_ms
 from .threads import Threads
 
@@ -40,6 +42,7 @@ class Node:
         greenlets.refuse()
         tracing.find_provider()
         self._read(checked)
+        self.role = Role()
         self._on_members: list[Callable[[], Any]] = []
         self._at_close: list[Callable[[float], None]] = []
         self._at_start: dict[Any, tuple[Callable[..., Any], tuple[Any, ...]]] = {}
@@ -52,6 +55,7 @@ class Node:
         self._lock = threading.RLock()          # starting and closing
         self._reset()
         _of_process.add(self)
+        _uwsgi.guard_forks(suspend_all, start_all)
 
     def _read(self, checked: Mapping[str, Any]) -> None:
         self.settings = dict(checked)
@@ -102,23 +106,48 @@ class Node:
             self.registry.tell_all()
         with self._lock:
             if self._running:
+                if self.is_guest:
+                    self._take_role()
                 return
+            _uwsgi.check_threads(are_needed=bool(self._at_start))
             if self._closed:
                 self.native.reopen(None)
                 lock = self._lock
                 self._renewed()
                 self._lock = lock       # held by this call
+            self._take_role()
             greenlets.run_blocking(self.native.start, demanded)
             self._running = True
             self._threads.start()
             tracing.find_provider()
             tracing.export(self.native)
-            for function, arguments in list(self._at_start.values()):
+            for function, arguments in list(self._at_start.values()) if self.runs_schedules else ():
                 function(*arguments)
         if self._in_greenlets:
             self._through_hub()
         if in_loop():
             self.loops.adopt(asyncio.get_running_loop())
+
+    def _take_role(self) -> None:
+        self.role.decide(self.settings.get("role"))
+        self.native.set_guest(self.is_guest)
+        if self.role.process.kind == "worker":
+            _exits.close_with_server(close_all, aclose_all)
+
+    @property
+    def is_guest(self) -> bool:
+        return self.role.is_guest
+
+    @property
+    def runs_schedules(self) -> bool:
+        """A reloader has the code from before the first edit."""
+        return self.role.process.kind != "reloader"
+
+    def flush_messages(self) -> None:
+        """In a guest, wait until they have arrived: it may end by `os._exit` next."""
+        if self.is_guest and self.enabled:
+            self.ready()
+            greenlets.run_blocking(self.native.flush_messages)
 
     async def astart(self, demanded: bool) -> None:
         greenlets.refuse()
@@ -164,6 +193,7 @@ class Node:
         again changes nothing."""
         if self._at_start.get(key) == (function, arguments):
             return
+        _uwsgi.check_threads(are_needed=self.is_running)
         self._at_start[key] = function, arguments
         if self.is_running:
             function(*arguments)
@@ -185,6 +215,7 @@ class Node:
             return
         self.check_open()
         if self._starter is None or not self._starter.is_alive():
+            self.role.decide(self.settings.get("role"))
             self._starter = threading.Thread(target=self._start_apart, name="peerage-start")
             self._starter.start()
 
@@ -248,6 +279,12 @@ class Node:
         if in_loop():
             self._drop(asyncio.get_running_loop())
 
+    def suspend(self, drain: float) -> None:
+        """Leave, but start again at the next question."""
+        self.close(drain)
+        self.native.reopen(None)
+        self._renewed()
+
     async def aclose(self, drain: float) -> None:
         loop = asyncio.get_running_loop()
         if self._has_thread:
@@ -268,6 +305,10 @@ class Node:
         """Once a second, on the callback thread."""
         self.figures.tick()
         tracing.find_provider()
+        if self.role.has_changed() and not self._closed:
+            self._take_role()
+            if self.role.process.kind == "reloader":
+                greenlets.start_thread("leave", self.suspend, 0.0)
 
     def on_members(self, callback: Callable[[], Any]) -> None:
         """Call back, on the callback thread, whenever the members have changed."""
@@ -327,6 +368,7 @@ def _starting() -> list[Node]:
     """A process may have one server after the other: each test client of a framework is one."""
     for node in list(_of_process):
         node._check_fork()      # a forked worker starts anew, even if its parent was closing the node
+        node.role.request_worker()
     return [node for node in _of_process if node._is_between_servers or node._has_work and not node._closed]
 
 
@@ -343,6 +385,15 @@ async def aclose_all(drain: float = DRAIN_S) -> None:
     await asyncio.gather(*(node.aclose(drain) for node in closing))
     for node in closing:
         node._is_between_servers = True
+
+
+def suspend_all() -> None:
+    """In a server's master, before it forks its workers."""
+    for node in list(_of_process):
+        if node.is_running:
+            node.suspend(DRAIN_S)
+        else:
+            node.end_work(DRAIN_S)
 
 
 def _closing() -> list[Node]:

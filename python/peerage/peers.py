@@ -36,7 +36,8 @@ STATES = ("new", "discovering", "joining", "ready", "draining", "closed", "confl
 
 class Member(NamedTuple):
     """One member, as this node knows it. `suspect`: it has not answered lately, and may be gone. `joining`: it owns
-    nothing yet. `draining`: it is leaving. `observer`: it never owns anything."""
+    nothing yet. `draining`: it is leaving. `observer`: it never owns anything. `guest`: it is no worker, and owns keys
+    only while the fleet has none. `zone`: a hash of its `PEER_ZONE`, or 0."""
 
     address: str
     node_id: int
@@ -47,6 +48,8 @@ class Member(NamedTuple):
     draining: bool
     observer: bool
     owns: bool
+    guest: bool = False
+    zone: int = 0
 
     def __str__(self) -> str:
         return self.address
@@ -85,14 +88,16 @@ class Peers:
     # -- life ------------------------------------------------------------------------------
 
     def start(self) -> Peers:
-        """Join the others, in about a second. When it returns, this node also knows what they have counted, and who is
+        """Join the others as a worker, in about a second. Then this node also knows what they have counted, and who is
         online there. Without it, the node joins at its first question. UnreachableError if there is a `REDIS_URL`, but
         neither Redis nor another node answers."""
+        self._node.role.request_worker()
         self._node.start(True)
         return self
 
     async def astart(self) -> Peers:
         """`start`, from an event loop."""
+        self._node.role.request_worker()
         await self._node.astart(True)
         return self
 

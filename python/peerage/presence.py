@@ -42,10 +42,11 @@ class Holder:
         return f"<peerage.Holder of {checks.shown(self.id)}>"
 
     def send(self, message: Any) -> None:
-        """Send a message, as for `Bus.publish`, to this connection alone: its `receive` is called with it. It never waits.
+        """Send a message, as for `Bus.publish`, to this connection alone: its `receive` is called with it.
         An UnreachableError says that the connection is gone, or has no `receive`. If it goes just now, the message is
         lost."""
         self._node.native.send(self._node_id, self._number, message)
+        self._node.flush_messages()
 
     async def asend(self, message: Any) -> None:
         """`send`, from an event loop."""

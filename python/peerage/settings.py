@@ -156,6 +156,20 @@ def lease_ttl(value: Any) -> float:
     return number
 
 
+def role(value: Any) -> str:
+    name = stripped(value).lower()
+    if name not in ("worker", "guest"):
+        raise Wrong("worker or guest")
+    return name
+
+
+def directory(value: Any) -> str:
+    path = stripped(os.fspath(value) if isinstance(value, os.PathLike) else value)
+    if not path or os.path.isfile(path):
+        raise Wrong("the path of a directory")
+    return os.path.abspath(os.path.expanduser(path))
+
+
 class Setting(NamedTuple):
     variable: str
     keyword: str
@@ -175,6 +189,9 @@ SETTINGS = [
     Setting("PEER_ALLOW_CIDR", "allow_cidr", "allow_cidr", texts),
     Setting("PEER_ENCRYPTION", "encryption", "encryption", flag),
     Setting("PEER_LABEL", "label", "label", text),
+    Setting("PEER_ROLE", "role", None, role),
+    Setting("PEER_ZONE", "zone", "zone", stripped),
+    Setting("PEER_STATE_DIR", "state_dir", None, directory),
     Setting("PEER_TIMEOUT", "timeout", "timeout_s", seconds),
     Setting("PEER_LOAD_TIMEOUT", "load_timeout", "load_timeout_s", seconds),
     Setting("PEER_LOAD_THREADS", "load_threads", None, whole(1, 1024, "how many threads")),

@@ -15,6 +15,7 @@
  *   may have subscriptions of which it can't know.
  * - If a node ends without BYE, its last messages may be lost. That concerns every subscription. But a
  *   node that leaves while it still joins has no messages left: it would have waited for its links.
+ *   Neither has a guest, which waits until its messages have arrived (flush.c).
  * - A link that is silent for 3 s is closed. A closed one is opened again every second.
  * - A subscription whose queue is full loses what is in it, and is told.
  *
@@ -60,6 +61,10 @@ void bus_free(struct bus *);
 /* Never waits. ERR_TOO_BIG, ERR_NOMEM, ERR_CLOSED, or ERR_FULL: there are too many nodes. */
 int bus_publish(struct bus *, struct span topic, uint8_t type, struct span value, uint64_t now_ms);
 
+/* Have all messages so far arrived, or their links broken? Asks for confirmations if need be. Call it
+ * again whenever the loop thread has used the bus. */
+bool bus_flush(struct bus *);
+
 /* An event loop or a thread that takes messages. In the caller's memory. */
 struct receiver {
     struct list ready;          /* subscriptions that have something */
@@ -94,6 +99,7 @@ struct receiver *bus_woken(struct bus *);
 struct bus_member {
     struct addr addr;
     uint64_t node_id;
+    bool guest;
 };
 /* All other members that this node knows. */
 void bus_set_members(struct bus *, const struct addr *self, const struct bus_member *,

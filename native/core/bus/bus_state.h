@@ -15,6 +15,7 @@
 #define SPREAD_STEP_MS 50u
 #define BEAT_EVERY_MS 1000u
 #define SILENT_MS_MAX 3000u
+#define INTERRUPTED_MS (SILENT_MS_MAX - BEAT_EVERY_MS)      /* the other end may have given up */
 #define REDIAL_MS 1000u
 #define WAKE_EVERY_MS 200u
 #define PRESENT_MS_MAX 10000u   /* without a word, a node's holders are gone */
@@ -63,6 +64,9 @@ struct link {
     bool attached;              /* all its topics are known here */
     bool sending;               /* until bus_sent */
     bool broken;                /* close it */
+    bool interrupted;           /* it was once silent for INTERRUPTED_MS, or opened again */
+    bool unflushed;             /* it has got messages since `flush_ask` */
+    uint64_t flush_ask;         /* the last CONFIRM of bus_flush */
     void *connection;           /* NULL: none */
     uint64_t due_ms;            /* open it, or ask for it, then */
     uint64_t opened_ms, heard_ms;
@@ -145,6 +149,10 @@ uint64_t links_confirmed(const struct bus *);       /* by all: the least of link
 bool links_attached(const struct bus *);
 void link_break(struct bus *, struct link *);
 void links_free(struct bus *);
+
+/* flush.c */
+/* Of a node that has ended without BYE. */
+bool link_has_delivered_all(const struct link *, uint64_t now_ms);
 
 /* presence.c */
 void presence_init(struct bus *);

@@ -43,6 +43,7 @@ void links_push(struct bus *b, struct link *k, struct record *r)
         return;
     if (!r || k->queue.bytes + r->bytes > BUS_LINK_BYTES_MAX || !queue_push(&k->queue, r))
         link_break(b, k);       /* a new link tells its subscriptions what they have missed */
+    k->unflushed |= r && (r->kind == RECORD_EVENT || r->kind == RECORD_MAIL);
     b->stirred |= !k->sending;
 }
 
@@ -144,7 +145,8 @@ static void reset_link(struct bus *b, struct link *k, uint64_t now_ms)
 /* The node has ended. */
 static void forget(struct bus *b, struct link *k, uint64_t now_ms)
 {
-    bool harmless = k->left || b->closed || (k->left_early && !k->known);
+    bool harmless = k->left || b->closed || (k->left_early && !k->known) ||
+                    link_has_delivered_all(k, now_ms);
 
     reset_link(b, k, now_ms);
     presence_drop(b, k, now_ms);
@@ -238,6 +240,7 @@ void *bus_opened(struct bus *b, const struct bus_member *m, void *connection, ui
         reset_link(b, k, now_ms);
     k->connection = connection;
     k->dialling = k->left = false;
+    k->interrupted |= k->opened_ms != 0;
     k->opened_ms = k->heard_ms = now_ms;
     bus_begin(b, now_ms);
     LIST_FOREACH(&b->topics.all, l) {
@@ -391,6 +394,7 @@ bool bus_received(struct bus *b, uint64_t node_id, void *connection, struct span
     if (!k || k->connection != connection)
         return false;
     bool was_attached = k->attached;
+    k->interrupted |= now_ms - k->heard_ms >= INTERRUPTED_MS;
     k->heard_ms = now_ms;
     while (reader_left(&from) && !k->left) {     /* nothing counts after BYE */
         if (!record_read(&from, &r))

@@ -614,7 +614,7 @@ void swim_set_flags(struct swim *s, uint64_t now_ms, uint8_t mask, uint8_t flags
     if (!swim_begin(s, now_ms, out) || now == old)
         return;
     swim_renew(s, now);
-    if (now & ~old & SWIM_DRAINING)
+    if ((now & ~old & SWIM_DRAINING) || ((now ^ old) & SWIM_GUEST))
         swim_tell_at_once(s, MEMBER_SELF);
     if ((now & SWIM_DRAINING) && s->phase != SWIM_PHASE_DISCOVERING)
         swim_set_phase(s, SWIM_PHASE_DRAINING);

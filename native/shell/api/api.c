@@ -74,6 +74,7 @@ static void init_locks(struct peerage *p)
     pthread_mutex_init(&p->bus_lock, NULL);
     pthread_mutex_init(&p->life, NULL);
     wait_init(&p->take);
+    wait_init(&p->bus_used);
     wait_init(&p->changed);
     list_init(&p->clients);
     list_init(&p->idle_clients);
@@ -224,12 +225,24 @@ int peerage_start(peerage *p, char line[PEERAGE_LINE_MAX])
     return ERR_UNREACHABLE;
 }
 
+int peerage_set_guest(peerage *p, int guest)
+{
+    if (shell_is_foreign(p))
+        return ERR_FORKED;
+    pthread_mutex_lock(&p->life);
+    bool told = !p->loop || loop_set_flag(p, SWIM_GUEST, guest);
+    if (!p->loop)
+        p->settings.guest = guest;
+    pthread_mutex_unlock(&p->life);
+    return told ? 0 : ERR_NOMEM;
+}
+
 /* Give up the owned keys, then wait until loads have ended and entries are handed off. */
 static void drain(struct peerage *p, uint32_t drain_ms)
 {
     uint64_t until_ms = clock_now_ms() + (drain_ms < DRAIN_MS_MAX ? drain_ms : DRAIN_MS_MAX);
 
-    loop_drain(p);
+    loop_set_flag(p, SWIM_DRAINING, true);      /* out of memory, it leaves without draining */
     pthread_mutex_lock(&p->lock);
     while ((cache_flights(node_cache(p->node)) > 0 || !cache_handed_off(node_cache(p->node)) ||
             !node_updates_handed_off(p->node) || atomic_load(&p->state) != PEERAGE_DRAINING) &&
@@ -296,6 +309,7 @@ void peerage_free(peerage *p)
     notice_deinit(&p->notices);
     pthread_cond_destroy(&p->changed);
     pthread_cond_destroy(&p->take);
+    pthread_cond_destroy(&p->bus_used);
     pthread_mutex_destroy(&p->life);
     pthread_mutex_destroy(&p->lock);
     pthread_mutex_destroy(&p->bus_lock);
@@ -323,6 +337,8 @@ static void describe(const struct listed_member *m, struct peerage_member *out)
     out->draining = m->draining;
     out->observer = m->observer;
     out->owns = m->candidate;
+    out->guest = m->guest;
+    out->zone = m->zone;
 }
 
 int peerage_members(peerage *p, struct peerage_member *out, int room)

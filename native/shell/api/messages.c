@@ -8,6 +8,9 @@
 #include "shell/runtime/inbox.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
+#include "shell/system/condition.h"
+
+#define FLUSH_MS_MAX 10000u     /* silent links break sooner */
 
 _Static_assert((int)PEERAGE_LOST_CLOSED == (int)BUS_LOST_CLOSED, "the public reasons are core's");
 
@@ -21,6 +24,22 @@ int peerage_publish(peerage *p, const void *topic, size_t topic_bytes, int value
                          span_of(at, bytes), clock_now_ms());
     bus_unlock(p, false);
     return rc;
+}
+
+void peerage_flush_messages(peerage *p)
+{
+    uint64_t until_ms = clock_now_ms() + FLUSH_MS_MAX;
+
+    if (shell_is_foreign(p))
+        return;
+    bus_lock(p);
+    while (!bus_flush(p->bus)) {
+        if (bus_stirred(p->bus))
+            mailbox_wake(&p->mailbox);
+        if (!wait_until(&p->bus_used, &p->bus_lock, until_ms))
+            break;
+    }
+    bus_unlock(p, false);
 }
 
 int peerage_inbox_new(peerage *p, peerage_inbox **out)

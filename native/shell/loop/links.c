@@ -156,7 +156,7 @@ static struct wire *open_wire(struct loop *loop, struct stream *stream, const st
 
 void links_accept(struct loop *loop, struct stream *stream)
 {
-    struct bus_member from = {stream->peer, stream->records.peer_id};
+    struct bus_member from = {.addr = stream->peer, .node_id = stream->records.peer_id};
     struct wire *w = open_wire(loop, stream, &from);
 
     if (w && !take_frames(w))       /* some may have come with LINK */
@@ -339,7 +339,9 @@ void links_set_members(struct loop *loop, const struct member_list *v)
     static const struct member_list nobody;
     struct bus_member *members;
     unsigned found = 0;
-    bool joined = !v || v->phase >= PHASE_READY;
+    /* A guest's caller waits for its first message, so the table of members has to do. */
+    bool is_guest = v && v->self >= 0 && v->members[v->self].guest;
+    bool joined = !v || v->phase >= (is_guest ? PHASE_JOINING : PHASE_READY);
 
     v = v ? v : &nobody;
     members = mem_alloc((v->count + 1) * sizeof *members);
@@ -349,7 +351,8 @@ void links_set_members(struct loop *loop, const struct member_list *v)
     }
     for (unsigned i = 0; i < v->count; i++)
         if (takes_part(&v->members[i]))
-            members[found++] = (struct bus_member){v->members[i].addr, v->members[i].node_id};
+            members[found++] = (struct bus_member){v->members[i].addr, v->members[i].node_id,
+                                                   v->members[i].guest};
     bus_lock(p);
     tell_early(p);
     bus_set_members(p->bus, &p->self, members, found, clock_now_ms());

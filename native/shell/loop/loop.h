@@ -61,8 +61,8 @@ struct loop {
 int loop_start(struct peerage *, char line[PEERAGE_LINE_MAX]);
 /* Leave, end all connections and waits, join the thread, free. */
 void loop_stop(struct peerage *);
-/* Tell the loop thread to drain: this node will own nothing any more. */
-void loop_drain(struct peerage *);
+/* Let the loop thread change what this node says of itself. False: out of memory. */
+bool loop_set_flag(struct peerage *, enum swim_flags, bool is_set);
 
 /* Everything below is for the loop thread alone. */
 

@@ -229,29 +229,40 @@ int loop_start(struct peerage *p, char line[PEERAGE_LINE_MAX])
     return failed;
 }
 
-/* End. */
+/* Flags. */
 
-static void drain(struct mail *mail, struct loop *loop)
+struct flag_mail {
+    struct mail mail;
+    uint8_t mask, flags;
+};
+
+static void set_flag(struct mail *mail, struct loop *loop)
 {
+    struct flag_mail *m = CONTAINER_OF(mail, struct flag_mail, mail);
     struct swim *swim = loop ? node_swim(loop->peerage->node) : NULL;
 
     if (swim) {
-        swim_set_flags(swim, clock_now_ms(), SWIM_DRAINING, SWIM_DRAINING, &loop->out);
+        swim_set_flags(swim, clock_now_ms(), m->mask, m->flags, &loop->out);
         loop_carry_membership(loop);
     }
-    mem_free(mail);
+    mem_free(m);
 }
 
-void loop_drain(struct peerage *p)
+bool loop_set_flag(struct peerage *p, enum swim_flags flag, bool is_set)
 {
-    struct mail *mail = mem_zalloc(sizeof *mail);
+    struct flag_mail *m = mem_zalloc(sizeof *m);
 
-    if (!mail)
-        return;         /* then it leaves without draining */
-    mail->run = drain;
-    if (!mailbox_post(&p->mailbox, mail))
-        mem_free(mail);
+    if (!m)
+        return false;
+    m->mail.run = set_flag;
+    m->mask = (uint8_t)flag;
+    m->flags = is_set ? m->mask : 0;
+    if (!mailbox_post(&p->mailbox, &m->mail))
+        mem_free(m);
+    return true;
 }
+
+/* End. */
 
 /* The mail lies on the stack of the closing thread, which waits for the loop thread to end. */
 static void leave(struct mail *mail, struct loop *loop)

@@ -31,6 +31,8 @@ void bus_unlock(struct peerage *p, bool on_loop)
     }
     bool stirred = !on_loop && bus_stirred(p->bus);
     pthread_mutex_unlock(&p->bus_lock);
+    if (on_loop)
+        pthread_cond_broadcast(&p->bus_used);
     if (stirred)
         mailbox_wake(&p->mailbox);
 }

@@ -41,6 +41,7 @@ struct peerage {
     struct node *node;
     pthread_mutex_t bus_lock;
     struct bus *bus;
+    pthread_cond_t bus_used;        /* by the loop thread: peerage_flush_messages waits for it */
     struct list clients, idle_clients;  /* struct completions by of_node */
     unsigned idle_count;
     struct completions *load_client;   /* runs the registered async loaders, or NULL */

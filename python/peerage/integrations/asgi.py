@@ -12,10 +12,14 @@ write `FastAPI(lifespan=Lifespan)`; in a lifespan of your own, `async with Lifes
 
 from __future__ import annotations
 
+import logging
+import traceback
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 
 from ..node import aclose_all, astart_all
+
+log = logging.getLogger("peerage")
 
 Scope = MutableMapping[str, Any]
 Message = MutableMapping[str, Any]
@@ -59,13 +63,20 @@ class Lifespan:
         async def answer(message: Message) -> None:
             nonlocal answered
             answered = True
+            if message["type"] == "lifespan.startup.failed":
+                await aclose_all()
             await send(message)
 
         try:
             await self.app(scope, receive_event, answer)
-        except Exception:       # so an application says that it has no lifespan
-            if answered:
+        except Exception as error:
+            # An application without a lifespan raises before it takes the event.
+            if answered or not startup:
+                await aclose_all()
+                if not answered:
+                    await send({"type": "lifespan.startup.failed", "message": traceback.format_exc()})
                 raise
+            log.info("the application seems to have no lifespan: %r", error)
         if not answered:
             await send({"type": "lifespan.startup.complete"})
             await receive()     # shutdown

@@ -1,0 +1,93 @@
+/* The process around a node: its role, and forks that Python does not know of. */
+#include "process.h"
+
+#include <pthread.h>
+#include <unistd.h>
+
+/* set_guest(is_guest) */
+PyObject *process_set_guest(struct node_object *self, PyObject *is_guest)
+{
+    struct native_node *native = node_enter(self);
+    int rc;
+
+    if (!native)
+        return NULL;
+    Py_BEGIN_ALLOW_THREADS
+    rc = peerage_set_guest(native->p, is_guest == Py_True);
+    Py_END_ALLOW_THREADS
+    node_leave(native);
+    return rc < 0 ? errors_raise(rc, NULL) : Py_NewRef(Py_None);
+}
+
+/* flush_messages() */
+PyObject *process_flush_messages(struct node_object *self, PyObject *unused)
+{
+    struct native_node *native = node_enter(self);
+
+    (void)unused;
+    if (!native)
+        return NULL;
+    Py_BEGIN_ALLOW_THREADS
+    peerage_flush_messages(native->p);
+    Py_END_ALLOW_THREADS
+    node_leave(native);
+    Py_RETURN_NONE;
+}
+
+/* Forks of a server that embeds Python (python/peerage/processes/_uwsgi.py). The handlers do what
+ * os.fork does around fork(). */
+
+static struct {
+    PyObject *before;
+    pid_t pid;
+    pthread_t thread;
+} guard;
+
+static _Thread_local struct {
+    bool holds_gil, runs_hooks;
+    PyGILState_STATE gil;
+} forking;
+
+static void before_fork(void)
+{
+    forking.holds_gil = getpid() == guard.pid && pthread_equal(pthread_self(), guard.thread) &&
+                        Py_IsInitialized();
+    forking.runs_hooks = false;
+    if (!forking.holds_gil)
+        return;
+    forking.gil = PyGILState_Ensure();
+    if (PyEval_GetFrame())
+        return;         /* Python code forks, and knows how */
+    PyObject *done = PyObject_CallNoArgs(guard.before);
+    if (!done)
+        PyErr_WriteUnraisable(guard.before);
+    Py_XDECREF(done);
+    /* PyOS_AfterFork_Child would delete the interpreters of the server's other applications. */
+    forking.runs_hooks = !PyInterpreterState_Next(PyInterpreterState_Head());
+    if (forking.runs_hooks)
+        PyOS_BeforeFork();
+}
+
+static void after_fork(void (*run_hooks)(void))
+{
+    if (forking.runs_hooks)
+        run_hooks();
+    if (forking.holds_gil)
+        PyGILState_Release(forking.gil);
+}
+
+static void in_parent(void) { after_fork(PyOS_AfterFork_Parent); }
+static void in_child(void) { after_fork(PyOS_AfterFork_Child); }
+
+/* guard_forks(before): once, on the thread that will fork. A node must have been made, so that
+ * `before` runs ahead of the shell's own handler, which blocks the closing of descriptors. */
+PyObject *process_guard_forks(PyObject *type, PyObject *before)
+{
+    (void)type;
+    guard.before = Py_NewRef(before);
+    guard.pid = getpid();
+    guard.thread = pthread_self();
+    if (pthread_atfork(before_fork, in_parent, in_child) != 0)
+        return PyErr_NoMemory();
+    Py_RETURN_NONE;
+}

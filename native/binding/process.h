@@ -1,0 +1,12 @@
+/* Methods of Node for python/peerage/processes. */
+#ifndef PEERAGE_BINDING_PROCESS_H
+#define PEERAGE_BINDING_PROCESS_H
+
+#include "binding.h"
+
+/* process.c */
+PyObject *process_set_guest(struct node_object *self, PyObject *is_guest);
+PyObject *process_flush_messages(struct node_object *self, PyObject *unused);
+PyObject *process_guard_forks(PyObject *type, PyObject *before);
+
+#endif

@@ -1,0 +1,39 @@
+"""Decides whether a node is a worker or a guest."""
+
+from __future__ import annotations
+
+import os
+
+from ._recognition import OTHER, Process, recognise
+
+
+class Role:
+    """The role of one node. It stays with the node across forks, and so knows what the parent was."""
+
+    def __init__(self) -> None:
+        self.process: Process = OTHER
+        self.is_guest = True
+        self._requested_pid = 0
+        self._worker_pid = 0
+
+    def request_worker(self) -> None:
+        """`start()` or a server's hook was called in this process."""
+        self._requested_pid = os.getpid()
+
+    def decide(self, setting: str | None) -> None:
+        """`setting` is PEER_ROLE."""
+        self.process = recognise()
+        self.is_guest = not self._is_worker(setting)
+        if not self.is_guest:
+            self._worker_pid = os.getpid()
+
+    def has_changed(self) -> bool:
+        """Has a script started its server since `decide`?"""
+        return self.process.kind == "other" and recognise().kind != "other"
+
+    def _is_worker(self, setting: str | None) -> bool:
+        if setting == "guest" or self.process.kind in ("master", "reloader"):
+            return False
+        if self.process.kind == "worker" or self._requested_pid == os.getpid():
+            return True
+        return setting == "worker" and self._worker_pid in (0, os.getpid())
