@@ -18,34 +18,41 @@ answer of their own.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
+import functools
 import hashlib
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 from .. import checks
-from .._native import Error
-from ..asking import aload
+from .._native import MISS, SKIP_LOADS, STALE, Error
+from ..asking import aload, alookup
 from ..cache import Cache
 from ..default import cache as cache_named
-from ..keys import place
+from ..keys import Key, place
 from ..loads import Running, Work
 from ..terms import Loaded
+from ._http_caching import (
+    BODY_BYTES_MAX, Headers, directives, end_to_end, headers_of, initial_age, is_for_one_visitor, is_unmodified,
+    length_of, lifetime, names_in, selected, stated_age, value_of, with_age,
+)  # fmt: skip
 from .asgi import Application, Message, Receive, Scope, Send
 
 UNSTORED_S = 120
-BODY_BYTES_MAX = 8_000_000      # a value has at most 8 MiB, with its headers
+STREAM_S = 2.0                  # a body without a length that takes longer is a stream
+SETTLE_S = 0.05                 # an application that goes on for longer after its response runs background tasks
 VARIANTS_MAX = 3                # each response may name other headers in `Vary` than the one before it
 
 # A request with one of these has an answer of its own.
-PERSONAL = {b"authorization", b"x-api-key", b"range", b"content-length", b"transfer-encoding"}
+PERSONAL = {
+    b"authorization", b"x-api-key", b"range", b"content-length", b"transfer-encoding", b"if-match", b"if-unmodified-since"}
+SAFE_METHODS = {"GET", "HEAD", "OPTIONS", "TRACE"}
 CONDITIONS = {b"if-none-match", b"if-modified-since"}
 # Those that a 304 repeats (RFC 9110, 15.4.5).
 OF_304 = {b"cache-control", b"content-location", b"date", b"etag", b"expires", b"vary"}
-
-Headers = list[tuple[bytes, bytes]]
 
 
 class Response(NamedTuple):
@@ -55,6 +62,10 @@ class Response(NamedTuple):
     headers: Headers
     body: bytes
     varied: Headers
+
+    @property
+    def is_whole(self) -> bool:
+        return length_of(self.headers) in (None, len(self.body))
 
 
 class ResponseCache:
@@ -72,9 +83,16 @@ class ResponseCache:
         self.ignore_cookies = tuple(checks.several("names of cookies", ignore_cookies))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http" or scope["method"] != "GET" or self._is_personal(scope["headers"]):
-            await self.app(scope, receive, send)
-            return
+        if scope["type"] == "http":
+            scope["headers"] = list(scope["headers"])       # any iterable is allowed
+            if scope["method"] not in SAFE_METHODS:
+                send = functools.partial(self._invalidate_and_send, dict(scope), send)
+            elif scope["method"] == "GET" and not self._is_personal(scope) and await self._serve(scope, receive, send):
+                return
+        await self.app(scope, receive, send)
+
+    async def _serve(self, scope: Scope, receive: Receive, send: Send) -> bool:
+        """False: the request is still to be answered."""
         varied: Headers = []
         for _ in range(VARIANTS_MAX):
             request = Request(self, scope, receive, send, varied)
@@ -84,146 +102,202 @@ class ResponseCache:
                 if request.has_run:
                     raise
                 break           # the peer layer closes
-            if hit.value is None:
-                return          # this request has rendered its own
+            if hit.value is None or request.has_answered:
+                return True     # this request has rendered its own
             response = Response._make(hit.value)
+            if not response.is_whole:       # an older release stored it
+                await self.cache.adelete(request.key)
+                continue
             varied = selected(scope["headers"], [name for name, _ in response.varied])
             if varied == response.varied:
                 await request.answer(response, hit.age_ms // 1000)
-                return
-        await self.app(scope, receive, send)
+                return True
+        return False
 
-    def _is_personal(self, headers: Headers) -> bool:
-        if any(name in PERSONAL for name, _ in headers):
+    async def _invalidate_and_send(self, scope: Scope, send: Send, message: Message) -> None:
+        """A successful POST, PUT or DELETE ends what is stored for its URL (RFC 9111, 4.4). Mostly nothing is, and a
+        lookup costs less than a tag, which reaches all workers."""
+        if message["type"] == "http.response.start" and message["status"] < 400:
+            cache = self.cache
+            with contextlib.suppress(Error):
+                where = place(key_of(cache, scope, []), None)
+                if await alookup(cache._node, cache._terms, *where, SKIP_LOADS | STALE) is not MISS:
+                    await cache.ainvalidate_tag(scope["path"] or "/")
+        await send(message)
+
+    def _is_personal(self, scope: Scope) -> bool:
+        headers = scope["headers"]
+        if any(name in PERSONAL for name, _ in headers) or has_user(scope):
+            return True
+        if directives(headers).keys() & {b"no-store", b"no-cache"}:
             return True
         cookies = value_of(headers, b"cookie", b";").decode("latin-1").split(";")
         names = [cookie.partition("=")[0].strip() for cookie in cookies]
         return any(name and not any(fnmatchcase(name, known) for known in self.ignore_cookies) for name in names)
 
 
-class Request(Work):
-    """One request, which renders the page if nobody else does. The application then answers through `send`. That keeps
-    a response that may be stored until it is complete, and passes on any other at once."""
+def key_of(cache: Cache, scope: Scope, varied: Headers) -> Key:
+    def quoted(path: str) -> bytes:
+        return quote(path, errors="surrogatepass").encode()
 
-    __slots__ = ("cache", "key", "has_run", "_asgi", "_etags", "_running", "_start", "_body")
+    path = scope.get("raw_path") or quoted(scope["path"])
+    # None of these can have a line break, so no host passes for the beginning of a path.
+    lines = [scope.get("scheme", "http").encode(), value_of(scope["headers"], b"host"),
+             b"%s?%s" % (path, scope["query_string"]), *(b"%s: %s" % pair for pair in varied)]
+    if scope.get("root_path") or unquote(path) != scope["path"]:        # mounted, or rewritten by middleware
+        lines.append(b"%s %s" % (quoted(scope.get("root_path", "")), quoted(scope["path"])))
+    return cache.key(b"\n".join(lines))
+
+
+class Request(Work):
+    """One request, which renders the page if nobody else does. The application then answers through `send`, which records
+    a response that may be stored. One with a length is held back until it is complete. Any other passes at once.
+
+    The last message does not prove that a body is whole: Starlette's `BaseHTTPMiddleware` ends a broken one like any
+    other, and raises afterwards. So the response is shared when the application has returned, or after SETTLE_S."""
+
+    __slots__ = ("cache", "key", "has_run", "has_answered", "_asgi", "_headers", "_running", "_start", "_body", "_length",
+                 "_whole", "_timer")
 
     def __init__(self, of: ResponseCache, scope: Scope, receive: Receive, send: Send, varied: Headers) -> None:
         super().__init__(of.cache._terms, of.app, tags=(scope["path"] or "/",))
         self.cache, self._asgi = of.cache, (scope, receive, send)
-        path = scope.get("raw_path") or quote(scope["path"]).encode()
-        # None of these can have a line break, so no host passes for the beginning of a path.
-        self.key = of.cache.key(b"\n".join([
-            scope.get("scheme", "http").encode(), value_of(scope["headers"], b"host"),
-            b"%s?%s" % (path, scope["query_string"]), *(b"%s: %s" % pair for pair in varied)]))
-        self._etags = value_of(scope["headers"], b"if-none-match")
-        self.has_run = False
-        self._running: Running | None = None
-        self._start: Message | None = None
-        self._body: list[bytes] = []
+        self.key = key_of(of.cache, scope, varied)
+        self._headers: Headers = scope["headers"]       # as they came: the application may change its own
+        self.has_run = self.has_answered = False
+        self._running: Running | None = None            # those who wait, until they are told
+        self._start: Message | None = None              # while it records
+        self._body = bytearray()
+        self._length: int | None = None
+        self._whole: Loaded[Any] | None = None
+        self._timer: asyncio.TimerHandle | None = None
 
     async def acall(self, running: Running | None = None) -> None:
         """Renders the page, and answers this request. The requests that wait get the response too, or render their own
         if it may not be stored."""
         self.has_run, self._running = True, running
-        scope, receive, _ = self._asgi
+        scope = self._asgi[0]
         # The others need the whole response, even if this client has it already.
-        scope["headers"] = [header for header in scope["headers"] if header[0] not in CONDITIONS]
-        with self.terms.usage.run():
-            await self.function(scope, receive, self.send)
-        if running is not None:
-            running.give_up()       # if its client has left, an application may end without a whole response
-
-    async def send(self, message: Message) -> None:
-        scope, _, send = self._asgi
-        if message["type"] == "http.response.start":
-            if lifetime(message) is not None and not was_accessed(scope.get("session")):
-                self._start = message
-                return
-            self._refuse()
-        elif self._start is not None:
-            if message["type"] == "http.response.body":
-                self._body.append(message.get("body", b""))
-                if not message.get("more_body"):
-                    await self._complete(self._start, b"".join(self._body))
-                return
-            self._refuse()      # the server sends a file by itself
-            start, self._start = self._start, None
-            await send(start)
-        await send(message)
-
-    def _refuse(self) -> None:
-        if self._running is not None:
-            self._running.tell(Loaded(None, ttl=UNSTORED_S, shared=False))
-
-    async def _complete(self, start: Message, body: bytes) -> None:
-        headers = headers_of(start)
-        if not value_of(headers, b"etag"):
-            headers.append((b"etag", b'"%s"' % hashlib.sha256(body).hexdigest()[:32].encode()))
-        # All cookies that could matter are absent here. Middleware for CORS may not name the origin if there is none.
-        names = {*names_in(headers, b"vary"), b"origin"} - {b"cookie"}
-        response = Response(start["status"], headers, body, selected(self._asgi[0]["headers"], sorted(names)))
-        ttl, stale = lifetime(start) or (0, 0)
-        if self._running is not None:
-            self._running.tell(Loaded(tuple(response), ttl=ttl, stale=stale))
-        await self.answer(response)
-        if self._running is None:       # An earlier response could not be stored, so nobody waits. This one can be.
+        scope["headers"] = [header for header in self._headers if header[0] not in CONDITIONS]
+        try:
+            with self.terms.usage.run():
+                await self.function(scope, self.receive, self.send)
+        except Exception:
+            if self._whole is not None and running is not None and self._running is None:       # shared too early
+                with contextlib.suppress(Error):
+                    await self.cache.adelete(self.key)
+            if self.has_answered:
+                self._tell(None)
+            raise
+        finally:
+            self._stop_timer()
+        self._tell(self._whole)     # if its client has left, an application may end without a whole response
+        if running is None and self._whole is not None:
+            # An earlier response could not be stored, so nobody waits. This one can be.
             with contextlib.suppress(Error):
                 if await self.cache.alookup(self.key) is None:
                     await self.cache.adelete(self.key)
 
-    async def answer(self, response: Response, age: int = 0) -> None:
-        """Send the response, or a 304 if the client has it. `age`: seconds since it was rendered."""
+    async def receive(self) -> Message:
+        message = await self._asgi[1]()
+        if message["type"] == "http.disconnect" and self._whole is None and self._length is None:
+            self._tell(None)        # the application may cut the body short, and no length would show it
+        return message
+
+    async def send(self, message: Message) -> None:
+        if message["type"] == "http.response.start":
+            await self._begin({**message, "headers": headers_of(message)})
+        elif self._start is None:
+            await self._pass_on(message)
+        elif message["type"] != "http.response.body" or len(self._body) + len(message.get("body", b"")) > BODY_BYTES_MAX:
+            await self._release(self._start)        # such as a file that the server sends by itself
+            self._refuse()
+            await self._pass_on(message)
+        else:
+            self._body += message.get("body", b"")
+            if not message.get("more_body"):
+                await self._complete(self._start)
+            if self._length is None:
+                await self._pass_on(message)
+
+    async def _begin(self, start: Message) -> None:
+        if lifetime(start) is None or self._knows_visitor():
+            self._refuse()
+        else:
+            self._start, self._length = start, length_of(start["headers"])
+            if self._length is not None:
+                return
+            self._timer = asyncio.get_running_loop().call_later(STREAM_S, self._refuse)
+        await self._pass_on({**start, "headers": list(start["headers"])})       # outer middleware changes them in place
+
+    def _knows_visitor(self) -> bool:
+        return was_accessed(self._asgi[0].get("session")) or has_user(self._asgi[0])
+
+    async def _complete(self, start: Message) -> None:
+        self._stop_timer()
+        self._start, body = None, bytes(self._body)
+        headers = with_age(start["headers"], initial_age(start["headers"]))
+        if not value_of(headers, b"etag"):
+            headers.append((b"etag", b'"%s"' % hashlib.sha256(body).hexdigest()[:32].encode()))
+        if self._length is None:
+            headers.append((b"content-length", b"%d" % len(body)))
+        # All cookies that could matter are absent here. Middleware for CORS may not name the origin if there is none.
+        names = {*names_in(headers, b"vary"), b"origin"} - {b"cookie"}
+        response = Response(start["status"], headers, body, selected(self._headers, sorted(names)))
+        if not response.is_whole:
+            self._tell(None)
+            await self._release(start, more_body=False)
+            return
+        if is_for_one_visitor(headers, body) or self._knows_visitor():
+            self._refuse()
+        else:
+            ttl, stale = lifetime(start) or (0, 0)
+            self._whole = Loaded(tuple(response._replace(headers=end_to_end(headers))), ttl=ttl, stale=stale)
+            self._timer = asyncio.get_running_loop().call_later(SETTLE_S, self._tell, self._whole)
+        if self._length is not None:
+            await self.answer(response)
+
+    async def _release(self, start: Message, more_body: bool = True) -> None:
+        """Send what was held back."""
+        if self._length is not None:
+            await self._pass_on(start)
+            if self._body or not more_body:
+                await self._pass_on({"type": "http.response.body", "body": bytes(self._body), "more_body": more_body})
+
+    def _refuse(self) -> None:
+        self._start, self._body = None, bytearray()
+        self._tell(Loaded(None, ttl=UNSTORED_S, shared=False))
+
+    def _tell(self, result: Loaded[Any] | None) -> None:
+        """Answer those who wait, once. None: the next of them renders the page."""
+        running, self._running = self._running, None
+        if running is not None and result is not None:
+            running.tell(result)
+        elif running is not None:
+            running.give_up()
+
+    def _stop_timer(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    async def _pass_on(self, message: Message) -> None:
+        self.has_answered = True
+        await self._asgi[2](message)
+
+    async def answer(self, response: Response, stored_s: int = 0) -> None:
+        """Send the response, or a 304 if the client has it. `stored_s`: for how long it has been in the cache."""
         status, headers, body, _ = response
-        known = {etag.strip().removeprefix(b"W/") for etag in self._etags.split(b",")}
-        if status == 200 and known & {b"*", value_of(headers, b"etag").removeprefix(b"W/")}:
+        age = stated_age(headers) + stored_s
+        if status == 200 and is_unmodified(self._headers, headers):
             status, headers, body = 304, [header for header in headers if header[0] in OF_304], b""
-        if age:
-            headers = [*headers, (b"age", str(age).encode())]
-        send = self._asgi[2]
-        await send({"type": "http.response.start", "status": status, "headers": headers})
-        await send({"type": "http.response.body", "body": body})
+        await self._pass_on({"type": "http.response.start", "status": status, "headers": with_age(headers, age)})
+        await self._pass_on({"type": "http.response.body", "body": body})
 
 
-# -- headers --------------------------------------------------------------------------------------
-
-
-def headers_of(start: Message) -> Headers:
-    return [(bytes(name).lower(), bytes(value)) for name, value in start.get("headers", ())]
-
-
-def value_of(headers: Headers, name: bytes, separator: bytes = b", ") -> bytes:
-    """All values of this header, as one."""
-    return separator.join(value for found, value in headers if found == name)
-
-
-def selected(headers: Headers, names: Iterable[bytes]) -> Headers:
-    """The values of these headers in a request. An empty one is not the same as none (RFC 9111, 4.1)."""
-    given = {name for name, _ in headers}
-    return [(name, value_of(headers, name) if name in given else b"\0") for name in names]
-
-
-def names_in(headers: Headers, name: bytes) -> list[bytes]:
-    """The words of a header that lists some, such as `Vary`."""
-    return sorted({word.strip().lower() for word in value_of(headers, name).split(b",")} - {b""})
-
-
-def lifetime(start: Message) -> tuple[int, int] | None:
-    """For how many seconds a response may be stored, and for how many more a stale one may be used. None: it may not be
-    stored."""
-    headers = headers_of(start)
-    length = value_of(headers, b"content-length")
-    if (
-        start["status"] in (206, 304) or start["status"] >= 500 or start.get("trailers")
-        or value_of(headers, b"set-cookie") or b"*" in names_in(headers, b"vary")
-        or not length.isdigit() or int(length) > BODY_BYTES_MAX     # without a length, it is a stream
-    ):  # fmt: skip
-        return None
-    said = dict(word.partition(b"=")[::2] for word in names_in(headers, b"cache-control"))
-    ttl = said.get(b"s-maxage", said.get(b"max-age", b"")).strip(b'"')
-    if said.keys() & {b"private", b"no-store", b"no-cache"} or not ttl.isdigit() or not int(ttl):
-        return None
-    stale = b"" if b"must-revalidate" in said else said.get(b"stale-while-revalidate", b"")
-    return int(ttl), int(stale) if stale.isdigit() else 0
+def has_user(scope: Scope) -> bool:
+    """Has middleware such as Starlette's `AuthenticationMiddleware` recognised the visitor?"""
+    user = scope.get("user")
+    return bool(getattr(user, "is_authenticated", user))
 
 
 def was_accessed(session: Any) -> bool:

@@ -19,7 +19,6 @@ from typing import Any, NamedTuple
 from asgiref.sync import iscoroutinefunction, sync_to_async
 from django.http import HttpRequest, HttpResponse
 from django.utils.cache import get_conditional_response, get_max_age, has_vary_header, patch_response_headers
-from django.utils.functional import SimpleLazyObject
 from django.utils.http import parse_http_date_safe
 
 from ... import checks
@@ -29,11 +28,15 @@ from ...asking import achange, alookup, change, lookup
 from ...checks import Seconds
 from ...keys import Key, place
 from ...terms import Loaded
+from ._visitors import Watch, names_visitor
 from .results import has_invalidated, results
 
 UNSTORED_S = 120
 FAILED_S = 1            # an exception may be a passing trouble
 PERSONAL = "Authorization", "X-Api-Key", "Range"
+# Pages vary on this header, which nobody sends. That tells them from those of the first releases, which stored some
+# personal pages, in a form that those releases can read.
+CHECKED = "peerage-page-2"
 # Without these, a view with Django's @condition answers with the whole page.
 CONDITIONS = ("HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH", "HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE")
 
@@ -46,9 +49,9 @@ def cache_page(
         @cache_page("10m", tags=["article:{pk}"])
         def article(request, pk): ...
 
-    While one request renders the page, all others that want it wait. If the view reads the session, makes a CSRF token,
-    shows a message or sets a cookie, the page is for this visitor alone. `tags` are filled with the arguments from the
-    URL: `invalidate_tag("article:7")` deletes all pages with this tag."""
+    While one request renders the page, all others that want it wait. If the view reads the user, the session or a
+    cookie, makes a CSRF token or a CSP nonce, shows a message or sets a cookie, the page is for this visitor alone.
+    `tags` are filled with the arguments from the URL: `invalidate_tag("article:7")` deletes all pages with this tag."""
     seconds = checks.duration("timeout", timeout)
     tags = tuple(checks.several("tags", tags))
 
@@ -111,6 +114,12 @@ class _Page(NamedTuple):
     def suits(self, request: HttpRequest) -> bool:
         return self.varies == _headers(request, self.varies)
 
+    @property
+    def is_doubtful(self) -> bool:
+        """An older release stored it, and it may be personal. REST framework always says `Allow`."""
+        return CHECKED not in self.varies and (
+            "Allow" in self.headers or names_visitor(self.headers.items(), self.body))
+
     def response(self) -> HttpResponse:
         age = max(int(time.time()) - self.made, 0)
         return HttpResponse(
@@ -125,13 +134,13 @@ class _Visit:
     """One request for a page. While it has a key, it asks the cache."""
 
     def __init__(
-        self, request: HttpRequest, run: Callable[[], Any], prefix: str, seconds: float, tags: list[str]
+        self, request: HttpRequest, run: functools.partial[Any], prefix: str, seconds: float, tags: list[str]
     ) -> None:
         self.request, self.run, self.seconds, self.tags = request, run, seconds, tags
         self.response: Any = None
         self.error: Exception | None = None
-        self.has_looked = self.is_public = False
-        shares = request.method == "GET" and not has_invalidated() and not any(
+        self.is_public = False
+        shares = request.method == "GET" and not has_invalidated() and not request.META.get("REMOTE_USER") and not any(
             name in request.headers for name in PERSONAL)
         self.key = f"{prefix}{request.build_absolute_uri()}" if shares else ""
 
@@ -145,7 +154,9 @@ class _Visit:
             self.key = ""
             return
         page = _Page(*found)
-        if page.suits(self.request):
+        if page.is_doubtful:
+            self.key += f" {CHECKED}"
+        elif page.suits(self.request):
             self.key, self.response = "", page.response()
         else:
             self.key += f" {sorted(_headers(self.request, page.varies).items())}"
@@ -178,7 +189,7 @@ class _Visit:
         self.place = place(results().key(self.key), None)       # the view may change the language
         meta = self.request.META
         conditions = {name: meta.pop(name) for name in CONDITIONS if name in meta}
-        self._watch()
+        self.watch = Watch(self.request, self.run.func)
         try:
             yield
         except Exception as error:
@@ -195,38 +206,17 @@ class _Visit:
             response = view.finalize_response(self.request, response)
         return response.render()
 
-    def _watch(self) -> None:
-        """Notice if the view looks at its visitor. Django notes neither a look at `session.session_key`, nor one at a
-        user that other middleware has set."""
-        def look(found: Any) -> Any:
-            self.has_looked = True
-            return found
-
-        self.session = getattr(self.request, "session", None)
-        for name in "session", "user":
-            found = getattr(self.request, name, None)
-            if found is not None:
-                setattr(self.request, name, SimpleLazyObject(functools.partial(look, found)))
-
-    def _is_personal(self) -> bool:
-        messages = getattr(self.request, "_messages", None)
-        return bool(
-            self.has_looked or getattr(self.session, "accessed", False)     # the latter perhaps by middleware
-            or getattr(self.request, "auth", None)      # Django Ninja has checked a key
-            or self.request.META.get("CSRF_COOKIE_NEEDS_UPDATE")            # set whenever a token is made
-            or messages is not None and (messages.added_new or (messages.used and len(messages))))
-
     def _loaded(self) -> Loaded[Any]:
         response = self.response
         if response is None:
             return Loaded(None, ttl=FAILED_S, shared=False)
-        if not _is_public(response) or self._is_personal() or has_invalidated():
+        if not _is_public(response) or self.watch.is_personal(response) or has_invalidated():
             return Loaded(None, ttl=UNSTORED_S, shared=False)
         self.is_public = self.seconds > 0       # cache_page(0) stores nothing
         patch_response_headers(response, int(self.seconds))
         names = sorted({name.strip().lower() for name in response.get("Vary", "").split(",")} - {""})
         page = _Page(response.status_code, response.reason_phrase, dict(response.items()), response.content,
-                     _headers(self.request, names), int(time.time()))
+                     _headers(self.request, [*names, CHECKED]), int(time.time()))
         return Loaded(tuple(page), ttl=self.seconds, tags=self.tags)
 
 

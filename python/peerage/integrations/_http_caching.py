@@ -1,0 +1,124 @@
+"""What a shared cache may store, and for how long (RFC 9111), read from the headers of ASGI.
+
+Two deviations: only `max-age` and `s-maxage` make a response storable, and `stale-while-revalidate` counts beside
+`s-maxage`, because the application that says both means this cache.
+"""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterable
+from email.utils import mktime_tz, parsedate_tz
+
+from .asgi import Message
+
+Headers = list[tuple[bytes, bytes]]
+
+BODY_BYTES_MAX = 8_000_000      # a value has at most 8 MiB, with its headers
+NUMBER_MAX = 2**31              # 1.2.2
+# These concern one connection or proxy (3.1).
+HOP_BY_HOP = {
+    b"connection", b"keep-alive", b"proxy-connection", b"te", b"transfer-encoding", b"upgrade",
+    b"proxy-authenticate", b"proxy-authentication-info", b"proxy-authorization",
+}  # fmt: skip
+_DIRECTIVE = re.compile(rb'([^\s,=]+)(?:=("(?:[^"\\]|\\.)*"|[^\s,]*))?')
+_NONCE = re.compile(rb"""<(?:script|style|link)\b[^<>]*\snonce=["']?[\w+/-]""", re.IGNORECASE)
+
+
+def headers_of(start: Message) -> Headers:
+    return [(bytes(name).lower(), bytes(value)) for name, value in start.get("headers", ())]
+
+
+def value_of(headers: Headers, name: bytes, separator: bytes = b", ") -> bytes:
+    """All values of this header, as one."""
+    return separator.join(value for found, value in headers if found == name)
+
+
+def selected(headers: Headers, names: Iterable[bytes]) -> Headers:
+    """The values of these headers in a request. An empty one is not the same as none (4.1)."""
+    given = {name for name, _ in headers}
+    return [(name, value_of(headers, name) if name in given else b"\0") for name in names]
+
+
+def names_in(headers: Headers, name: bytes) -> list[bytes]:
+    """The words of a header that lists some, such as `Vary`."""
+    return sorted({word.strip().lower() for word in value_of(headers, name).split(b",")} - {b""})
+
+
+def end_to_end(headers: Headers) -> Headers:
+    dropped = HOP_BY_HOP.union(names_in(headers, b"connection"))
+    return [header for header in headers if header[0] not in dropped]
+
+
+def directives(headers: Headers) -> dict[bytes, bytes]:
+    """Those of `Cache-Control`. Of a repeated one, the first counts (4.2.1)."""
+    found = _DIRECTIVE.findall(value_of(headers, b"cache-control").lower())
+    return {name: argument.strip(b'"') for name, argument in reversed(found)}
+
+
+def _number(text: bytes) -> int | None:
+    return int(min(float(text), NUMBER_MAX)) if text.strip().isdigit() else None
+
+
+def length_of(headers: Headers) -> int | None:
+    return _number(value_of(headers, b"content-length"))
+
+
+def time_of(headers: Headers, name: bytes) -> int | None:
+    try:
+        parts = parsedate_tz(value_of(headers, name).decode("latin-1"))
+        return None if parts is None else mktime_tz(parts)
+    except (ValueError, OverflowError):
+        return None
+
+
+def stated_age(headers: Headers) -> int:
+    return _number(value_of(headers, b"age").partition(b",")[0]) or 0
+
+
+def initial_age(headers: Headers) -> int:
+    """The age of a response that the application has just sent, perhaps from another cache (4.2.3)."""
+    date = time_of(headers, b"date")
+    return max(stated_age(headers), 0 if date is None else int(time.time()) - date)
+
+
+def with_age(headers: Headers, age: int) -> Headers:
+    others = [header for header in headers if header[0] != b"age"]
+    return [*others, (b"age", b"%d" % age)] if age else others
+
+
+def is_for_one_visitor(headers: Headers, body: bytes = b"") -> bool:
+    """Does the response set a cookie, or have a nonce of a Content Security Policy?"""
+    return _NONCE.search(body) is not None or any(
+        name == b"set-cookie" or (name.startswith(b"content-security-policy") and b"'nonce-" in value.lower())
+        for name, value in headers)
+
+
+def lifetime(start: Message) -> tuple[int, int] | None:
+    """For how many seconds a response may be stored, and for how many more a stale one may be used. None: it may not be
+    stored."""
+    headers = headers_of(start)
+    length, said = length_of(headers), directives(headers)
+    # Middleware that compresses a page in parts removes its length.
+    is_stream = length is None and not value_of(headers, b"content-encoding")
+    if (
+        start["status"] in (206, 304) or start["status"] >= 500 or start.get("trailers")
+        or is_stream or (length or 0) > BODY_BYTES_MAX
+        or is_for_one_visitor(headers) or b"*" in names_in(headers, b"vary")
+        or said.keys() & {b"private", b"no-store", b"no-cache"}
+    ):  # fmt: skip
+        return None
+    ttl = (_number(said.get(b"s-maxage", said.get(b"max-age", b""))) or 0) - initial_age(headers)
+    must_revalidate = said.keys() & {b"must-revalidate", b"proxy-revalidate"}
+    stale = 0 if must_revalidate else _number(said.get(b"stale-while-revalidate", b"")) or 0
+    return (ttl, stale) if ttl > 0 else None
+
+
+def is_unmodified(request: Headers, response: Headers) -> bool:
+    """Does the client have this response already (4.3.2)?"""
+    if etags := value_of(request, b"if-none-match"):
+        known = {etag.strip().removeprefix(b"W/") for etag in etags.split(b",")}
+        return bool(known & {b"*", value_of(response, b"etag").removeprefix(b"W/")})
+    since = time_of(request, b"if-modified-since")
+    return since is not None and (modified := time_of(response, b"last-modified")) is not None and modified <= since
