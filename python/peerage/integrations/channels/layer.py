@@ -18,6 +18,7 @@ import threading
 import time
 import weakref
 from collections.abc import Mapping
+from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
@@ -26,7 +27,8 @@ from channels.layers import BaseChannelLayer  # type: ignore[import-untyped]
 
 from ... import _native, checks
 from ...default import get_peers
-from .contexts import Contexts
+from ...presence import Here
+from ._topics import Topics, until_begun
 from .mailbox import Mailbox
 
 log = logging.getLogger("peerage")
@@ -39,6 +41,8 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     """`expiry`, `capacity` and `channel_capacity` are those of every channel layer.
 
     - `name` keeps two layers apart.
+    - `group_expiry`: seconds after its last `group_add` at which a channel leaves a group. By default it stays for as
+      long as its consumer lives.
     - `lost`: a message such as `{"type": "messages.lost"}`. A consumer gets it, in order, where it has missed others:
       because a worker died, the network failed, or the consumer was too slow. It can then read again what it shows.
       Without `lost`, nobody is told.
@@ -50,10 +54,11 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
 
     def __init__(
         self, name: str = "channels", *, lost: Mapping[str, Any] | None = None, expiry: float = 60, capacity: int = 100,
-        channel_capacity: Mapping[Any, int] | None = None,
+        channel_capacity: Mapping[Any, int] | None = None, group_expiry: float | None = None,
     ) -> None:  # fmt: skip
         super().__init__(expiry, capacity)
         self.channel_capacity = self.compile_capacities(channel_capacity or {})
+        self.group_expiry = None if group_expiry is None else checks.duration("group_expiry", group_expiry)
         if lost is not None:
             checks.mapping("lost is a message for consumers", lost)
         self._lost = None if lost is None else encode(dict(lost))
@@ -73,12 +78,16 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         self.groups: dict[str, dict[str, Mailbox]] = {}
         self._silent: dict[str, float] = {}             # own channels that nobody receives from, and since when
         self._unread: set[str] = set()                  # shared channels with messages that wait for a reader
-        self._contexts = Contexts()                     # subscriptions, and which shared channels are read here
-        self._joining: set[asyncio.Future[None]] = set()
+        self._joined: dict[tuple[str, str], float] = {}     # when each channel was last added to each group
+        self._reading: dict[str, Here] = {}             # shared channels that are read here
+        self._topics: Topics | None = None
 
     async def flush(self) -> None:
         """Forget all channels and groups of this process."""
-        await self._contexts.close_all()
+        if self._topics is not None:
+            self._topics.close()
+        for channel in tuple(self._reading):
+            self._stop_reading(channel)
         self._clear()
 
     async def close(self) -> None:
@@ -103,6 +112,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
             self._tell(process_of(channel), "put", channel, encode(message))
         else:
             self._send_to_one(channel, encode(message))
+        self._catch_up()
 
     async def receive(self, channel: str) -> Any:
         """The next message. If several wait, one of them gets it."""
@@ -115,6 +125,8 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
                 raise ValueError(f"only the process that made the channel {channel} receives from it")
             await self._open_process()
             mailbox = self._mailbox(channel)
+        if self._topics is not None:
+            self._topics.watch()
         self._silent.pop(channel, None)
         try:
             return decode(await mailbox.get())
@@ -149,11 +161,14 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         if self._is_elsewhere(channel):
             self._tell(process_of(channel), "add", channel, group)
             return
+        await until_begun(self._join(await self._watch(), group, channel))
+
+    def _join(self, topics: Topics, group: str, channel: str) -> Future[None]:
         mailbox = self._mailbox(channel)
         mailbox.groups.add(group)
+        self._joined[group, channel] = time.monotonic()
         self.groups.setdefault(group, {})[channel] = mailbox
-        await self._contexts.open(group, partial(
-            self._bus.subscribe, group, partial(self._put_to_group, group), lost=partial(self._miss_in_group, group)))
+        return topics.subscribe(group, partial(self._put_to_group, group), partial(self._miss_in_group, group))
 
     async def group_discard(self, group: str, channel: str) -> None:
         self.require_valid_group_name(group)
@@ -161,24 +176,38 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         if self._is_elsewhere(channel):
             self._tell(process_of(channel), "discard", channel, group)
             return
+        self._catch_up()
+        self._leave(group, channel)
+
+    def _leave(self, group: str, channel: str) -> None:
+        self._joined.pop((group, channel), None)
         members = self.groups.get(group, {})
         if channel in members:
             members.pop(channel).groups.discard(group)
             if not members:
                 del self.groups[group]
-                await self._contexts.close(group)
+                if self._topics is not None:
+                    self._topics.unsubscribe(group)
 
     async def group_send(self, group: str, message: Mapping[str, Any]) -> None:
         self.require_valid_group_name(group)
         self._bus.publish(group, encode(message))
+        self._catch_up()
+
+    def _members(self, group: str) -> tuple[Mailbox, ...]:
+        if self.group_expiry is not None:
+            oldest = time.monotonic() - self.group_expiry
+            for channel in tuple(self.groups.get(group, ())):
+                if self._joined.get((group, channel), oldest) < oldest:
+                    self._leave(group, channel)
+        return tuple(self.groups.get(group, {}).values())
 
     def _put_to_group(self, group: str, content: bytes) -> None:
-        for mailbox in tuple(self.groups.get(group, {}).values()):
+        for mailbox in self._members(group):
             mailbox.put(content)
 
-    def _miss_in_group(self, group: str, reason: str) -> None:
-        self._forget_if_closed(group, reason)
-        for mailbox in tuple(self.groups.get(group, {}).values()):
+    def _miss_in_group(self, group: str) -> None:
+        for mailbox in self._members(group):
             mailbox.miss()
 
     # -- from process to process ---------------------------------------------------------------
@@ -189,40 +218,53 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     def _tell(self, process: str, verb: str, channel: str, what: str | bytes) -> None:
         self._bus.publish(topic_of(process), (verb, channel, what))
 
-    def _told(self, said: tuple[str, str, Any]) -> None:
+    def _told(self, topics: Topics, said: tuple[str, str, Any]) -> None:
         verb, channel, what = said
         if verb == "put":
             if "!" not in channel or channel in self.channels:      # otherwise, its consumer has ended
                 self._mailbox(channel).put(what)
-            return
-        join = self.group_add if verb == "add" else self.group_discard
-        task = asyncio.ensure_future(join(what, channel))
-        self._joining.add(task)
-        task.add_done_callback(self._joining.discard)
+        elif verb == "add":
+            self._join(topics, what, channel)
+        else:
+            self._leave(what, channel)
 
-    def _miss(self, reason: str) -> None:
-        self._forget_if_closed(topic_of(self._process), reason)
+    def _miss(self) -> None:
         for channel, mailbox in tuple(self.channels.items()):
             if "!" in channel:
                 mailbox.miss()
 
     async def _open_process(self) -> None:
-        topic = topic_of(self._process)
-        await self._contexts.open(topic, partial(self._bus.subscribe, topic, self._told, lost=self._miss))
+        topics = await self._watch()
+        await until_begun(topics.subscribe(topic_of(self._process), partial(self._told, topics), self._miss))
 
-    def _forget_if_closed(self, topic: str, reason: str) -> None:
-        """After the peer layer was closed, the next call subscribes again."""
-        if reason == "closed":
-            self._contexts.forget(topic)
+    async def _watch(self) -> Topics:
+        """The subscriptions, which the running loop delivers from now on."""
+        await self._bus._node.aready()
+        with self._lock:
+            topics = self._topics
+            if topics is None or not topics.is_current:
+                if topics is not None:
+                    topics.close()
+                self._reading.clear()
+                topics = self._topics = Topics(self._bus)
+        topics.watch()
+        return topics
+
+    def _catch_up(self) -> None:
+        """For sync code: a message goes to those who are in its group now, and its time counts from now."""
+        if self._topics is not None:
+            self._topics.catch_up()
 
     # -- shared channels -----------------------------------------------------------------------
 
     async def _receive_shared(self, channel: str) -> Any:
         self.require_valid_channel_name(channel)
         await self._open_process()
-        reading = f"reading {channel}"      # no group has such a name
-        await self._contexts.open(reading, partial(self._readers.here, channel, self._process))
         with self._lock:
+            if channel not in self._reading:
+                here = self._readers.here(channel, self._process)
+                here._begin()
+                self._reading[channel] = here
             self._unread.discard(channel)
             self._drop_empty(*self._unread)
             mailbox = self._mailbox(channel)
@@ -230,11 +272,15 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
             return decode(await mailbox.get())
         except asyncio.CancelledError:
             if not mailbox.is_awaited:
-                await self._contexts.close(reading)
+                self._stop_reading(channel)
             raise
         finally:
             with self._lock:
                 self._drop_empty(channel)
+
+    def _stop_reading(self, channel: str) -> None:
+        if here := self._reading.pop(channel, None):
+            here._end()
 
     def _drop_empty(self, *channels: str) -> None:
         """Nothing stays of a shared channel without messages: its name may come from outside."""

@@ -1,0 +1,106 @@
+"""The subscriptions of a channel layer. They outlive event loops, because each call of `async_to_sync` may have its own.
+
+The layer has an inbox of its own, and every loop that uses the layer watches it. While no loop runs, messages wait
+there. A thread would do too, but would cost each message a switch of threads.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import contextvars
+import logging
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future
+from functools import partial
+from typing import Any
+
+from ... import _native
+from ...bus import REASONS, Bus
+
+log = logging.getLogger("peerage")
+
+CATCH_UP_RUNS_MAX = 100     # a busy publisher must not hold up the caller for ever
+
+
+class Topics:
+    """Belongs to one started node. Any thread may call it."""
+
+    def __init__(self, bus: Bus) -> None:
+        self._bus, self._inboxes = bus, bus._node.inboxes
+        self._inbox = _native.Inbox(bus._node.native)
+        self._lock = threading.RLock()      # one thread delivers at a time, and its callbacks may subscribe
+        self._loops: list[asyncio.AbstractEventLoop] = []
+        self._open: dict[str, tuple[_native.Subscription, Future[None]]] = {}
+
+    @property
+    def is_current(self) -> bool:
+        """False once the peer layer has started again."""
+        return self._inboxes is self._bus._node.inboxes
+
+    def watch(self) -> None:
+        """Deliver on the running loop too."""
+        loop = asyncio.get_running_loop()
+        if loop not in self._loops:
+            with self._lock:
+                self.catch_up()
+                self._loops = [*(one for one in self._loops if not one.is_closed()), loop]
+            # The reader must not keep the context of whoever came first.
+            contextvars.Context().run(loop.add_reader, self._inbox.fileno(), self._deliver)
+
+    def catch_up(self) -> None:
+        """Deliver what waits, unless a loop does."""
+        if any(loop.is_running() for loop in self._loops):
+            return
+        with self._lock, contextlib.suppress(_native.ClosedError):
+            for _ in range(CATCH_UP_RUNS_MAX):
+                if not self._inbox.wait(0):
+                    return
+                self._inbox.run()
+
+    def _deliver(self) -> None:
+        with self._lock:
+            self._inbox.run()
+
+    def subscribe(self, topic: str, receive: Callable[[Any], None], miss: Callable[[], None]) -> Future[None]:
+        """Subscribe, unless it has. The future is done when all workers know."""
+        with self._lock:
+            if topic not in self._open:
+                begun: Future[None] = Future()
+                begun.set_running_or_notify_cancel()        # so no waiter cancels it for the others
+                hear = partial(self._hear, topic, begun, miss)
+                self._open[topic] = self._inbox.subscribe(self._bus._topic(topic), receive, hear), begun
+            return self._open[topic][1]
+
+    def _hear(self, topic: str, begun: Future[None], miss: Callable[[], None], kind: str, argument: Any) -> None:
+        if kind == "subscribed" and not begun.done():
+            begun.set_result(None)
+        elif kind == "failed":
+            log.error("the channel layer can't deliver a message to %s", topic, exc_info=argument)
+        elif kind == "lost":
+            if REASONS[argument] == "closed":
+                self.unsubscribe(topic)
+            miss()
+
+    def unsubscribe(self, topic: str) -> None:
+        with self._lock:
+            if topic in self._open:
+                subscription, begun = self._open.pop(topic)
+                subscription.close()
+                if not begun.done():
+                    begun.set_result(None)
+
+    def close(self) -> None:
+        with self._lock:
+            for topic in tuple(self._open):
+                self.unsubscribe(topic)
+            for loop in self._loops:
+                with contextlib.suppress(RuntimeError):     # it is closed
+                    loop.call_soon_threadsafe(loop.remove_reader, self._inbox.fileno())
+            self._loops = []
+
+
+async def until_begun(begun: Future[None]) -> None:
+    if not begun.done():
+        await asyncio.wrap_future(begun)
