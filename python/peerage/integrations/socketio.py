@@ -11,6 +11,7 @@
 from __future__ import annotations
 
 import asyncio
+import json as standard_json
 import threading
 from collections.abc import AsyncIterator, Iterator
 from typing import Any
@@ -34,17 +35,26 @@ class _Manager:
         self, channel: str = "socketio", *, lost: str | None = None, write_only: bool = False, logger: Any = None,
         json: Any = None,
     ) -> None:  # fmt: skip
-        super().__init__(channel, write_only, logger, json)     # type: ignore[call-arg]
+        super().__init__(channel, write_only, logger)       # type: ignore[call-arg]
+        if json is not None:        # older releases of python-socketio have no such parameter
+            self.json = json
         if lost is not None:
             checks.name("the event for lost events", lost)
         self._lost = lost
         self._bus = get_peers().bus("socketio")
 
+    def _send(self, data: dict[str, Any]) -> None:
+        try:
+            self._bus.publish(self.channel, data)
+        except TypeError:
+            # Half an emoji, or what only the application's encoder knows. python-socketio reads text as JSON.
+            self._bus.publish(self.channel, getattr(self, "json", standard_json).dumps(data))
+
     def _tell_lost(self) -> list[dict[str, Any]]:
         """As if another worker had emitted this event for all clients."""
         if self._lost is None:
             return []
-        return [{"method": "emit", "event": self._lost, "data": [], "namespace": namespace} for namespace in self.rooms]
+        return [{"method": "emit", "event": self._lost, "data": (), "namespace": namespace} for namespace in self.rooms]
 
 
 class AsyncPeerageManager(_Manager, AsyncPubSubManager):  # type: ignore[misc]
@@ -57,7 +67,7 @@ class AsyncPeerageManager(_Manager, AsyncPubSubManager):  # type: ignore[misc]
     - `write_only`: for a process that emits events and has no clients."""
 
     async def _publish(self, data: dict[str, Any]) -> None:
-        self._bus.publish(self.channel, data)
+        self._send(data)
 
     async def _listen(self) -> AsyncIterator[dict[str, Any]]:
         async with self._bus.subscribe(self.channel) as events:
@@ -77,7 +87,7 @@ class PeerageManager(_Manager, PubSubManager):  # type: ignore[misc]
     """The client manager of a `socketio.Server`, with the parameters of AsyncPeerageManager."""
 
     def _publish(self, data: dict[str, Any]) -> None:
-        self._bus.publish(self.channel, data)
+        self._send(data)
 
     def _listen(self) -> Iterator[dict[str, Any]]:
         with self._bus.subscribe(self.channel) as events:

@@ -154,6 +154,9 @@ class Connection:
         except UnreachableError:
             self.close()
             return
+        except (TypeError, _native.TooBigError):        # of a message that waited: its request can't go on without it
+            self.close()
+            raise
         if bool(self._waiting) != self._writes:
             self._writes = not self._writes
             if self._writes:

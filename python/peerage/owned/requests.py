@@ -8,6 +8,7 @@ them. Most requests are one message there, and one write back.
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Iterator
 from typing import Any
 
@@ -15,6 +16,8 @@ from .._native import Error, UnreachableError
 from ..integrations.asgi import Message, Scope
 from .client import Client
 from .relays import END, FAILED, MORE, MOVED, REFUSED, Connection
+
+log = logging.getLogger("peerage")
 
 PART_BYTES = 1 << 18        # of a body
 WITHOUT_BODY = ("GET", "HEAD", "OPTIONS")
@@ -50,14 +53,10 @@ def _parts(event: Message) -> Iterator[Message]:
 
 
 def _plain(event: Message) -> Message:
-    """Applications also give buffers as bodies, generators as headers, and members of an IntEnum as numbers."""
-    found = dict(event)
-    for name, kind in (("status", int), ("code", int), ("body", bytes), ("bytes", bytes)):
-        if found.get(name) is not None:
-            found[name] = kind(found[name])
-    if "headers" in found:
-        found["headers"] = [(bytes(name), bytes(value)) for name, value in found["headers"]]
-    return found
+    """Headers may be any iterable."""
+    if "headers" not in event:
+        return event
+    return {**event, "headers": [(name, value) for name, value in event["headers"]]}
 
 
 class RemoteClient:
@@ -89,10 +88,7 @@ class RemoteClient:
         try:
             for part in _parts(event):
                 await self._connection.drain()      # first, because several tasks may send
-                try:
-                    self._connection.send(part, self._is_websocket)
-                except TypeError:
-                    self._connection.send(_plain(part))
+                self._connection.send(_plain(part), self._is_websocket)
         except UnreachableError:
             self._has_ended = self.is_lost = True
             if self._raises:
@@ -146,4 +142,7 @@ async def _send_on(client: Client, connection: Connection) -> None:
             connection.send(event, now=True)
             await connection.drain()
     except Error:           # the connection has ended, or the message is too big: `answer_there` notices both
+        connection.close()
+    except Exception:       # the application must not wait for ever for a client that it can't hear
+        log.exception("an event of a client can't be relayed, so its request ends")
         connection.close()
