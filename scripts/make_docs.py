@@ -85,7 +85,7 @@ def construction(cls: type) -> Iterator[str]:
     if cls in CONSTRUCTED:
         yield f"`peerage.{cls.__name__}{parameters(cls)}`"
     elif fields:
-        yield "Fields: " + ", ".join(f"`{name}`{field_text(vars(cls)[name].__doc__)}" for name in fields)
+        yield "Fields: " + ", ".join(f"`{name}`{field_text(getattr(cls, name).__doc__)}" for name in fields)
 
 
 def field_text(doc: str | None) -> str:

@@ -162,6 +162,7 @@ int describe_types_add(PyObject *module);
 PyObject *describe_members(struct node_object *, PyObject *);
 PyObject *describe_owner(struct node_object *, PyObject *channel);
 PyObject *describe_ranks(struct node_object *, PyObject *args);
+PyObject *describe_coordinator(struct node_object *, PyObject *);
 PyObject *describe_address(struct node_object *, PyObject *);
 PyObject *describe_stats(struct node_object *, PyObject *);
 PyObject *describe_inquire(struct node_object *, PyObject *);

@@ -9,10 +9,10 @@
 static PyStructSequence_Field member_fields[] = {
     {"address", NULL}, {"node_id", NULL}, {"started_ms", NULL}, {"self", NULL}, {"suspect", NULL},
     {"joining", NULL}, {"draining", NULL}, {"observer", NULL}, {"owns", "may own channels"},
-    {"guest", NULL}, {"zone", NULL}, {NULL, NULL},
+    {"guest", NULL}, {"zone", NULL}, {"coordinates", NULL}, {NULL, NULL},
 };
 static PyStructSequence_Desc member_desc = {
-    "peerage.Member", "What this node knows of one member.", member_fields, 11};
+    "peerage.Member", "What this node knows of one member.", member_fields, 12};
 
 int describe_types_add(PyObject *module)
 {
@@ -33,6 +33,7 @@ static PyObject *member(const struct peerage_member *m)
     for (Py_ssize_t i = 0; i < 7; i++)
         PyStructSequence_SetItem(out, 3 + i, PyBool_FromLong(flags[i]));
     PyStructSequence_SetItem(out, 10, PyLong_FromUnsignedLong(m->zone));
+    PyStructSequence_SetItem(out, 11, PyBool_FromLong(m->coordinates));
     if (PyErr_Occurred())
         Py_CLEAR(out);
     return out;
@@ -131,6 +132,18 @@ PyObject *describe_ranks(struct node_object *self, PyObject *args)
     }
     PyMem_Free(members);
     return out;
+}
+
+PyObject *describe_coordinator(struct node_object *self, PyObject *unused)
+{
+    (void)unused;
+    struct peerage_member found;
+    struct native_node *native = node_native(self);
+    if (!native)
+        return NULL;
+    if (peerage_coordinator(native->p, &found) != 1)
+        Py_RETURN_NONE;
+    return member(&found);
 }
 
 PyObject *describe_address(struct node_object *self, PyObject *unused)

@@ -71,6 +71,7 @@ static int add_constants(PyObject *module)
         {"SKIP_LOADS", PEERAGE_SKIP_LOADS}, {"VALUE_BYTES_MAX", FRAME_BYTES_MAX},
         {"NOTICE_LOG", PEERAGE_NOTICE_LOG}, {"NOTICE_MEMBERS", PEERAGE_NOTICE_MEMBERS},
         {"NOTICE_POOL", PEERAGE_NOTICE_POOL}, {"NOTICE_ASKED", PEERAGE_NOTICE_ASKED},
+        {"NOTICE_COORDINATOR", PEERAGE_NOTICE_COORDINATOR},
     };
     for (size_t i = 0; i < sizeof constants / sizeof constants[0]; i++)
         if (PyModule_AddIntConstant(module, constants[i].name, constants[i].value) < 0)

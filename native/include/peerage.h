@@ -32,7 +32,7 @@ extern "C" {
 #define PEERAGE_API
 #endif
 
-#define PEERAGE_VERSION_TEXT "0.1.0"
+#define PEERAGE_VERSION_TEXT "0.2.0"
 
 enum peerage_error {
     PEERAGE_E_NOMEM = -1,
@@ -91,6 +91,7 @@ struct peerage_options {
                                            for rediss://, beside those that OpenSSL finds; NULL */
     int guest;                  /* [PEER_ROLE] 0; 1: own keys only while the fleet has no worker */
     const char *zone;           /* [PEER_ZONE] NULL: nodes with one IP address fail together */
+    int coordinate;             /* [PEER_COORDINATE] 1: this node may be the coordinator */
 };
 
 PEERAGE_API void peerage_options_default(struct peerage_options *);
@@ -577,6 +578,7 @@ struct peerage_member {
     int suspect;                /* it has not answered, and may be gone soon */
     int joining, draining, observer;
     int owns;                   /* may own channels */
+    int coordinates;            /* may be the coordinator */
     int guest;
     uint32_t zone;              /* hash of its PEER_ZONE; 0: none */
 };
@@ -595,6 +597,10 @@ PEERAGE_API int peerage_member_hash(peerage *, const char *address, uint64_t *ou
  * choice. */
 PEERAGE_API unsigned peerage_rank(peerage *, const void *name, size_t bytes, const uint64_t *members,
                                   unsigned count);
+/* The member for jobs that one node runs for all: of those that may own and coordinate, the one
+ * with the lowest address. It is no lock: nodes that disagree about the members may name different
+ * ones. 1: *out. 0: there is none. */
+PEERAGE_API int peerage_coordinator(peerage *, struct peerage_member *out);
 /* The address that this node advertises, "" before it has started. */
 PEERAGE_API void peerage_address(peerage *, char out[PEERAGE_ADDRESS_MAX]);
 
@@ -650,6 +656,7 @@ struct peerage_seen {
     int state;                  /* 0 alive, 1 suspect, 2 dead, 3 left */
     int joining, draining, observer;
     int speaks_min, speaks_max; /* versions of the protocol */
+    int coordinates;
 };
 
 struct peerage_probe {
@@ -678,6 +685,7 @@ enum peerage_notice_kind {
     PEERAGE_NOTICE_MEMBERS,     /* the live members have changed; `line` reads "Peers: ..." */
     PEERAGE_NOTICE_POOL,        /* loads wait, and no thread: start one that calls peerage_take */
     PEERAGE_NOTICE_ASKED,       /* another worker asks what is in `line`: answer with peerage_tell */
+    PEERAGE_NOTICE_COORDINATOR, /* the coordinator has changed; `line` is its address, or "" */
 };
 
 struct peerage_asker {

@@ -23,6 +23,7 @@ VALUE_BYTES_MAX: int
 NO_WAIT: int
 NOTICE_LOG: int
 NOTICE_MEMBERS: int
+NOTICE_COORDINATOR: int
 NOTICE_POOL: int
 NOTICE_ASKED: int
 
@@ -80,6 +81,7 @@ class Member(NamedTuple):
     owns: bool
     guest: bool
     zone: int
+    coordinates: bool
 
 Item = tuple[bytes, int, bytes, int, int, bytes]
 
@@ -135,6 +137,7 @@ class Node:
     def ranks(self, names: list[bytes], addresses: list[str], /) -> list[int]: ...
     def accept_relay(self) -> Relay | None: ...
     def open_relay(self, address: str, node_id: int, /) -> Relay: ...
+    def coordinator(self) -> Member | None: ...
     def address(self) -> str: ...
     def stats(self) -> dict[str, float]: ...
     def inquire(self, what: str, argument: bytes, everywhere: bool, /) -> list[tuple[str, bytes | None]]: ...

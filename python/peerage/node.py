@@ -43,7 +43,7 @@ class Node:
         tracing.find_provider()
         self._read(checked)
         self.role = Role()
-        self._on_members: list[Callable[[], Any]] = []
+        self._on_notice: dict[int, list[Callable[[str], Any]]] = {}
         self._at_close: list[Callable[[float], None]] = []
         self._at_start: dict[Any, tuple[Callable[..., Any], tuple[Any, ...]]] = {}
         self._at_loop: list[Callable[[], Any]] = []
@@ -312,7 +312,11 @@ class Node:
 
     def on_members(self, callback: Callable[[], Any]) -> None:
         """Call back, on the callback thread, whenever the members have changed."""
-        self._on_members.append(callback)
+        self.on_notice(_native.NOTICE_MEMBERS, lambda line: callback())
+
+    def on_notice(self, kind: int, callback: Callable[[str], Any]) -> None:
+        """Call back, on the callback thread, with the line of each notice of this kind."""
+        self._on_notice.setdefault(kind, []).append(callback)
 
     def _notice(self, kind: int, level: int, line: str, asker: _native.Asker) -> None:
         if kind == _native.NOTICE_LOG:
@@ -322,13 +326,13 @@ class Node:
             self.native.tell(asker, self.answer(line))
         elif kind == _native.NOTICE_MEMBERS:
             log.info("%s", line)
-            for callback in list(self._on_members):
-                try:
-                    callback()
-                except BaseException:       # sys.exit() in one callback must not keep the news from the others
-                    log.exception("a callback failed")
         elif kind == _native.NOTICE_POOL:
             self._threads.add_loader()
+        for callback in list(self._on_notice.get(kind, ())):
+            try:
+                callback(line)
+            except BaseException:       # sys.exit() in one callback must not keep the news from the others
+                log.exception("a callback failed")
 
     def answer(self, question: str) -> bytes | None:
         """Answer another worker's question about this process (STATS in docs/PROTOCOL.md). None: it does not know the

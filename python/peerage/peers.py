@@ -34,11 +34,7 @@ F = TypeVar("F", bound=Callable[[], Any])
 STATES = ("new", "discovering", "joining", "ready", "draining", "closed", "conflict")
 
 
-class Member(NamedTuple):
-    """One member, as this node knows it. `suspect`: it has not answered lately, and may be gone. `joining`: it owns
-    nothing yet. `draining`: it is leaving. `observer`: it never owns anything. `guest`: it is no worker, and owns keys
-    only while the fleet has none. `zone`: a hash of its `PEER_ZONE`, or 0."""
-
+class _MemberFields(NamedTuple):
     address: str
     node_id: int
     started_ms: int
@@ -48,6 +44,15 @@ class Member(NamedTuple):
     draining: bool
     observer: bool
     owns: bool
+
+
+class Member(_MemberFields):
+    """One member, as this node knows it. `suspect`: it has not answered lately, and may be gone. `joining`: it owns
+    nothing yet. `draining`: it is leaving. `observer`: it never owns anything. `guest`: it is no worker, and owns keys
+    only while the fleet has none. `zone`: a hash of its `PEER_ZONE`, or 0. `coordinates`: it may be the coordinator.
+    The last three are attributes only, so a member unpacks into nine values."""
+
+    coordinates: bool = False
     guest: bool = False
     zone: int = 0
 
@@ -248,7 +253,21 @@ class Peers:
     def owner(self, channel: str | bytes) -> Member | None:
         """The member that owns a channel's keys. None with the layer off, or while no member is known."""
         ranks = self._node.native.owner(channel_name(channel))
-        return Member._make(ranks[0][0]) if ranks else None
+        return _member(ranks[0][0]) if ranks else None
+
+    def coordinator(self) -> Member | None:
+        """The member for jobs that one node runs for all: the live one with the lowest address that may coordinate
+        (`PEER_COORDINATE`). It needs no arbiter, and is no lock: each side of a partition has its own. None with the
+        layer off, before the start, and while no member may."""
+        found = self._node.native.coordinator()
+        return None if found is None else _member(found)
+
+    def on_coordinator(self, callback: Callable[[str | None], Any]) -> Callable[[str | None], Any]:
+        """Call a function with the address of each new coordinator, or with None if there is none any more. It runs on
+        a thread of peerage."""
+        checks.function("a callback is a function of the coordinator's address", callback)
+        self._node.on_notice(_native.NOTICE_COORDINATOR, lambda line: callback(line or None))
+        return callback
 
     def stats(self) -> dict[str, Any]:
         """Statistics of this node by name, and its `state` in words. docs/ARCHITECTURE.md explains each."""
@@ -266,5 +285,11 @@ class Peers:
         return locate(self._node, key, channel)
 
 
+def _member(found: _native.Member) -> Member:
+    member = Member._make(found[: len(Member._fields)])
+    member.guest, member.zone, member.coordinates = found.guest, found.zone, found.coordinates
+    return member
+
+
 def _members(native: _native.Node) -> list[Member]:
-    return [Member._make(found) for found in native.members()]
+    return [_member(found) for found in native.members()]

@@ -196,6 +196,7 @@ SETTINGS = [
     Setting("PEER_LOAD_TIMEOUT", "load_timeout", "load_timeout_s", seconds),
     Setting("PEER_LOAD_THREADS", "load_threads", None, whole(1, 1024, "how many threads")),
     Setting("PEER_BACKUP", "backup", "backup", flag),
+    Setting("PEER_COORDINATE", "coordinate", "coordinate", flag),
     Setting("PEER_UNIX_SOCKETS", "unix_sockets", "unix_sockets", flag),
     Setting("PEER_BUSY_POLL_US", "busy_poll_us", "busy_poll_us", whole(0, 200, "microseconds")),
     Setting("PEER_CACHE_BYTES", "cache_bytes", "cache_bytes", size),

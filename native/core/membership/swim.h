@@ -32,6 +32,7 @@ struct swim;
 
 /* A node says this of itself, besides its address. */
 enum swim_flags {
+    SWIM_COORDINATES = 1,       /* may be the coordinator */
     SWIM_JOINING = 2,           /* owns nothing yet */
     SWIM_DRAINING = 4,          /* owns nothing any more */
     SWIM_OBSERVER = 8,          /* never owns, helps or witnesses, and is not counted in N */
@@ -100,7 +101,7 @@ struct swim_config {
     struct addr self;                   /* advertised */
     uint64_t node_id;                   /* random, not 0 */
     uint64_t started_ms;                /* wall clock at start */
-    uint8_t flags;                      /* SWIM_OBSERVER, SWIM_GUEST, or 0 */
+    uint8_t flags;                      /* SWIM_COORDINATES, SWIM_OBSERVER, SWIM_GUEST */
     uint32_t zone;
     uint8_t speaks_min, speaks_max;
     size_t payload_bytes_max;           /* of one datagram, without frame; at least 512 */

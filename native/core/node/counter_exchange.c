@@ -10,7 +10,7 @@
 #define ROUND_MS 1000u          /* from one round to the next, */
 #define NEWS_MS 100u            /* or this if something was counted, */
 #define NEWS_MS_PER_PEER 10u    /* with at most a hundred calls a second */
-#define JOINED_MS 5000u         /* a new coordinator counts a member as new for so long */
+#define JOINED_MS 5000u         /* a new first candidate counts a member as new for so long */
 #define LATE_MS 1000u           /* if a call has not even failed by then, it was never made */
 
 /* The loop thread has other things to do, so it holds a round in steps of some milliseconds at
@@ -204,7 +204,7 @@ void counter_exchange_members(struct node *n, uint64_t now_ms)
         t->changed = true;      /* tell new owners soon */
     if (t->through_owners != through_owners)
         route(n, 0);            /* from now on a read asks the key's owner */
-    t->coordinates = list->coordinator >= 0 && list->coordinator == list->self;
+    t->coordinates = list->first_candidate >= 0 && list->first_candidate == list->self;
     if (list->phase == PHASE_DRAINING) {       /* the last chance to tell */
         t->changed = true;
         t->round_ms = 0;

@@ -6,8 +6,8 @@
  * many requests through until they hear of it. With more than ten members it is 10 ms for each, so
  * that a node makes at most a hundred calls a second.
  *
- * The coordinator tells a member that started after itself all counts, those of dead nodes among
- * them. A new coordinator does the same for members that joined in the last five seconds. All other
+ * The first candidate tells a member that started after itself all counts, those of dead nodes among
+ * them. Its successor does the same for members that joined in the last five seconds. All other
  * nodes tell a new member only what they counted themselves.
  *
  * If there is a second tier, it keeps the exact sums. Each node counts its own adds here as well

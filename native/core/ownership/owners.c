@@ -136,7 +136,7 @@ void member_list_finish(struct member_list *list)
     bool guests_own = list->legacy || !has_worker(list);    /* protocol 1 takes them for owners */
 
     qsort(list->members, list->count, sizeof list->members[0], by_address);
-    list->self = list->coordinator = -1;
+    list->self = list->first_candidate = -1;
     for (unsigned i = 0; i < list->count; i++) {
         struct listed_member *m = &list->members[i];
         m->candidate = !m->joining && !m->draining && !m->observer && (guests_own || !m->guest);
@@ -146,9 +146,22 @@ void member_list_finish(struct member_list *list)
         }
         if (m->self)
             list->self = (int)i;
-        if (list->coordinator < 0 && m->candidate)
-            list->coordinator = (int)i;
+        if (list->first_candidate < 0 && m->candidate)
+            list->first_candidate = (int)i;
     }
+}
+
+const struct listed_member *member_list_coordinator(const struct member_list *list)
+{
+    if (!list)
+        return NULL;
+    bool guests_may = !has_worker(list);
+    for (unsigned i = 0; i < list->count; i++) {
+        const struct listed_member *m = &list->members[i];
+        if (m->coordinates && m->candidate && (guests_may || !m->guest))
+            return m;
+    }
+    return NULL;
 }
 
 bool member_list_follow(struct member_list *list, const struct member_list *before)

@@ -50,6 +50,7 @@ struct listed_member {
     bool suspect;               /* it has not answered, and may be gone soon */
     bool joining, draining, observer;
     bool guest;                 /* a command, a shell or a job: it may end or stall at any time */
+    bool coordinates;           /* may be the coordinator */
     bool candidate;             /* may own channels (member_list_finish) */
     struct peer_health {        /* as connections and questions found it */
         struct rtt rtt;
@@ -66,7 +67,7 @@ struct member_list {
     bool had_peers;             /* this node has ever seen another (member_list_follow) */
     bool legacy;                /* a member that is no observer speaks only an older protocol */
     int self;                   /* index, -1: not (yet) a member */
-    int coordinator;            /* the candidate with the lowest address, -1: none. It tells new
+    int first_candidate;        /* the candidate with the lowest address, -1: none. It tells new
                                    members all counts (counter_exchange.c) */
     unsigned candidates;
     uint64_t *hashes;           /* the candidates', in the order of the members */
@@ -83,6 +84,9 @@ struct member_list *member_list_new(size_t room);
 
 /* The members are there: sort them, and find the candidates, self and the coordinator. */
 void member_list_finish(struct member_list *);
+/* The candidate with the lowest address that may coordinate; a guest only while there is no worker.
+ * NULL: there is none, or no list. */
+const struct listed_member *member_list_coordinator(const struct member_list *);
 
 /* Copy the health of the members from the list before. True: the candidates are the same. */
 bool member_list_follow(struct member_list *, const struct member_list *before);

@@ -53,6 +53,7 @@ void peerage_options_default(struct peerage_options *o)
         .timeout_s = 0.25,
         .load_timeout_s = 10,
         .backup = 1,
+        .coordinate = 1,
         .unix_sockets = 1,
         .busy_poll_us = 100,
         .cache_bytes = 64u << 20,
@@ -337,6 +338,7 @@ static void describe(const struct listed_member *m, struct peerage_member *out)
     out->draining = m->draining;
     out->observer = m->observer;
     out->owns = m->candidate;
+    out->coordinates = m->coordinates;
     out->guest = m->guest;
     out->zone = m->zone;
 }
@@ -397,6 +399,19 @@ unsigned peerage_rank(peerage *p, const void *name, size_t bytes, const uint64_t
     for (unsigned i = 1; i < count; i++)
         rank += rendezvous_score(hash, members[i]) > rendezvous_score(hash, members[0]);
     return rank;
+}
+
+int peerage_coordinator(peerage *p, struct peerage_member *out)
+{
+    if (shell_is_foreign(p))
+        return ERR_FORKED;
+    pthread_mutex_lock(&p->lock);
+    const struct listed_member *m = member_list_coordinator(cache_members(node_cache(p->node)));
+    int found = m != NULL;
+    if (found)
+        describe(m, out);
+    pthread_mutex_unlock(&p->lock);
+    return found;
 }
 
 void peerage_address(peerage *p, char out[PEERAGE_ADDRESS_MAX])

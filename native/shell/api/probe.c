@@ -87,6 +87,7 @@ static void add_member(struct probe_client *p, const struct member_update *u)
         .observer = (u->m.flags & SWIM_OBSERVER) != 0,
         .speaks_min = u->m.speaks_min,
         .speaks_max = u->m.speaks_max,
+        .coordinates = (u->m.flags & SWIM_COORDINATES) != 0,
     };
     addr_format(&u->m.addr, out->address);
 }

@@ -53,6 +53,7 @@ struct loop {
     bool members_untold;        /* memory was short: tell the cache about members later */
     uint64_t sweep_ms;
     uint64_t said_hash;         /* of the last "Peers: ..." line */
+    uint64_t said_coordinator;  /* its node id; 0: none */
 };
 
 /* loop_start.c. Call the first two under peerage.life. */

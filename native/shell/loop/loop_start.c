@@ -106,6 +106,8 @@ static int join(struct loop *loop)
     size_t count;
     int rc;
 
+    if (s->coordinate && !s->observer)
+        c.flags |= SWIM_COORDINATES;
     swim_params_default(&c.params);
     if (getentropy(&c.seed, sizeof c.seed) < 0)
         return ERR_SYSTEM;

@@ -216,7 +216,20 @@ static void say_members(struct loop *loop, const struct member_list *v)
     if (hash == loop->said_hash)
         return;
     loop->said_hash = hash;
-    notice_members(&loop->peerage->notices, line);
+    notice_latest(&loop->peerage->notices, PEERAGE_NOTICE_MEMBERS, line);
+}
+
+static void say_coordinator(struct loop *loop, const struct member_list *v)
+{
+    const struct listed_member *m = member_list_coordinator(v);
+    uint64_t node_id = m ? m->node_id : 0;
+    char text[ADDR_TEXT_MAX];
+
+    if (node_id == loop->said_coordinator)
+        return;
+    loop->said_coordinator = node_id;
+    notice_latest(&loop->peerage->notices, PEERAGE_NOTICE_COORDINATOR,
+                  m ? addr_format(&m->addr, text) : "");
 }
 
 /* NULL: there are none, and this node works alone. */
@@ -238,6 +251,7 @@ static void set_members(struct loop *loop, struct member_list *v)
     node_set_members(p->node, v, t.now_ms, &t.effects);
     loop_locked_end(loop, &t);
     links_set_members(loop, v);
+    say_coordinator(loop, v);
 }
 
 /* Membership has changed: tell the application, the cache, and the watch over neighbours. */

@@ -135,15 +135,15 @@ void notice_limited(struct notices *n, struct log_limit *limit, int level, const
     *limit = (struct log_limit){.logged_ms = now_ms};
 }
 
-void notice_members(struct notices *n, const char *line)
+void notice_latest(struct notices *n, int kind, const char *line)
 {
     pthread_mutex_lock(&n->lock);
     LIST_FOREACH_SAFE(&n->lines, l) {
         struct line *old = CONTAINER_OF(l, struct line, of);
-        if (old->kind == PEERAGE_NOTICE_MEMBERS)
+        if (old->kind == kind)
             drop(n, old);
     }
-    add(n, PEERAGE_NOTICE_MEMBERS, LOG_INFO, line);
+    add(n, kind, LOG_INFO, line);
     pthread_mutex_unlock(&n->lock);
 }
 

@@ -39,8 +39,8 @@ struct log_limit {
 };
 void notice_limited(struct notices *, struct log_limit *, int level, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-/* The newest replaces one that still waits. */
-void notice_members(struct notices *, const char *line);
+/* The newest replaces one of its kind that still waits. */
+void notice_latest(struct notices *, int kind, const char *line);
 void notice_pool(struct notices *);
 void notice_asked(struct notices *, struct span what, const struct peerage_asker *);
 /* Nothing is added any more; what waits is still given. */

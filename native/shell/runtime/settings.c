@@ -251,6 +251,7 @@ int settings_read(struct settings *s, const struct peerage_options *o, char line
     memset(s, 0, sizeof *s);
     s->enabled = o->enabled;
     s->backup = o->backup;
+    s->coordinate = o->coordinate;
     s->observer = o->observer;
     s->guest = o->guest;
     s->zone = hash_zone(o->zone);

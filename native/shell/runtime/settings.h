@@ -20,7 +20,7 @@ struct peer_seed {
 };
 
 struct settings {
-    bool enabled, backup, observer, guest, encryption, unix_sockets;
+    bool enabled, backup, coordinate, observer, guest, encryption, unix_sockets;
     bool allow_written;         /* PEER_ALLOW_CIDR was given */
     bool advertise_given;
     bool redis_given;           /* REDIS_URL was, and this build can use it */

@@ -192,7 +192,7 @@ static void equal_scores_go_to_the_lower_address(void **state)
 }
 
 /* As numbers, not as text; of those that may own channels. */
-static void the_lowest_address_coordinates(void **state)
+static void the_first_candidate_has_the_lowest_address(void **state)
 {
     struct rendezvous r;
     struct member_list *v = member_list_new(6);
@@ -205,12 +205,12 @@ static void the_lowest_address_coordinates(void **state)
         *m = listed(&r, v->count == 5 ? 8 : 107 - v->count);
     }
     member_list_finish(v);
-    assert_int_equal(v->coordinator, 0);
+    assert_int_equal(v->first_candidate, 0);
     assert_int_equal(v->members[0].node_id, 9);
     v->members[0].joining = v->members[1].draining = v->members[2].observer = true;
     v->candidates = 0;
     member_list_finish(v);
-    assert_int_equal(v->coordinator, 3);
+    assert_int_equal(v->first_candidate, 3);
     mem_free(v);
 }
 
@@ -239,6 +239,31 @@ static void guests_own_only_without_workers(void **state)
     assert_true(guest_owns_beside((struct listed_member){.speaks_max = now, .guest = true}));
     assert_true(guest_owns_beside((struct listed_member){.speaks_max = now, .observer = true}));
     assert_true(guest_owns_beside((struct listed_member){.speaks_max = now - 1}));
+}
+
+/* The port of the coordinator, of a guest at port 1 and another member at port 2. 0: none. */
+static unsigned coordinator_beside(struct listed_member other)
+{
+    struct member_list *v = member_list_new(2);
+
+    assert_non_null(v);
+    other.addr.port = 2;
+    v->members[v->count++] = (struct listed_member){.addr.port = 1, .guest = true, .coordinates = true};
+    v->members[v->count++] = other;
+    member_list_finish(v);
+    const struct listed_member *found = member_list_coordinator(v);
+    unsigned port = found ? found->addr.port : 0;
+    mem_free(v);
+    return port;
+}
+
+static void guests_coordinate_only_without_workers(void **state)
+{
+    (void)state;
+    assert_int_equal(coordinator_beside((struct listed_member){.coordinates = true}), 2);
+    assert_int_equal(coordinator_beside((struct listed_member){.coordinates = false}), 0);
+    assert_int_equal(coordinator_beside((struct listed_member){.coordinates = true, .guest = true}), 1);
+    assert_int_equal(coordinator_beside((struct listed_member){.coordinates = true, .joining = true}), 1);
 }
 
 static struct member_list *random_list(const struct rendezvous *r, struct prng *prng)
@@ -384,7 +409,8 @@ int main(void)
         cmocka_unit_test(ranks_are_those_of_a_full_sort),
         cmocka_unit_test(equal_scores_go_to_the_lower_address),
         cmocka_unit_test(guests_own_only_without_workers),
-        cmocka_unit_test(the_lowest_address_coordinates),
+        cmocka_unit_test(guests_coordinate_only_without_workers),
+        cmocka_unit_test(the_first_candidate_has_the_lowest_address),
         cmocka_unit_test(a_list_knows_whether_the_candidates_are_the_same),
         cmocka_unit_test(what_is_remembered_is_what_a_look_at_all_members_gives),
     };
