@@ -32,6 +32,14 @@ extern "C" {
 #define PEERAGE_API
 #endif
 
+/* A field that also has its name of release 12028b4 (see peerage_deprecated.h). */
+#if defined(__GNUC__) && !defined(PEERAGE_SHARED) && !defined(PEERAGE_NO_DEPRECATED)
+#define PEERAGE_WITH_DEPRECATED
+#define PEERAGE_RENAMED(type, name, old) __extension__ union { type name; type old; }
+#else
+#define PEERAGE_RENAMED(type, name, old) type name
+#endif
+
 #define PEERAGE_VERSION_TEXT "0.2.0"
 
 enum peerage_error {
@@ -79,9 +87,10 @@ struct peerage_options {
     const char *label;          /* [PEER_LABEL] "default" */
     double timeout_s;           /* [PEER_TIMEOUT] 0.25 */
     double load_timeout_s;      /* [PEER_LOAD_TIMEOUT] 10 */
-    int backup;                 /* [PEER_BACKUP] 1 */
+    PEERAGE_RENAMED(int, backup, heir);     /* [PEER_BACKUP] 1 */
     int unix_sockets;           /* [PEER_UNIX_SOCKETS] 1 */
-    int busy_poll_us;           /* [PEER_BUSY_POLL_US] 100, at most 200: how long a thread polls for
+    PEERAGE_RENAMED(int, busy_poll_us, spin_us);
+                                /* [PEER_BUSY_POLL_US] 100, at most 200: how long a thread polls for
                                    the answer of a node on its host before it sleeps */
     int observer;               /* join, but never own a key (the command line tool) */
     uint64_t cache_bytes;       /* [PEER_CACHE_BYTES] 64 MiB */
@@ -195,7 +204,8 @@ struct peerage_answer {
     const void *at;
     size_t bytes;
     peerage_blob *blob;
-    void *object;               /* as given to peerage_finish or peerage_swap, or NULL */
+    PEERAGE_RENAMED(void *, object, foreign);
+                                /* as given to peerage_finish or peerage_swap, or NULL */
     uint64_t age_ms;            /* since its owner stored it */
     uint64_t ttl_ms;            /* what is left; UINT64_MAX: it never expires */
     uint64_t generation, until_ms;      /* of a local hit, for peerage_hit_again */
@@ -245,7 +255,8 @@ struct peerage_item {
     size_t key_bytes;           /* items[0] may have no key: it answers the question */
     const void *at;
     size_t bytes;
-    void *object;                /* keeps the bytes where they are; taken even after an error. NULL:
+    PEERAGE_RENAMED(void *, object, owner);
+                                /* keeps the bytes where they are; taken even after an error. NULL:
                                    the bytes are copied */
     int value_type;
     uint32_t ttl_ms, stale_ms;  /* ttl_ms 0: for the waiting callers only, not stored */
@@ -553,6 +564,8 @@ struct peerage_event {
     struct peerage_load load;
     struct peerage_report report;
     int error;                          /* REPORT: 0 or PEERAGE_E_* */
+    int added;                          /* deprecated, both: of PEERAGE_EVENT_TALLY */
+    uint64_t total;
 };
 
 /* The next completion: 1, or 0 if there is none. */
@@ -576,9 +589,11 @@ struct peerage_member {
     uint64_t node_id, started_ms;
     int self;
     int suspect;                /* it has not answered, and may be gone soon */
-    int joining, draining, observer;
+    PEERAGE_RENAMED(int, joining, warming);
+    int draining, observer;
     int owns;                   /* may own channels */
     int coordinates;            /* may be the coordinator */
+    int live;                   /* deprecated: always 1 */
     int guest;
     uint32_t zone;              /* hash of its PEER_ZONE; 0: none */
 };
@@ -654,7 +669,8 @@ struct peerage_seen {
     char address[PEERAGE_ADDRESS_MAX];
     uint64_t node_id, started_ms;
     int state;                  /* 0 alive, 1 suspect, 2 dead, 3 left */
-    int joining, draining, observer;
+    PEERAGE_RENAMED(int, joining, warming);
+    int draining, observer;
     int speaks_min, speaks_max; /* versions of the protocol */
     int coordinates;
 };
@@ -734,5 +750,11 @@ PEERAGE_API void peerage_advance_clock(uint64_t ms);
 
 #ifdef __cplusplus
 }
+#endif
+
+#ifdef PEERAGE_WITH_DEPRECATED
+#if __has_include("peerage_deprecated.h")
+#include "peerage_deprecated.h"
+#endif
 #endif
 #endif
