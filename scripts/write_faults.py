@@ -1,0 +1,147 @@
+#!/usr/bin/env python3
+"""Checks the promises about writes on real processes. Six workers on three hosts read and write, while one fault
+follows another. After each, all workers must read the same values, and two hosts must hold each. In the end, the
+simulator's checker judges the history of every key.
+
+    scripts/write_faults.py --seconds 1200
+    scripts/write_faults.py --seconds 1200 --redis
+    scripts/write_faults.py --seconds 60 --fault split --longest 3
+
+The hosts are network namespaces, so it needs root, ip and nft. Several runs can go side by side. All hosts share one
+clock, and no fault reaches the horizon: `peerage-sim --writes` covers skew and long absences.
+Exit status: 0 if every promise held, 1 if not.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import secrets
+import signal
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+SCRIPTS = Path(__file__).resolve().parent
+sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
+
+from cluster import Cluster  # noqa: E402
+from environment import clean_environment  # noqa: E402
+from hosts import HUB, why_not  # noqa: E402
+from redis_server import PROGRAM, RedisServer  # noqa: E402
+from writing.clients import KEYS, Clients, Key  # noqa: E402
+from writing.faults import HOSTS, KINDS, NODES, Faults  # noqa: E402
+from writing.history import History, Level, Period, build_checker, now_ms  # noqa: E402
+
+
+def audit(faults: Faults, key: Key) -> Iterator[str]:
+    """Every worker reads the key. Loaded values may differ, and others may expire meanwhile."""
+    clients = faults.clients
+    reads = [clients.call(node, key, "get") for node in faults.running]
+    clients.wait()
+    values = {max(read.value, 0) for read in reads}
+    if key.use == "expiring" or (key.use == "loaded" and values == {0}):
+        return
+    if len(values) > 1:
+        yield f"key {key.name}: workers read different values: {[read.value for read in reads]}"
+        return
+    clients.history.note(key.name, "agreed", reads[0].value)
+    if reads[0].value:
+        (replicas,) = faults.running[reads[0].node]("replicas", key.cache, [key.name])
+        if len({address.rpartition(":")[0] for address in replicas}) < 2:
+            yield f"key {key.name}: its replicas are not on two hosts: {replicas}"
+
+
+def suffer(faults: Faults, name: str) -> Iterator[str]:
+    """One fault, its repair and the audit. Yields what is wrong."""
+    clients, (level, inject) = faults.clients, KINDS[name]
+    clients.busy = set(KEYS)
+    with clients.working():
+        if len(faults.running) < len(NODES):
+            faults.start_missing()
+            faults.await_repair()
+        time.sleep(3)
+        period = Period(name, level, now_ms())
+        clients.history.periods.append(period)
+        clients.busy = set(faults.random.sample(KEYS, len(KEYS) * 3 // 4))
+        inject(faults, period)
+        period.healed_ms = period.healed_ms or now_ms()
+        clients.busy = set(faults.random.sample(KEYS, len(KEYS) // 4))
+        faults.await_repair()
+    period.end_ms = now_ms()
+    print(f"[{period.begin_ms}] {name} for {(period.healed_ms - period.begin_ms) / 1000:.1f} s; "
+          f"{len(clients.errors)} calls raised", flush=True)  # fmt: skip
+    yield from (error for error in clients.errors if level == Level.CALM or "UnreachableError" not in error)
+    clients.errors.clear()
+    for key in KEYS:
+        yield from audit(faults, key)
+
+
+def run(faults: Faults, names: list[str], seconds: float) -> Iterator[str]:
+    faults.start_missing()
+    faults.await_repair()
+    end = time.monotonic() + seconds
+    while True:
+        for name in faults.random.sample(names, len(names)):
+            yield from suffer(faults, name)
+            if time.monotonic() > end:
+                return
+
+
+def start_redis(cluster: Cluster) -> RedisServer:
+    """On the switch between the hosts, so that every side of a partition reaches it."""
+    assert cluster.hosts
+    cluster.hosts.enter_hub()
+    cluster.env["REDIS_URL"] = f"redis://{HUB}:6379"
+    return RedisServer(6379, cluster.folder, "--bind", "127.0.0.1", HUB, "--protected-mode", "no",
+                       "--appendonly", "yes", "--appendfsync", "no")  # fmt: skip
+
+
+def parse_arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seconds", type=float, default=120, help="begin no further fault after this time")
+    parser.add_argument("--longest", type=float, default=30, metavar="SECONDS", help="of a fault")
+    parser.add_argument("--fault", action="append", choices=KINDS, help="only this kind; may be repeated")
+    parser.add_argument("--redis", action="store_true", help="with a Redis server, which fails too")
+    parser.add_argument("--timeout", default="0.25", metavar="SECONDS", help="PEER_TIMEOUT; raise it on a busy machine")
+    parser.add_argument("--seed", type=int, default=secrets.randbelow(10**6), help="for the order of faults")
+    parser.add_argument("--keep", type=Path, metavar="FOLDER", help="a new folder for the logs and the history")
+    arguments = parser.parse_args()
+    possible = [name for name in KINDS if arguments.redis or not name.startswith("redis")]
+    arguments.fault = arguments.fault or possible
+    if not set(arguments.fault) <= set(possible):
+        parser.error("a fault of Redis needs --redis")
+    if arguments.redis and not PROGRAM:
+        parser.error("redis-server is not installed")
+    if arguments.keep and arguments.keep.exists():
+        parser.error(f"{arguments.keep} exists already")
+    if reason := why_not():
+        parser.error(reason)
+    return arguments
+
+
+def main() -> int:
+    arguments, checker, history = parse_arguments(), build_checker(), History()
+    clients, broken = Clients(history, arguments.seed), 0
+    env = clean_environment() | {
+        "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_TIMEOUT": arguments.timeout}  # fmt: skip
+    signal.signal(signal.SIGTERM, signal.default_int_handler)       # so that the namespaces are removed
+    with contextlib.ExitStack() as stack:
+        folder = (arguments.keep or Path(stack.enter_context(tempfile.TemporaryDirectory()))).resolve()
+        folder.mkdir(parents=True, exist_ok=True)
+        stack.callback(lambda: (folder / "history").write_text(history.text()))
+        cluster = stack.enter_context(contextlib.closing(Cluster(env, folder, HOSTS)))
+        redis = stack.enter_context(contextlib.closing(start_redis(cluster))) if arguments.redis else None
+        for wrong in run(Faults(cluster, clients, redis, arguments.longest), arguments.fault, arguments.seconds):
+            print("FAILED", wrong, flush=True)
+            broken += 1
+    violations = history.violations(checker)
+    print(f"{violations}seed {arguments.seed}: {len(history.periods)} faults, {clients.made} calls, "
+          f"{broken + violations.count('FAILED')} broken promises")  # fmt: skip
+    return 1 if broken or violations else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,149 @@
+"""Clients that call the workers at random, and record what they see."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import contextlib
+import random
+import threading
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from workers import Failed, Worker
+
+from .history import VALUE_STEP, Call, History, Result, now_ms
+
+CALLS_PER_SECOND = 40
+CALL_S_MAX = 60
+TAG = "tag"
+MIXES = {
+    "session": "set set delete delete add add touch get get get".split(),
+    "count": "incr incr incr incr incr set delete get get get".split(),
+    "loaded": "load load load load set delete delete add get get".split(),
+    "expiring": "set set touch touch add delete get get get get".split(),
+}
+
+
+class Key(NamedTuple):
+    cache: str
+    use: str
+    number: int
+
+    @property
+    def name(self) -> str:
+        return f"{self.cache}.{self.use}{self.number}"
+
+    @property
+    def tags(self) -> list[str]:
+        return [TAG] if self.number < 4 and self.use in ("session", "expiring") else []
+
+
+KEYS = [Key(cache, use, number) for cache in ("pages", "sessions") for use in MIXES for number in range(12)]
+
+
+def _send(worker: Worker, key: Key, call: Call) -> concurrent.futures.Future[Any]:
+    if call.verb == "load":
+        return worker.ask("load", key.cache, key.name, call.value)
+    if call.verb == "mark":
+        return worker.ask("call", key.cache, "invalidate_tag" if key.tags else "clear", *key.tags)
+    options: dict[str, Any] = {"ttl": call.ttl_ms / 1000} if call.ttl_ms else {}
+    if call.verb in ("set", "add"):
+        options.update(value=call.value, tags=key.tags)
+    elif call.value:
+        options["initial"] = call.value - 1
+    return worker.ask("call", key.cache, call.verb, key.name, **options)
+
+
+def _record(call: Call, answer: Any) -> None:
+    call.end_ms, call.result = now_ms(), Result(bool(answer))
+    if call.verb in ("get", "incr"):
+        call.value = answer or 0
+    elif call.verb == "load":
+        value, began = answer
+        if began:
+            call.end_ms = int(began * 1000)
+        else:
+            call.verb, call.value = "get", value
+    elif call.verb in ("set", "delete", "mark"):
+        acknowledged, unreached, existed = answer
+        call.result = Result(existed)
+        call.confirmed = len(set(acknowledged) - {"redis"}) >= 2 and set(unreached) <= {"redis"}
+
+
+class Clients:
+    def __init__(self, history: History, seed: int) -> None:
+        self.history, self.random = history, random.Random(seed)
+        self.busy = set(KEYS)               # the others are only read, so that no new write hides a lost one
+        self.made = 0
+        self.errors: list[str] = []
+        self._serving: dict[int, Worker] = {}
+        self._open: list[tuple[Call, threading.Event]] = []
+        self._lock = threading.Lock()
+
+    def admit(self, node: int, worker: Worker) -> None:
+        with self._lock:
+            self._serving[node] = worker
+
+    def avoid(self, node: int) -> None:
+        with self._lock:
+            del self._serving[node]
+
+    def call(self, node: int, key: Key, verb: str) -> Call:
+        """Begin a call. Its result is there after wait()."""
+        self.made += 1
+        call, ended = Call(verb, Result.UNKNOWN, node, now_ms()), threading.Event()
+        if verb == "load":
+            call.value = -self.made
+        elif verb in ("set", "add") or (verb == "incr" and self.random.random() < 0.5):
+            call.value = self.made * VALUE_STEP
+        if key.use == "expiring" and verb in ("set", "add", "touch") and self.random.random() < 0.5:
+            call.ttl_ms = self.random.randrange(1000, 5000)
+        for other in KEYS if verb == "mark" else [key]:
+            if other.cache == key.cache and (other.tags or not key.tags):
+                self.history.calls[other.name].append(call)
+        self._open.append((call, ended))
+        _send(self._serving[node], key, call).add_done_callback(lambda answer: self._end(call, answer, ended))
+        return call
+
+    def _end(self, call: Call, answer: concurrent.futures.Future[Any], ended: threading.Event) -> None:
+        error = answer.exception()
+        if error is None:
+            _record(call, answer.result())
+        elif isinstance(error, Failed) and error.said["error"] == "KeyError":
+            _record(call, None)
+        elif isinstance(error, Failed):     # and not because its worker was killed
+            self.errors.append(f"{call.verb} on n{call.node} at {call.begin_ms}: {error}")
+        ended.set()
+
+    def wait(self) -> None:
+        """Until the calls that have begun have ended."""
+        for call, ended in list(self._open):
+            if not ended.wait(CALL_S_MAX):
+                raise TimeoutError(f"a call never returned: {call}")
+
+    @contextlib.contextmanager
+    def working(self) -> Iterator[None]:
+        over = threading.Event()
+        with concurrent.futures.ThreadPoolExecutor(1) as thread:
+            work = thread.submit(self._work, over)
+            try:
+                yield
+            finally:
+                over.set()
+        work.result()
+        self.wait()
+        for call, _ in self._open:
+            call.end_ms = call.end_ms or now_ms()
+        self._open.clear()
+
+    def _work(self, over: threading.Event) -> None:
+        while not over.wait(self.random.expovariate(CALLS_PER_SECOND / 2)):
+            key = self.random.choice(KEYS)
+            with self._lock:
+                for _ in range(self.random.randint(1, 3) if self._serving else 0):      # they race
+                    self.call(self.random.choice(list(self._serving)), key, self._verb(key))
+
+    def _verb(self, key: Key) -> str:
+        if key not in self.busy:
+            return "get"
+        return "mark" if self.random.random() < (0.006 if key.tags else 0.001) else self.random.choice(MIXES[key.use])

@@ -1,0 +1,174 @@
+"""The faults of write_faults.py. As in native/sim/write_faults.c, each notes in its period what the promises excuse."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable, Sequence
+
+from cluster import Cluster, agree, stalled
+from redis_server import RedisServer
+from workers import Worker, until
+
+from .clients import KEYS, Clients
+from .history import Level, Period, now_ms
+
+HOSTS, WORKERS_PER_HOST = 3, 2
+NODES = range(HOSTS * WORKERS_PER_HOST)
+REPAIR_S = 5
+
+
+def nodes_of(host: int) -> range:
+    return NODES[host * WORKERS_PER_HOST :][:WORKERS_PER_HOST]
+
+
+def bits(nodes: Sequence[int]) -> int:
+    return sum(1 << node for node in nodes)
+
+
+class Faults:
+    def __init__(self, cluster: Cluster, clients: Clients, redis: RedisServer | None, longest_s: float) -> None:
+        self.cluster, self.clients, self.redis, self.longest_s = cluster, clients, redis, longest_s
+        self.random = random.Random(clients.random.random())
+        self.running: dict[int, Worker] = {}
+
+    def start_missing(self) -> None:
+        nodes = [node for node in NODES if node not in self.running]
+        for node, worker in zip(nodes, self.cluster.start([n // WORKERS_PER_HOST for n in nodes]), strict=True):
+            self.running[node] = worker
+            self.clients.admit(node, worker)
+
+    def await_repair(self) -> None:
+        workers = list(self.running.values())
+        while True:
+            until(lambda: self._agree_soon(list(self.running)), 180, "the workers never agreed on the members")
+            time.sleep(REPAIR_S)
+            if agree(workers):
+                return
+
+    def _agree_soon(self, *sides: Sequence[int]) -> bool:
+        time.sleep(0.25)
+        return all(agree([self.running[node] for node in side]) for side in sides)
+
+    def _length_s(self) -> float:
+        """Half are of any order of magnitude from 0.1 s. The others are mostly long enough to change the members."""
+        share = self.random.random()
+        return self.random.choice([0.1 * (self.longest_s / 0.1) ** share, self.longest_s * share])
+
+    def _withdraw(self, nodes: Sequence[int]) -> list[Worker]:
+        for node in nodes:
+            self.clients.avoid(node)
+        return [self.running.pop(node) for node in nodes]
+
+    def _lose(self, period: Period, nodes: Sequence[int]) -> None:
+        self.cluster.kill(self._withdraw(nodes))
+        period.first_side, period.loss_ms = bits(nodes), now_ms()
+
+    def _stall(self, period: Period, nodes: Sequence[int]) -> None:
+        period.first_side = bits(nodes)
+        for node in nodes:
+            self.clients.avoid(node)
+        with stalled([self.running[node] for node in nodes]):
+            time.sleep(self._length_s())
+        for node in nodes:
+            self.clients.admit(node, self.running[node])
+
+    def _partition(self, period: Period, hosts: list[int]) -> None:
+        sides: list[Sequence[int]] = [nodes_of(host) for host in hosts]
+        sides.append([node for node in NODES if node // WORKERS_PER_HOST not in hosts])
+        period.first_side, period.second_side = bits(sides[0]), bits(sides[1])
+        with self.cluster.isolated(*hosts):
+            end = time.monotonic() + self._length_s()
+            while not period.apart_ms and time.monotonic() + 1 < end:
+                if self._agree_soon(*sides):
+                    period.apart_ms = now_ms() + REPAIR_S * 1000
+            time.sleep(max(0, end - time.monotonic()))
+            period.healed_ms = now_ms()
+
+    def recycle(self, period: Period) -> None:
+        for _ in range(3):
+            nodes = self.random.sample(NODES, self.random.randint(1, 2))
+            period.first_side |= bits(nodes)
+            workers = self._withdraw(nodes)
+            self.clients.wait()
+            for closed in [worker.ask("close") for worker in workers]:
+                closed.result(60)
+            self.cluster.kill(workers)
+            self.start_missing()
+
+    def crash(self, period: Period) -> None:
+        self._lose(period, [self.random.choice(NODES)])
+
+    def host_loss(self, period: Period) -> None:
+        """Its workers stop before its network does, or there would be a short partition first."""
+        host = self.random.randrange(HOSTS)
+        workers = self._withdraw(nodes_of(host))
+        with stalled(workers), self.cluster.isolated(host):
+            self.cluster.kill(workers)
+            period.first_side, period.loss_ms = bits(nodes_of(host)), now_ms()
+            time.sleep(self._length_s())
+
+    def stall(self, period: Period) -> None:
+        self._stall(period, [self.random.choice(NODES)])
+
+    def stall_host(self, period: Period) -> None:
+        self._stall(period, nodes_of(self.random.randrange(HOSTS)))
+
+    def stall_all(self, period: Period) -> None:
+        self._stall(period, NODES)
+
+    def split(self, period: Period) -> None:
+        self._partition(period, [self.random.randrange(HOSTS)])
+
+    def three_way(self, period: Period) -> None:
+        self._partition(period, [0, 1])
+
+    def one_way(self, period: Period) -> None:
+        source, target = self.random.sample(range(HOSTS), 2)
+        period.first_side, period.second_side = bits(nodes_of(source)), bits(nodes_of(target))
+        with self.cluster.dropping([(source, target)]):
+            time.sleep(self._length_s())
+
+    def split_crash(self, period: Period) -> None:
+        host = self.random.randrange(HOSTS)
+        period.second_side = bits(nodes_of(host))
+        with self.cluster.isolated(host):
+            time.sleep(self._length_s() / 2)
+            self._lose(period, [self.random.choice(NODES)])
+            time.sleep(self._length_s() / 2)
+
+    def redis_outage(self, period: Period) -> None:
+        """It stalls, or it is killed and returns with its data."""
+        assert self.redis
+        fail, recover = self.random.choice([(self.redis.stop, self.redis.go_on), (self.redis.kill, self.redis.start)])
+        fail()
+        time.sleep(self._length_s())
+        recover()
+
+    def redis_new_fleet(self, period: Period) -> None:
+        """After an outage, a new fleet has only what Redis has. Values may be lost, but no old one may return."""
+        self.redis_outage(period)
+        workers = self._withdraw(NODES)
+        self.clients.wait()
+        until(lambda: all(worker("stats")["redis_state"] == 2 for worker in workers))
+        time.sleep(REPAIR_S)
+        self.cluster.kill(workers)
+        for key in KEYS:
+            self.clients.history.note(key.name, "forfeit")
+        self.start_missing()
+
+
+KINDS: dict[str, tuple[Level, Callable[[Faults, Period], None]]] = {
+    "recycle": (Level.CALM, Faults.recycle),
+    "crash": (Level.LOSS, Faults.crash),
+    "host-loss": (Level.LOSS, Faults.host_loss),
+    "stall": (Level.STALL, Faults.stall),
+    "stall-host": (Level.STALL, Faults.stall_host),
+    "stall-all": (Level.STALL, Faults.stall_all),
+    "split": (Level.SPLIT, Faults.split),
+    "three-way": (Level.SPLIT, Faults.three_way),
+    "one-way": (Level.SPLIT, Faults.one_way),
+    "split-crash": (Level.SPLIT, Faults.split_crash),
+    "redis-outage": (Level.LOSS, Faults.redis_outage),
+    "redis-new-fleet": (Level.SPLIT, Faults.redis_new_fleet),
+}

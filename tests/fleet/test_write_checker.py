@@ -1,0 +1,43 @@
+"""The checker of scripts/write_faults.py and the simulator allows what docs/GUARANTEES.md allows, and no more."""
+
+import sys
+from pathlib import Path
+
+import pytest
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "scripts"))
+
+from writing.history import VALUE_STEP, Call, History, Level, Period, Result  # noqa: E402
+
+A, B = VALUE_STEP, 2 * VALUE_STEP
+BEFORE, DURING, APART, AFTER = 1000, 11_000, 16_000, 31_000
+
+
+def call(at_ms, verb, value=0, node=0, result=Result.YES, ttl_ms=0):
+    return Call(verb, result, node, at_ms, at_ms + 10, value, ttl_ms, confirmed=True)
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("level, calls, verdict", [
+    (Level.CALM, [call(DURING, "set", B), call(DURING + 5, "get", A)], ""),
+    (Level.CALM, [call(DURING, "set", B), call(DURING + 20, "get", A)], "an overwritten value is back"),
+    (Level.CALM, [call(DURING, "touch", ttl_ms=1000), call(AFTER, "get")], ""),
+    (Level.CALM, [call(DURING, "touch", ttl_ms=1000), call(AFTER, "get", A)], "a value outlived its ttl"),
+    (Level.LOSS, [call(DURING, "get")], "a value is missing"),
+    (Level.LOSS, [call(DURING, "incr", A + 2)], "a value that nobody wrote"),
+    (Level.LOSS, [call(DURING, "incr", result=Result.UNKNOWN), call(AFTER, "incr", A + 2)], ""),
+    (Level.STALL, [call(DURING, "delete"), call(DURING, "delete", node=1)], "two atomic changes found the same state"),
+    (Level.SPLIT, [call(DURING, "delete"), call(DURING, "delete", node=1)], ""),
+    (Level.SPLIT, [call(DURING, "get")], ""),
+    (Level.SPLIT, [call(AFTER, "get")], "a value is missing"),
+    (Level.SPLIT, [call(APART, "mark"), call(APART + 20, "get", A, node=1)], ""),
+    (Level.SPLIT, [call(APART, "mark"), call(APART + 20, "get", A)], "a deleted value is back"),
+    (Level.SPLIT, [call(DURING, "delete"), call(APART, "touch", node=1), call(AFTER, "get", A)],
+     "a deleted value is back"),
+])  # fmt: skip
+def test_the_checker_judges_what_follows_a_set(native_build, level, calls, verdict):
+    history = History()
+    history.periods.append(Period("fault", level, 10_000, 20_000, 30_000, apart_ms=15_000, first_side=1))
+    history.calls["k"] = [call(BEFORE, "set", A), *calls]
+    found = history.violations(native_build("check") / "peerage-sim")
+    assert found.partition("\n")[0].removeprefix("FAILED key k: ") == verdict

@@ -1,0 +1,83 @@
+"""Workers of write_worker.py, on loopback or on several hosts, and the faults that they can suffer."""
+
+import contextlib
+import itertools
+import signal
+import sys
+
+from hosts import Hosts, run
+from workers import Worker, stop
+
+COMMAND = [sys.executable, "-c", "import write_worker; write_worker.main()"]
+
+
+class Cluster:
+    def __init__(self, env, folder, hosts=1):
+        self.env, self.folder = env, folder
+        self.hosts = Hosts(hosts) if hosts > 1 else None
+        self.workers = []
+        self._numbers = itertools.count()
+
+    def start(self, places):
+        """Start a worker on each of these hosts, and return them."""
+        workers = [self.spawn(host) for host in places]
+        for worker, started in [(worker, worker.ask("start")) for worker in workers]:
+            worker.address = started.result(60)
+        return workers
+
+    def spawn(self, host):
+        env, command = self.env, COMMAND
+        if self.hosts:
+            address = self.hosts.address(host)
+            env = env | {"PEERS": self.hosts.peers, "PEER_LISTEN": address, "PEER_ADVERTISE_ADDR": address}
+            command = self.hosts.command(host, *command)
+        self.workers.append(Worker(env, self.folder / f"worker-{next(self._numbers)}.log", command))
+        return self.workers[-1]
+
+    def kill(self, workers):
+        for worker in workers:
+            worker.process.kill()
+        for worker in workers:
+            worker.end()
+            self.workers.remove(worker)
+
+    @contextlib.contextmanager
+    def dropping(self, ways):
+        """Drop the packets from host a to host b, for each (a, b). A host's own workers still reach each other."""
+        ways = list(ways)
+        chain = "add table inet split; add chain inet split input { type filter hook input priority 0; }"
+        for source, target in ways:
+            rule = f"add rule inet split input ip saddr {self.hosts.address(source)} drop"
+            run(*self.hosts.command(target, "nft", f"{chain}; {rule}"))
+        try:
+            yield
+        finally:
+            for target in {target for _, target in ways}:
+                run(*self.hosts.command(target, "nft", "delete table inet split"))
+
+    def isolated(self, *hosts):
+        """Each of these hosts is a side of a partition."""
+        ways = itertools.permutations(range(len(self.hosts.names)), 2)
+        return self.dropping(way for way in ways if set(way) & set(hosts))
+
+    def close(self):
+        self.kill(list(self.workers))
+        if self.hosts:
+            self.hosts.close()
+
+
+@contextlib.contextmanager
+def stalled(workers):
+    for worker in workers:
+        stop(worker)
+    try:
+        yield
+    finally:
+        for worker in workers:
+            worker.process.send_signal(signal.SIGCONT)
+
+
+def agree(workers):
+    """Does each of them list exactly these workers, all as owners?"""
+    wanted = {(worker.address, True) for worker in workers}
+    return all({(m["address"], m["owns"] and not m["joining"]) for m in w("members")} == wanted for w in workers)

@@ -1,0 +1,45 @@
+"""A worker (see peer_worker.py) with commands for writes. Its cache "pages" has copies, and "sessions" has none."""
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import peer_worker
+from peer_worker import peers
+
+caches = {"pages": peers.cache("pages", ttl="10h"), "sessions": peers.cache("sessions", ttl="10h", copies=False)}
+
+
+def call(cache, method, *args, **kwargs):
+    return getattr(caches[cache], method)(*args, **kwargs)
+
+
+def each(cache, method, keys, *args, **kwargs):
+    return [call(cache, method, key, *args, **kwargs) for key in keys]
+
+
+def at_once(cache, method, keys, *args):
+    with ThreadPoolExecutor(len(keys)) as threads:
+        return list(threads.map(lambda key: call(cache, method, key, *args), keys))
+
+
+def load(cache, key, value):
+    """Returns the key's value, and when this call began to load it, if it did."""
+    began = None
+
+    def loader():
+        nonlocal began
+        began = time.monotonic()
+        time.sleep(0.03)
+        return value
+
+    return caches[cache].get_or_load(key, loader), began
+
+
+def replicas(cache, keys):
+    """For each key, the addresses of its owner and its backup, as far as they hold a value."""
+    places = (peers.explain(caches[cache].key(key)) for key in keys)
+    return [[one.address for one in place.workers if one.role and one.has] for place in places]
+
+
+def main():
+    peer_worker.main({command.__name__: command for command in (call, each, at_once, load, replicas)})
