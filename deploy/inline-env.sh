@@ -7,6 +7,7 @@
 # app.env has literal NAME=value lines. A line that starts with a tab continues a value.
 set -euo pipefail
 
+template=$(<compose.prod.yaml)
 declare -A settings=()
 escaped=$(sed 's/[\\"]/\\&/g; s/\$/$$/g' app.env)
 while IFS= read -r line; do
@@ -25,4 +26,4 @@ while IFS= read -r line; do
         grep -q -e "^$name=" -e "^      $name: \"" .env compose.prod.yaml ||
             printf '      "%s": "%s"\n' "$name" "${settings[$name]}"
     done
-done <compose.prod.yaml
+done <<<"$template"

@@ -80,7 +80,7 @@ truth()         # NAME VALUE
 
 with_commas()   # LIST, separated by commas, spaces or line breaks
 {
-    printf '%s' "$1" | tr -s ',[:space:]' ',' | sed 's/^,//; s/,$//'
+    printf '%s' "$1" | tr -s '[:space:]' ' ' | sed -E 's/^ | $//g; s/[ ,]+/,/g'
 }
 
 if [ -n "${PEER_SECRET_FILE:-}" ]; then

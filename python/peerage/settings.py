@@ -22,7 +22,8 @@ from .checks import line, shown
 
 FLAGS = {"true": True, "1": True, "yes": True, "on": True,
          "false": False, "0": False, "no": False, "off": False}  # fmt: skip
-ARBITERS = ("redis://", "rediss://", "valkey://", "valkeys://", "unix://", "postgres://", "postgresql://")
+ARBITERS = ("redis://", "rediss://", "valkey://", "valkeys://", "unix://", "postgres://", "postgresql://",
+            "redis+sentinel://", "rediss+sentinel://", "valkey+sentinel://", "valkeys+sentinel://")
 SECRET_FILE_CHARS_MAX = 4096
 
 
@@ -120,7 +121,7 @@ def texts(value: Any) -> str:
         if not all(isinstance(part, str) for part in parts):
             raise Wrong("a list of texts")
         value = ",".join(parts)
-    return ",".join(text(value).replace(",", " ").split()) or text(value)
+    return re.sub(r"[\s,]+", ",", stripped(value)) or text(value)
 
 
 def secret_file(value: Any) -> str:

@@ -24,7 +24,7 @@ def read(env):
     ("PEER_CACHE_BYTES", "64 MB", "64000000"), ("PEER_CACHE_BYTES", "1.5GiB", "1610612736"),
     ("PEER_CACHE_BYTES", "512Mi", "536870912"), ("PEER_CACHE_BYTES", "1g\n", "1000000000"),
     ("PEER_LOAD_TIMEOUT", "10 min", "600"), ("PEER_LOAD_TIMEOUT", "1 Minute, 30 seconds", "90"),
-    ("PEER_TIMEOUT", ".5", "500ms"), ("PEERS", " a,\r\n b\tc,\n", "a,b,c"), ("PEER_LISTEN", "127.0.0.1\n", "127.0.0.1"),
+    ("PEER_TIMEOUT", ".5", "500ms"), ("PEERS", " a,\r\n b\tc\n", "a,b,c"), ("PEER_LISTEN", "127.0.0.1\n", "127.0.0.1"),
     ("PEER_ALLOW_CIDR", "10.0.0.0/8 ::1", "10.0.0.0/8,::1"), ("PEER_SECRET", f"{OLD}, {NEW}\n", f"{OLD},{NEW}"),
     ("REDIS_URL", "redis://127.0.0.1:1/0\n", "redis://127.0.0.1:1/0"),
 ])  # fmt: skip

@@ -25,8 +25,8 @@ LINES="one
 EMPTY= # nothing
 NO=first
 NO=a=b: &c"""
-MEANT = {"LABEL": "shop", "DOLLARS": "k3$x9${HOME}$$#rest", "SINGLE": 'a "b" # \\n $c ', "DOUBLE": 'it\'s "ü" \\ $ \\d\n',
-         "LINES": "one\n\n# two", "EMPTY": "", "NO": "a=b: &c"}  # fmt: skip
+MEANT = {"LABEL": "shop", "DOLLARS": "k3$x9${HOME}$$#rest", "SINGLE": 'a "b" # \\n $c ',
+         "DOUBLE": 'it\'s "ü" \\ $ \\d\n', "LINES": "one\n\n# two", "EMPTY": "", "NO": "a=b: &c"}  # fmt: skip
 APPLICATION = """import json, os
 def app(environ, respond):
     respond("200 OK", [])
@@ -41,7 +41,9 @@ def test_the_cli_reads_a_file_however_it_was_saved(tmp_path, encoding, newline):
     assert cli.read_env_file(tmp_path / "env") == MEANT
 
 
-@pytest.mark.parametrize("line", [b"hunter2", b'B="hunter2', b"B='hunter2'x", b"B=hunter2\xfc", b"B=\0", "B=“x”".encode()])
+@pytest.mark.parametrize("line", [
+    b"hunter2", b'B="hunter2', b"B='hunter2'x", b"B=hunter2\xfc", b"B=\0", "B=“x”".encode(),
+])
 def test_a_wrong_line_is_named_but_not_shown(tmp_path, capsys, line):
     (tmp_path / "env").write_bytes(b"A=1\r\n" + line + b'\nC="3"\n')
     assert cli.main(["doctor", "--env-file", str(tmp_path / "env")]) == 2
@@ -80,6 +82,7 @@ def test_compose_passes_the_same_values(root, tmp_path):
     (tmp_path / "env").write_text(TYPED + "\nPEER_PORT=1", "utf-8")
     (tmp_path / "app.env").write_bytes(run(sys.executable, "-I", root / "python/peerage/_config/env_file.py", "env"))
     (tmp_path / "inlined.yaml").write_bytes(run(root / "deploy/inline-env.sh"))
-    found = yaml.safe_load(run(*compose, "-p", "test", "-f", "inlined.yaml", "config"))["services"]["web"]["environment"]
+    rendered = yaml.safe_load(run(*compose, "-p", "test", "-f", "inlined.yaml", "config"))
+    found = rendered["services"]["web"]["environment"]
     assert {name: found[name].replace("$$", "$") for name in MEANT} == MEANT        # `config` escapes them again
     assert found["PEER_PORT"] == "7946"

@@ -67,7 +67,7 @@ def _value(text: str, at: int) -> tuple[str, int] | None:
 
 
 def main(path: str) -> None:
-    """Print the file as a release's app.env: literal NAME=value lines. A line that starts with a tab continues a value."""
+    """Print the file as a release's app.env: literal NAME=value lines. A leading tab continues a value."""
     try:
         variables = read(path)
     except (EnvFileError, OSError) as error:
