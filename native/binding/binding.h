@@ -165,6 +165,7 @@ PyObject *describe_ranks(struct node_object *, PyObject *args);
 PyObject *describe_coordinator(struct node_object *, PyObject *);
 PyObject *describe_address(struct node_object *, PyObject *);
 PyObject *describe_stats(struct node_object *, PyObject *);
+PyObject *describe_keys(struct node_object *, PyObject *);
 PyObject *describe_inquire(struct node_object *, PyObject *);
 
 /* probe.c: probe(secret, label, encryption, allow_cidr, address, timeout_ms, clock_offset_ms)

@@ -210,3 +210,27 @@ PyObject *describe_inquire(struct node_object *self, PyObject *args)
     }
     return out;
 }
+
+/* list_keys(source, request) -> a page, or None */
+PyObject *describe_keys(struct node_object *self, PyObject *args)
+{
+    struct peerage_worker page;
+    const char *source, *request;
+    Py_ssize_t bytes;
+    int rc;
+
+    if (!PyArg_ParseTuple(args, "sy#", &source, &request, &bytes))
+        return NULL;
+    struct native_node *native = node_enter(self);
+    if (!native)
+        return NULL;
+    Py_BEGIN_ALLOW_THREADS
+    rc = peerage_list_keys(native->p, source, request, (size_t)bytes, &page);
+    Py_END_ALLOW_THREADS
+    node_leave(native);
+    if (rc < 0)
+        return errors_raise(rc, NULL);
+    PyObject *out = Py_BuildValue("y#", (const char *)page.at, (Py_ssize_t)page.bytes);
+    peerage_blob_free(page.blob);
+    return out;
+}

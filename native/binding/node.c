@@ -362,6 +362,7 @@ static PyMethodDef methods[] = {
     {"coordinator", METHOD_CAST(describe_coordinator), METH_NOARGS, NULL},
     {"address", METHOD_CAST(describe_address), METH_NOARGS, NULL},
     {"stats", METHOD_CAST(describe_stats), METH_NOARGS, NULL},
+    {"list_keys", METHOD_CAST(describe_keys), METH_VARARGS, NULL},
     {"inquire", METHOD_CAST(describe_inquire), METH_VARARGS, NULL},
     {"tell", METHOD_CAST(tell), METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},

@@ -651,6 +651,11 @@ struct peerage_worker {
 PEERAGE_API int peerage_inquire(peerage *, const struct peerage_inquiry *,
                                 struct peerage_worker out[PEERAGE_WORKERS_MAX]);
 
+/* One page of keys. `source` is a member's address, "" for this node, or "redis". docs/PROTOCOL.md
+ * has the request and the page, under "Listing keys". Blocks for at most timeout_s. */
+PEERAGE_API int peerage_list_keys(peerage *, const char *source, const void *request,
+                                  size_t request_bytes, struct peerage_worker *out);
+
 /* Checking another node. */
 
 enum peerage_probe_stage {      /* how far the connection came */

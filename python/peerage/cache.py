@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
 from . import _native, checks
+from ._listing.search import Search, in_thread
 from ._native import MISS, ClosedError, Hit
 from .asking import (
     Change, Report, Verb, achange, aget_many, aload, alookup, aupdate, change, get_many, load, lookup,
@@ -397,6 +398,35 @@ class Cache:
     async def ainvalidate_tag(self, tag: str) -> Report:
         """`invalidate_tag`, from an event loop."""
         return await achange(self._node, self._names.tag(tag), MARKS, None, by_channel=True)
+
+    # -- patterns --------------------------------------------------------------------------------
+
+    def iter_keys(self, pattern: str | bytes = "*", *, channel: str | bytes | None = None) -> Iterator[Any]:
+        """The keys that match a pattern such as `user:*`, in no order, fetched a page at a time. They are bytes if the
+        pattern is. If workers come or go meanwhile, a key may appear twice. Results of decorated functions are not
+        listed."""
+        return (key for page in Search(self, pattern, channel).find() for key in page)
+
+    def aiter_keys(self, pattern: str | bytes = "*", *, channel: str | bytes | None = None) -> AsyncIterator[Any]:
+        """`iter_keys`, for `async for`."""
+        return (key async for page in in_thread(Search(self, pattern, channel).find()) for key in page)
+
+    def keys(self, pattern: str | bytes = "*", *, channel: str | bytes | None = None) -> list[Any]:
+        """`iter_keys` as a list, with each key once."""
+        return list(dict.fromkeys(self.iter_keys(pattern, channel=channel)))
+
+    async def akeys(self, pattern: str | bytes = "*", *, channel: str | bytes | None = None) -> list[Any]:
+        """`keys`, from an event loop."""
+        return list({key: None async for key in self.aiter_keys(pattern, channel=channel)})
+
+    def delete_pattern(self, pattern: str | bytes, *, channel: str | bytes | None = None) -> int:
+        """Delete the keys that match, and return their number. It looks at every entry of every worker, which
+        `invalidate_tag` and `clear` need not. After an UnreachableError, some keys may be left."""
+        return sum(Search(self, pattern, channel).delete())
+
+    async def adelete_pattern(self, pattern: str | bytes, *, channel: str | bytes | None = None) -> int:
+        """`delete_pattern`, from an event loop."""
+        return sum([count async for count in in_thread(Search(self, pattern, channel).delete())])
 
     # -- many keys -------------------------------------------------------------------------------
 

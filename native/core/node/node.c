@@ -214,6 +214,8 @@ void node_stats_ask(struct node *n, const struct stats_question *q, struct stats
         if (other->self || other->observer ||
             (!q->everywhere && !addr_same_host(&other->addr, &list->members[list->self].addr)))
             continue;
+        if (q->only && !addr_equal(q->only, &other->addr))
+            continue;
         uint64_t id = CALL_STATS | (++n->stats_calls & ~CALL_KIND_MASK);
         round->replies[round->count++] = (struct stats_reply){.addr = other->addr, .call_id = id};
         effects_call(fx, id, &other->addr, other->node_id, n->timeout_ms, &m, q->argument);

@@ -116,6 +116,7 @@ struct stats_question {
     struct span what;               /* STATS_..., or a question that the application answers */
     struct blob *argument;          /* borrowed, may be NULL */
     bool everywhere;                /* also nodes of other hosts */
+    const struct addr *only;        /* just this one; NULL: all */
 };
 
 /* Ask every other live node that is no observer. Each call ends within timeout_ms. */

@@ -489,3 +489,8 @@ void store_stats(const struct store *s, struct store_stats *out)
     *out = (struct store_stats){s->keys.items, bytes_in_use(s), s->bytes_max, s->evicted,
                                 s->evicted_copies, s->expired};
 }
+
+bool store_is_live(const struct store *s, struct entry *e, uint64_t now_ms)
+{
+    return !is_gone(e, now_ms) && !is_marked(s, e);
+}

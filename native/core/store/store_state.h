@@ -173,6 +173,7 @@ void store_fit_sketch(struct store *);
 void store_settle(struct store *);
 
 /* store.c */
+bool store_is_live(const struct store *, struct entry *, uint64_t now_ms);  /* stale ones are */
 void store_remove(struct store *, struct entry *);
 
 #endif

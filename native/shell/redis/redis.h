@@ -11,6 +11,7 @@
  *   redis_scripts.h       what these run in the server
  *   redis_counters.c      sums of counters
  *   redis_updates.c       atomic changes of a key
+ *   redis_keys.c          listing keys
  *   redis_discovery.c     markers
  *   redis_absent.c        stands in for all of them in a build without hiredis
  */
@@ -38,6 +39,13 @@ uint64_t redis_due_ms(const struct redis *);
 void redis_tick(struct redis *, uint64_t now_ms);
 void redis_leave(struct redis *);           /* removes the marker, lets go of the leases */
 bool redis_has_left(const struct redis *);  /* Redis has received everything that was written */
+
+struct redis_listing {
+    struct blob *request;       /* core/node/listing.h */
+    void (*done)(struct redis_listing *, struct blob *page);    /* takes the page; NULL: none */
+};
+/* On the loop thread. False: not sent, and `done` is never called. */
+bool redis_list_keys(struct redis *, struct redis_listing *);
 
 /* Any thread: wait until Redis is up, or known to be away. False: it is away, and `line` says
  * so. */

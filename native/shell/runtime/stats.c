@@ -6,6 +6,7 @@
 #include "core/node/counter_exchange.h"
 #include "core/node/node.h"
 #include "shell/runtime/inbox.h"
+#include "shell/runtime/key_pages.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
@@ -203,6 +204,8 @@ struct blob *stats_reply(struct peerage *p, struct span what, struct span argume
     struct writer w = writer_of(room, sizeof room);
     int count;
 
+    if (span_equal(what, span_text(STATS_KEYS)))
+        return key_pages_reply(p, argument);
     if (span_equal(what, span_text(STATS_COUNTERS)))
         count = peerage_stats(p, stats, STATS_MAX);
     else if (span_equal(what, span_text(STATS_ENTRY)))
@@ -231,6 +234,22 @@ static struct peerage_worker worker_of(const struct addr *addr, struct blob *sta
     return out;
 }
 
+void stats_ask(struct peerage *p, const struct stats_question *question, struct stats_round *round)
+{
+    struct locked t;
+
+    locked_begin(p, &t);
+    node_stats_ask(p->node, question, round, &t.effects);
+    locked_end(p, &t);
+
+    uint64_t until_ms = t.now_ms + p->settings.timeout_ms;
+    pthread_mutex_lock(&p->lock);
+    while (round->waiting && wait_until(&p->changed, &p->lock, until_ms))
+        continue;
+    node_stats_end(round);
+    pthread_mutex_unlock(&p->lock);
+}
+
 int peerage_inquire(peerage *p, const struct peerage_inquiry *asked,
                     struct peerage_worker out[PEERAGE_WORKERS_MAX])
 {
@@ -238,24 +257,14 @@ int peerage_inquire(peerage *p, const struct peerage_inquiry *asked,
     struct stats_question question = {.what = span_text(asked->what),
                                       .everywhere = asked->everywhere};
     struct stats_round round;
-    struct locked t;
 
     if (shell_is_foreign(p))
         return PEERAGE_E_FORKED;
     if (argument.bytes && !(question.argument = blob_copy(argument)))
         return PEERAGE_E_NOMEM;
-    locked_begin(p, &t);
-    node_stats_ask(p->node, &question, &round, &t.effects);
-    locked_end(p, &t);
-    blob_unref(question.argument);
     out[0] = worker_of(&p->self, stats_reply(p, question.what, argument));
-
-    uint64_t until_ms = t.now_ms + p->settings.timeout_ms;
-    pthread_mutex_lock(&p->lock);
-    while (round.waiting && wait_until(&p->changed, &p->lock, until_ms))
-        continue;
-    node_stats_end(&round);
-    pthread_mutex_unlock(&p->lock);
+    stats_ask(p, &question, &round);
+    blob_unref(question.argument);
     for (unsigned i = 0; i < round.count; i++)
         out[1 + i] = worker_of(&round.replies[i].addr, round.replies[i].value);
     return 1 + (int)round.count;

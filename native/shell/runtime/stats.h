@@ -10,4 +10,9 @@ struct peerage;
  * memory. */
 struct blob *stats_reply(struct peerage *, struct span what, struct span argument);
 
+struct stats_question;
+struct stats_round;
+/* Ask other nodes, and wait for at most timeout_ms. The round's values belong to the caller. */
+void stats_ask(struct peerage *, const struct stats_question *, struct stats_round *);
+
 #endif

@@ -1,0 +1,27 @@
+/* Listing keys: the request for one page, and which entries of this node belong on it.
+ * docs/PROTOCOL.md has the format. A node compares only a prefix and leaves patterns to the caller,
+ * so no request can make its work per entry expensive. */
+#ifndef PEERAGE_NODE_LISTING_H
+#define PEERAGE_NODE_LISTING_H
+
+#include "core/base/bytes.h"
+#include "core/node/node.h"
+
+#define STATS_KEYS "keys"
+
+struct listing {
+    uint64_t cursor;            /* 0: the first page */
+    bool owned_only;            /* false: also backups, copies, stale values and cached errors */
+    struct span channel;        /* empty: keys that are their own channel */
+    bool any_channel;
+    struct span prefix;
+};
+
+/* Borrows from the request. False: malformed. */
+bool listing_read(struct listing *, struct span request);
+void listing_put_key(struct writer *page, struct span key);
+
+/* Under the node's lock: append the keys of one bucket, and move the cursor. False: the end. */
+bool listing_step(struct node *, struct listing *, uint64_t now_ms, struct writer *page);
+
+#endif

@@ -1,0 +1,101 @@
+/* peerage_list_keys: one page of keys from this node, another member, or Redis. */
+#include "core/base/memory.h"
+#include "shell/loop/loop.h"
+#include "shell/redis/redis.h"
+#include "shell/runtime/key_pages.h"
+#include "shell/runtime/stats.h"
+#include "shell/system/clock.h"
+#include "shell/system/condition.h"
+
+static struct blob *ask_member(struct peerage *p, const struct addr *member, struct blob *request)
+{
+    struct stats_question question = {.what = span_text(STATS_KEYS), .argument = request,
+                                      .everywhere = true, .only = member};
+    struct stats_round round;
+
+    stats_ask(p, &question, &round);
+    return round.count ? round.replies[0].value : NULL;
+}
+
+/* The caller may stop waiting, so it shares this with the loop thread. The last one frees it. */
+struct redis_page_call {
+    struct mail mail;
+    struct redis_listing listing;
+    struct peerage *peerage;
+    struct blob *page;
+    bool one_has_left;          /* under the node's lock */
+};
+
+/* Call it under the node's lock, which it releases. */
+static void leave_call(struct redis_page_call *call)
+{
+    bool is_last = call->one_has_left;
+
+    call->one_has_left = true;
+    pthread_cond_broadcast(&call->peerage->changed);
+    pthread_mutex_unlock(&call->peerage->lock);
+    if (is_last) {
+        blob_unref(call->listing.request);
+        blob_unref(call->page);
+        mem_free(call);
+    }
+}
+
+static void take_page(struct redis_listing *listing, struct blob *page)
+{
+    struct redis_page_call *call = CONTAINER_OF(listing, struct redis_page_call, listing);
+
+    pthread_mutex_lock(&call->peerage->lock);
+    call->page = page;
+    leave_call(call);
+}
+
+static void send_scan(struct mail *mail, struct loop *loop)
+{
+    struct redis_page_call *call = CONTAINER_OF(mail, struct redis_page_call, mail);
+
+    if (!loop || !redis_list_keys(loop->redis, &call->listing))
+        take_page(&call->listing, NULL);
+}
+
+static struct blob *ask_redis(struct peerage *p, struct blob *request)
+{
+    uint64_t until_ms = clock_now_ms() + p->settings.timeout_ms;
+    struct redis_page_call *call = mem_alloc(sizeof *call);
+
+    if (!call)
+        return NULL;
+    *call = (struct redis_page_call){.mail.run = send_scan, .peerage = p,
+                                     .listing = {blob_ref(request), take_page}};
+    if (!mailbox_post(&p->mailbox, &call->mail))
+        call->one_has_left = true;
+    pthread_mutex_lock(&p->lock);
+    while (!call->one_has_left && wait_until(&p->changed, &p->lock, until_ms))
+        continue;
+    struct blob *page = blob_ref(call->page);
+    leave_call(call);
+    return page;
+}
+
+int peerage_list_keys(peerage *p, const char *source, const void *request, size_t request_bytes,
+                      struct peerage_worker *out)
+{
+    struct blob *page = NULL;
+    struct addr member;
+
+    if (shell_is_foreign(p))
+        return PEERAGE_E_FORKED;
+    struct blob *copy = blob_copy(span_of(request, request_bytes));
+    if (!copy)
+        return PEERAGE_E_NOMEM;
+    if (!*source)
+        page = key_pages_reply(p, blob_span(copy));
+    else if (strcmp(source, "redis") == 0)
+        page = ask_redis(p, copy);
+    else if (addr_parse(source, &member))
+        page = ask_member(p, &member, copy);
+    blob_unref(copy);
+    *out = (struct peerage_worker){.at = blob_span(page).at, .bytes = blob_span(page).bytes,
+                                   .blob = (peerage_blob *)page};
+    return 0;
+}

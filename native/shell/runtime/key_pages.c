@@ -1,0 +1,40 @@
+/* See key_pages.h. */
+#include "shell/runtime/key_pages.h"
+
+#include "core/base/memory.h"
+#include "shell/system/clock.h"
+
+/* The loop thread serves no peer during a page, and no thread reads during a turn. */
+#define BUCKETS_PER_TURN 32U
+#define TURNS_PER_PAGE 32U
+#define PAGE_FULL_BYTES 32768U
+#define PAGE_ROOM_BYTES 98304U  /* a bucket is never cut, and may have several long keys */
+
+/* False: the page is complete. */
+static bool take_turn(struct peerage *p, struct listing *listing, struct writer *page)
+{
+    uint64_t now_ms = clock_now_ms();
+    bool more = true;
+
+    pthread_mutex_lock(&p->lock);
+    for (unsigned i = 0; more && i < BUCKETS_PER_TURN; i++)
+        more = listing_step(p->node, listing, now_ms, page) && writer_bytes(page) < PAGE_FULL_BYTES;
+    pthread_mutex_unlock(&p->lock);
+    return more;
+}
+
+struct blob *key_pages_reply(struct peerage *p, struct span request)
+{
+    struct listing listing;
+    uint8_t *room = listing_read(&listing, request) ? mem_alloc(PAGE_ROOM_BYTES) : NULL;
+
+    if (!room)
+        return NULL;
+    struct writer page = writer_of(room, PAGE_ROOM_BYTES);
+    for (unsigned i = 0; i < TURNS_PER_PAGE && take_turn(p, &listing, &page); i++)
+        continue;
+    put_u64(&page, listing.cursor);
+    struct blob *reply = page.failed ? NULL : blob_copy(span_of(room, writer_bytes(&page)));
+    mem_free(room);
+    return reply;
+}

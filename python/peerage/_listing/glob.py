@@ -1,0 +1,47 @@
+"""Patterns as Redis reads them: `*`, `?`, `[a-c]`, `[^a]`, and a backslash to quote. They match bytes.
+
+`fnmatch` knows neither the backslash nor `^`.
+"""
+
+from __future__ import annotations
+
+import re
+
+_TOKEN = re.compile(rb"(?P<wild>\*+|\?)|\[(?P<negated>\^?)(?P<set>(?:\\.|[^\]])*)\]?|\\?(?P<literal>.)", re.DOTALL)
+_MEMBER = re.compile(rb"\\(.)|(.)(?:-(.))?", re.DOTALL)
+
+
+def escape(text: str) -> str:
+    return re.sub(r"[*?\[\\]", r"\\\g<0>", text)
+
+
+class Glob:
+    """Every match starts with `prefix`. `is_open`: the pattern ends with a star."""
+
+    def __init__(self, pattern: bytes) -> None:
+        self.prefix, is_literal = b"", True
+        parts = [b""]       # the expressions between the stars
+        for token in _TOKEN.finditer(pattern):
+            is_literal = is_literal and token["literal"] is not None
+            if is_literal:
+                self.prefix += token["literal"]
+            if token[0].startswith(b"*"):
+                parts.append(b"")
+            else:
+                parts[-1] += _one_byte(token)
+        self.is_open = len(parts) > 1 and not parts[-1]
+        # A lookahead is never re-entered, so many stars can't cause exponential backtracking.
+        middle = b"".join(b"(?=(?P<p%d>.*?%s))(?P=p%d)" % (i, part, i) for i, part in enumerate(parts[1:-1]))
+        end = b".*" + parts[-1] if len(parts) > 1 else b""
+        self.matches = re.compile(parts[0] + middle + end, re.DOTALL).fullmatch
+
+
+def _one_byte(token: re.Match[bytes]) -> bytes:
+    if token["wild"]:
+        return b"."
+    if token["literal"]:
+        return re.escape(token["literal"])
+    ranges = [b"".join(ends) for ends in _MEMBER.findall(token["set"])]
+    if not ranges:
+        return b"." if token["negated"] else b"(?!)"
+    return b"[" + token["negated"] + b"".join(rb"\x%02x-\x%02x" % (min(ends), max(ends)) for ends in ranges) + b"]"

@@ -1,0 +1,76 @@
+"""Fetches the keys of one source, a page at a time. docs/PROTOCOL.md has the format."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from .. import greenlets
+from .._native import UnreachableError
+from ..node import Node
+
+PATIENCE_S = 20.0       # for one page; the fleet finds a dead member sooner
+RETRY_S = 0.05
+CURSOR_BYTES = 8
+REDIS_IN_USE = (1, 2, 3)        # `redis_state`: connecting, connected, unavailable
+
+
+class Source(NamedTuple):
+    address: str
+    node_id: int = 0        # a cursor is valid for one node, not for its successor at the address
+
+
+HERE, REDIS = Source(""), Source("redis")
+
+
+class Request(NamedTuple):
+    prefix: bytes
+    channel: bytes | None       # None: any; empty: keys that are their own channel
+    owned_only: bool
+
+    def encode(self, cursor: bytes) -> bytes:
+        channel = self.channel or b""
+        return cursor + bytes([self.owned_only | (self.channel is None) << 1, len(channel)]) + channel + self.prefix
+
+
+def members(node: Node) -> dict[Source, bool]:
+    """The nodes that may keep entries, and whether each owns some."""
+    return {HERE: False} | {
+        HERE if member.self else Source(member.address, member.node_id): member.owns
+        for member in node.native.members() if member.owns or not member.observer
+    }
+
+
+def uses_redis(node: Node) -> bool:
+    return node.native.stats()["redis_state"] in REDIS_IN_USE
+
+
+def read(node: Node, source: Source, request: Request) -> Iterator[list[bytes]]:
+    """Full keys, page by page. It ends early if the source leaves the fleet."""
+    cursor = bytes(CURSOR_BYTES)
+    while page := _fetch(node, source, request.encode(cursor)):
+        keys, at, end = [], 0, len(page) - CURSOR_BYTES
+        while at < end:
+            start = at + 2
+            at = start + (page[at] << 8 | page[at + 1])
+            keys.append(page[start:at])
+        yield keys
+        cursor = page[end:]
+        if not any(cursor):
+            return
+
+
+def _fetch(node: Node, source: Source, request: bytes) -> bytes | None:
+    deadline = time.monotonic() + PATIENCE_S
+    while not (page := greenlets.run_blocking(node.native.list_keys, source.address, request)):
+        node.check_open()
+        if not (uses_redis(node) if source == REDIS else source in members(node)):
+            return None
+        if source == REDIS and (node.native.stats()["redis_state"] == REDIS_IN_USE[-1] or time.monotonic() > deadline):
+            raise UnreachableError("Redis is unavailable, and may have more keys that match")
+        if time.monotonic() > deadline:
+            raise UnreachableError(
+                f"{source.address or 'this worker'} did not list its keys: it stalls, or runs an older release")
+        time.sleep(RETRY_S)
+    return page

@@ -1,0 +1,119 @@
+"""Finds the keys of one cache that match a pattern, in the whole fleet and in Redis.
+
+A listing takes each key from its owner, so it needs no memory to avoid duplicates. A delete takes the keys from
+everybody who has them, because a copy or backup may outlive the owner's entry.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import re
+from collections.abc import AsyncIterator, Iterator
+from typing import TYPE_CHECKING, TypeVar
+
+from .. import checks
+from .._native import UnreachableError
+from ..keys import KEY_BYTES_MAX, READABLE_BYTES, Key, channel_name
+from . import pages
+from .glob import Glob
+
+if TYPE_CHECKING:
+    from ..cache import Cache
+
+log = logging.getLogger("peerage")
+
+PASSES_MAX = 3      # in a fleet that keeps recycling workers, a long search would otherwise never end
+_HASHED = re.compile(rb".{%d}/=[0-9a-f]{64}" % READABLE_BYTES, re.DOTALL)
+T = TypeVar("T")
+
+
+class Search:
+    def __init__(self, cache: Cache, pattern: str | bytes, channel: str | bytes | None) -> None:
+        self._cache, self._node, self._names = cache, cache._node, cache._names
+        self._glob, self._as_text = Glob(checks.encoded("a pattern", pattern)), isinstance(pattern, str)
+        self._channel = channel_name(channel) if channel else b""
+        self._variant = self._names.vary() if self._names.vary else b""
+        self._has_warned = False
+
+    def find(self) -> Iterator[list[str | bytes]]:
+        """The keys, page by page."""
+        self._node.ready()
+        uses_redis = pages.uses_redis(self._node)
+        listed: set[str | bytes] = set()        # Redis has most keys too
+        for source in self._members():
+            for page in self._pages(source, is_listing=True):
+                listed.update(page if uses_redis else ())
+                yield page
+        with contextlib.suppress(UnreachableError):     # reads go on without Redis
+            for page in self._pages(pages.REDIS, is_listing=True) if uses_redis else ():
+                # Only a read tells whether a value there has been cleared.
+                yield list(self._cache.get_many(set(page) - listed, channel=self._channel))
+                listed.update(page)
+
+    def delete(self) -> Iterator[int]:
+        """Delete page by page, and yield how many keys each had."""
+        self._node.ready()
+        for source in self._members():
+            yield from map(self._delete, self._pages(source, is_listing=False))
+        if pages.uses_redis(self._node):
+            yield from map(self._delete, self._pages(pages.REDIS, is_listing=False))
+
+    def _delete(self, keys: list[str | bytes]) -> int:
+        self._cache.delete_many(keys, channel=self._channel)
+        return len(keys)
+
+    def _members(self) -> Iterator[pages.Source]:
+        """Each member, and each again if owners have changed meanwhile: keys may have moved behind the cursor."""
+        for _ in range(PASSES_MAX):
+            before = pages.members(self._node)
+            yield from before
+            if _owners(before) == _owners(pages.members(self._node)):
+                return
+
+    def _pages(self, source: pages.Source, *, is_listing: bool) -> Iterator[list[str | bytes]]:
+        channel = None if self._variant and not self._channel else self._channel
+        # docs/PROTOCOL.md: a key that is hashed or varies has `/` in place of `=`.
+        prefixes = [(self._names.prefix + b"/" + self._glob.prefix)[:READABLE_BYTES]]
+        if not self._variant:
+            prefixes.append((self._names.prefix + b"=" + self._glob.prefix)[:KEY_BYTES_MAX])
+        for prefix in prefixes:
+            for page in pages.read(self._node, source, pages.Request(prefix, channel, is_listing)):
+                yield list({key: None for full in page if (key := self._match(full, is_listing))})
+
+    def _match(self, full: bytes, is_listing: bool) -> str | bytes | None:
+        """The key as the application has named it, if it matches."""
+        start = len(self._names.prefix) + 1
+        key = full[start:]
+        if full[start - 1] == ord("/"):
+            if _HASHED.fullmatch(full):
+                return self._match_hashed(full, full[start:READABLE_BYTES])
+            if not self._variant or (is_listing and not key.endswith(self._variant)):
+                return None
+            key = key.rpartition(b"/v=")[0]
+        if not self._glob.matches(key):
+            return None
+        try:
+            return key.decode("utf-8", "surrogatepass") if self._as_text else key
+        except UnicodeDecodeError:
+            return key
+
+    def _match_hashed(self, full: bytes, beginning: bytes) -> Key | None:
+        if self._glob.is_open and self._glob.matches(beginning) and not self._variant:
+            return Key(full)
+        if not self._has_warned:
+            self._has_warned = True
+            log.warning("A pattern can't be compared with some keys of the cache %r: keys above 1,024 bytes are hashed",
+                        self._cache.name)
+        return None
+
+
+def _owners(members: dict[pages.Source, bool]) -> set[pages.Source]:
+    return {source for source, owns in members.items() if owns}
+
+
+async def in_thread(steps: Iterator[T]) -> AsyncIterator[T]:
+    """Take each step outside the event loop. A cancelled caller starts no further one."""
+    while (step := await asyncio.to_thread(lambda: next(steps, None))) is not None:
+        yield step
