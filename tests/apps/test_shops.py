@@ -25,7 +25,7 @@ REQUESTS = 1000
 class Shop:
     def __init__(self, port, log, runs):
         self.port, self.log, self.runs = port, log, runs
-        until(lambda: log.read_text().count("Peer layer on") == 4, 30, "the shop did not open")
+        until(lambda: log.read_text().count("Peer layer on") == 4, what="the shop did not open")
         self.answered = 0
         self.wrong = []             # when each began and ended, and what came
 

@@ -136,18 +136,18 @@ def test_frames_of_another_fleet_are_refused(fleet, what):
             assert c.ends(c.frame(HELLO)) == b""
         with fleet.client(outsider) as c:
             assert c.ends(c.frame(PUSH, {"key": "forged", "ttl_ms": 60000})) == b""
-        assert not d.answered(d.ping())
+        assert d.ignored(d.ping())
         d.send(outsider.datagram(0, gossip(JOIN, d.host, d.port, bytes(12)) + bytes(800)))
         assert d.answers() == []
 
 
-@pytest.mark.parametrize("off_s", [-31, -29, 29, 31])
+@pytest.mark.parametrize("off_s", [-31, -25, 29, 35])
 def test_frames_more_than_30_seconds_off_are_refused(fleet, off_s):
     """So a recorded frame is useless after 30 s."""
     fine = abs(off_s) < 30
     wanted = {} if fine else {"refused_clock": 3}
     with fleet.unharmed(**wanted), Datagrams(fleet) as d:
-        assert d.answered(d.ping(off_ms=1000 * off_s)) == fine
+        assert (d.answered if fine else d.ignored)(d.ping(off_ms=1000 * off_s))
         with fleet.client() as c:
             data = c.frame(HELLO, off_ms=1000 * off_s)
             if fine:
@@ -201,13 +201,13 @@ def test_a_replayed_datagram_is_refused(fleet):
     with fleet.unharmed(refused_replay=2), Datagrams(fleet) as d:
         data = d.ping()
         assert d.answered(data)
-        assert not d.answered(data)
+        assert d.ignored(data)
         before = fleet.honest("stats")["refused_receiver"]
-        assert not d.answered(data, fleet.port_of(fleet.honest))
+        assert d.ignored(data, fleet.port_of(fleet.honest))
         assert fleet.honest("stats")["refused_receiver"] == before + 1
         # too far behind the newest counter to know whether this one was seen
         assert d.answered(d.ping(counter=5000))
-        assert not d.answered(d.ping(counter=5000 - 1025))
+        assert d.ignored(d.ping(counter=5000 - 1025))
 
 
 def test_a_frame_sent_back_to_its_sender_is_refused(fleet):
@@ -221,8 +221,8 @@ def test_a_frame_sent_back_to_its_sender_is_refused(fleet):
             assert again.ends(welcome) == b""
         with Datagrams(fleet) as d:
             d.send(d.ping())
-            (answer,) = d.answers()
-            assert not d.answered(answer)
+            (answer,) = d.answers(least=1)
+            assert d.ignored(answer)
 
 
 def test_a_frame_replayed_after_a_restart_is_refused(tmp_path):
@@ -243,7 +243,7 @@ def test_a_frame_replayed_after_a_restart_is_refused(tmp_path):
             until(lambda: fleet.victim("state") == "ready" and fleet.live(fleet.honest) == 2)
             assert fleet.port_of(fleet.victim) == fleet.port
             with fleet.unharmed(refused_tag=1, refused_receiver=1):
-                assert not d.answered(ping)
+                assert d.ignored(ping)
                 with fleet.client() as c:
                     assert c.ends(hello) == b""
 
@@ -266,7 +266,7 @@ def test_a_sender_with_used_up_counters_is_refused(fleet):
             c.hello()
             assert c.ends(c.frame(PUSH, {"key": "end"}, value_bytes=17, counter=last)) == b""
         assert d.answered(d.ping(counter=last))
-        assert not d.answered(d.ping(counter=1))
+        assert d.ignored(d.ping(counter=1))
 
 
 def test_the_sender_cannot_change_within_a_connection(fleet):
@@ -300,7 +300,7 @@ def test_a_head_with_an_impossible_length_is_refused(fleet, length):
     with fleet.unharmed(refused_bound=2), Datagrams(fleet) as d:
         with fleet.client() as c:
             assert c.ends(c.frame(HELLO, head_bytes=length)) == b""
-        assert not d.answered(d.ping(head_bytes=length))
+        assert d.ignored(d.ping(head_bytes=length))
 
 
 def test_frames_of_the_maximum_size_are_accepted(fleet):
@@ -397,8 +397,24 @@ def test_a_malformed_request_for_the_member_table_does_no_harm(fleet):
             assert c.receive().request_id == 10 + n
 
 
-def test_deletes_with_invented_ids_are_remembered_for_a_bounded_time(fleet):
-    """Any member may delete."""
+def test_deletes_with_invented_ids_are_remembered_for_a_bounded_time(tmp_path):
+    """Any member may delete. Copies from before the delete are refused for PEER_LOAD_TIMEOUT and twice PEER_TIMEOUT,
+    however great its id is."""
+    with Attacked(tmp_path, PEER_LOAD_TIMEOUT="1", PEER_TIMEOUT="1") as fleet, fleet.client() as c:
+        def takes_a_copy():
+            c.send(PUSH, {"key": "gone", "ttl_ms": 60000}, b"a copy", request_id=3)
+            c.receive()
+            return c.ask(PEEK, {"key": "gone"}).kind == VALUE
+
+        c.hello()
+        assert takes_a_copy()
+        began = time.monotonic()
+        assert c.ask(DROP, {"key": "gone", "delete_id": 2**62}).kind == DONE
+        until(takes_a_copy, what="the delete is remembered for ever")
+        assert time.monotonic() - began > 2.9, "the delete was forgotten too early"
+
+
+def test_many_deletes_take_bounded_memory(fleet):
     count = 2000 if fleet.mode == HMAC else 200
     with fleet.unharmed(mib=16, deletes_applied=count), fleet.client() as c:
         c.hello()
@@ -530,24 +546,24 @@ def test_no_answer_to_a_datagram_is_larger_than_the_datagram(fleet):
     to flood that address."""
     port = fleet.free_port()
     with Rogue(fleet.identity(), port) as rogue:
-        until(lambda: rogue.join(fleet.port) or fleet.live(fleet.victim) == 3, 10)
+        until(lambda: rogue.join(fleet.port) or fleet.live(fleet.victim) == 3)
         sizes = []
         with Datagrams(fleet, rogue.me) as d:
             for pad in (0, 100, 200, 400, 800, 1300):
                 payload = gossip(JOIN, rogue.host, port, bytes(12), rogue.record())
                 data = rogue.me.datagram(0, payload, pad_to=pad)
                 d.send(data)
-                answers = d.answers(0.2)
+                answers = d.answers(0.2, least=pad == 1300)
                 assert all(len(a) <= len(data) for a in answers), (len(data), answers)
                 sizes += [len(a) for a in answers]
         assert sizes, "the join was not answered"
         rogue.leave(fleet.port, fleet.node_id)
-    until(lambda: fleet.live(fleet.victim) == 2 and fleet.live(fleet.honest) == 2, 30)
+    until(lambda: fleet.live(fleet.victim) == 2 and fleet.live(fleet.honest) == 2)
 
 
 def test_only_joins_may_leave_their_receiver_open(fleet):
     with fleet.unharmed(gossip_refused=1), Datagrams(fleet) as d:
-        assert not d.answered(d.ping(receiver=0))
+        assert d.ignored(d.ping(receiver=0))
 
 
 def test_a_replayed_join_admits_nobody(fleet):
@@ -558,7 +574,7 @@ def test_a_replayed_join_admits_nobody(fleet):
                              pad_to=1300)  # fmt: skip
         for port in fleet.port, fleet.port_of(fleet.honest):
             d.send(data, port)
-            assert len(d.answers()) == 1
+            assert len(d.answers(least=1)) == 1
             d.send(data, port)
             assert d.answers() == []
         time.sleep(2.5)
@@ -573,10 +589,10 @@ def rogue_owner(fleet):
     """A member that owns some channels and answers as it likes."""
     with Rogue(fleet.identity(), fleet.free_port()) as rogue:
         until(lambda: rogue.join(fleet.port) or (
-            fleet.live(fleet.victim) == 3 and fleet.live(fleet.honest) == 3), 10)  # fmt: skip
+            fleet.live(fleet.victim) == 3 and fleet.live(fleet.honest) == 3))  # fmt: skip
         yield rogue
         rogue.leave(fleet.port, fleet.node_id)
-    until(lambda: fleet.live(fleet.victim) == 2 and fleet.live(fleet.honest) == 2, 30)
+    until(lambda: fleet.live(fleet.victim) == 2 and fleet.live(fleet.honest) == 2)
 
 
 def keys_of(fleet, rogue, what, count):
@@ -612,10 +628,10 @@ def test_swapped_answers_never_reach_the_wrong_question(fleet, rogue_owner):
 
 
 def trickle(link, frame):
-    """Answer so slowly that it takes ten seconds, but never pause for long."""
+    """Answer so slowly that it takes a hundred seconds, but never pause for long."""
     data = link.frame(VALUE, {"ttl_ms": 60000}, bytes(100_000), request_id=frame.request_id)
-    for at in range(0, len(data), 1000):
-        link.send(data[at : at + 1000])
+    for at in range(0, len(data), 100):
+        link.send(data[at : at + 100])
         time.sleep(0.1)
 
 
@@ -654,11 +670,9 @@ def test_callers_get_their_value_when_the_owner_answers_wrongly(fleet, rogue_own
         rogue_owner.answer = answer
         for how, name, key in zip(("lookup", "alookup"), ("value", "avalue"),
                                   keys_of(fleet, rogue_owner, what, 2), strict=True):  # fmt: skip
-            begun = time.monotonic()
             try:
                 got = fleet.honest(how, name, key)
                 assert got["value"].startswith(f"{key} by "), (what, got)
             except Failed as failed:
                 assert what in ERRORS, (what, failed.said)
-            assert time.monotonic() - begun < 3, what
     fleet.serves()

@@ -29,11 +29,11 @@ def liar(fleet):
     """A member that behaves well until the test lets it lie."""
     with Rogue(fleet.identity(), fleet.free_port()) as rogue:
         until(lambda: rogue.join(fleet.port) or (
-            fleet.live(fleet.victim) == 3 and fleet.live(fleet.honest) == 3), 10)  # fmt: skip
+            fleet.live(fleet.victim) == 3 and fleet.live(fleet.honest) == 3))  # fmt: skip
         yield rogue
         for worker in fleet.workers:
             rogue.leave(fleet.port_of(worker), fleet.id_of(worker))
-    until(lambda: fleet.live(fleet.victim) == 2 and fleet.live(fleet.honest) == 2, 30)
+    until(lambda: fleet.live(fleet.victim) == 2 and fleet.live(fleet.honest) == 2)
 
 
 def member(fleet, worker):
@@ -68,8 +68,8 @@ def test_a_member_that_is_falsely_called_dead_comes_back(fleet, liar, state):
         tell(fleet, liar, update("127.0.0.1", fleet.port, me["node_id"], me["started_ms"], version,
                                  lie, accusers=accusers))  # fmt: skip
         time.sleep(0.1)
-        until(lambda: member_or_none(fleet, fleet.victim), 12, "the victim did not come back")
-    until(lambda: not member(fleet, fleet.victim)["suspect"], 3)
+        until(lambda: member_or_none(fleet, fleet.victim), what="the victim did not come back")
+    until(lambda: not member(fleet, fleet.victim)["suspect"])
     keeps_serving(fleet, 1)
     assert fleet.victim("state") == "ready"
     assert (fleet.victim.log.read_text().count(emptied) > before) == (state != "suspect")
@@ -99,7 +99,7 @@ def test_versions_and_start_times_far_ahead_are_refused(fleet, liar):
         for lie in lies:
             tell(fleet, liar, update(**true | lie), worker)
         least = len(lies) if worker is fleet.honest else 2
-        until(lambda w=worker, b=before, n=least: w("stats")["updates_refused"] >= b + n, 3)
+        until(lambda w=worker, b=before, n=least: w("stats")["updates_refused"] >= b + n)
     keeps_serving(fleet, 1)
     assert fleet.victim("state") == fleet.honest("state") == "ready"
 
@@ -114,7 +114,7 @@ def test_invented_members_are_found_out_and_dropped(fleet, liar):
             tell(fleet, liar, b"".join(
                 update("127.0.0.1", 2000 + n, random_id(), now)
                 for n in range(first, min(first + 20, ghosts))))  # fmt: skip
-        until(lambda: fleet.live(fleet.honest) > 3 + ghosts // 2, 5, "nobody believed in them")
+        until(lambda: fleet.live(fleet.honest) > 3 + ghosts // 2, what="nobody believed in them")
         for n in range(20):
             key = f"ghostly{n}"
             assert fleet.honest("lookup", "value", key)["value"].startswith(key)
@@ -133,7 +133,7 @@ def test_many_counters_and_invented_members_do_not_delay_answers(tmp_path):
     """A node sends its counts in small steps and answers questions in between. So it never works for long before
     an answer, measured in processor time. But on a busy machine the test may be late, and the node works on."""
     with Attacked(tmp_path) as fleet, Rogue(fleet.identity(), fleet.free_port()) as liar:
-        until(lambda: liar.join(fleet.port) or fleet.live(fleet.victim) == 3, 10)
+        until(lambda: liar.join(fleet.port) or fleet.live(fleet.victim) == 3)
         key = fleet.key()
         fleet.victim("lookup", "value", key)
         peek = {"key": fleet.victim("key_of", key)}
@@ -160,7 +160,7 @@ def test_an_invented_member_outside_the_allowed_networks_is_refused(fleet, liar)
     for host in "8.8.8.8", "203.0.113.5", "255.255.255.255", "0.0.0.0", "224.0.0.1":
         before = fleet.honest("stats")["updates_refused"]
         tell(fleet, liar, update(host, 7946, random_id(), int(time.time() * 1000)))
-        until(lambda b=before: fleet.honest("stats")["updates_refused"] > b, 3, host)
+        until(lambda b=before: fleet.honest("stats")["updates_refused"] > b, what=host)
     assert fleet.live(fleet.honest) == 3
 
 
@@ -180,9 +180,9 @@ def test_a_join_with_somebody_elses_address_is_refused(fleet):
             if payload[1] == CHALLENGE:
                 token = payload[3 + 7 : 3 + payload[2]]
                 d.send(d.me.datagram(fleet.node_id, gossip(PROOF, d.host, d.port, token)))
+        until(lambda: "does not answer at the address it gives" in fleet.victim.log.read_text())
         time.sleep(2.5)
         assert fleet.live(fleet.victim) == fleet.live(fleet.honest) == 2
-    assert "does not answer at the address it gives" in fleet.victim.log.read_text()
 
 
 def test_a_flood_of_joins_does_no_harm(fleet):
@@ -212,7 +212,6 @@ def test_malformed_gossip_is_refused(fleet, liar):
     with fleet.unharmed(dead=-1, gossip_refused=len(wrong)), Datagrams(fleet, liar.me) as d:
         for payload in wrong:
             d.send(liar.me.datagram(fleet.node_id, payload))
-        time.sleep(0.3)
 
 
 def test_a_node_relays_only_a_few_pings_for_a_member(fleet, liar):
@@ -243,13 +242,13 @@ def test_the_second_node_with_one_address_is_not_admitted(tmp_path):
         second.end()
 
         with Rogue(fleet.identity(), fleet.free_port()) as liar:
-            until(lambda: liar.join(fleet.port) or fleet.live(fleet.victim) == 3, 10)
+            until(lambda: liar.join(fleet.port) or fleet.live(fleet.victim) == 3)
             forged = random_id()
             liar.say(NEWS, fleet.port, fleet.node_id, updates=update(
                 "127.0.0.1", fleet.port, forged, int(time.time() * 1000) + 1000))  # fmt: skip
-            until(lambda: fleet.victim("state") == "conflict", 5)
+            until(lambda: fleet.victim("state") == "conflict")
             ids = f"{forged:016x}", f"{fleet.node_id:016x}"
-            until(lambda: all(i in fleet.victim.log.read_text() for i in ids), 5)
+            until(lambda: all(i in fleet.victim.log.read_text() for i in ids))
             key = "after the conflict"
             for worker in fleet.workers:
                 assert worker("lookup", "value", key)["value"].startswith(key)
@@ -276,9 +275,8 @@ with Attacked(Path({folder!r}), PEER_LISTEN="0.0.0.0", PEER_ADVERTISE_ADDR="10.9
         sock.sendto(me.datagram(fleet.node_id, news), ("10.9.8.7", fleet.port))
         news = gossip(NEWS, "10.9.8.7", sock.getsockname()[1], updates=ghost)
         sock.sendto(me.datagram(fleet.node_id, news), ("10.9.8.7", fleet.port))
-        time.sleep(1)
     said = "Refused the loopback address 127.0.0.1:7000 from another host"
-    assert said in fleet.victim.log.read_text()
+    until(lambda: said in fleet.victim.log.read_text())
     print("refused")
 """
 

@@ -36,7 +36,7 @@ class Visitor:
     def wait(self, op, **expected):
         """The next message of this kind that says so."""
         while True:
-            said = json.loads(self.socket.recv(timeout=15))
+            said = json.loads(self.socket.recv(timeout=60))
             if said["op"] == op and expected.items() <= said.items():
                 return said
 
@@ -60,7 +60,7 @@ def chat(spawn, peer_env, ports, tmp_path):
 
 def test_two_workers_have_one_room_and_nothing_is_lost_with_a_worker(chat):
     anna = chat("Anna")
-    bob = until(lambda: next((bob for bob in [chat("Bob")] if bob.worker != anna.worker), None), 30)
+    bob = until(lambda: next((bob for bob in [chat("Bob")] if bob.worker != anna.worker), None))
     while "Bob" not in (there := anna.wait("here")["workers"]).get(bob.worker, []):
         pass
     assert "Anna" in there[anna.worker]
@@ -75,7 +75,7 @@ def test_two_workers_have_one_room_and_nothing_is_lost_with_a_worker(chat):
     bob.tell("kill", worker=anna.worker)
     with pytest.raises(ConnectionClosed):
         while True:
-            anna.socket.recv(timeout=15)
+            anna.socket.recv(timeout=60)
     bob.say("Are you there?")
     assert bob.wait("history", lost=True)["messages"]
     anna.open()

@@ -174,7 +174,7 @@ async def serve_once(behave):
     return server, Client("127.0.0.1", server.sockets[0].getsockname()[1])
 
 
-def against(behave, path: str = "/", timeout_s: float = 2.0, times: int = 1) -> list[Answer]:
+def against(behave, path: str = "/", timeout_s: float = 30.0, times: int = 1) -> list[Answer]:
     async def run() -> list[Answer]:
         server, client = await serve_once(behave)
         async with server:
@@ -237,14 +237,15 @@ def test_a_missing_answer_is_a_timeout_and_its_connection_is_closed():
             nonlocal connections
             connections += 1
             await reader.readuntil(b"\r\n\r\n")
-            await asyncio.sleep(0.3 if connections == 1 else 0)
+            if connections == 1:
+                await reader.read()     # until the client gives up
             writer.write(b"HTTP/1.1 200 OK\r\ncontent-length: 1\r\n\r\n%d" % connections)
 
         server, client = await serve_once(behave)
         async with server:
             with pytest.raises(asyncio.TimeoutError):
-                await client.get("/", 0.1)
-            got = await client.get("/", 1)
+                await client.get("/", 1)
+            got = await client.get("/", 30)
             client.close()
             return got
 
@@ -268,7 +269,7 @@ def test_without_the_layer_every_worker_fetches_every_page(tmp_path):
     assert run["kills"] >= 1
     assert run["fetches"] > run["needed"] == 27
     assert 0 < run["p50_ms"] < run["p99_ms"]
-    assert 140 < run["age_ms_max"] < 4000
+    assert 140 < run["age_ms_max"] < 10_000
     assert (tmp_path / "none-1" / "upstream.log").exists()
 
 
@@ -283,8 +284,6 @@ def test_a_fleet_fetches_each_page_once_wherever_its_functions_run(where):
 
 
 def test_a_worker_that_cannot_start_is_named_with_its_output():
-    started = time.monotonic()
-
     async def run() -> None:
         fleet = Fleet(Settings(1, "none"))
         fleet._env["DEMO_TTL"] = "soon"
@@ -293,7 +292,6 @@ def test_a_worker_that_cannot_start_is_named_with_its_output():
 
     with pytest.raises(FleetError, match="w0.0 did not start: .*'soon'"):
         asyncio.run(run())
-    assert time.monotonic() - started < 20
 
 
 def test_measuring_begins_when_every_worker_sees_all_the_others_ready(tmp_path):

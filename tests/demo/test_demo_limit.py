@@ -14,8 +14,6 @@ from test_demo import get, serving
 from peerage_demo.load.fleet import free_ports
 from ports import Ports
 
-pytestmark = pytest.mark.timeout(120)
-
 
 @pytest.fixture(scope="module")
 def upstream() -> Iterator[str]:
@@ -30,7 +28,7 @@ def fleet(count: int, upstream: str, **env: str) -> Iterator[list[str]]:
     own = {"ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32),
            "PEER_LABEL": "test-" + secrets.token_hex(8), "PEER_PORT": str(ports.base),
            "PEER_LISTEN": "127.0.0.1", "PEER_ADVERTISE_ADDR": "127.0.0.1",
-           "PEER_TIMEOUT": "1", "DEMO_UPSTREAM": upstream}
+           "PEER_TIMEOUT": "2", "DEMO_UPSTREAM": upstream}
     try:
         with contextlib.ExitStack() as stack:
             bases = [stack.enter_context(serving(
@@ -50,13 +48,14 @@ def stats(base: str) -> dict[str, Any]:
     return json.loads(get(f"{base}/stats")[2])
 
 
-def until(condition: Any, seconds: float = 20) -> None:
+def until(condition: Any, seconds: float = 60) -> None:
     end = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < end, "it did not come true"
         time.sleep(0.05)
 
 
+@pytest.mark.alone      # 90 requests must fit into one window
 def test_a_client_has_one_limit_for_all_workers(upstream):
     with fleet(3, upstream, DEMO_LIMIT="30", DEMO_LIMIT_WINDOW="6", DEMO_TTL="60") as bases:
         time.sleep(6 - time.time() % 6 + 0.01)

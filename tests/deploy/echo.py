@@ -7,6 +7,9 @@
 import selectors
 import socket
 import sys
+from concurrent.futures import ThreadPoolExecutor
+
+KINDS = {"udp": socket.SOCK_DGRAM, "tcp": socket.SOCK_STREAM}
 
 
 def serve(ports):
@@ -33,7 +36,7 @@ def serve(ports):
 
 def is_open(kind, address, port):
     with socket.socket(socket.AF_INET, kind) as sock:
-        sock.settimeout(0.4)
+        sock.settimeout(2)
         try:
             sock.connect((address, port))
             if kind == socket.SOCK_DGRAM:
@@ -47,9 +50,11 @@ def main(arguments):
     if arguments[0] != "--probe":
         serve([int(port) for port in arguments])
     address, *ports = arguments[1:]
-    for port in ports:
-        for name, kind in (("udp", socket.SOCK_DGRAM), ("tcp", socket.SOCK_STREAM)):
-            print(name, port, "open" if is_open(kind, address, int(port)) else "closed")
+    probes = [(name, port) for port in ports for name in KINDS]
+    with ThreadPoolExecutor(len(probes)) as threads:
+        found = threads.map(lambda probe: is_open(KINDS[probe[0]], address, int(probe[1])), probes)
+    for probe, answers in zip(probes, found):
+        print(*probe, "open" if answers else "closed")
 
 
 main(sys.argv[1:])

@@ -104,7 +104,7 @@ listen()
     ip netns exec "$SERVER" python3 "$BATS_TEST_DIRNAME/echo.py" "$@" 3>&- >"$BATS_TEST_TMPDIR/echo" &
     disown
     local i
-    for ((i = 0; i < 100; i++)); do
+    for ((i = 0; i < 1200; i++)); do
         ! grep -q ready "$BATS_TEST_TMPDIR/echo" || return 0
         sleep 0.05
     done

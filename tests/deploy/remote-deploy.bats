@@ -254,7 +254,7 @@ END
 @test "a port of another program stops before anything is changed" {
     ip netns exec "${SERVERS[1]}" python3 "$BATS_TEST_DIRNAME/echo.py" 7950 3>&- >/dev/null &
     disown
-    sleep 0.5
+    until ip netns exec "${SERVERS[1]}" ss -Hltn 'sport = 7950' | grep -q .; do sleep 0.1; done
     run deploy "$ONE" "$TWO"
     [ "$status" -eq 1 ]
     [[ ${lines[-1]} == *"$TWO: port 7950 is taken by another program" ]]

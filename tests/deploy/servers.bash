@@ -43,7 +43,7 @@ END
     done
     export SSH_OPTIONS="-F none -i $KEYS/operator -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR"
     for ((number = 1; number <= count; number++)); do
-        for ((i = 0; i < 100; i++)); do
+        for ((i = 0; i < 600; i++)); do
             on_server "$number" true 2>/dev/null && break
             sleep 0.1
         done

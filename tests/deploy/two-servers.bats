@@ -19,8 +19,8 @@ setup()
     operator "$PYTHON" -m peerage_demo.upstream --host 10.77.0.3 --port 8100 3>&- \
         >"$BATS_TEST_TMPDIR/upstream.log" 2>&1 &
     disown
-    # other tests run at the same time: a peer has a second to answer
-    printf '%s\n' DEMO_TTL=4 PEER_TIMEOUT=1 >"$BATS_TEST_TMPDIR/app.env"
+    # other tests run at the same time: a peer has two seconds to answer
+    printf '%s\n' DEMO_TTL=4 PEER_TIMEOUT=2 >"$BATS_TEST_TMPDIR/app.env"
     export REMOTE_PYTHON=$PYTHON DEMO_UPSTREAM=http://10.77.0.3:8100
     export ENABLE_PEERS=true WEB_CONCURRENCY=4 HEALTH_SECONDS=90
     PEER_SECRET=$(openssl rand -hex 32)

@@ -355,7 +355,7 @@ def test_the_doctor_reports_a_clock_that_is_40_seconds_off(pair, far, skew, way)
     found = near(pair, far)
     assert faults(found) == [(PEER, "clock")]
     (said,) = [f["said"] for f in found["findings"] if f["kind"] == "clock"]
-    assert re.search(rf"\b(39|40|41) s {way} this host's", said)
+    assert re.search(rf"\b(3[89]|4[012]) s {way} this host's", said)
 
 
 def test_the_doctor_reports_that_this_host_does_not_allow_the_peer(pair, far):
@@ -388,9 +388,9 @@ def test_a_peer_with_a_round_trip_of_900_ms_is_reported_as_too_slow(pair, far, t
         assert [(m["address"], m["state"]) for m in found["members"]] == [
             ("10.77.0.1:7946", "ready"), (PEER, "apart")]  # fmt: skip
         _, out, _ = peerage("status", env=far.env(0), host=pair.command(0))
-        assert re.search(r"10\.77\.0\.2:7946 .* too slow: a round trip takes 9\d\d ms", out)
+        assert re.search(r"10\.77\.0\.2:7946 .* too slow: a round trip takes (9|1\d)\d\d ms", out)
         assert (PEER, "slow") in faults(near(pair, far))
-        until(lambda: "too slow, a round trip takes" in here.log.read_text(), 10)
+        until(lambda: "too slow, a round trip takes" in here.log.read_text())
     finally:
         here.end()
 

@@ -88,7 +88,7 @@ def test_top_shows_the_fleet_in_a_terminal(fleet, peer_env, command):
         return all(word.encode() in shown for word in (workers[0].address, workers[1].address, "peer_worker.plain"))
 
     try:
-        until(read, 30, "it did not show the fleet")
+        until(read, what="it did not show the fleet")
         os.write(main, b"q")
         ended = time.monotonic() + 20
         while process.poll() is None and time.monotonic() < ended:

@@ -515,16 +515,15 @@ def test_jitter_only_shortens_a_ttl(fleet):
 # -- descriptors -----------------------------------------------------------------------------------
 
 
-@pytest.mark.timeout(300)
 def test_joins_and_leaves_leak_no_descriptor(fleet, worker):
-    """There are a thousand of them, and then five hundred questions at once."""
+    """There are two hundred of them, and then five hundred questions at once."""
     workers = fleet(2)
     watched, other = workers
     rotating = [worker() for _ in range(3)]
     watched("lookup", "value", a_key_of(other, "first"))
     watched("many", "avalue", other("owned", 500, "many"))
     before = watched("descriptors")
-    for answer in [w.ask("come_and_go", 170) for w in rotating]:
+    for answer in [w.ask("come_and_go", 35) for w in rotating]:
         answer.result(250)
     watched("many", "avalue", other("owned", 500, "again"))
     until(lambda: watched("descriptors") <= before + 8, what="descriptors leak")

@@ -62,7 +62,6 @@ def replaced(add_worker, tmp_path):
     return run
 
 
-@pytest.mark.timeout(180)
 def test_every_increment_counts_once_while_nodes_come_and_go(replaced, add_worker):
     calls = 10_000 // (SLOTS * PARTS - 1) + 1
 
@@ -76,7 +75,6 @@ def test_every_increment_counts_once_while_nodes_come_and_go(replaced, add_worke
     assert len(returned) > 10_000
 
 
-@pytest.mark.timeout(180)
 def test_an_add_has_one_winner_while_nodes_come_and_go(replaced):
     """Processes of the same part add the same keys, each beginning with others."""
     keys = 400
@@ -92,7 +90,6 @@ def test_an_add_has_one_winner_while_nodes_come_and_go(replaced):
     assert PARTS * keys - len(errors) <= len(won), "nobody has added a key"
 
 
-@pytest.mark.timeout(60)
 def test_an_add_and_a_delete_have_one_winner(add_worker):
     workers = joined([add_worker() for _ in range(4)])
     keys = [f"key-{i}" for i in range(200)]

@@ -70,14 +70,14 @@ def gunicorn(spawn, peer_env, ports, root, tmp_path):
         loads.touch()
         env = peer_env(
             APPLICATION=f"recycled_app:{application}", WORKER_CLASS=kind,
-            WEB_LISTEN=f"127.0.0.1:{port}", TEST_LOADS=loads, PEER_TIMEOUT="1",
+            WEB_LISTEN=f"127.0.0.1:{port}", TEST_LOADS=loads,
             PYTHONPATH=os.pathsep.join([str(root / "tests/support"), *filter(None, sys.path)]),
             **{"WEB_CONCURRENCY": "3"} | more,
         )  # fmt: skip
         master = spawn([sys.executable, "-m", "gunicorn", "-c", root / "deploy/gunicorn.conf.py"],
                        env=env, cwd=tmp_path)
-        until(lambda: b"Peer layer on" in master.log.read_bytes() or answers(port), 30,
-              "gunicorn did not start")
+        until(lambda: b"Peer layer on" in master.log.read_bytes() or answers(port),
+              what="gunicorn did not start")
         return master, port, loads
 
     return start
@@ -103,19 +103,23 @@ def test_no_request_fails_while_workers_are_replaced(gunicorn, kind, application
     load = Load(port)
     try:
         # While the first workers find each other, two of them may load the same key.
-        time.sleep(4)
+        until(lambda: master.log.read_text().count("Peer layer on") >= 3 and load.answers > 300)
         settled = len(loads.read_text().splitlines())
         # max_requests: each worker is replaced several times
-        until(lambda: load.answers > 1500, 60)
+        until(lambda: load.answers > 1500, 200)
         # a rolling restart: one worker after the other
         for pid in workers_of(master):
+            started = master.log.read_text().count("Peer layer on")
             if pid in workers_of(master):
                 os.kill(pid, signal.SIGTERM)
-            time.sleep(2)
+                until(lambda: master.log.read_text().count("Peer layer on") > started)
+            time.sleep(1.5)
         # more workers, and fewer
         for _ in range(2):
+            started = master.log.read_text().count("Peer layer on")
             os.kill(master.pid, signal.SIGTTIN)
-        time.sleep(3)
+            until(lambda: master.log.read_text().count("Peer layer on") > started)
+        time.sleep(2)
         for _ in range(3):
             os.kill(master.pid, signal.SIGTTOU)
             time.sleep(1)

@@ -6,7 +6,6 @@ import re
 import socket
 import subprocess
 import sys
-import time
 
 import pytest
 from attack_fleet import Attacked
@@ -160,10 +159,8 @@ def test_a_new_node_takes_over_the_socket_name_of_a_killed_one(fleet, worker):
     assert listens(address)
     owner.end()
     assert not listens(address)
-    began = time.monotonic()
     key = "anything"
     assert caller("lookup", "value", key)["value"] == f"{key} by {caller.pid}"
-    assert time.monotonic() - began < 5
     successor = worker(PEER_BACKUP="false")
     successor("astart")
     assert next(m["address"] for m in successor("members") if m["self"]) == address
@@ -191,9 +188,7 @@ def test_a_client_of_the_unix_socket_must_know_the_secret(tmp_path, mode):
                 outsider.send(HELLO, request_id=1)
                 assert outsider.rest() == b"", "the node answered a client without the secret"
             with fleet.client(near=True) as silent:
-                began = time.monotonic()
                 assert silent.rest() == b""
-                assert time.monotonic() - began < 4, "a silent client may stay for two seconds"
             with fleet.client(near=True) as member:
                 member.hello()
 

@@ -3,6 +3,7 @@
 import asyncio
 import os
 import time
+from pathlib import Path
 
 import django
 from django.conf import settings
@@ -50,6 +51,9 @@ def run(request):
     if "TEST_RUNS" in os.environ:
         with open(os.environ["TEST_RUNS"], "a") as file:
             file.write(request.get_full_path() + "\n")
+        # With ?meet=N, all runs but the first wait until N have begun.
+        while 1 < Path(file.name).read_text().count("\n") < int(request.GET.get("meet", 0)):
+            time.sleep(0.02)
     time.sleep(float(request.GET.get("takes", 0)))
     return len(runs)
 

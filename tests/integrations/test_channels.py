@@ -36,12 +36,12 @@ def message(text):
     return {"type": "chat.message", "text": text}
 
 
-async def receive_all(layer, channel, within=0.3):
-    """Everything that comes until it is quiet."""
+async def receive_all(layer, channel, least):
+    """At least so many messages, and all that follow until it is quiet."""
     found = []
     try:
         while True:
-            found.append(await asyncio.wait_for(layer.receive(channel), within))
+            found.append(await asyncio.wait_for(layer.receive(channel), 60 if len(found) < least else 0.3))
     except asyncio.TimeoutError:
         return found
 
@@ -52,7 +52,7 @@ async def receive_all(layer, channel, within=0.3):
 def start_site(spawn, env, port):
     server = spawn([sys.executable, "-m", "uvicorn", "channels_site:app", "--port", port],
                    env=env | {"PYTHONPATH": os.pathsep.join([str(Path(__file__).parent), *filter(None, sys.path)])})  # fmt: skip
-    until(lambda: "Uvicorn running" in server.log.read_text(), 30, "the server does not start")
+    until(lambda: "Uvicorn running" in server.log.read_text(), what="the server does not start")
     return server
 
 
@@ -82,7 +82,7 @@ def test_calls_from_sync_code_leave_no_descriptors():
     send = async_to_sync(layer.group_send)
     send("room", message("the first"))
     before = len(os.listdir("/proc/self/fd"))
-    for _ in range(10_000):
+    for _ in range(2_000):
         send("room", message("hello"))
     assert len(os.listdir("/proc/self/fd")) <= before
 
@@ -108,22 +108,22 @@ def test_a_slow_consumer_is_told_where_messages_are_missing():
         await layer.group_add("room", channel)
         for number in range(5):
             await layer.group_send("room", message(number))
-        await asyncio.sleep(0.1)
-        found = await receive_all(layer, channel)
+        await asyncio.sleep(1)
+        found = await receive_all(layer, channel, 3)
         await layer.group_send("room", message(5))
-        assert found + await receive_all(layer, channel) == [*map(message, range(3)), LOST, message(5)]
+        assert found + await receive_all(layer, channel, 1) == [*map(message, range(3)), LOST, message(5)]
 
     asyncio.run(run())
 
 
 def test_old_messages_expire_and_the_consumer_is_told():
     async def run():
-        layer = PeerageChannelLayer(expiry=0.2, lost=LOST)
+        layer = PeerageChannelLayer(expiry=2, lost=LOST)
         channel = await layer.new_channel()
         await layer.send(channel, message("old"))
-        await asyncio.sleep(0.3)
+        await asyncio.sleep(2.5)
         await layer.send(channel, message("new"))
-        assert await receive_all(layer, channel) == [LOST, message("new")]
+        assert await receive_all(layer, channel, 2) == [LOST, message("new")]
 
     asyncio.run(run())
 
@@ -166,15 +166,15 @@ def test_nothing_stays_of_a_consumer_that_did_not_leave_its_groups():
 
 def test_a_consumer_may_take_longer_than_messages_live():
     async def run():
-        layer = PeerageChannelLayer(expiry=0.2)
+        layer = PeerageChannelLayer(expiry=2)
         channel = await layer.new_channel()
         await layer.group_add("room", channel)
         await layer.send(channel, message("first"))
         await layer.receive(channel)
-        await asyncio.sleep(0.5)            # it works on the message
+        await asyncio.sleep(2.5)            # it works on the message
         await layer.new_channel()
         await layer.group_send("room", message("second"))
-        assert await receive_all(layer, channel) == [message("second")]
+        assert await receive_all(layer, channel, 1) == [message("second")]
 
     asyncio.run(run())
 
@@ -202,14 +202,21 @@ def test_a_message_that_is_too_big_does_not_hold_up_the_next_one(caplog):
 def test_each_message_for_several_workers_goes_to_one():
     async def run():
         workers = [PeerageChannelLayer() for _ in range(3)]
-        reading = [asyncio.create_task(receive_all(worker, "thumbnails", 0.5)) for worker in workers]
-        await asyncio.sleep(0.2)
-        sender = PeerageChannelLayer()
-        for number in range(50):
-            await sender.send("thumbnails", message(number))
-        found = await asyncio.gather(*reading)
-        assert sorted(event["text"] for events in found for event in events) == list(range(50))
-        assert all(found)
+        sender, found, sent = PeerageChannelLayer(), [[] for _ in workers], 0
+
+        async def read(worker, texts):
+            while True:
+                texts.append((await worker.receive("thumbnails"))["text"])
+
+        reading = [asyncio.create_task(read(*pair)) for pair in zip(workers, found)]
+        while sent < 50 or not all(found):
+            await sender.send("thumbnails", message(sent))
+            sent += 1
+            while sum(map(len, found)) < sent:
+                await asyncio.sleep(0.001)
+        await asyncio.sleep(0.3)        # for a second delivery
+        assert sorted(sum(found, [])) == list(range(sent))
+        assert not any(task.done() for task in reading)
 
     asyncio.run(run())
 
@@ -219,13 +226,13 @@ def test_a_channel_of_another_process_can_join_a_group_and_leave_it():
         here, there = PeerageChannelLayer(), PeerageChannelLayer()
         channel = await there.new_channel()
         await here.group_add("room", channel)
-        await asyncio.sleep(0.1)
+        await asyncio.to_thread(until, lambda: there.groups)
         await here.group_send("room", message("hello"))
-        assert await receive_all(there, channel) == [message("hello")]
+        assert await receive_all(there, channel, 1) == [message("hello")]
         await here.group_discard("room", channel)
-        await asyncio.sleep(0.1)
+        await asyncio.to_thread(until, lambda: not there.groups)
         await here.group_send("room", message("anybody?"))
-        assert await receive_all(there, channel) == []
+        assert await receive_all(there, channel, 0) == []
         with pytest.raises(ValueError, match="only the process that made the channel"):
             await here.receive(channel)
 

@@ -9,7 +9,6 @@ import http.client
 import os
 import signal
 import sys
-import time
 import unittest
 from pathlib import Path
 
@@ -334,9 +333,9 @@ def server(spawn, peer_env, ports, root, tmp_path):
         GUNICORN_CMD_ARGS="--threads=32", TEST_RUNS=runs,
         PYTHONPATH=os.pathsep.join([str(Path(__file__).parent), *filter(None, sys.path)]))
     process = spawn([sys.executable, "-m", "gunicorn", "-c", root / "deploy/gunicorn.conf.py"], env=env, cwd=tmp_path)
-    until(lambda: process.log.read_text().count("Peer layer on") == 4, 30, "the site did not start")
+    until(lambda: process.log.read_text().count("Peer layer on") == 4, what="the site did not start")
     site = Server(process, port, runs)
-    until(lambda: all(site.get("/members")[1] == "4" for _ in range(12)), 30, "the workers did not meet")
+    until(lambda: all(site.get("/members")[1] == "4" for _ in range(12)), what="the workers did not meet")
     return site
 
 
@@ -351,11 +350,10 @@ def test_a_hundred_requests_render_a_page_once_for_each_language(server):
 
 def test_a_hundred_private_pages_are_not_shared_and_do_not_wait_for_each_other(server):
     cookies = [server.get(f"/login/user{i}")[2].split(";")[0] for i in range(20)]
-    begun = time.monotonic()
-    answers = server.get_all([("/private?takes=0.2", {"cookie": cookie}) for cookie in cookies * 5])
-    assert time.monotonic() - begun < 5, "they rendered one after the other"
+    path = "/private?takes=0.2&meet=20"
+    answers = server.get_all([(path, {"cookie": cookie}) for cookie in cookies * 5])
     assert [body.split()[0] for _, body, _ in answers] == [f"user{i}" for i in range(20)] * 5
-    assert server.times_run() == {"/private?takes=0.2": 100}
+    assert server.times_run() == {path: 100}
 
 
 @pytest.mark.alone      # after the HUP, a new worker must start within 5 s to take over
@@ -371,14 +369,14 @@ def test_sessions_survive_a_killed_worker_a_reload_and_a_rolling_restart(server)
 
     all_are_in()
     os.kill(int(server.workers()[0]), signal.SIGKILL)
-    until(lambda: begun() == 5, 30)
+    until(lambda: begun() == 5)
     all_are_in()
     for worker in server.workers():
-        os.kill(int(worker), signal.SIGTERM)
         count = begun()
-        until(lambda: begun() > count, 30)      # noqa: B023
+        os.kill(int(worker), signal.SIGTERM)
+        until(lambda: begun() > count)      # noqa: B023
         all_are_in()
     old = server.workers()
     os.kill(server.process.pid, signal.SIGHUP)
-    until(lambda: not set(old) & set(server.workers()), 30)
+    until(lambda: not set(old) & set(server.workers()))
     all_are_in()

@@ -20,11 +20,17 @@ class Site:
         self.master, self.url, self.file = master, url, runs
 
     def ask(self, path):
-        """The process that answered, its answer, and how long it took."""
-        begun = time.monotonic()
-        with urlopen(self.url + path, timeout=20) as answer:
+        """The process that answered, and its answer."""
+        with urlopen(self.url + path, timeout=60) as answer:
             pid, _, text = answer.read().decode().partition(" ")
-        return int(pid), text, time.monotonic() - begun
+        return int(pid), text
+
+    def ask_all(self, path):
+        """The answer of each of the four workers."""
+        answers = {}
+        with ThreadPoolExecutor(8) as threads:
+            until(lambda: answers.update(threads.map(self.ask, [path] * 16)) or len(answers) == 4)
+        return [int(text) for text in answers.values()]
 
     def runs(self):
         return [line.split() for line in self.file.read_text().splitlines()]
@@ -38,29 +44,28 @@ def site(request, spawn, peer_env, ports, root, tmp_path):
     master = spawn(
         [sys.executable, "-m", "gunicorn", "-c", root / "deploy/gunicorn.conf.py", *request.param], cwd=tmp_path,
         env=peer_env(APPLICATION="gevent_app:app", WORKER_CLASS="gevent", WEB_CONCURRENCY="4", WEB_LISTEN=url,
-                     PYTHONPATH=root / "tests/support", TEST_RUNS=runs))  # fmt: skip
-    until(lambda: master.log.read_text().count("Peer layer on") == 4, 30, "gunicorn did not start")
-    time.sleep(1.5)         # until all own their part of the keys
-    return Site(master, f"http://{url}", runs)
+                     PYTHONPATH=root / "tests/support", TEST_RUNS=runs, PEER_LOAD_TIMEOUT=3600))  # fmt: skip
+    until(lambda: master.log.read_text().count("Peer layer on") == 4, what="gunicorn did not start")
+    site = Site(master, f"http://{url}", runs)
+    until(lambda: site.ask_all("/members") == [4] * 4)
+    return site
 
 
 def test_100_requests_wait_for_one_run_and_the_workers_stay_free(site):
     with ThreadPoolExecutor(120) as threads:
         pages = [threads.submit(site.ask, f"/page{i % 2}") for i in range(100)]
-        time.sleep(0.1)
-        pings = [threads.submit(site.ask, "/ping") for _ in range(20)]
-        pages, pings = [p.result() for p in pages], [p.result() for p in pings]
-    assert {text for _, text, _ in pages} == {"the page /page0", "the page /page1"}
-    assert len({pid for pid, _, _ in pages}) == 4
+        until(lambda: sum(site.ask_all("/misses")) >= 100)      # all wait, and every worker still answers
+        assert not any(page.done() for page in pages)
+        site.file.with_suffix(".go").touch()
+    assert {page.result()[1] for page in pages} == {"the page /page0", "the page /page1"}
     assert sorted(path for path, _ in site.runs()) == ["/page0", "/page1"]
-    assert max(took for _, _, took in pings) < 0.4 < max(took for _, _, took in pages) < 2
 
 
 def test_functions_run_at_the_owner_in_greenlets(site):
     with ThreadPoolExecutor(40) as threads:
         pages = list(threads.map(site.ask, [f"/owner{i % 20}" for i in range(100)]))
-        counts = sorted(int(text) for _, text, _ in threads.map(site.ask, ["/count"] * 50))
-    assert collections.Counter(text for _, text, _ in pages) == {f"the page /owner{i}": 5 for i in range(20)}
+        counts = sorted(int(text) for _, text in threads.map(site.ask, ["/count"] * 50))
+    assert collections.Counter(text for _, text in pages) == {f"the page /owner{i}": 5 for i in range(20)}
     assert counts == list(range(counts[0], counts[0] + 50))
     runs = site.runs()
     assert len(runs) == 20 and len({pid for _, pid in runs}) > 1
@@ -72,7 +77,7 @@ def test_functions_run_at_the_owner_in_greenlets(site):
 
 def run(program):
     done = subprocess.run(
-        [sys.executable, "-c", program], env=clean_environment(), text=True, capture_output=True, timeout=30)
+        [sys.executable, "-c", program], env=clean_environment(), text=True, capture_output=True, timeout=90)
     assert done.returncode == 0, done.stderr
     return done.stdout.split()
 
@@ -89,7 +94,7 @@ import asyncio, gevent, time
 def test_a_greenlet_that_is_killed_lets_the_next_one_load():
     assert run(PATCHED_LATE + """
 def load():
-    time.sleep(0.2)
+    gevent.joinall([first, others[0]])
     return "loaded"
 
 def impatient():
@@ -100,7 +105,7 @@ def impatient():
 first = gevent.spawn(impatient)
 gevent.sleep(0)
 others = [gevent.spawn(impatient), *(gevent.spawn(cache.get_or_load, "k", load) for _ in range(3))]
-gevent.joinall([first, *others], timeout=2)
+gevent.joinall([first, *others], timeout=60)
 print(first.value, *(g.value for g in others))
 """) == ["left", "left", "loaded", "loaded", "loaded"]
 
@@ -136,13 +141,13 @@ def test_callbacks_run_on_a_real_thread():
 import threading
 from peerage import testing
 
-with testing.fleet(2) as (one, two):
+with testing.fleet(2, timeout=10) as (one, two):
     threads = set()
     one.on_members(lambda members: threads.add(threading.get_native_id()))
     one.cache("pages").set("home", "hello")
     print(two.cache("pages").get("home"))
     two.close()
-    end = time.monotonic() + 5
+    end = time.monotonic() + 60
     while not threads and time.monotonic() < end:
         pass                    # no greenlet gets a turn
     print(len(threads), threading.get_native_id() in threads)

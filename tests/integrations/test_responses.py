@@ -6,10 +6,11 @@ import secrets
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from environment import clean_environment
+from environment import PATIENT_S, clean_environment
 from ports import Ports
 from workers import until
 
@@ -32,7 +33,7 @@ class Site:
     async def ask(self, *requests):
         """All at once. Each is a path, or a path and headers."""
         limits = httpx.Limits(max_connections=None, max_keepalive_connections=0)
-        async with httpx.AsyncClient(base_url=self.url, limits=limits, timeout=20) as client:
+        async with httpx.AsyncClient(base_url=self.url, limits=limits, timeout=60) as client:
             return await asyncio.gather(*(
                 client.get(path, headers=headers) for path, headers in
                 ((r, {}) if isinstance(r, str) else r for r in requests)))  # fmt: skip
@@ -57,13 +58,14 @@ def server(tmp_path_factory):
     env = clean_environment() | {
         "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_PORT": str(ports.base),
         "PEER_LISTEN": "127.0.0.1", "PEER_ADVERTISE_ADDR": "127.0.0.1", "TEST_RENDERS": str(renders),
+        "PEER_TIMEOUT": str(PATIENT_S), "PEER_LOAD_TIMEOUT": "3600",
         "PYTHONPATH": str(Path(__file__).parents[1] / "support")}  # fmt: skip
     with open(log, "w") as out:
         server = subprocess.Popen(
             [sys.executable, "-m", "uvicorn", "pages_app:app", "--port", str(port), "--workers", "4"],
             env=env, stdout=out, stderr=out)  # fmt: skip
     try:
-        until(lambda: log.read_text().count("Application startup complete") == 4, 40, "the server did not start")
+        until(lambda: log.read_text().count("Application startup complete") == 4, what="the server did not start")
         time.sleep(1.5)     # until all own their part of the keys
         yield Site(f"http://127.0.0.1:{port}", renders)
     finally:
@@ -81,7 +83,9 @@ def site(server):
 def test_a_page_under_100_requests_renders_once(site):
     answers = site.get(*[("/news", {"accept-language": "en"})] * 100)
     assert {(a.status_code, a.text) for a in answers} == {(200, '{"news":"News"}')}
-    assert len({a.headers["x-process"] for a in answers}) > 1
+    processes = {a.headers["x-process"] for a in answers}
+    while len(processes) < 2:
+        processes |= {a.headers["x-process"] for a in site.get(*[("/news", {"accept-language": "en"})] * 20)}
     assert site.renders() == {"/news": 1}
 
 
@@ -114,19 +118,15 @@ def test_a_cookie_that_changes_no_page_may_be_ignored(site):
 
 @pytest.mark.parametrize("path", ["/plain", "/private/0.2", "/stream"])
 def test_a_response_that_may_not_be_stored_frees_all_who_wait(site, path):
-    """One after the other, 20 requests would take at least 4 s."""
+    """After the first one, no run ends before all have begun."""
     for _ in range(2):
-        begun = time.monotonic()
-        assert {a.status_code for a in site.get(*[path] * 20)} == {200}
-        assert time.monotonic() - begun < 3
-    assert site.renders() == {path: 40}
+        assert {a.status_code for a in site.get(*[f"{path}?alone=1&meet=20"] * 20)} == {200}
+        assert site.renders() == {path: 20}
 
 
 def test_those_who_wait_are_free_as_soon_as_the_headers_are_private(site):
-    """Each body takes 1.5 s more."""
-    begun = time.monotonic()
-    site.get(*["/private/0.3?takes=1.5"] * 10)
-    assert time.monotonic() - begun < 3
+    """No body ends before all have begun."""
+    assert [a.text for a in site.get(*["/private/0.3?meet=10"] * 10)] == ["for one visitor"] * 10
 
 
 def test_a_page_that_becomes_public_is_stored_again(site):
@@ -154,18 +154,23 @@ def test_an_etag_is_answered_with_304(site):
 
 
 def test_the_age_tells_browsers_how_old_a_page_is(site):
+    begun = time.monotonic()
     site.get("/file")
     time.sleep(1.1)
-    assert int(site.get("/file")[0].headers["age"]) in (1, 2)
+    assert 1 <= int(site.get("/file")[0].headers["age"]) <= time.monotonic() - begun + 1
 
 
 def test_a_stale_page_is_renewed_by_one_visitor(site):
-    (old,) = site.get("/time")
+    path = "/time?alone=1&meet=3"
+    (old,) = site.get(path)
     time.sleep(1.2)
-    answers = site.get(*["/time"] * 20)
-    others = [a for a in answers if a.text == old.text]
-    assert len(others) >= 15 and all(int(a.headers["age"]) >= 1 for a in others)
-    assert site.renders() == {"/time": 2}
+    with ThreadPoolExecutor(1) as thread:
+        renewing = thread.submit(site.get, path)
+        until(lambda: site.file.read_text().count("/time") == 2)
+        assert all(a.text == old.text and int(a.headers["age"]) >= 1 for a in site.get(*[path] * 20))
+        assert site.renders() == {"/time": 2}
+        site.file.write_text("\n" * 3)      # lets the run end
+        assert renewing.result()[0].text != old.text
 
 
 def test_a_range_and_an_authorization_get_their_own_answer(site):
@@ -178,9 +183,7 @@ def test_a_range_and_an_authorization_get_their_own_answer(site):
 
 
 def test_errors_do_not_queue(site):
-    begun = time.monotonic()
-    assert {a.status_code for a in site.get(*["/fails"] * 20)} == {500}
-    assert time.monotonic() - begun < 2
+    assert {a.status_code for a in site.get(*["/fails?alone=2&meet=20"] * 20)} == {500}
 
 
 def test_a_path_is_invalidated_with_all_its_variants(site):
@@ -252,7 +255,8 @@ def test_a_client_that_leaves_does_not_take_the_page_with_it():
 
     async def main():
         first, *others = [asyncio.create_task(page.ask()) for _ in range(5)]
-        await asyncio.sleep(0.05)
+        while not page.runs:
+            await asyncio.sleep(0)
         first.cancel()
         await asyncio.gather(*others)
 

@@ -35,9 +35,9 @@ def start(spawn, peer_env, ports, request):
         path = os.pathsep.join([str(Path(__file__).parent), *filter(None, sys.path)])
         server = spawn([sys.executable, "-m", *SERVERS[kind], port if kind == "asgi" else f"127.0.0.1:{port}"],
                        env=peer_env(TEST_SERVER=kind, PYTHONPATH=path))  # fmt: skip
-        until(lambda: "running on" in server.log.read_text() or "Booting worker" in server.log.read_text(), 30)
+        until(lambda: "running on" in server.log.read_text() or "Booting worker" in server.log.read_text())
         client = socketio.SimpleClient(reconnection=False)
-        until(lambda: connect(client, port), 30, "no connection")
+        until(lambda: connect(client, port), what="no connection")
         stack.callback(client.client.eio.disconnect, abort=True)
         return server, client
 
@@ -71,7 +71,7 @@ def test_events_reach_the_clients_of_all_workers_or_they_hear_of_the_loss(start,
         one.emit("say", "hello")
         return hears(one, "said", "hello") and hears(two, "said", "hello", seconds=1)
 
-    until(both_hear, 10, "the workers don't hear each other")       # they begin to listen with their first client
+    until(both_hear, what="the workers don't hear each other")       # they begin to listen with their first client
     two.call("join", "kitchen")
     one.call("join", "cellar")
     two.emit("say_in", ("cellar", "who is there?"))

@@ -34,7 +34,7 @@ def ask(port):
 
 
 def first_answer(port):
-    return until(lambda: ask(port), 30, "the server does not answer")
+    return until(lambda: ask(port), what="the server does not answer")
 
 
 @pytest.fixture
@@ -66,7 +66,7 @@ def test_a_worker_of_gunicorn_joins_before_its_first_request_and_leaves_when_it_
 
         until(lambda: len(ask_often()) == 3)
         os.kill(min(ask_often()), signal.SIGTERM)
-        until(lambda: len(ask_often()) == 4, 20, "no new worker answers")
+        until(lambda: len(ask_often()) == 4, what="no new worker answers")
     assert {state for _, state in answers} <= JOINED
     log = master.log.read_text()
     assert " left" in log and " is down" not in log
@@ -75,9 +75,9 @@ def test_a_worker_of_gunicorn_joins_before_its_first_request_and_leaves_when_it_
 def test_the_main_process_of_gunicorn_leaves_if_it_has_used_a_cache(gunicorn):
     master, port = gunicorn("gthread", "warmed()", 2, "--preload")
     first = first_answer(port)
-    until(lambda: master.log.read_text().count(" left") == 2, 20, "it stays")      # as each worker says
+    until(lambda: master.log.read_text().count(" left") == 2, what="it stays")      # as each worker says
     os.kill(first[0], signal.SIGTERM)
-    until(lambda: master.log.read_text().count("Peer layer on") == 4, 20, "no new worker joins")
+    until(lambda: master.log.read_text().count("Peer layer on") == 4, what="no new worker joins")
     assert {first[1], first_answer(port)[1]} <= JOINED
 
 

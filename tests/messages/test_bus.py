@@ -35,7 +35,7 @@ def refuse(reason):
     raise AssertionError(f"lost: {reason}")
 
 
-async def until(condition, seconds=10.0):
+async def until(condition, seconds=60.0):
     end = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < end, "it did not come true"
@@ -97,9 +97,10 @@ def test_a_subscription_lives_on_until_it_is_closed(bus):
 
 def test_closing_cancels_a_callback_that_still_runs(bus):
     async def main():
-        ended = []
+        begun, ended = [], []
 
         async def forever(message):
+            begun.append(message)
             try:
                 await asyncio.sleep(60)
             finally:
@@ -107,7 +108,7 @@ def test_closing_cancels_a_callback_that_still_runs(bus):
 
         async with bus.subscribe("a", forever, lost=refuse):
             bus.publish("a", 1)
-            await asyncio.sleep(0.05)
+            await until(lambda: begun)
         assert ended == [1]
 
     asyncio.run(main())
@@ -156,7 +157,7 @@ def test_a_slow_subscriber_is_told_and_goes_on(bus):
 
         async with bus.subscribe("a", slow, lost=lost.append):
             bus.publish("a", b"first")
-            await asyncio.sleep(0.01)
+            await until(lambda: got)
             for _ in range(FULL):
                 bus.publish("a", bytes(1 << 20))
             bus.publish("a", b"last one")

@@ -21,7 +21,7 @@ def fleet(peer_env, tmp_path):
         made.extend(new)
         for started in [one.ask("astart") for one in new]:
             started.result(30)
-        return joined(new, 30)
+        return joined(new)
 
     yield make
     for one in made:
@@ -29,8 +29,8 @@ def fleet(peer_env, tmp_path):
 
 
 def heard(worker, topic, count):
-    return until(lambda: len(worker("log_of", topic)) >= count and worker("log_of", topic), 20,
-                 f"{count} messages did not come")
+    return until(lambda: len(worker("log_of", topic)) >= count and worker("log_of", topic),
+                 what=f"{count} messages did not come")
 
 
 @pytest.mark.both_ways
@@ -83,9 +83,9 @@ def test_a_frozen_worker_is_told_what_it_has_missed(fleet):
     os.kill(first.pid, signal.SIGSTOP)
     second("publish", "a", 1, 300, 0.02)
     os.kill(first.pid, signal.SIGCONT)
-    until(lambda: any(isinstance(n, dict) for n in first("log_of", "a")), 20, "nothing was told")
+    until(lambda: any(isinstance(n, dict) for n in first("log_of", "a")), what="nothing was told")
     second("publish", "a", 1000, 1)
-    until(lambda: first("log_of", "a")[-1] == 1000, 20)
+    until(lambda: first("log_of", "a")[-1] == 1000)
     log = first("log_of", "a")
     lost = next(i for i, n in enumerate(log) if isinstance(n, dict))
     assert log[:lost] == list(range(lost))      # without a gap up to there
@@ -102,7 +102,7 @@ def test_a_worker_receives_the_messages_of_its_own_rooms_only(fleet):
     before = [worker("stats")["messages_received"] for worker in workers]
     workers[0]("publish_to_many", rooms)
     for i, worker in enumerate(workers):
-        until(lambda w=worker: len(w("counts")) == share, 30, "not every room has its message")
+        until(lambda w=worker: len(w("counts")) == share, what="not every room has its message")
         assert worker("stats")["messages_received"] - before[i] == (share if i else 0)
 
 
@@ -111,19 +111,19 @@ def test_everybody_sees_who_is_there_until_the_connection_or_its_worker_ends(fle
     for i, worker in enumerate(workers):
         worker("come", "a", i)
     for worker in workers:
-        until(lambda w=worker: w("keys", "a") == [0, 1, 2], 10)
+        until(lambda w=worker: w("keys", "a") == [0, 1, 2])
     workers[0]("send_to", "a", 2, "hello")
-    until(lambda: workers[2]("log_of", "mail 2") == ["hello"], 10)
+    until(lambda: workers[2]("log_of", "mail 2") == ["hello"])
     workers[1]("go")
-    until(lambda: workers[0]("keys", "a") == [0, 2], 10)
+    until(lambda: workers[0]("keys", "a") == [0, 2])
     os.kill(workers[2].pid, signal.SIGKILL)
-    until(lambda: workers[0]("keys", "a") == [0], 20)
+    until(lambda: workers[0]("keys", "a") == [0])
 
 
 def test_a_new_worker_learns_of_everybody(fleet):
     first, second = fleet(2)
     first.ask("come", "a", 0, 20_000, "x" * 100).result(60)
-    until(lambda: second("count_keys", "a") == 20_000, 30)
+    until(lambda: second("count_keys", "a") == 20_000)
 
 
 def test_a_script_that_has_started_knows_who_is_there_and_what_was_counted(fleet, peer_env):

@@ -10,7 +10,7 @@ import pytest
 import peerage
 
 
-async def until(condition, seconds=10.0):
+async def until(condition, seconds=60.0):
     end = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < end, "it did not come true"
@@ -78,13 +78,12 @@ def test_a_refused_connection_leaves_nothing(peers):
 
 
 def test_an_id_stays_for_a_while(peers):
-    online = peers.presence("online", linger="300ms")
+    online = peers.presence("online", linger="3s")
     with online.here("a", 1):
         pass
     assert online.keys("a") == [1]
     assert online.holders("a") == []
-    time.sleep(0.4)
-    assert online.keys("a") == []
+    asyncio.run(until(lambda: online.keys("a") == []))
 
 
 def test_changes_are_told(peers):

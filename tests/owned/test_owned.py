@@ -13,7 +13,7 @@ from peerage.owned import placement, work
 from peerage.testing import fleet
 
 
-async def until(condition, seconds=10.0):
+async def until(condition, seconds=60.0):
     end = time.monotonic() + seconds
     while not condition():
         assert time.monotonic() < end, "it did not come true"
@@ -66,7 +66,7 @@ def test_refresh_reaches_all_workers(monkeypatch):
             await until(lambda: asked == [1, 1])
             await users[1]._ready()
             users[0].refresh()
-            await until(lambda: asked == [2, 2], 3)
+            await until(lambda: asked == [2, 2])
 
     with fleet(2) as nodes:
         users = [make(at, peers) for at, peers in enumerate(nodes)]

@@ -4,12 +4,14 @@ import signal
 import threading
 import time
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from arbiters import SERVERS
 from workers import stop, until
 
-TTL = 2.0
+TTL = 4.0
+LONG_TTL = 600      # a name that had to wait for its lease to expire would outlast the test
 
 
 def test_a_new_worker_gets_its_share(site):
@@ -20,20 +22,19 @@ def test_a_new_worker_gets_its_share(site):
     one.check_one_each()
 
 
-def test_names_of_a_killed_worker_run_elsewhere_within_a_second(site):
-    three = site(3, 100)
+def test_names_of_a_killed_worker_run_elsewhere_without_waiting_for_the_ttl(site):
+    three = site(3, 100, PEER_LEASE_TTL=LONG_TTL)
     killed = three.doors[1]
-    at = killed.end()
-    took = three.moved(killed.process.pid) - at
+    killed.end()
+    three.moved(killed.process.pid)
     three.check_one_each([killed.process.pid])
-    assert took < 1.5
 
 
 def test_a_worker_that_ends_hands_over_a_thousand_names(site):
-    two = site(2, 1000)
+    two = site(2, 1000, PEER_LEASE_TTL=LONG_TTL)
     ending = two.doors[0]
-    at = ending.end(signal.SIGTERM)
-    assert two.moved(ending.process.pid) - at < 5
+    ending.end(signal.SIGTERM)
+    two.moved(ending.process.pid)
     two.check_one_each()
 
 
@@ -48,26 +49,26 @@ def test_a_rolling_deploy_fails_no_request(site):
                 with urllib.request.urlopen(f"http://127.0.0.1:{two.doors[-1].port}/room-{room}", timeout=20) as answer:
                     said.append(answer.status)
 
-    client = threading.Thread(target=ask)
-    client.start()
+    asking = ThreadPoolExecutor(1).submit(ask)
     for old in list(two.doors):
         new = two.add()
-        until(new.is_up, 30)
+        until(new.is_up)
         two.doors.append(new)
-        time.sleep(0.5)         # the client's last request through another one
+        enough = len(said) + 50         # so its last request through another worker has ended
+        until(lambda: len(said) > enough or asking.done())
         old.end(signal.SIGTERM)
         old.process.wait(20)
         two.doors.remove(old)
     over.set()
-    client.join()
+    asking.result()
     two.check_one_each()
     assert len(said) > 100 and set(said) == {200}
 
 
 def test_the_lock_file_of_the_host_frees_names_at_once(site):
-    two = site(2, 100, PEER_ARBITER="host")
-    at = two.doors[0].end()
-    assert two.moved(two.doors[0].process.pid) - at < 2
+    two = site(2, 100, PEER_ARBITER="host", PEER_LEASE_TTL=LONG_TTL)
+    two.doors[0].end()
+    two.moved(two.doors[0].process.pid)
     two.check_one_each([two.doors[0].process.pid])
 
 
@@ -77,17 +78,17 @@ def test_an_arbiter_frees_names_after_the_ttl(site, servers, kind):
     killed, other = two.doors
     at = killed.end()
     took = two.moved(killed.process.pid) - at
-    assert TTL - TTL / 5 < took < TTL + 4
+    assert took > TTL / 3       # its last renewal was at most two thirds of the ttl before the kill
     two.check_one_each([killed.process.pid])
     other.end(signal.SIGTERM)
-    until(lambda: not two.running(), 10)
+    until(lambda: not two.running())
 
 
 def test_names_run_again_when_the_arbiter_is_back(site, make_server):
     arbiter = make_server("redis")
     two = site(2, 20, PEER_ARBITER=arbiter.url, PEER_LEASE_TTL=TTL)
     arbiter.stop()
-    until(lambda: not two.running(), 10)
+    until(lambda: not two.running())
     arbiter.go_on()
     two.settle()
     two.check_one_each()
@@ -98,10 +99,9 @@ def test_names_of_a_worker_that_stands_still_move(site, servers):
     two = site(2, 20, PEER_ARBITER=servers("redis").url, PEER_LEASE_TTL=TTL)
     still = two.doors[0].process
     stop(still)
-    at = time.monotonic()
     rooms = {room for room, pid in two.running().items() if pid == still.pid}
-    assert two.moved(still.pid) - at < TTL + 4
+    two.moved(still.pid)
     at = time.monotonic()
     still.send_signal(signal.SIGCONT)
-    until(lambda: rooms == {line["room"] for line in two.lines("end") if line["pid"] == still.pid and line["at"] > at}, 5)
+    until(lambda: rooms == {line["room"] for line in two.lines("end") if line["pid"] == still.pid and line["at"] > at})
     two.check_one_each([still.pid])

@@ -143,7 +143,7 @@ for word do [ "$last" != -o ] || : >"$word"; last=$word; done'
 ended()
 {
     local i
-    for ((i = 0; i < 50; i++)); do
+    for ((i = 0; i < 600; i++)); do
         kill -0 "$1" 2>/dev/null || return 0
         sleep 0.1
     done
@@ -157,7 +157,7 @@ ended()
         set -m
         script "run bash -c 'sleep 300 & echo \$\$ \$! >\"$BATS_TEST_TMPDIR/pids\"; wait'" 3>&- >/dev/null 2>&1 &
         set +m
-        for ((i = 0; i < 50; i++)); do
+        for ((i = 0; i < 600; i++)); do
             [ ! -s "$BATS_TEST_TMPDIR/pids" ] || break
             sleep 0.1
         done

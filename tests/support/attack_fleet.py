@@ -11,7 +11,7 @@ import socket
 import sys
 import time
 from attacker import AEAD, HMAC, PING, Client, Identity, gossip
-from environment import clean_environment
+from environment import PATIENT_S, clean_environment
 from ports import Ports
 from workers import Worker, a_key_of, joined, until
 
@@ -37,7 +37,7 @@ class Attacked:
         for _ in range(count):
             self.add()
         for started in [worker.ask("astart") for worker in self.workers]:
-            started.result(20)
+            started.result(60)
         joined(self.workers)
         self.joined_at = time.monotonic()
         self.victim, self.honest = self.workers[:2]
@@ -54,7 +54,7 @@ class Attacked:
             "PEER_PORT": str(self.reserved.base), "PEER_PORT_RANGE": "16",
             "PEER_LISTEN": "127.0.0.1", "PEER_ADVERTISE_ADDR": "127.0.0.1",
             "PEER_ENCRYPTION": "true" if self.mode == AEAD else "false", "PEER_BACKUP": "false",
-            "TEST_TTL": "600",
+            "TEST_TTL": "600", "PEER_TIMEOUT": str(PATIENT_S),
         }  # fmt: skip
         return {k: v for k, v in (environment | self.changes | changes).items() if v is not None}
 
@@ -113,13 +113,11 @@ class Attacked:
         memory = self.memory_mib(self.victim)
         yield
         until(lambda: all(self.victim("stats")[n] <= before[n] + more for n, more in held.items()),
-              20, "the victim has not released everything")  # fmt: skip
+              what="the victim has not released everything")  # fmt: skip
         self.serves()
-        after = self.victim("stats")
         for name, least in counters.items():
-            assert after[name] - before[name] >= least, (
-                name, least, {n: after[n] - v for n, v in before.items()
-                              if isinstance(v, (int, float)) and after[n] != v})  # fmt: skip
+            until(lambda: self.victim("stats")[name] - before[name] >= least, what=f"{name} grew by less than {least}")
+        after = self.victim("stats")
         assert self.victim("descriptors") <= descriptors + 4
         kept = max(0, after["cache_bytes"] - before["cache_bytes"]) / 2**20
         if not SANITIZED:
@@ -157,18 +155,22 @@ class Datagrams:
     def send(self, data, port=None):
         self.sock.sendto(data, ("127.0.0.1", port or self.fleet.port))
 
-    def answers(self, seconds=0.3):
-        """All datagrams, until none comes for so many seconds."""
-        self.sock.settimeout(seconds)
+    def answers(self, seconds=0.3, least=0):
+        """At least so many datagrams, and all that follow until none comes for so many seconds."""
         got = []
         with contextlib.suppress(TimeoutError):
             while True:
+                self.sock.settimeout(30 if len(got) < least else seconds)
                 got.append(self.sock.recv(4096))
         return got
 
     def answered(self, data, port=None):
         self.send(data, port)
-        return bool(self.answers())
+        return bool(self.answers(least=1))
+
+    def ignored(self, data, port=None):
+        self.send(data, port)
+        return not self.answers()
 
     def __enter__(self):
         return self

@@ -165,7 +165,7 @@ class Link:
             data += more
         return data
 
-    def receive(self, timeout=5.0):
+    def receive(self, timeout=30.0):
         self.sock.settimeout(timeout)
         fixed = self.exactly(80)
         head_bytes, value_bytes = struct.unpack(">HI", fixed[6:12])
@@ -181,7 +181,7 @@ class Link:
             wire = unseal(keys(self.me.secret)["aead"], nonce, head[-16:], wire[:-16], wire[-16:])
         return Frame(fixed, fields, wire)
 
-    def rest(self, timeout=3.0):
+    def rest(self, timeout=8.0):
         """All bytes until the other side closes. None: it does not close."""
         self.sock.settimeout(timeout)
         data = b""
@@ -209,7 +209,7 @@ class Client(Link):
 
     client = True
 
-    def __init__(self, identity, port, source=None, timeout=5.0, challenge=True, near=False):
+    def __init__(self, identity, port, source=None, timeout=30.0, challenge=True, near=False):
         """With `near`, connect to the Unix socket of the node."""
         if near:
             sock = socket.socket(socket.AF_UNIX)

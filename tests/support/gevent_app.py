@@ -6,6 +6,8 @@ import sys
 import threading
 import time
 
+from web_workers import members
+
 import peerage
 
 logging.basicConfig(stream=sys.stderr, level="INFO", format=f"[{os.getpid()}] %(message)s")
@@ -21,7 +23,8 @@ def note(path):
 @cache.cached
 def here(path):
     note(path)
-    time.sleep(0.5)
+    while not os.path.exists(os.environ["TEST_RUNS"] + ".go"):
+        time.sleep(0.01)
     return f"the page {path}"
 
 
@@ -35,8 +38,10 @@ def at_owner(path):
 
 def app(environ, start_response):
     path = environ["PATH_INFO"]
-    if path == "/ping":
-        body = "pong"
+    if path == "/members":
+        body = members()
+    elif path == "/misses":
+        body = peerage.get_peers().stats()["misses"]
     elif path == "/count":
         body = str(cache.incr("count", initial=0))
     else:

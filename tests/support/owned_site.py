@@ -51,7 +51,7 @@ class Site:
         self.env = peer_env(OWNED_LOG=self.log, OWNED_NAMES=names, **env)
         self.doors = [self.add() for _ in range(doors)]
         for door in self.doors:
-            until(door.is_up, 30, "a worker did not start")
+            until(door.is_up, what="a worker did not start")
         self.settle()
 
     def add(self):
@@ -60,7 +60,7 @@ class Site:
     def settle(self):
         """Wait until every worker has its share. The first one may have begun with all rooms."""
         doors = {door.process.pid for door in self.doors}
-        until(lambda: len(now := self.running()) == self.names and {*now.values()} == doors, 30, "rooms are missing")
+        until(lambda: len(now := self.running()) == self.names and {*now.values()} == doors, what="rooms are missing")
         before = None
         while before != (before := self.running()) or len(before) < self.names:
             time.sleep(0.5)
@@ -95,7 +95,7 @@ class Site:
         pids = self.running()
         return next(name for name, pid in pids.items() if pid != door.process.pid)
 
-    def moved(self, pid, seconds=30):
+    def moved(self, pid, seconds=60):
         """Wait until nothing is at that process. Returns when the last room has begun elsewhere."""
         until(lambda: len(now := self.running()) == self.names and pid not in now.values(), seconds, "rooms are missing")
         return max(line["at"] for line in self.lines("begin"))

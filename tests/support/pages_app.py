@@ -4,6 +4,7 @@ TEST_RENDERS, and says in a header which process has answered."""
 import asyncio
 import os
 import time
+from pathlib import Path
 from typing import Annotated
 
 from fastapi import Depends, FastAPI, Header, Request, Response
@@ -29,9 +30,15 @@ async def name_process(request, call_next):
 
 
 async def render(request: Request):
-    with open(os.environ["TEST_RENDERS"], "a") as renders:
+    """With ?meet=N, a run waits until N have begun. The first ?alone=K runs don't wait."""
+    file = Path(os.environ["TEST_RENDERS"])
+    number = file.read_text().count("\n")
+    with file.open("a") as renders:
         renders.write(request.url.path + "\n")
-    await asyncio.sleep(float(request.query_params.get("takes", 0.3)))
+    asked = request.query_params
+    while number >= int(asked.get("alone", 0)) and file.read_text().count("\n") < int(asked.get("meet", 0)):
+        await asyncio.sleep(0.02)
+    await asyncio.sleep(float(asked.get("takes", 0.3)))
 
 
 slow = [Depends(render)]
