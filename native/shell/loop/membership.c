@@ -35,12 +35,12 @@ static void say_alone(struct loop *loop)
                at ? why : "nothing");
 }
 
-static bool is_observer(struct loop *loop, const struct addr *a)
+static bool has_flag(struct loop *loop, const struct addr *a, enum swim_flags flag)
 {
     const struct swim *swim = node_swim(loop->peerage->node);
     const struct member *m = swim ? swim_find(swim, a) : NULL;
 
-    return m && m->flags & SWIM_OBSERVER;
+    return m && m->flags & flag;
 }
 
 static void log_effect(struct loop *loop, const struct swim_effect *e)
@@ -60,9 +60,13 @@ static void log_effect(struct loop *loop, const struct swim_effect *e)
     unsigned long long value = (unsigned long long)e->value;
     unsigned long long other = (unsigned long long)e->other_id;
 
-    if (changes[e->log] && is_observer(loop, &e->addr))
+    if (changes[e->log] && has_flag(loop, &e->addr, SWIM_OBSERVER))
         return;                 /* the command line tool comes and goes */
     addr_format(&e->addr, a);
+    if (changes[e->log] && has_flag(loop, &e->addr, SWIM_GUEST)) {
+        notice_log(n, LOG_DEBUG, "%s %s (a guest)", a, changes[e->log]);
+        return;
+    }
     switch ((enum swim_log)e->log) {
     case SWIM_LOG_JOINED:
     case SWIM_LOG_REPLACED:

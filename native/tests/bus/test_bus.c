@@ -313,6 +313,47 @@ static void nodes_that_end_at_once_cost_nobody_a_message(void **state)
     bus_free(d.bus);
 }
 
+/* Is the subscriber told of a loss, when a guest dies at `end_ms`? */
+static bool is_guest_missed(bool publishes, uint64_t end_ms)
+{
+    const struct bus_member self = {.node_id = 1}, member = {.node_id = 2, .guest = true};
+    struct bus *guest = bus_new(&(struct bus_config){.seed = 2});
+    struct desk d = {.bus = bus_new(&(struct bus_config){.seed = 1})};
+
+    receiver_init(&d.receiver);
+    bus_joined(d.bus, 1);
+    assert_int_equal(bus_subscribe(d.bus, &d.receiver, span_text("a"), &d, 1, &d.in), 0);
+    assert_int_equal(next(&d)->kind, RECORD_READY);
+    bus_set_members(d.bus, &self.addr, &member, 1, 1);
+    bus_opened(d.bus, &member, guest, 1);
+    bus_opened(guest, &self, d.bus, 1);
+    bus_joined(guest, 1);
+    if (publishes)
+        assert_int_equal(bus_publish(guest, span_text("a"), 0, span_text("hello"), 1), 0);
+    for (int round = 0; !bus_flush(guest); round++) {
+        assert_true(round < 3);
+        carry(guest, 2, d.bus, 1);
+        carry(d.bus, 1, guest, 2);
+    }
+    if (publishes)
+        assert_int_equal(next(&d)->kind, RECORD_EVENT);
+    bus_closed(d.bus, 2, guest, end_ms);
+    bus_set_members(d.bus, &self.addr, NULL, 0, end_ms);
+    bus_tick(d.bus, end_ms + 10000);
+    bool is_missed = next(&d) != NULL;
+    bus_free(guest);
+    bus_free(d.bus);
+    return is_missed;
+}
+
+static void a_dead_guest_is_a_loss_only_if_it_published_and_was_silent(void **state)
+{
+    (void)state;
+    assert_false(is_guest_missed(false, 9000));
+    assert_false(is_guest_missed(true, 100));
+    assert_true(is_guest_missed(true, 9000));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -327,6 +368,7 @@ int main(void)
         cmocka_unit_test(closing_tells_every_subscription),
         cmocka_unit_test(news_of_a_place_reach_only_those_who_asked_for_them),
         cmocka_unit_test(messages_to_slow_connections_have_a_limit_in_all),
+        cmocka_unit_test(a_dead_guest_is_a_loss_only_if_it_published_and_was_silent),
         cmocka_unit_test(kept_messages_go_in_order),
         cmocka_unit_test(nodes_that_end_at_once_cost_nobody_a_message),
     };

@@ -180,6 +180,7 @@ class Owned:
     def refresh(self) -> None:
         """Call this when the names have changed: all workers then ask for them at once, and not only after five seconds."""
         self._node.native.publish(self._place, None)
+        self._node.flush_messages()
 
     # -- asking ----------------------------------------------------------------------------------------
 

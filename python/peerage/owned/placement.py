@@ -183,6 +183,13 @@ class Placement:
     def _share(self) -> None:
         others, taken = self.board.snapshot()
         workers = {self._address: self._since_ms} | others      # this one comes first
+        guests = {member.address for member in self._node.native.members() if member.guest}
+        workers = {address: since_ms for address, since_ms in workers.items() if address not in guests} or workers
+        if self._address not in workers:        # a guest has names only while no worker can take them
+            self._stop_asking(self._asked())
+            for name in list(self.works):
+                self._stop(name, MOVE_S)
+            return
         if self.loop.time() >= self._asks_from:
             self._claim_free(list(workers), taken)
         self._give_up(workers)
