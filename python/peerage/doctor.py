@@ -23,6 +23,7 @@ import logging.handlers
 import os
 import socket
 import time
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
@@ -31,7 +32,7 @@ from . import _native, settings
 from ._config import environment
 from ._native import Error, SettingError
 from .health import REDIS
-from .peers import Peers
+from .peers import Member, Peers
 
 UNREACHED, SHUT, MUTE, FOREIGN, OTHER_LABEL, OTHER_MODE, REFUSED, PROVEN = range(8)
 PROBE_MS = 4000         # enough for four round trips
@@ -39,6 +40,7 @@ SLOW_S = 2 / 3          # longest round trip with which nodes can join: they nee
 JOIN_S = 4.0
 SKEW_NEAR_S = 10        # a clock that is so far off is reported, although 30 s are allowed
 REFUSAL_S = 0.5         # in this time a host answers that a UDP port is closed
+UNEVEN = 3              # times as many workers on one host as on all others
 THREADS = 32
 log = logging.getLogger("peerage")
 
@@ -162,6 +164,16 @@ def proves(stats: Mapping[str, int]) -> bool:
     return stats["joins_challenged"] > 0 and stats["connections_accepted"] > 0
 
 
+def uneven_hosts(members: Iterable[Member]) -> str | None:
+    """Backups are on another host than their owners, so a few workers may have to back up many."""
+    hosts = Counter(m.zone or split_address(m.address)[0] for m in members if not (m.guest or m.observer))
+    most = max(hosts.values(), default=0)
+    rest = hosts.total() - most
+    if not rest or most < UNEVEN * rest:
+        return None
+    return f"one host or zone has {most} workers, and all their backups must fit into the other {rest}"
+
+
 class Doctor:
     """Adds to `findings`, and calls `tell` with each finding at once."""
 
@@ -170,6 +182,7 @@ class Doctor:
         self.tell = tell
         self.findings: list[Finding] = []
         self.met: set[int] = set()      # ids of the nodes that were examined
+        self.members: list[Member] = []
         self.given: dict[str, Any] = {}
         self.port, self.count, self.own_port = 7946, 16, 7946
 
@@ -195,6 +208,9 @@ class Doctor:
         if not self.met and not self.faults:
             self.find("fault", "peers", "nobody", "no worker answers",
                       "Start a worker, or set PEERS to an address where one runs")
+        if said := uneven_hosts(self.members):
+            self.find("note", "peers", "uneven", said,
+                      "Run about as many workers on each host, or raise PEER_CACHE_BYTES on the smaller ones")
         if settings.show(self.given.get("redis_url")):
             self._redis()
 
@@ -441,6 +457,7 @@ class Doctor:
                 me = next((m.node_id for m in peers.members() if m.self), None)   # None: not yet known
                 joined = me is not None and self._has(address, me) and proves(stats)
                 if joined or time.monotonic() > until:
+                    self.members = max(self.members, peers.members(), key=len)
                     return joined, stats, peers.address
                 time.sleep(0.1)
         finally:
