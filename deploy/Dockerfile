@@ -42,6 +42,8 @@ ENV PATH=/app/bin:$PATH \
     PYTHONDONTWRITEBYTECODE=1 \
     APPLICATION=peerage_demo.app:app \
     HEALTH_PATH=/readyz
+# For PEER_STATE_DIR. A new volume at this path takes over its owner.
+RUN install -d -o 10001 -g 10001 -m 700 /var/lib/peerage
 # A user id without a name and without any rights on the host.
 USER 10001:10001
 EXPOSE 8000 7946-7961/tcp 7946-7961/udp

@@ -21,6 +21,8 @@ services:
     read_only: true
     tmpfs:
       - /tmp
+    volumes:
+      - state:/var/lib/peerage
     cap_drop:
       - ALL
     security_opt:
@@ -38,6 +40,7 @@ services:
       ENABLE_PEERS: "${ENABLE_PEERS:-false}"
       PEER_PORT: "${PEER_PORT:-7946}"
       PEER_PORT_RANGE: "${PEER_PORT_RANGE:-5}"
+      PEER_STATE_DIR: "${PEER_STATE_DIR-/var/lib/peerage}"
       WEB_CONCURRENCY: "${WEB_CONCURRENCY:-4}"
       APPLICATION: "${APPLICATION:-peerage_demo.app:app}"
       DEMO_UPSTREAM: "${DEMO_UPSTREAM:-http://upstream:8100}"
@@ -61,6 +64,10 @@ services:
       - no-new-privileges:true
     healthcheck:
       disable: true
+
+# The cache outlives the container here (docs/RESTARTS.md).
+volumes:
+  state: {}
 
 networks:
   default:
