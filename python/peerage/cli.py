@@ -5,6 +5,8 @@
     peerage top                  watch the workers, functions and caches
     peerage explain KEY          say where a key is, and which worker would answer
     peerage delete KEY           delete a key on all workers
+    peerage keys CACHE [PATTERN]            list the keys that match
+    peerage delete-pattern CACHE PATTERN    delete them on all workers
     peerage owner CHANNEL        print the owner and the backup of a channel
     peerage doctor               find out why nodes do not find each other, and how to mend it
 
@@ -32,6 +34,7 @@ from typing import Any
 
 from . import _native, explain as explaining, settings
 from ._config import env_file
+from ._listing import commands as patterns
 from ._native import Error, SettingError
 from .doctor import (
     PROVEN, SLOW_S, THREADS, Doctor, Finding, Seen, join_address, probe, round_trip, span, split_address,
@@ -294,6 +297,19 @@ def delete(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     return NOT_WELL if report.unreached else WELL
 
 
+def by_pattern(options: argparse.Namespace, env: Mapping[str, str]) -> int:
+    peers = join_fleet(env)
+    try:
+        if not others(peers):
+            return nobody(options.json)
+        (patterns.list_keys if options.command == "keys" else patterns.delete_keys)(peers, options)
+    except ValueError as error:     # no cache can have this name
+        raise Wrong(str(error)) from None
+    finally:
+        peers.close(0)
+    return WELL
+
+
 def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     try:
         from .top import Top
@@ -374,11 +390,15 @@ def parser() -> argparse.ArgumentParser:
         ("top", top, asking, "watch the workers, functions and caches; q ends it"),
         ("explain", explain, asking, "say where a key is, and which worker would answer"),
         ("delete", delete, asking, "delete a key on all workers"),
+        ("keys", by_pattern, asking, "list the keys of a cache that match a pattern"),
+        ("delete-pattern", by_pattern, asking, "delete the keys of a cache that match a pattern, on all workers"),
         ("owner", owner, asking, "print the owner and the backup of a channel"),
         ("doctor", doctor, asking, "find out why nodes do not find each other, and how to mend it"),
     ):
         command = commands.add_parser(name, parents=[parent], help=text, description=text)
         command.set_defaults(run=run)
+        if run is by_pattern:
+            patterns.add_arguments(command, needs_pattern=name != "keys")
         if name == "owner":
             command.add_argument("channel", metavar="CHANNEL", help="the channel, as given to the cache")
         if name in ("explain", "delete"):

@@ -13,6 +13,8 @@ import pytest
 from environment import clean_environment
 from workers import until
 
+import peerage
+
 PEERAGE = [sys.executable, "-m", "peerage"]
 
 
@@ -102,3 +104,12 @@ def test_top_shows_the_fleet_in_a_terminal(fleet, peer_env, command):
         process.kill()
         process.wait()
         os.close(main)
+
+
+def test_list_and_delete_keys_by_pattern(peer_env, command):
+    with peerage.Peers.from_env(peer_env()) as peers:
+        cache = peers.cache("sessions", copies=False)
+        cache.set_many({"user:1": 1, "user:\x1b\n": 2, "kept": 3})
+        assert sorted(command("keys", "sessions", "user:*").splitlines()) == ["user:1", "user:\\x1b\\n"]
+        assert json.loads(command("delete-pattern", "sessions", "user:*", "--json")) == {"deleted": 2}
+        assert cache.keys() == ["kept"]
