@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from peerage.leases.postgresql import make_tables, open_connection
+from peerage.leases._postgres_server import PostgresServer, make_tables
 from postgres import Postgres  # tests/support
 from redis_server import RedisServer
 
@@ -109,7 +109,7 @@ class PostgreSQL(Engine):
     def __init__(self, port: int) -> None:
         self.clock = Clock()
         self.server = Postgres(port, env=self.clock.env)
-        with open_connection(self.server.url, DOWN_S) as connection:
+        with PostgresServer(self.server.url).connect(DOWN_S) as connection:
             make_tables(connection)     # `empty` may come before the first worker
         self.data = Path(self.server.folder) / "data"
         self.older = Path(self.server.folder) / "older"

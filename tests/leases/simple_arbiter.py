@@ -18,6 +18,7 @@ class State:
     beats: dict = field(default_factory=dict)       # session -> number
     claims: dict = field(default_factory=dict)      # name -> (session, epoch)
     notes: dict = field(default_factory=dict)
+    sightings: dict = field(default_factory=dict)   # subject -> clock -> text
 
 
 class SimpleArbiter:
@@ -36,6 +37,7 @@ class SimpleArbiter:
             state.run, state.opening = self.run, f"{me}-{round.beat.number}"
         elif round.opened == state.opening:
             state.opening = ""
+            state.sightings.pop("", None)
         state.epoch = max(state.epoch, round.known_epoch)
         if me in state.beats:
             if round.beat.number <= state.beats[me]:
@@ -45,6 +47,7 @@ class SimpleArbiter:
         for name, (epoch, text) in round.notes.items():
             if state.claims.get(name, NOBODY)[1] == epoch:
                 state.notes[name] = text
+        state.notes |= round.records
         for name, epoch in round.released.items():
             if state.claims.get(name, NOBODY)[1] == epoch:
                 self.free(name)
@@ -60,9 +63,15 @@ class SimpleArbiter:
             elif not state.opening:
                 granted[name] = self.grant(name, round)
         mine = {name: epoch for name, (session, epoch) in state.claims.items() if session == me}
-        asked = [*round.wanted, *round.notes]
-        notes = {name: state.notes[name] for name in asked if name in state.notes}
-        return Reply(granted, mine if round.whole else {}, holders, notes, state.epoch, state.opening)
+        notes = {name: state.notes[name] for name in round.about() if name in state.notes}
+        sightings = self.exchange(round, {beat.session for beat in holders.values()} | ({""} if state.opening else set()))
+        return Reply(granted, mine if round.whole else {}, holders, notes, state.epoch, state.opening, sightings)
+
+    def exchange(self, round, subjects):
+        kept = self.state.sightings
+        for subject in subjects & round.sightings.keys():
+            kept.setdefault(subject, {})[round.clock] = round.sightings[subject]
+        return {subject: kept[subject][round.clock] for subject in subjects if round.clock in kept.get(subject, ())}
 
     def grant(self, name, round):
         state, me = self.state, round.beat.session
@@ -76,3 +85,4 @@ class SimpleArbiter:
         session, _ = self.state.claims.pop(name, NOBODY)
         if session not in {holder for holder, _ in self.state.claims.values()}:
             self.state.beats.pop(session, None)
+            self.state.sightings.pop(session, None)

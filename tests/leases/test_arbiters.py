@@ -42,7 +42,9 @@ class Asker:
             some.randrange(10**12, 10**12 + 10**6), self.opening if some.random() < 0.5 else "",
             {name: (epoch, f"note {number}") for name, epoch in mine.items() if some.random() < 0.3},
             {name: epoch + some.choice([0, 0, 0, 1]) for name, epoch in mine.items() if some.random() < 0.3},
-            {name: some.choice([None, self.seen.get(name)]) for name in names if some.random() < 0.5})
+            {name: some.choice([None, self.seen.get(name)]) for name in names if some.random() < 0.5},
+            some.choice("xy"), {subject: f"seen {number}" for subject in ("", *"abc") if some.random() < 0.3},
+            {name: f"record {number}" for name in "rs" if some.random() < 0.1}, tuple(some.sample("rst", 1)))
 
     def hear(self, round, reply):
         self.opening, self.epoch = reply.opening, max(self.epoch, reply.epoch)

@@ -3,6 +3,7 @@ processes that stand still, machines that sleep, clocks that run unevenly, and a
 emptied, or returns in an older state.
 
 No two nodes may ever hold the same lease. Each rule is also taken out, and then the simulation must find two.
+When the faults end, each lease must get a holder again, however briefly the nodes wait or live.
 PEERAGE_TEST_SEEDS sets the number of runs.
 """
 
@@ -22,14 +23,17 @@ TTL = 15.0
 PACE = Pace.of(TTL)._replace(poll=2.0)
 NAMES = ("leader", "migrate")
 LENGTH = 240.0
+HABITS = ["waits", "gives up", "exits"]     # what a node does when it is refused
+AGAIN_S = 4.0                               # until it asks again, or the next process does
 STOPS_WITHIN = 0.25 * TTL       # how long work goes on after its lease has ended: less than a third of the ttl
 
 
 class Node:
     def __init__(self, world):
         self.world, self.random = world, world.random
-        self.session = world.session(PACE)
-        self.rate = self.random.uniform(0.99, 1.01)
+        self.machine, self.rate, self.booted = self.random.choice(world.machines)
+        self.session = world.session(PACE, self.machine)
+        self.habit = world.habit or self.random.choice(["waits", *HABITS])
         self.wall_ahead = self.random.uniform(-1, 1)
         self.frozen_until, self.slept = 0.0, 0.0
         self.waiting = None         # the round that has no answer yet
@@ -38,7 +42,7 @@ class Node:
             self.session.want(name)
 
     def clock(self):
-        return (self.world.now - (self.slept if self.world.clock_sleeps else 0)) * self.rate
+        return (self.world.now - (self.slept if self.world.clock_sleeps else 0)) * self.rate + self.booted
 
     def act(self):
         """All that a process does when it gets processor time."""
@@ -73,6 +77,21 @@ class Node:
         for name, epoch in news.granted.items():
             self.working[name] = [epoch, self.world.now + STOPS_WITHIN]
             self.world.granted(name, epoch)
+        if round.wanted and not self.session.follows_up and self.habit != "waits":
+            for name in NAMES:
+                self.session.unwant(name)
+            self.world.at(self.world.now + AGAIN_S, self.ask_again, self)
+
+    def ask_again(self):
+        if self.habit == "exits" and not self.session.claims and not self.session.has_changes():
+            self.restart()
+        for name in NAMES:
+            if name not in self.session.claims:
+                self.session.want(name)
+
+    def restart(self):
+        """A new process, which knows nothing."""
+        self.session, self.waiting, self.working = self.world.session(PACE, self.machine), None, {}
 
     def lose(self, names):
         for name in names:                  # the work ends a little later, in World.check
@@ -88,11 +107,13 @@ class Node:
 class World:
     """One run. It ends with an AssertionError if two nodes work on the same name."""
 
-    def __init__(self, seed, session=Session, arbiter=SimpleArbiter, clock_sleeps=False):
+    def __init__(self, seed, session=Session, arbiter=SimpleArbiter, clock_sleeps=False, habit=None):
         self.random, self.session, self.clock_sleeps = random.Random(seed), session, clock_sleeps
         self.now, self.events, self.order = 0.0, [], itertools.count()
         self.arbiter, self.is_up, self.saved = arbiter(), True, State()
         self.epochs, self.grants = {}, 0
+        self.habit, self.is_calm = habit, False
+        self.machines = [(name, self.random.uniform(0.99, 1.01), self.random.uniform(0, 100)) for name in "xyz"]
         self.nodes = [Node(self) for _ in range(4)]
 
     def at(self, time, call, node=None):
@@ -100,7 +121,7 @@ class World:
 
     def send(self, call, node=None):
         """Most messages are quick, some late, some lost."""
-        kind = self.random.random()
+        kind = 0 if self.is_calm else self.random.random()
         if kind < 0.95:
             self.at(self.now + (self.random.uniform(0, 0.1) if kind < 0.8 else self.random.uniform(0, TTL)), call, node)
 
@@ -120,6 +141,21 @@ class World:
             self.at(i / 2, self.check)
         for time in range(10, int(LENGTH), 10):
             self.at(float(time), self.fault)
+        return self.play()
+
+    def recover(self, within):
+        """The faults end, and all processes are killed and replaced. Returns the names that are then granted in time."""
+        self.is_up = self.is_calm = True
+        for node in self.nodes:
+            node.restart()
+            node.ask_again()
+        before = dict(self.epochs)
+        for i in range(int(within * 2)):
+            self.at(self.now + i / 2, self.check)
+        self.play()
+        return {name for name in NAMES if self.epochs.get(name) != before.get(name)}
+
+    def play(self):
         while self.events:
             time, _, call, node = heapq.heappop(self.events)
             if node is not None and time < node.frozen_until:
@@ -159,6 +195,18 @@ class World:
 def test_no_two_nodes_hold_a_lease():
     grants = [World(seed).run() for seed in range(SEEDS)]
     assert sum(grants) > 8 * SEEDS
+
+
+def recovers(seed, **change):
+    world = World(seed, **change)
+    world.run()
+    world.now = max(world.now, *(node.frozen_until for node in world.nodes))
+    return world.recover(TTL + AGAIN_S + 4) == set(NAMES)
+
+
+@pytest.mark.parametrize("habit", HABITS)
+def test_each_lease_is_granted_again_when_the_faults_end(habit):
+    assert [seed for seed in range(SEEDS // 5) if not recovers(seed, habit=habit)] == []
 
 
 def turn(session, arbiter, now, wall_ms=0):
@@ -256,8 +304,8 @@ class CountsFromAnswer(Session):
 
 
 class WorksForWholeTtl(Session):
-    def __init__(self, pace):
-        super().__init__(pace._replace(work=pace.silent))
+    def __init__(self, pace, clock):
+        super().__init__(pace._replace(work=pace.silent), clock)
 
 
 class BelievesLateAnswers(Session):
@@ -273,8 +321,13 @@ class IgnoresTheList(Session):
 
 
 class TakesEarly(Session):
-    def __init__(self, pace):
-        super().__init__(pace._replace(silent=pace.silent / 2))
+    def __init__(self, pace, clock):
+        super().__init__(pace._replace(silent=pace.silent / 2), clock)
+
+
+class TrustsAnyClock(Session):
+    def __init__(self, pace, clock):
+        super().__init__(pace, "the same")
 
 
 class CountsEpochsFromOne(Session):
@@ -301,9 +354,25 @@ class GrantsAtOnceAfterItsStart(SimpleArbiter):
     {"session": CountsFromAnswer}, {"session": WorksForWholeTtl}, {"session": BelievesLateAnswers},
     {"session": IgnoresTheList}, {"session": TakesEarly}, {"session": CountsEpochsFromOne},
     {"arbiter": TakesWithoutComparing}, {"arbiter": GrantsAtOnceAfterItsStart},
-    {"clock_sleeps": True},
+    {"session": TrustsAnyClock}, {"clock_sleeps": True},
 ], ids=lambda change: getattr(next(iter(change.values())), "__name__", "ClockSleeps"))  # fmt: skip
 def test_without_one_rule_two_nodes_hold_a_lease(change):
     with pytest.raises(AssertionError, match="work on|old epoch"):
         for seed in range(20_000):
             World(seed, **change).run()
+
+
+class SharesNothing(Session):
+    def __init__(self, pace, clock):
+        super().__init__(pace)
+
+
+class ForgetsWhenItGivesUp(SharesNothing):
+    def unwant(self, name):
+        super().unwant(name)
+        self._sightings = type(self._sightings)("")
+
+
+@pytest.mark.parametrize("session, habit", [(ForgetsWhenItGivesUp, "gives up"), (SharesNothing, "exits")])
+def test_without_sightings_a_lease_stays_vacant(session, habit):
+    assert not all(recovers(seed, session=session, habit=habit) for seed in range(20))

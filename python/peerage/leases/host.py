@@ -23,15 +23,21 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from ..greenlets import real_lock
+from ._host_notes import HostNotes
 from .arbiter import AwayError, RefusedError
 from .clock import boot_time
 from .rules import Pace, Reply, Round
 
-FOLDER = Path(f"/tmp/peerage-{os.geteuid()}")       # that of the Unix sockets, which only its user can enter
+FOLDER: Path | None = None      # in place of the user's, for tests that delete it
 SETTLES_S = 1.5
 REMOTE_S = 5.0              # a member that has just ended may still be listed for a moment
 HEAD = struct.Struct("<dQ")     # when the file was made, by boot_time(), and the last epoch
 OFFSETS = 1 << 62
+
+
+def lock_folder() -> Path:
+    """That of the Unix sockets, which only its user can enter. A server may become another user after the import."""
+    return FOLDER or Path(f"/tmp/peerage-{os.geteuid()}")
 
 
 class HostArbiter:
@@ -40,9 +46,9 @@ class HostArbiter:
 
     pace = Pace(renew=0.5, work=math.inf, silent=math.inf, poll=0.1)
 
-    def __init__(self, fleets: list[str], find_remote: Callable[[], str | None]) -> None:
+    def __init__(self, fleets: list[str], find_remote: Callable[[], str | None], state_dir: str | None = None) -> None:
         self._fleets, self._find_remote = sorted(fleets), find_remote
-        self._folder = FOLDER
+        self._folder, self._notes = lock_folder(), HostNotes(state_dir)
         self._file: _LockFile | None = None
         self._claims: dict[str, int] = {}
         self._remote: str | None = None
@@ -50,6 +56,7 @@ class HostArbiter:
 
     def ask(self, round: Round) -> Reply:
         self._refuse_remote_members()
+        self._folder = lock_folder()
         try:
             with _lock:
                 return self._answer(round, _file_in(self._folder))
@@ -73,7 +80,9 @@ class HostArbiter:
             self._file, self._claims = file, {}
         for name, (epoch, text) in round.notes.items():
             if self._claims.get(name) == epoch:
-                self._write_note(name, text)
+                self._notes.write(self._folder, self._offsets(name), text)
+        for name, text in round.records.items():
+            self._notes.write(self._folder, self._offsets(name), text)
         for name, epoch in round.released.items():
             if self._claims.get(name) == epoch:
                 file.free(self._offsets(name))
@@ -82,7 +91,7 @@ class HostArbiter:
         for name in round.wanted if self._remote is None and file.is_settled() else ():
             if name in self._claims or file.take(self._offsets(name)):
                 granted[name] = self._claims[name] = file.next_epoch(round.wall_ms)
-        notes = {name: self._read_note(name) for name in (*round.wanted, *round.notes)}
+        notes = {name: self._notes.read(self._folder, self._offsets(name)) for name in round.about()}
         return Reply(granted, dict(self._claims), {}, {n: t for n, t in notes.items() if t is not None}, 0, "")
 
     def interrupt(self) -> None:
@@ -97,20 +106,6 @@ class HostArbiter:
 
     def _offsets(self, name: str) -> list[int]:
         return [HEAD.size + _hash(fleet, name) % OFFSETS for fleet in self._fleets]
-
-    # -- notes: small files, which only the holder writes ------------------------------------------
-
-    def _write_note(self, name: str, text: str) -> None:
-        for offset in self._offsets(name):
-            new = self._folder / f"note-{offset:x}~"
-            new.write_text(text, "utf-8")
-            new.replace(self._folder / f"note-{offset:x}")
-
-    def _read_note(self, name: str) -> str | None:
-        for offset in self._offsets(name):
-            with contextlib.suppress(FileNotFoundError):
-                return (self._folder / f"note-{offset:x}").read_text("utf-8")
-        return None
 
 
 def _hash(fleet: str, name: str) -> int:

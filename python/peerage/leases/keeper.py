@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from .. import _native, greenlets
 from .arbiter import Arbiter, RefusedError
-from .clock import boot_time
+from .clock import boot_time, clock_name
 from .rules import Reply, Round, Session
 
 log = logging.getLogger("peerage")
@@ -48,7 +48,8 @@ class Keeper:
 
     def __init__(self, arbiter: Arbiter, name: str) -> None:
         self.arbiter, self._name, self._pid = arbiter, name, os.getpid()
-        self._session = Session(arbiter.pace)
+        self._session = Session(arbiter.pace, clock_name())
+        self.records: dict[str, str | None] = {}        # the answers to `read`
         self._lock, self._wakeup, self._watch = greenlets.real_lock(), greenlets.Wakeup(), greenlets.Wakeup()
         self._waiting: dict[str, list[Claim]] = {}
         self._working: dict[str, Claim] = {}
@@ -104,6 +105,19 @@ class Keeper:
             if claim.state == "held":
                 self._session.note(claim.name, note)
                 self._start()
+
+    def record(self, name: str, text: str) -> None:
+        """Keep a text at the arbiter, under a name that is no lease. It does not wait."""
+        with self._changes():
+            self._session.record(name, text)
+            self._start()
+
+    def read(self, *names: str) -> None:
+        """Ask for the texts of these names. It does not wait: they appear in `records`."""
+        with self._changes():
+            for name in names:
+                self._session.read(name)
+            self._start()
 
     def end(self, claim: Claim) -> None:
         """Its work has ended, or nobody waits for it any more."""
@@ -194,8 +208,9 @@ class Keeper:
                 self._changed.append(claim)
         for name, epoch in news.granted.items():
             self._hand_over(name, epoch, news.notes.get(name))
+        self.records.update({name: reply.notes.get(name) for name in round.reads})
         self._put_off(
-            [name for name in round.wanted if name not in news.granted],
+            [name for name in round.wanted if name not in news.granted and not self._session.follows_up],
             "the arbiter has just started, and grants nothing yet" if reply.opening else "another worker has it")
 
     # -- threads -----------------------------------------------------------------------------------------
@@ -245,7 +260,7 @@ class Keeper:
             for name in list(self._working):
                 self._lose(name, reason)
             self._turn_away("refused", reason)
-            self._session = Session(self.arbiter.pace)
+            self._session = Session(self.arbiter.pace, clock_name())
 
     def _ask(self, round: Round) -> None:
         self._asked_at = boot_time()

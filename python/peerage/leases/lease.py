@@ -13,6 +13,7 @@ from .._native import ClosedError, Error, UnsupportedError
 from ..checks import Seconds
 from ..greenlets import Wakeup
 from ..loops import in_loop, next_change
+from . import _guard
 from .clock import boot_time
 from .keeper import Claim, Keeper
 from .leases import Leases
@@ -20,6 +21,7 @@ from .postgresql import PostgresArbiter
 
 NOTE_CHARS_MAX = 1024
 CONFIRM_S = 10.0        # for the text of `done`, which must not get lost
+ANSWER_S = 1.0          # the shortest wait for a first answer. With less, not even a free lease might be granted
 
 
 class LeaseLost(Error):
@@ -70,17 +72,18 @@ class Held:
         return LeaseLost(f'the lease "{self.name}" is lost: {reason}')
 
     def guard(self, cursor: Any) -> None:
-        """Call it first in a transaction of your own, with its cursor. Until that transaction ends, nobody else can
-        get the lease. LeaseLost if another worker has got it meanwhile. So even a worker that stood still can't write
-        too late. `PEER_ARBITER` must be the same PostgreSQL database; with another arbiter it is an UnsupportedError."""
-        cursor.execute(*self._question())
-        if cursor.fetchone() is None:
+        """Call it first in a transaction of your own. Until that transaction ends, nobody else can get the lease.
+        LeaseLost if another worker has got it meanwhile. So even a worker that stood still can't write too late.
+
+        `cursor` is a cursor or connection of psycopg or Django, or a session or connection of SQLAlchemy. Outside of a
+        transaction, as under autocommit, it is a RuntimeError. `PEER_ARBITER` must be the same PostgreSQL database; with
+        another arbiter it is an UnsupportedError."""
+        if not _guard.lock(cursor, *self._question()):
             raise self._lost()
 
     async def aguard(self, cursor: Any) -> None:
-        """`guard`, for an async cursor."""
-        await cursor.execute(*self._question())
-        if await cursor.fetchone() is None:
+        """`guard`, for an async cursor, connection or session of psycopg, SQLAlchemy or asyncpg."""
+        if not await _guard.alock(cursor, *self._question()):
             raise self._lost()
 
     def _question(self) -> tuple[str, tuple[Any, ...]]:
@@ -147,6 +150,12 @@ class Hold:
         self._keeper, self._name, self._limit, self._is_done = keeper, name, limit, is_done
         self._begun, self._done, self._exits = begun, done, exits
         self._claim: Claim | None = None
+        self._wakeup, self._has_given_up = Wakeup(), False
+
+    def give_up(self) -> None:
+        """Called by another thread: a plain `with` that still waits gets its LeaseTimeout now."""
+        self._has_given_up = True
+        self._wakeup.set()
 
     def _begin(self, tell: Callable[[], None]) -> Claim:
         if self._claim is not None:
@@ -155,12 +164,12 @@ class Hold:
         self._keeper.want(self._claim)
         return self._claim
 
-    def _waits_until(self) -> float:
-        """A limit of 0 has no time: it ends with the first answer."""
-        return boot_time() + (self._limit or math.inf)
-
-    def _is_waiting(self, claim: Claim) -> bool:
-        return claim.state == "waiting" and not (self._limit == 0 and claim.answers)
+    def _wait_left(self, claim: Claim, since: float) -> float:
+        """In seconds. A limit of 0 has no time: it ends with the first answer."""
+        if claim.state != "waiting" or self._has_given_up:
+            return 0.0
+        limit = self._limit if claim.answers else max(self._limit or math.inf, ANSWER_S)
+        return since + limit - boot_time()
 
     def _enter(self, claim: Claim) -> Held:
         """The end of waiting."""
@@ -190,12 +199,11 @@ class Hold:
     def __enter__(self) -> Held:
         if in_loop() and self._keeper.is_in_use(self._name):
             raise RuntimeError(f'a task may need this event loop to end the lease "{self._name}": use `async with`')
-        self._wakeup = Wakeup()
-        until = self._waits_until()
+        since = boot_time()
         claim = self._begin(self._wakeup.set)
         try:
-            while self._is_waiting(claim) and boot_time() < until:
-                self._wakeup.wait(until - boot_time())
+            while (left := self._wait_left(claim, since)) > 0:
+                self._wakeup.wait(left)
             held = self._enter(claim)
             self._write(claim, self._begun)
             return held
@@ -227,11 +235,11 @@ class Hold:
         self._loop, self._change = asyncio.get_running_loop(), asyncio.Event()
         self._task, self._body_runs, self._cancelled = asyncio.current_task(), False, False
         self._cancelling = getattr(self._task, "cancelling", int)()
-        until = self._waits_until()
+        since = boot_time()
         claim = self._begin(self._tell_loop)
         try:
-            while self._is_waiting(claim) and boot_time() < until:
-                await next_change(self._change, until - boot_time())
+            while (left := self._wait_left(claim, since)) > 0:
+                await next_change(self._change, left)
             held = self._enter(claim)
             await self._awrite(claim, self._begun)
         except BaseException:

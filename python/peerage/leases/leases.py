@@ -8,8 +8,9 @@ from typing import Any
 from .._native import ClosedError, SettingError
 from ..node import Node
 from ..settings import show
+from ._urls import ArbiterUrl
 from .arbiter import Arbiter
-from .host import FOLDER, HostArbiter
+from .host import HostArbiter, lock_folder
 from .keeper import Keeper, end
 from .members import MembersArbiter
 from .postgresql import PostgresArbiter
@@ -38,9 +39,13 @@ class Leases:
         if not best_effort and not self.url():
             raise SettingError(MISSING)
 
+    def check_arbiter(self, best_effort: bool) -> None:
+        """`check`, and UnsupportedError if the URL can't be read or its driver is missing. It connects to nothing."""
+        self._arbiter(best_effort)
+
     def url(self) -> str:
         """PEER_ARBITER. If it is not set: "host" with the peer layer off, and with it on "", because nobody decides."""
-        return show(self.node.settings.get("arbiter")) or ("" if self.node.enabled else "host")
+        return ArbiterUrl(show(self.node.settings.get("arbiter")) or ("" if self.node.enabled else "host"))
 
     def close(self, drain: float) -> None:
         """Tell all work to end, and wait for it."""
@@ -56,7 +61,8 @@ class Leases:
         if best_effort and enabled:
             return MembersArbiter(self.node), "The fleet"
         if best_effort or url == "host":
-            return HostArbiter(self._fleets(given, label), self._find_remote_member), "The host's lock file"
+            host = HostArbiter(self._fleets(given, label), self._find_remote_member, given.get("state_dir"))
+            return host, "The host's lock file"
         if url.startswith("postgres"):
             return PostgresArbiter(url, label, ttl), "The arbiter"
         return RedisArbiter(url, given.get("redis_prefix", "peerage:v1"), label, ttl), "The arbiter"
@@ -75,7 +81,7 @@ class Leases:
         except ClosedError:         # only the ends of leases are still said
             return None
         mine = next((member.address for member in members if member.self), "")
-        sockets = f"{FOLDER}/{_network()}-"
+        sockets = f"{lock_folder()}/{_network()}-"
         has_sockets = os.path.exists(sockets + mine)
         for member in members:
             if not member.observer and not (

@@ -49,6 +49,8 @@ class MembersArbiter:
         self._entries = self._cache.get_many({*round.wanted, *round.released, *(self._claims if round.whole else ())})
         for name, (_, text) in round.notes.items():
             self._cache.set(f"note {name}", text)
+        for name, text in round.records.items():
+            self._cache.set(f"note {name}", text)
         for name, ended in round.released.items():
             node, _, last = self._entry(name)       # perhaps of an earlier session
             if (node, last) == (self._id, ended):
@@ -56,10 +58,9 @@ class MembersArbiter:
             if self._claims.get(name) == ended:
                 del self._claims[name]
         granted = {name: epoch for name in round.wanted if (epoch := self._follow(name, round, live))}
-        self._claims |= granted
         if round.whole:
             self._claims = {name: epoch for name, epoch in self._claims.items() if self._has(name, round)}
-        notes = self._cache.get_many([f"note {name}" for name in (*round.wanted, *round.notes)])
+        notes = self._cache.get_many([f"note {name}" for name in round.about()])
         return Reply(granted, dict(self._claims), {}, {n.removeprefix("note "): t for n, t in notes.items()}, 0, "")
 
     def _live_nodes(self) -> set[int]:
@@ -89,7 +90,7 @@ class MembersArbiter:
             return None
         if not self._cache.add(f"after {last} {name}", self._id, ttl=TICKET_S):
             return None
-        epoch = max(last + 1, round.wall_ms)
+        epoch = self._claims[name] = max(last + 1, round.wall_ms)       # if this round fails, the next one frees it
         self._cache.set(name, (self._id, round.beat.session, epoch))
         return epoch
 

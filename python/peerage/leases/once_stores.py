@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-import contextlib
-from collections import deque
-from collections.abc import Iterator
-from typing import Any, Protocol
+from collections.abc import Callable
+from typing import Any, Protocol, TypeVar
 
 from .. import _native
 from .._native import SettingError, UnreachableError
 from ..cache import Cache
 from ..node import Node
-from . import postgresql, redis
+from ._postgres_names import stored_label, stored_name
+from ._postgres_server import Pool, PostgresServer
+from ._redis_server import RedisServer
 from .arbiter import RefusedError
 
 TIMEOUT_S = 5.0
-CONNECTIONS_KEPT = 8
+T = TypeVar("T")
 
 
 class Store(Protocol):
@@ -77,33 +77,35 @@ class SealedStore:
             raise SettingError("PEER_SECRET: got nothing, but codes at PEER_ARBITER are sealed with it")
 
 
+# The policies volatile-... evict keys that have a TTL. So a sorted set without one has the end of each key too, and each
+# call removes some that have ended. Earlier releases know only the key.
+REDIS_FIRST = """
+local time = redis.call('TIME')
+local now = time[1] * 1000 + math.floor(time[2] / 1000)
+local ended = math.min(redis.call('ZCOUNT', KEYS[2], '-inf', now), 100)
+if ended > 0 then redis.call('ZREMRANGEBYRANK', KEYS[2], 0, ended - 1) end
+if tonumber(redis.call('ZSCORE', KEYS[2], ARGV[1]) or 0) > now then return 0 end
+if not redis.call('SET', KEYS[1], '', 'PX', ARGV[2], 'NX') then return 0 end
+redis.call('ZADD', KEYS[2], now + ARGV[2], ARGV[1])
+return 1
+"""
+
+
 class RedisStore:
     def __init__(self, url: str, prefix: str) -> None:
-        self._prefix, self._is_checked = prefix, False
-        with _own_errors():
-            self._client = redis.connect(url, TIMEOUT_S, decode_responses=False)
+        self._prefix, self._server = prefix, RedisServer(url, TIMEOUT_S, decodes=False)
 
     def put(self, name: str, value: bytes, ttl: float) -> None:
-        with self._checked() as client:
-            client.set(self._prefix + name, value, px=_ms(ttl))
+        _ask(self._server, lambda client: client.set(self._prefix + name, value, px=_ms(ttl)))
 
     def take(self, name: str) -> bytes | None:
-        with self._checked() as client:
-            together = client.pipeline(transaction=True).get(self._prefix + name).delete(self._prefix + name)
-            found: bytes | None = together.execute()[0]
-            return found
+        key = self._prefix + name
+        found: bytes | None = _ask(self._server, lambda client: client.pipeline().get(key).delete(key).execute()[0])
+        return found
 
     def first(self, name: str, ttl: float) -> bool:
-        with self._checked() as client:
-            return bool(client.set(self._prefix + name, b"", px=_ms(ttl), nx=True))
-
-    @contextlib.contextmanager
-    def _checked(self) -> Iterator[Any]:
-        with _own_errors():
-            if not self._is_checked:
-                redis.refuse_eviction(self._client)
-                self._is_checked = True
-            yield self._client
+        keys = self._prefix + name, self._prefix + "ends"
+        return bool(_ask(self._server, lambda client: client.eval(REDIS_FIRST, 2, *keys, name, _ms(ttl))))
 
 
 PUT = """
@@ -120,61 +122,37 @@ class PostgresStore:
     """Each question borrows a connection."""
 
     def __init__(self, url: str, label: str) -> None:
-        self._url, self._fleet = url, label
-        self._idle: deque[Any] = deque()
+        self._pool, self._label = Pool(PostgresServer(url), TIMEOUT_S), label
 
     def put(self, name: str, value: bytes, ttl: float) -> None:
-        with self._connection() as connection:
-            connection.execute(PUT, [self._fleet, name, value, ttl])
-            connection.execute(CLEAN)
+        self._change(PUT + " returning true", name, value, ttl)
 
     def take(self, name: str) -> bytes | None:
-        with self._connection() as connection:
-            found = connection.execute(TAKE, [self._fleet, name]).fetchone()
-            return None if found is None else found[0]
+        found = self._change(TAKE, name)
+        return None if found is None else found[0]
 
     def first(self, name: str, ttl: float) -> bool:
-        with self._connection() as connection:
-            is_first = connection.execute(FIRST, [self._fleet, name, b"", ttl]).fetchone() is not None
+        return self._change(FIRST, name, b"", ttl) is not None
+
+    def _change(self, statement: str, name: str, *values: Any) -> Any:
+        def request(connection: Any) -> Any:
+            fleet = stored_label(connection, self._label)
+            row = connection.execute(statement, [fleet, stored_name(connection, fleet, name), *values]).fetchone()
             connection.execute(CLEAN)
-            return is_first
+            return row
 
-    @contextlib.contextmanager
-    def _connection(self) -> Iterator[Any]:
-        with _own_errors():
-            idle = self._live()
-            connection = idle or postgresql.open_connection(self._url, TIMEOUT_S)
-            try:
-                if idle is None:
-                    postgresql.make_tables(connection)
-                yield connection
-            except BaseException:
-                connection.close()
-                raise
-            if len(self._idle) < CONNECTIONS_KEPT:
-                self._idle.append(connection)
-            else:
-                connection.close()
-
-    def _live(self) -> Any:
-        """One that still works. A question must not be asked twice, so it is tried before."""
-        while self._idle:
-            with contextlib.suppress(IndexError, Exception):
-                connection = self._idle.pop()
-                connection.execute("")
-                return connection
-        return None
+        return _ask(self._pool, request)
 
 
-@contextlib.contextmanager
-def _own_errors() -> Iterator[None]:
-    """Raise errors of peerage in place of the drivers'."""
+def _ask(server: RedisServer | Pool, request: Callable[[Any], T]) -> T:
+    """Raise errors of peerage in place of the drivers', and not chained to them: their frames have the password."""
     try:
-        yield
+        return server.call(request)
     except RefusedError:
         raise
     except Exception as error:
-        raise UnreachableError(f"the arbiter does not answer ({error}): it may have done what it was asked") from error
+        reason = server.url.explain(error)
+    raise UnreachableError(f"the arbiter does not answer ({reason}): it may have done what it was asked")
 
 
 def _ms(ttl: float) -> int:

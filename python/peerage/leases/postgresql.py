@@ -4,41 +4,32 @@ clients, and the server's clock plays no part.
 A renewal writes one row, that of the session. Everything else takes turns by locking the row of `peerage_arbiter`.
 `Held.guard` locks the row of a lease in the application's own transaction. Such a lease can't be taken before that
 transaction has ended, so a round passes over locked rows and never waits for them.
+
+The application's role may be unable to create tables. So what the arbiter notes for itself is in `peerage_note` too, where
+`fleet` is the label, a tab, and a topic: `server`, or `seen` and the subject of sightings.
 """
 
 from __future__ import annotations
 
 import contextlib
-import os
-import socket
 from typing import Any
 
-from .arbiter import AwayError, RefusedError
+from ._guard import LOCK
+from ._postgres_names import StoredNames
+from ._postgres_server import PostgresServer, cut, driver, make_tables, socket_of, transaction
+from ._sightings import OPENING
+from .arbiter import AwayError
 from .rules import Beat, Pace, Reply, Round
 
-TABLES = """
-create table if not exists peerage_arbiter (
-    fleet text primary key, run text not null, opening text not null, epoch bigint not null);
-create table if not exists peerage_session (
-    fleet text, id text, beat bigint not null, primary key (fleet, id));
-create table if not exists peerage_lease (
-    fleet text, name text, session text not null, epoch bigint not null, primary key (fleet, name));
-create index if not exists peerage_lease_session on peerage_lease (fleet, session);
-create table if not exists peerage_note (
-    fleet text, name text, text text not null, primary key (fleet, name));
-create table if not exists peerage_once (
-    fleet text, name text, value bytea not null, ends_at timestamptz not null, primary key (fleet, name));
-create index if not exists peerage_once_ends_at on peerage_once (ends_at);
-"""
-GUARD = "select 1 from peerage_lease where fleet = %s and name = %s and session = %s and epoch = %s for update"
-
-# If a worker stands still in the middle of a round, the server takes its locks away.
-PATIENCE = "select set_config('idle_in_transaction_session_timeout', %s, true)"
-
-# A server that was restarted, or that took over from another one, may have lost its last transactions.
+# A server that was restarted, or that took over from another one, may have lost its last transactions. Its start time
+# tells. `run` has it as earlier releases compare it, in the time zone and date style of a session. The note has it in UTC.
 STATE = """
-select run, opening, epoch, pg_postmaster_start_time()::text || ' ' || left(pg_walfile_name(pg_current_wal_lsn()), 8)
+select run, opening, epoch, pg_postmaster_start_time()::text || ' ',
+    (select text from peerage_note where fleet = %s and name = 'started'),
+    to_char(pg_postmaster_start_time() at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS.US')
 from peerage_arbiter where fleet = %s"""
+TIMELINE = "select left(pg_walfile_name(pg_current_wal_lsn()), 8)"
+RECORD = "insert into peerage_note values (%s, %s, %s) on conflict (fleet, name) do update set text = excluded.text"
 CHANGE = """
 update peerage_arbiter set run = %s, opening = %s, epoch = greatest(epoch, %s)
 where fleet = %s and run = %s and opening = %s"""
@@ -62,7 +53,7 @@ insert into peerage_session values (%s, %s, %s) on conflict (fleet, id) do updat
 UNLOCKED_OF = "select name from peerage_lease where fleet = %s and session = any(%s) for update skip locked"
 END = """
 delete from peerage_session s where s.fleet = %s and s.id = any(%s)
-and not exists (select from peerage_lease l where l.fleet = s.fleet and l.session = s.id)"""
+and not exists (select from peerage_lease l where l.fleet = s.fleet and l.session = s.id) returning s.id"""
 
 
 class PostgresArbiter:
@@ -70,33 +61,30 @@ class PostgresArbiter:
 
     def __init__(self, url: str, label: str, ttl: float) -> None:
         self.pace = Pace.of(ttl)
-        self._url, self._fleet = url, label
+        self._server, self._names = PostgresServer(url), StoredNames(label)
         self._connection: Any = None
-        driver()
 
     def ask(self, round: Round) -> Reply:
-        psycopg = driver()
         try:
             if self._connection is None:
-                self._connection = open_connection(self._url, self.pace.renew)
+                self._connection = self._server.connect(self.pace.renew)
                 make_tables(self._connection)       # `interrupt` can end it already
-            with self._connection.transaction():
-                self._connection.execute(PATIENCE, [f"{self.pace.renew}s"])
-                return _Transaction(self._connection, self._fleet, round).answer()
-        except (psycopg.Error, OSError) as error:
+            stored = self._names.to_stored(self._connection, round)
+            with transaction(self._connection, self.pace.renew):
+                reply = _Transaction(self._connection, self._names.fleet, stored).answer()
+            return self._names.from_stored(round, reply)
+        except Exception as error:
             self.close()
-            raise AwayError(str(error).partition("\n")[0]) from error
+            raise AwayError(self._server.url.explain(error)) from None
 
     def guard(self, name: str, session: str, epoch: int) -> tuple[str, tuple[Any, ...]]:
         """A query that finds the lease if this session still has it, and locks it."""
-        return GUARD, (self._fleet, name, session, epoch)
+        return LOCK, (self._names.fleet, self._names.stored(name), session, epoch)
 
     def interrupt(self) -> None:
         """End the connection under a server that does not answer. libpq has no timeout for that."""
-        connection = self._connection
-        with contextlib.suppress(Exception):
-            with socket.socket(fileno=os.dup(connection.fileno())) as copy:
-                copy.shutdown(socket.SHUT_RDWR)
+        with contextlib.suppress(Exception), socket_of(self._connection) as copy:
+            cut(copy)
 
     def close(self) -> None:
         if self._connection is not None:
@@ -109,45 +97,77 @@ class _Transaction:
 
     def __init__(self, connection: Any, fleet: str, round: Round) -> None:
         self._run, self._fleet, self._round = connection.execute, fleet, round
-        self._me = round.beat.session
+        self._me, self._savepoint = round.beat.session, connection.transaction
 
     def answer(self) -> Reply:
         round = self._round
-        has_turn = bool(round.notes or round.released or self._can_take())
+        has_turn = bool(round.notes or round.records or round.sightings or round.released or self._can_take())
         if has_turn:
             self._run("select from peerage_arbiter where fleet = %s for update", [self._fleet])
         opening, epoch = self._state()
         self._raise_beat()
         for name, (of, text) in round.notes.items():
             self._run(NOTE, [text, self._fleet, name, of])
+        for name, text in round.records.items():
+            self._run(RECORD, [self._fleet, name, text])
         kept = self._release() if round.released else {}
         granted = self._grant(epoch) if has_turn and not opening else {}
-        notes = [*round.wanted, *round.notes]
+        notes = round.about()
+        holders = {name: beat for name, beat in self._holders().items() if name not in granted and beat.session != self._me}
+        subjects = {beat.session for beat in holders.values()} | ({OPENING} if opening else set())
         return Reply(
-            granted, kept | self._claims() if round.whole else kept,
-            {name: beat for name, beat in self._holders().items() if name not in granted and beat.session != self._me},
+            granted, kept | self._claims() if round.whole else kept, holders,
             dict(self._run("select name, text from peerage_note where fleet = %s and name = any(%s)",
                            [self._fleet, notes])) if notes else {},
-            max([epoch, *granted.values()]), opening)  # fmt: skip
+            max([epoch, *granted.values()]), opening, self._exchange_sightings(subjects))  # fmt: skip
+
+    def _seen(self, subject: str) -> str:
+        return f"{self._fleet}\tseen {subject}"
+
+    def _exchange_sightings(self, subjects: set[str]) -> dict[str, str]:
+        round, topics = self._round, {self._seen(subject): subject for subject in subjects}
+        for subject in subjects & round.sightings.keys():
+            self._run(RECORD, [self._seen(subject), round.clock, round.sightings[subject]])
+        found = self._run("select fleet, text from peerage_note where fleet = any(%s) and name = %s",
+                          [list(topics), round.clock]) if topics else ()  # fmt: skip
+        return {topics[topic]: text for topic, text in found}
+
+    def _forget_sightings(self, subjects: list[str]) -> None:
+        if subjects:
+            self._run("delete from peerage_note where fleet = any(%s)", [[self._seen(subject) for subject in subjects]])
+
+    def _end_sessions(self, sessions: list[str]) -> None:
+        """Those of them that have no lease left."""
+        self._forget_sightings([session for session, in self._run(END, [self._fleet, sessions])])
 
     def _state(self) -> tuple[str, int]:
         """Is it opening, and the greatest epoch."""
-        round = self._round
-        found = self._run(STATE, [self._fleet]).fetchone()
+        round, server = self._round, f"{self._fleet}\tserver"
+        found = self._run(STATE, [server, self._fleet]).fetchone()
         if found is None:
             self._run("insert into peerage_arbiter values (%s, '', '', 0) on conflict do nothing", [self._fleet])
-            found = self._run(STATE, [self._fleet]).fetchone()
-        run, was_opening, epoch, run_now = found
+            found = self._run(STATE, [server, self._fleet]).fetchone()
+        run, was_opening, epoch, started_local, noted, started = found
+        is_known = bool(run) and (noted == started or run.startswith(started_local))
         opening = was_opening
-        if run != run_now or (round.known_epoch > epoch and not opening):
+        if not is_known or (round.known_epoch > epoch and not opening):
             opening = f"{self._me}-{round.beat.number}"
         elif opening == round.opened:
             opening = ""
-        if opening != was_opening or round.known_epoch > epoch:
+        if opening != was_opening or round.known_epoch > epoch or noted != started:
+            run_now = run if is_known else started_local + self._timeline()
             changed = self._run(CHANGE, [run_now, opening, round.known_epoch, self._fleet, run, was_opening])
             if not changed.rowcount:        # somebody else was faster
                 return self._state()
+            self._run(RECORD, [server, "started", started])
+            self._forget_sightings([] if opening else [OPENING])
         return opening, max(epoch, round.known_epoch)
+
+    def _timeline(self) -> str:
+        """Earlier releases expect it in `run`. They can't use a server that refuses these functions."""
+        with contextlib.suppress(driver().DatabaseError), self._savepoint():
+            return str(self._run(TIMELINE).fetchone()[0])
+        return ""
 
     def _raise_beat(self) -> None:
         found = self._run("select beat from peerage_session where fleet = %s and id = %s", [self._fleet, self._me])
@@ -179,7 +199,7 @@ class _Transaction:
         unlocked = self._unlocked(list(asked))
         released = {name: epoch for name, epoch in asked.items() if name in unlocked}
         sessions = self._run(RELEASE, [list(released), list(released.values()), self._fleet]).fetchall()
-        self._run(END, [self._fleet, [session for session, in sessions]])
+        self._end_sessions([session for session, in sessions])
         left = self._run("select name, epoch from peerage_lease where fleet = %s and name = any(%s)",
                          [self._fleet, list(asked)])  # fmt: skip
         return {name: epoch for name, epoch in left if asked[name] == epoch}
@@ -199,7 +219,7 @@ class _Transaction:
         ended = [session for session, number in dead if beats.get(session, 0) == number]
         names = [name for name, in self._run(UNLOCKED_OF, [self._fleet, ended])]
         self._run("delete from peerage_lease where fleet = %s and name = any(%s)", [self._fleet, names])
-        self._run(END, [self._fleet, ended])
+        self._end_sessions(ended)
 
     def _grant(self, epoch: int) -> dict[str, int]:
         self._end_dead_sessions()
@@ -214,29 +234,3 @@ class _Transaction:
         self._run(BEGIN, [self._fleet, self._me, self._round.beat.number])
         self._run("update peerage_arbiter set epoch = %s where fleet = %s", [max(granted.values()), self._fleet])
         return granted
-
-
-def driver() -> Any:
-    try:
-        import psycopg
-    except ImportError as error:
-        raise RefusedError(
-            "PEER_ARBITER has a PostgreSQL URL, which needs psycopg: pip install 'peerage[postgresql]'") from error
-    return psycopg
-
-
-def open_connection(url: str, timeout: float) -> Any:
-    connection = driver().connect(
-        url, autocommit=True, prepare_threshold=None, connect_timeout=max(round(timeout), 2),
-        tcp_user_timeout=round(timeout * 1000), application_name="peerage")
-    # A statement must see what others did while it waited for its turn.
-    connection.isolation_level = driver().IsolationLevel.READ_COMMITTED
-    return connection
-
-
-def make_tables(connection: Any) -> None:
-    """If they are missing, one process at a time."""
-    with connection.transaction():
-        if connection.execute("select to_regclass('peerage_once')").fetchone()[0] is None:
-            connection.execute("select pg_advisory_xact_lock(hashtext('peerage'))")
-            connection.execute(TABLES)

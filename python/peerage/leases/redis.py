@@ -4,13 +4,21 @@
     {<prefix>:leases:<label>}:holders           names and sessions
     {<prefix>:leases:<label>}:session:<id>      names and epochs; the empty name has the beat
     {<prefix>:leases:<label>}:notes
+    {<prefix>:leases:<label>}:seen:<subject>    clocks and sightings
+
+The run id tells of a restart or failover. If an ACL forbids INFO, the script cache tells it: since Redis 7, that is neither
+saved nor replicated. The script then ends in a random *marker*, which is also stored with the data. A server that has the
+marker but not its script has got the data from elsewhere.
 """
 
 from __future__ import annotations
 
+import hashlib
 import json
+import secrets
 from typing import Any
 
+from ._redis_server import RedisServer
 from .arbiter import AwayError, RefusedError
 from .rules import Beat, Pace, Reply, Round
 
@@ -18,16 +26,20 @@ SCRIPT = """
 local function key(name) return KEYS[1] .. ':' .. name end
 local round = cjson.decode(ARGV[1])
 local me, mine = round.session, key('session:' .. round.session)
-local run = string.match(redis.call('INFO', 'server'), 'run_id:(%w+)')
-local known = redis.call('HMGET', key('arbiter'), 'run', 'opening', 'epoch')
+local field, run = ARGV[2], ARGV[3]
+if not field then
+    field, run = 'run', string.match(redis.call('INFO', 'server'), 'run_id:(%w+)')
+end
+local known = redis.call('HMGET', key('arbiter'), field, 'opening', 'epoch')
 local opening, epoch = known[2] or '', tonumber(known[3] or 0)
 
 if known[1] ~= run or (round.known_epoch > epoch and opening == '') then
     opening = me .. '-' .. round.number
-    redis.call('HSET', key('arbiter'), 'run', run, 'opening', opening)
+    redis.call('HSET', key('arbiter'), field, run, 'opening', opening)
 elseif opening ~= '' and round.opened == opening then
     opening = ''
     redis.call('HSET', key('arbiter'), 'opening', '')
+    redis.call('DEL', key('seen:'))
 end
 if round.known_epoch > epoch then
     epoch = round.known_epoch
@@ -38,10 +50,11 @@ local beat = tonumber(redis.call('HGET', mine, '') or -1)
 if round.number <= beat then return redis.error_reply('LATE') end
 if round.whole and beat >= 0 then redis.call('HSET', mine, '', round.number) end
 
+local function forget(session) redis.call('DEL', key('session:' .. session), key('seen:' .. session)) end
 local function free(session, name)
     redis.call('HDEL', key('holders'), name)
     redis.call('HDEL', key('session:' .. session), name)
-    if redis.call('HLEN', key('session:' .. session)) == 1 then redis.call('DEL', key('session:' .. session)) end
+    if redis.call('HLEN', key('session:' .. session)) == 1 then forget(session) end
 end
 local function beat_of(session) return tonumber(redis.call('HGET', key('session:' .. session), '') or 0) end
 local function holder_since(name, epoch)
@@ -52,6 +65,7 @@ end
 for _, note in ipairs(round.notes) do
     if holder_since(note[1], note[2]) then redis.call('HSET', key('notes'), note[1], note[3]) end
 end
+for name, text in pairs(round.records) do redis.call('HSET', key('notes'), name, text) end
 for _, released in ipairs(round.released) do
     local holder = holder_since(released[1], released[2])
     if holder then free(holder, released[1]) end
@@ -62,14 +76,16 @@ for _, dead in ipairs(opening == '' and round.dead or {}) do
         for _, name in ipairs(redis.call('HKEYS', key('session:' .. dead[1]))) do
             if name ~= '' then redis.call('HDEL', key('holders'), name) end
         end
-        redis.call('DEL', key('session:' .. dead[1]))
+        forget(dead[1])
     end
 end
 
-local granted, holders, notes = {}, {}, {}
+local granted, holders, notes, subjects, sightings = {}, {}, {}, {}, {}
+if opening ~= '' then subjects[''] = true end
 for _, name in ipairs(round.wanted) do
     local holder = redis.call('HGET', key('holders'), name) or me
     if holder ~= me then
+        subjects[holder] = true
         for _, said in ipairs({name, holder, beat_of(holder)}) do holders[#holders + 1] = said end
     elseif opening == '' then
         epoch = math.max(epoch + 1, round.wall_ms)
@@ -85,8 +101,13 @@ for _, name in ipairs(round.about) do
     local note = redis.call('HGET', key('notes'), name)
     if note then notes[#notes + 1] = name; notes[#notes + 1] = note end
 end
+for subject in pairs(subjects) do
+    if round.sightings[subject] then redis.call('HSET', key('seen:' .. subject), round.clock, round.sightings[subject]) end
+    local seen = redis.call('HGET', key('seen:' .. subject), round.clock)
+    if seen then sightings[#sightings + 1] = subject; sightings[#sightings + 1] = seen end
+end
 local claims = round.whole and redis.call('HGETALL', mine) or {}
-return {granted, claims, holders, notes, string.format('%.0f', epoch), opening}
+return {granted, claims, holders, notes, string.format('%.0f', epoch), opening, sightings}
 """
 
 
@@ -96,56 +117,45 @@ class RedisArbiter:
     def __init__(self, url: str, prefix: str, label: str, ttl: float) -> None:
         self.pace = Pace.of(ttl)
         self._name = f"{{{prefix}:leases:{label}}}"
-        self._client = connect(url, self.pace.renew)
-        self._script = self._client.register_script(SCRIPT)
-        self._is_checked = False
+        self._server = RedisServer(url, self.pace.renew, decodes=True)
 
     def ask(self, round: Round) -> Reply:
-        import redis
-
         try:
-            if not self._is_checked:
-                refuse_eviction(self._client)
-                self._is_checked = True
-            answer = self._script(keys=[self._name], args=[_written(round)])
-        except (redis.RedisError, OSError) as error:
-            self.close()
-            raise AwayError(str(error)) from error
-        granted, claims, holders, notes, epoch, opening = answer
+            answer = self._server.call(lambda client: self._run(client, _written(round)))
+        except RefusedError:
+            raise
+        except Exception as error:
+            raise AwayError(self._server.url.explain(error)) from None
+        granted, claims, holders, notes, epoch, opening, sightings = answer
         thirds = zip(holders[::3], holders[1::3], holders[2::3], strict=True)
         beats = {name: Beat(session, int(number)) for name, session, number in thirds}
-        return Reply(_numbers(granted), _numbers(claims), beats, dict(_pairs(notes)), int(epoch), opening)
+        return Reply(
+            _numbers(granted), _numbers(claims), beats, dict(_pairs(notes)), int(epoch), opening, dict(_pairs(sightings)))
+
+    def _run(self, client: Any, round: str) -> Any:
+        from redis.exceptions import NoScriptError
+
+        if self._server.allows_info:
+            return client.register_script(SCRIPT)(keys=[self._name], args=[round])
+        field = f"marker {_digest(SCRIPT)}"     # a release with another script has its own
+        marker = client.hget(f"{self._name}:arbiter", field) or ""
+        try:
+            return client.evalsha(_digest(f"{SCRIPT}-- {marker}"), 1, self._name, round, field, marker)
+        except NoScriptError:
+            if not client.eval("return redis.REDIS_VERSION_NUM", 0):
+                raise RefusedError("PEER_ARBITER: before Redis 7, leases need the command INFO: add +info to the ACL") from None
+            marker = secrets.token_hex(8)
+            return client.evalsha(client.script_load(f"{SCRIPT}-- {marker}"), 1, self._name, round, field, marker)
 
     def interrupt(self) -> None:
         """Its socket has a timeout."""
 
     def close(self) -> None:
-        self._is_checked = False
-        self._client.close()
+        self._server.close()
 
 
-def connect(url: str, timeout: float, decode_responses: bool = True) -> Any:
-    """A client that sends each question once. By itself, redis-py would repeat those that got no answer."""
-    try:
-        import redis
-        from redis.backoff import NoBackoff
-        from redis.retry import Retry
-    except ImportError as error:
-        raise RefusedError(
-            "PEER_ARBITER has a Redis URL, which needs redis-py: pip install 'peerage[redis]'") from error
-    if url.startswith("valkey"):        # redis-py knows the other name only
-        url = url.replace("valkey", "redis", 1)
-    return redis.Redis.from_url(
-        url, decode_responses=decode_responses, socket_timeout=timeout, socket_connect_timeout=timeout,
-        retry=Retry(NoBackoff(), 0))
-
-
-def refuse_eviction(client: Any) -> None:
-    policy = client.info("memory").get("maxmemory_policy", "")
-    if policy.startswith("allkeys"):
-        raise RefusedError(
-            f"PEER_ARBITER: this Redis may throw away any key (maxmemory-policy {policy}), also a lease: use another "
-            "one, or the policy noeviction")
+def _digest(script: str) -> str:
+    return hashlib.sha1(script.encode(), usedforsecurity=False).hexdigest()
 
 
 def _written(round: Round) -> str:
@@ -155,7 +165,7 @@ def _written(round: Round) -> str:
         "notes": [(name, *note) for name, note in round.notes.items()],
         "released": list(round.released.items()),
         "wanted": list(round.wanted), "dead": list({dead for dead in round.wanted.values() if dead}),
-        "about": [*round.wanted, *round.notes],
+        "about": round.about(), "records": round.records, "clock": round.clock, "sightings": round.sightings,
     })  # fmt: skip
 
 

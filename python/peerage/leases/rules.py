@@ -10,6 +10,7 @@ Clocks can't be compared between hosts, so nobody does. Each side measures a tim
               dead, and all its leases are free
 
 The taker saw the beat after the holder had sent it. So the holder stops first, and has a third of the ttl for it.
+The taker need not wait all that time: `_sightings.py` remembers what was seen.
 
 An arbiter may also forget: it restarts without its last writes, fails over, or is emptied. Then it is *opening*. It
 confirms the claims that it still knows, and grants nothing until somebody has seen it opening for a whole ttl.
@@ -21,9 +22,10 @@ from __future__ import annotations
 
 import itertools
 import math
-import secrets
+from collections.abc import Mapping
 from typing import NamedTuple, TypeVar
 
+from ._sightings import KEPT, OPENING, Beat as Beat, Sightings
 
 AT_ONCE = 500           # names in one round, so that the arbiter stays free for others
 
@@ -41,13 +43,6 @@ class Pace(NamedTuple):
         return cls(ttl / 5, ttl * 2 / 3, ttl)
 
 
-class Beat(NamedTuple):
-    """A session as others see it."""
-
-    session: str
-    number: int
-
-
 class Round(NamedTuple):
     """All that a node has to say at one time. The arbiter answers it in one step."""
 
@@ -60,15 +55,24 @@ class Round(NamedTuple):
     notes: dict[str, tuple[int, str]]       # of claims: their epoch, and a text that stays when the lease has ended
     released: dict[str, int]                # leases that have ended, also of earlier sessions, and their epochs
     wanted: dict[str, Beat | None]          # and the last beat of the holder, if that is dead
+    clock: str = ""                         # the name of this node's clock
+    sightings: Mapping[str, str] = {}       # texts for nodes with that clock. Each is kept as long as its subject
+    records: Mapping[str, str] = {}         # notes of names that nobody holds: the last write wins
+    reads: tuple[str, ...] = ()             # further names whose notes it asks for
+
+    def about(self) -> list[str]:
+        """The names whose notes the reply has."""
+        return [*self.wanted, *self.notes, *self.reads]
 
 
 class Reply(NamedTuple):
     granted: dict[str, int]                 # wanted names and their epochs
     claims: dict[str, int]                  # all of this session if the round was whole, and what could not be freed
     holders: dict[str, Beat]                # of wanted names that others hold
-    notes: dict[str, str]                   # of wanted and noted names
+    notes: dict[str, str]                   # of the names that the round is about
     epoch: int                              # the greatest that was granted
     opening: str                            # "": it is open
+    sightings: Mapping[str, str] = {}       # of the holders and the opening, by the clock of the round
 
 
 class News(NamedTuple):
@@ -88,18 +92,22 @@ def _some(names: dict[str, T]) -> dict[str, T]:
 class Session:
     """The leases that one node wants and holds. `now` is the time of a clock that also counts while the machine sleeps."""
 
-    def __init__(self, pace: Pace) -> None:
+    def __init__(self, pace: Pace, clock: str = "") -> None:
         self.pace = pace
+        self.follows_up = False             # the last reply is no refusal yet: another round follows at once
         self._known_epoch = 0
         self._away_since = math.inf         # the first question without an answer
         self._wanted: dict[str, None] = {}
-        self._seen: dict[str, tuple[Beat, float]] = {}      # holders of wanted names, and since when
+        self._holders: dict[str, Beat] = {}     # of names that are wanted, or were lately
+        self._sightings = Sightings(clock)
+        self._records: dict[str, str] = {}
+        self._reads: dict[str, None] = {}
         self._released: dict[str, int] = {}
-        self._opening, self._opening_since = "", 0.0
+        self._opening = ""
         self._begin()
 
     def _begin(self) -> None:
-        self.id, self._number = secrets.token_hex(8), 0
+        self.id, self._number = self._sightings.new_session(), 0
         self.claims: dict[str, int] = {}
         self._notes: dict[str, tuple[int, str]] = {}
         self._confirmed_at = -math.inf
@@ -114,7 +122,16 @@ class Session:
 
     def unwant(self, name: str) -> None:
         self._wanted.pop(name, None)
-        self._seen.pop(name, None)
+        if len(self._holders) > len(self._wanted) + KEPT:
+            self._holders.pop(name, None)
+
+    def record(self, name: str, text: str) -> None:
+        self._records[name] = text
+        self._ask_at = -math.inf
+
+    def read(self, name: str) -> None:
+        self._reads[name] = None
+        self._ask_at = -math.inf
 
     def note(self, name: str, text: str) -> None:
         """Keep a text with a lease that this node holds."""
@@ -148,16 +165,16 @@ class Session:
 
     def due_at(self) -> float:
         """When the next round is due. Infinity: there is nothing to say."""
-        return min(self._renew_at, self._ask_at if self._wanted or self.has_changes() else math.inf)
+        return min(self._renew_at, self._ask_at if self._wanted or self._reads or self.has_changes() else math.inf)
 
     def has_changes(self) -> bool:
-        """Are there notes or releases that the arbiter has not confirmed?"""
-        return bool(self._notes or self._released)
+        """Are there notes, records or releases that the arbiter has not confirmed?"""
+        return bool(self._notes or self._records or self._released)
 
     # -- rounds ---------------------------------------------------------------------------------
 
     def round(self, now: float, wall_ms: int) -> Round:
-        self._number += 1
+        self._number = self._sightings.next_beat(self._number, now)
         whole = now >= self._renew_at
         if whole:
             self._renew_at = now + self.pace.renew
@@ -167,22 +184,26 @@ class Session:
         self._ask_at = now + self.pace.poll / max(share, 1.0)
         for name in wanted:                 # the others come first in the next round
             self._wanted[name] = self._wanted.pop(name)
-        opened = self._opening if now - self._opening_since >= self.pace.silent else ""
+        sightings, self._sightings.unshared = self._sightings.unshared, {}
         return Round(
-            now, Beat(self.id, self._number), whole, self._known_epoch, wall_ms, opened,
+            now, Beat(self.id, self._number), whole, self._known_epoch, wall_ms, self._opened(now),
             dict(_some(self._notes)), dict(_some(self._released)),
-            {name: self._dead_holder(name, now) for name in wanted})
+            {name: self._dead_holder(name, now) for name in wanted},
+            self._sightings.clock, sightings, dict(_some(self._records)), tuple(_some(self._reads)))
+
+    def _opened(self, now: float) -> str:
+        return self._opening if now - self._sightings.since(OPENING, self._opening) >= self.pace.silent else ""
 
     def _dead_holder(self, name: str, now: float) -> Beat | None:
-        beat, since = self._seen.get(name, (None, now))
-        return beat if now - since >= self.pace.silent else None
+        beat = self._holders.get(name)
+        return beat if beat and now - self._sightings.since(beat.session, str(beat.number)) >= self.pace.silent else None
 
     def failed(self, now: float) -> None:
         """The arbiter did not answer. It may have done all that was asked, or nothing: the next round finds out. But if
         this node needs nothing, there is no next round after a whole ttl, because others may then take what it had."""
-        self._away_since = min(self._away_since, now)
+        self._away_since, self.follows_up = min(self._away_since, now), False
         if not self.claims and not self._wanted and now - self._away_since >= self.pace.silent:
-            self._away_since, self._released = math.inf, {}
+            self._away_since, self._released, self._records, self._reads = math.inf, {}, {}, {}
             self._begin()
         else:
             self._renew_at = self._ask_at = now + self.pace.poll
@@ -200,6 +221,9 @@ class Session:
         self._observe(round, reply, now)
         self._notes = {name: note for name, note in self._notes.items() if round.notes.get(name) != note}
         self._released = {name: epoch for name, epoch in self._released.items() if round.released.get(name) != epoch}
+        self._records = {name: text for name, text in self._records.items() if round.records.get(name) != text}
+        for name in round.reads:
+            self._reads.pop(name, None)
         lost = self._confirm(round, reply) if round.whole else set()
         for name, epoch in reply.claims.items():
             if name not in self.claims and name not in reply.granted:
@@ -212,14 +236,19 @@ class Session:
         return News({n: e for n, e in reply.granted.items() if n in self.claims}, lost, reply.notes)
 
     def _observe(self, round: Round, reply: Reply, now: float) -> None:
-        if reply.opening != self._opening:
-            self._opening, self._opening_since = reply.opening, now
+        self._opening = reply.opening
+        if reply.opening:
+            self._sightings.see(OPENING, reply.opening, reply.sightings.get(OPENING), now)
+        for beat in set(reply.holders.values()):
+            self._sightings.see_beat(beat, reply.sightings.get(beat.session), now)
         for name in round.wanted:
-            beat = reply.holders.get(name)
-            if beat is None or name not in self._wanted:
-                self._seen.pop(name, None)
-            elif self._seen.get(name, (None, now))[0] != beat:
-                self._seen[name] = beat, now
+            self._holders.pop(name, None)
+        self._holders |= {name: beat for name, beat in reply.holders.items() if name in self._wanted}
+        knows_more = self._opened(now) not in ("", round.opened) or any(
+            self._dead_holder(name, now) not in (None, said) for name, said in round.wanted.items())
+        self.follows_up = bool(round.wanted and (knows_more or self._sightings.unshared)) and not self.follows_up
+        if self.follows_up:
+            self._ask_at = -math.inf
 
     def _confirm(self, round: Round, reply: Reply) -> set[str]:
         """The arbiter has listed all claims of this session. Returns those that it does not know any more."""

@@ -1,0 +1,85 @@
+"""The notes of the host arbiter: one small file for each lock.
+
+They lie beside the lock file, where every process of the host finds them, whatever its release and settings. A copy in
+PEER_STATE_DIR outlives /tmp.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+log = logging.getLogger("peerage")
+
+
+class HostNotes:
+    def __init__(self, state_dir: str | None) -> None:
+        self._state_dir = Path(state_dir) if state_dir else None
+        self._has_warned = False
+
+    def write(self, folder: Path, offsets: list[int], text: str) -> None:
+        for name in _names(offsets):
+            _replace(folder / name, text, durably=False)
+            self._copy(name, text)
+
+    def read(self, folder: Path, offsets: list[int]) -> str | None:
+        for name in _names(offsets):
+            if (text := _read(folder / name)) is not None:
+                self._copy(name, text)      # its writer may have had no PEER_STATE_DIR
+                return text
+        if self._state_dir is not None:
+            for name in _names(offsets):
+                with self._warning():
+                    if (text := _read(self._state_dir / name)) is not None:
+                        return text
+        return None
+
+    def _copy(self, name: str, text: str) -> None:
+        with self._warning():
+            if self._state_dir is not None and _read(self._state_dir / name) != text:
+                self._state_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+                _replace(self._state_dir / name, text, durably=True)
+
+    @contextlib.contextmanager
+    def _warning(self) -> Iterator[None]:
+        """Leases go on without the copy."""
+        try:
+            yield
+        except OSError as error:
+            if not self._has_warned:
+                log.warning("PEER_STATE_DIR can't keep what leases and schedules have done (%s)", error)
+            self._has_warned = True
+
+
+def _names(offsets: list[int]) -> list[str]:
+    return [f"note-{offset:x}" for offset in offsets]
+
+
+def _read(path: Path) -> str | None:
+    with contextlib.suppress(FileNotFoundError):
+        return path.read_bytes().decode(errors="replace")
+    return None
+
+
+def _replace(path: Path, text: str, durably: bool) -> None:
+    new = path.with_name(f"{path.name}~{os.getpid()}")
+    try:
+        new.write_bytes(text.encode())
+        if durably:
+            _sync(new)
+        new.replace(path)
+    finally:
+        new.unlink(missing_ok=True)
+    if durably:
+        _sync(path.parent)
+
+
+def _sync(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)

@@ -1,0 +1,76 @@
+"""Since when a holder has been silent, or the arbiter opening.
+
+Both take a whole ttl to establish, and a caller may wait for much less, or be a command that lives for a second. So a
+sighting outlives the wait in which it was made. It is a time on the boot clock of one machine, and only processes that
+read the same clock may use it. A node has three sources:
+
+- its own earlier rounds;
+- earlier processes of its machine, which have left their first sighting at the arbiter;
+- the holder, if it ran on this machine: a session's id names its clock, and its beat is the time of sending.
+
+Each gives a time at which the beat had been sent already. That is all the rules need.
+"""
+
+from __future__ import annotations
+
+import math
+import secrets
+from typing import NamedTuple
+
+OPENING = ""        # the subject of a sighting is a session's id, or this
+KEPT = 4096         # subjects
+
+
+class Beat(NamedTuple):
+    """A session as others see it."""
+
+    session: str
+    number: int
+
+
+class Sighting(NamedTuple):
+    state: str      # the number of a beat, or the name of an opening
+    since: float
+
+
+class Sightings:
+    """`clock` names the clock of all times. If it is empty, no other process is known to read it."""
+
+    def __init__(self, clock: str) -> None:
+        self.clock = clock
+        self.unshared: dict[str, str] = {}      # by subject, as the arbiter stores them
+        self._seen: dict[str, Sighting] = {}
+
+    def new_session(self) -> str:
+        return f"{self.clock}.{secrets.token_hex(8)}"
+
+    @staticmethod
+    def next_beat(last: int, now: float) -> int:
+        return max(last + 1, math.ceil(now * 1000))
+
+    def see_beat(self, beat: Beat, shared: str | None, now: float) -> None:
+        if self.clock and beat.number and beat.session.startswith(f"{self.clock}."):
+            self._keep(beat.session, Sighting(str(beat.number), min(beat.number / 1000, now)))
+        else:
+            self.see(beat.session, str(beat.number), shared, now)
+
+    def see(self, subject: str, state: str, shared: str | None, now: float) -> None:
+        """`shared`: what the arbiter has about the subject from this machine."""
+        shared_state, _, since = (shared or "").rpartition(" ")
+        if shared_state == state:
+            now = min(now, float(since))
+        elif self.clock and subject not in self._seen:      # once, so that waiting costs no writes
+            self.unshared[subject] = f"{state} {now!r}"
+        self._keep(subject, Sighting(state, now))
+
+    def since(self, subject: str, state: str) -> float:
+        """Infinity if the subject was last seen in another state."""
+        seen = self._seen.get(subject)
+        return seen.since if seen is not None and seen.state == state else math.inf
+
+    def _keep(self, subject: str, sighting: Sighting) -> None:
+        since = min(sighting.since, self.since(subject, sighting.state))
+        self._seen.pop(subject, None)
+        self._seen[subject] = Sighting(sighting.state, since)
+        if len(self._seen) > KEPT:
+            del self._seen[next(iter(self._seen))]

@@ -1,0 +1,24 @@
+"""Asks a real arbiter on simulated time, so that no test waits for a ttl."""
+
+from peerage.leases.rules import Session
+
+TTL = 150.0
+
+
+class Asker:
+    def __init__(self, arbiter):
+        self.arbiter, self.session, self.now = arbiter, Session(arbiter.pace._replace(work=1e9)), 0.0
+
+    def turn(self, *wanted, after=0.0):
+        """The reply to one round."""
+        self.now += after
+        for name in wanted:
+            self.session.want(name)
+        asked = self.session.round(self.now, 0)
+        reply = self.arbiter.ask(asked)
+        self.session.answered(asked, reply, self.now)
+        return reply
+
+    def open(self, *wanted):
+        assert self.turn(*wanted).opening
+        assert set(self.turn(after=TTL).granted) == set(wanted)

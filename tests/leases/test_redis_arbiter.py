@@ -1,0 +1,109 @@
+"""Redis as people run it: eviction, ACLs, the application's own URL, and failovers."""
+
+import contextlib
+
+import pytest
+from redis_sentinel import SentinelGroup
+from redis_server import RedisServer
+from rounds import TTL, Asker
+from workers import until
+
+import peerage
+from peerage.leases.arbiter import AwayError
+from peerage.leases.redis import RedisArbiter
+
+
+@pytest.fixture
+def stack():
+    with contextlib.ExitStack() as made:
+        yield made
+
+
+@pytest.fixture
+def start(stack, base_port, tmp_path):
+    return lambda *arguments: stack.enter_context(contextlib.closing(RedisServer(base_port, tmp_path, *arguments)))
+
+
+def users_of(url, secret):
+    return Asker(RedisArbiter(url, "test", "fleet", TTL)), peerage.Peers(arbiter=url, secret=secret).once("codes", ttl="1d")
+
+
+def answer(asker, *wanted):
+    with contextlib.suppress(AwayError):
+        return asker.turn(*wanted)
+
+
+def test_first_and_leases_outlive_eviction(start, secret):
+    server = start("--maxmemory", "4mb", "--maxmemory-policy", "volatile-ttl")
+    asker, codes = users_of(server.url, secret)
+    asker.open("a")
+    assert codes.first("pay")
+    for number in range(200):
+        server("SET", number, bytes(50_000), "EX", 10**6)
+    assert not server.keys("*:first:*")
+    assert not codes.first("pay") and set(asker.turn("b", after=TTL).claims) == {"a", "b"}
+
+
+def test_keys_of_first_that_have_ended_are_removed(start):
+    server = start()
+    forms = peerage.Peers(arbiter=server.url).once("forms", ttl="50ms")
+    assert all(forms.first(str(number)) for number in range(150))
+    until(lambda: forms.first("last") and server("ZCARD", *server.keys("*:ends")) == 1)
+
+
+@pytest.mark.parametrize("options", ["decode_responses=True", "encoding=ascii&retry_on_timeout=true", "protocol=3"])
+def test_the_options_of_an_applications_url_do_no_harm(start, secret, options):
+    asker, codes = users_of(f"{start().url}?{options}", secret)
+    asker.open("größe")
+    assert codes.take(codes.put(b"\xff")) == b"\xff"
+
+
+def test_a_restart_is_noticed_without_dangerous_commands(start, secret):
+    server = start("--user", "app", "on", ">word", "~*", "+@all", "-@dangerous")
+    if b"redis_version:6" in server("INFO"):
+        pytest.skip("needs Redis 7")
+    url = server.url.replace("//", "//app:word@")
+    asker, codes = users_of(url, secret)
+    asker.open("a")
+    assert codes.take(codes.put(1)) == 1 and codes.first("x") and not codes.first("x")
+    server("SAVE")
+    assert users_of(url, secret)[0].turn("b").granted
+    server.kill()
+    server.start()      # without "b"
+    users_of(url, secret)[0].open("b")
+
+
+def test_leases_and_codes_follow_sentinel(stack, base_port, tmp_path, secret):
+    """The first Sentinel is down, and the former primary goes on accepting writes."""
+    group = SentinelGroup(stack, base_port, tmp_path)
+    asker, codes = users_of(group.url.replace("//", f"//127.0.0.1:{base_port + 3},"), secret)
+    until(lambda: answer(asker, "a"))
+    asker.now += TTL
+    assert until(lambda: answer(asker)).granted
+    code = codes.put(7)
+    until(lambda: group.replica.keys("*:code:*"))
+    group.sentinel("SENTINEL", "FAILOVER", "main")
+    until(lambda: (reply := answer(asker)) and reply.opening)
+    assert codes.take(code) == 7 and not group.replica.keys("*:code:*")
+    asker.now += TTL
+    assert set(until(lambda: answer(asker, "b")).claims) == {"a", "b"}
+    with pytest.raises(peerage.UnsupportedError, match="port of a Sentinel"):
+        users_of(group.sentinel.url, secret)[1].first("x")
+
+
+def test_a_server_that_became_a_replica_is_left(stack, base_port, tmp_path, secret):
+    """A link stands for the name of a managed service."""
+    old, new = (
+        stack.enter_context(contextlib.closing(RedisServer(base_port + n, tmp_path, "--unixsocket", f"{n}.sock")))
+        for n in range(2))
+    until(lambda: old("PING") and new("PING"))
+    link = tmp_path / "r"
+    link.symlink_to("0.sock")
+    asker, codes = users_of(f"unix://{link}", secret)
+    others = [users_of(f"unix://{link}", secret)[1] for _ in range(2)]
+    asker.open("a")
+    assert all(one.put(1) for one in (codes, *others))
+    old("REPLICAOF", "127.0.0.1", new.port)
+    link.unlink()
+    link.symlink_to("1.sock")
+    assert others[0].take(codes.put(7)) == 7 and others[1].first("x") and asker.turn("b").opening
