@@ -40,7 +40,7 @@ from .counters import Taken, Counter
 from .options import Options
 from .terms import Loaded
 from .default import (  # last: a submodule is named cache, too
-    bus, cache, configure, counter, every, get_peers, lease, once, owned, presence,
+    bus, cache, configure, counter, cron, every, get_peers, lease, once, owned, presence,
 )  # fmt: skip
 
 __all__ = [
@@ -49,5 +49,5 @@ __all__ = [
     "LoadTimeout", "Loaded", "LostError", "Member", "MissingError", "NumberError", "Once", "Owned", "Options", "Peers",
     "Place", "Presence", "RecursiveLoadError", "RemoteLoadError", "RemoteTraceback", "Report", "SettingError",
     "Subscription", "SystemCallError", "Taken", "TooBigError", "UnreachableError", "UnsupportedError", "bus",
-    "cache", "configure", "counter", "every", "get_peers", "lease", "once", "owned", "presence", "__version__",
+    "cache", "configure", "counter", "cron", "every", "get_peers", "lease", "once", "owned", "presence", "__version__",
 ]  # fmt: skip

@@ -11,6 +11,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import tzinfo
 from typing import TYPE_CHECKING, Any
 
 from .bus import Bus
@@ -68,10 +69,17 @@ def lease(name: str, *, best_effort: bool = False) -> Lease:
 
 
 def every(
-    interval: Seconds, *, offset: Seconds = 0.0, name: str | None = None, best_effort: bool = False
+    interval: Seconds, *, offset: Seconds = 0.0, name: str | None = None, grace: Seconds = "1h", best_effort: bool = False
 ) -> Callable[[F], F]:
     """Decorate a function that one worker runs in each interval. `Peers.every` explains the parameters."""
-    return get_peers().every(interval, offset=offset, name=name, best_effort=best_effort)
+    return get_peers().every(interval, offset=offset, name=name, grace=grace, best_effort=best_effort)
+
+
+def cron(
+    expression: str, *, tz: str | tzinfo = "UTC", name: str | None = None, grace: Seconds = "1h", best_effort: bool = False
+) -> Callable[[F], F]:
+    """Decorate a function that one worker runs at the times of a cron expression. `Peers.cron` explains the parameters."""
+    return get_peers().cron(expression, tz=tz, name=name, grace=grace, best_effort=best_effort)
 
 
 def once(name: str, *, ttl: Seconds) -> Once:

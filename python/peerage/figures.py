@@ -16,7 +16,7 @@ import time
 import weakref
 from array import array
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import reduce
 from typing import TYPE_CHECKING, Any
 
@@ -79,6 +79,7 @@ class Figures:
         self._native = native
         self._usages: list[weakref.ref[Usage]] = []
         self.owned: weakref.WeakSet[Owned] = weakref.WeakSet()
+        self.schedules: Callable[[], list[dict[str, Any]]] = list
         self._brief: deque[Usage] = deque(maxlen=BRIEF_MAX)     # new in this step,
         self._counted = self._brief                             # and in the one before
         self.reset()
@@ -153,6 +154,8 @@ class Figures:
         if what == "figures":
             self._now = self._now or _encoded(self.now())
             return self._now
+        if what == "schedules":
+            return _encoded(self.schedules())
         return _encoded(self.history(*json.loads(rest))) if what == "history" else None
 
     def now(self) -> dict[str, Any]:
@@ -174,7 +177,7 @@ class Figures:
             "python": platform.python_version(),
             "rates": _per_second(rates.get(NODE, [0.0] * WIDTH)[: len(RATES)]),
             "stats": {name: stats[name] for name in STATS},
-            "names": sum(len(owned.here) for owned in self.owned),
+            "names": sum(len(owned.here) for owned in self.owned), "schedules": self.schedules(),
             "caches": sorted(caches, key=lambda row: -row[1])[:SHOWN],
             "functions": sorted(functions, key=lambda row: -row[4] - row[7])[:SHOWN],
             "steps": self.history(*NODE, self._step - FRESH_STEPS - 1), "events": self.events(),

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import greenlets
 from .figures import EVENTS, FIELDS, FRESH_STEPS, RATES, STEP_S, STEPS, added
+from .leases import _schedule_status
 
 if TYPE_CHECKING:
     from .peers import Member, Peers
@@ -90,12 +91,13 @@ class Fleet:
                    for address, member in known.items()]  # fmt: skip
         live = [said[address] for address in known if address in said]
         total, functions = _total(members), _merge_functions(live)
+        schedules = _schedule_status.merge(row for one in live for row in one.get("schedules", ()))
         members += _gone(events, known)
         for one in members:
             one["says"] = WORDS.get(one["state"], one["state"]) + (f", {one['names']} names" if one.get("names") else "")
         return {
-            "time": time.time(), "verdict": _judge(members, functions, total, self.peers.enabled), "members": members,
-            "total": total, "caches": _merge_caches(live), "functions": functions,
+            "time": time.time(), "verdict": _judge(members, functions, total, self.peers.enabled, schedules),
+            "members": members, "schedules": schedules, "total": total, "caches": _merge_caches(live), "functions": functions,
             "events": [event for event in events if _is_news(event)],
             "history": _merge_steps({address: one["steps"] for address, one in said.items()}, _last_step() - FRESH_STEPS),
         }  # fmt: skip
@@ -216,7 +218,7 @@ def _gone(events: Iterable[Mapping[str, Any]], known: Mapping[str, Any]) -> list
 
 def _judge(
     members: Iterable[Mapping[str, Any]], functions: Iterable[Mapping[str, Any]], total: Mapping[str, float],
-    enabled: bool,
+    enabled: bool, schedules: list[dict[str, Any]],
 ) -> tuple[str, str]:  # fmt: skip
     """The worst thing that is true now, in one line, and how bad it is: well, care or bad."""
     states = [member["state"] for member in members if member["state"] != "left"]
@@ -229,6 +231,8 @@ def _judge(
         return "bad", f"{dead} {'worker' if dead == 1 else 'workers'} died in the last minute"
     if failing is not None:
         return "bad", f"{failing['name']} fails in {100 * failing['failed'] / failing['runs']:.0f} % of its runs"
+    if trouble := _schedule_status.trouble(schedules):
+        return trouble
     if busy:
         return "care", f"{busy} of {len(states)} workers {'is' if busy == 1 else 'are'} too busy to answer"
     if long is not None:

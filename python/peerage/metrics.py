@@ -16,7 +16,7 @@ An application that uses OpenTelemetry's metrics needs none of this: it gets the
 
 Each name of `stats()` becomes `peerage_<name>`, and counters become `peerage_<name>_total`.
 docs/ARCHITECTURE.md explains them. `peerage_up` is 0 for a worker that did not answer within `PEER_TIMEOUT`.
-Both functions may block for that long: in an event loop, call them with `asyncio.to_thread`.
+Both functions may block for twice that long: in an event loop, call them with `asyncio.to_thread`.
 """
 
 from __future__ import annotations
@@ -27,11 +27,13 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import greenlets
 from .help_texts import TEXTS
+from .leases import _schedule_status
 
 if TYPE_CHECKING:
     from .peers import Peers
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
+ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})       # in the value of a label
 
 # Values that can also fall. All others are counters.
 GAUGES = frozenset({
@@ -78,7 +80,14 @@ def families(peers: Peers) -> list[Family]:
             kind = "gauge" if name in GAUGES else "counter"
             family = Family(f"peerage_{name}", kind, TEXTS[name], [])
             found.setdefault(name, family).samples.append((port, numbers[name]))
-    return [up, info, *(found[name] for name in sorted(found))]
+    return [up, info, *(found[name] for name in sorted(found)), *_schedule_families(peers)]
+
+
+def _schedule_families(peers: Peers) -> Iterator[Family]:
+    rows = _schedule_status.merge(_schedule_status.ask(peers._node, all_hosts=False))
+    for name, (meaning, value) in _schedule_status.METRICS.items():
+        if samples := [({"schedule": row["name"]}, float(value(row))) for row in rows if value(row) is not None]:
+            yield Family(f"peerage_schedule_{name}", "gauge", meaning, samples)
 
 
 def text(peers: Peers) -> str:
@@ -88,7 +97,7 @@ def text(peers: Peers) -> str:
         name = metric if kind == "gauge" else metric + "_total"
         lines += [f"# HELP {name} {meaning}", f"# TYPE {name} {kind}"]
         for labels, value in samples:
-            shown = ",".join(f'{label}="{text}"' for label, text in labels.items())
+            shown = ",".join(f'{label}="{text.translate(ESCAPES)}"' for label, text in labels.items())
             lines.append(f"{name}{{{shown}}} {value:.17g}" if shown else f"{name} {value:.17g}")
     return "\n".join(lines) + "\n"
 

@@ -21,6 +21,7 @@ from . import _native, greenlets, settings, tracing, typed_keys
 from ._native import ClosedError, Load
 from .figures import Figures
 from .inboxes import Inboxes
+from .integrations._connections import job_connections
 from .loads import Registry, run_apart
 from .loops import Loops, in_loop, weakly
 from .processes import _exits, _uwsgi
@@ -344,7 +345,7 @@ class Node:
         """A plain function that runs at the owner, on a thread of its own."""
         work = self.registry.work_of(load)
         if work is not None:
-            with contextlib.suppress(BaseException):    # it has been told to those who wait
+            with contextlib.suppress(BaseException), job_connections(keeps=True):   # it has been told to those who wait
                 run_apart(self.native, work, load)
 
 

@@ -4,6 +4,7 @@ node, and says who the others are and who owns what."""
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from datetime import tzinfo
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
@@ -17,7 +18,8 @@ from .functions import Definition
 from .keys import Key, Vary, channel_name
 from .node import DRAIN_S, Node
 from .counters import Counter
-from .leases.every import Schedule, check_interval
+from .leases._schedules import Schedules
+from .leases._timetables import Cron, Interval
 from .leases.lease import Lease
 from .leases.leases import Leases
 from .leases.once import Once
@@ -75,6 +77,7 @@ class Peers:
         self._node = Node(settings.check(given), observer)
         self._caches: WeakValueDictionary[Any, Cache] = WeakValueDictionary()
         self._leases, self._relays = Leases(self._node), Relays(self._node)
+        self._schedules = Schedules(self._leases)
 
     @classmethod
     def from_env(cls, env: Mapping[str, str] | None = None, **overrides: Any) -> Peers:
@@ -166,8 +169,9 @@ class Peers:
         return Lease(self._leases, name, best_effort)
 
     def every(
-        self, interval: Seconds, *, offset: Seconds = 0.0, name: str | None = None, best_effort: bool = False
-    ) -> Callable[[F], F]:
+        self, interval: Seconds, *, offset: Seconds = 0.0, name: str | None = None, grace: Seconds = "1h",
+        best_effort: bool = False,
+    ) -> Callable[[F], F]:  # fmt: skip
         """Decorate a function without arguments, `def` or `async def`. One worker of the fleet runs it in each
         interval.
 
@@ -180,16 +184,23 @@ class Peers:
 
         - `interval`: at least a second. Intervals are counted from 1970 in UTC, not from the start of a worker.
         - `offset`: how long after the beginning of each interval.
-        - `name`: in place of the function's module and name.
+        - `name`: in place of the function's module and name. Two different jobs of one name are a ValueError.
+        - `grace`: a run that fell due while no worker ran is made up if one starts within this time. Otherwise it is
+          logged as missed.
         - `best_effort`: as for `lease`."""
+        return self._schedules.decorator(Interval(interval, offset), name, grace, best_effort)
 
-        interval_s = check_interval(interval)       # `@every` without parentheses would never decorate
+    def cron(
+        self, expression: str, *, tz: str | tzinfo = "UTC", name: str | None = None, grace: Seconds = "1h",
+        best_effort: bool = False,
+    ) -> Callable[[F], F]:  # fmt: skip
+        """`every`, at the times of a cron expression: minute, hour, day, month and weekday in the time zone `tz`.
 
-        def decorate(function: F) -> F:
-            Schedule(self._node, self._leases, function, interval_s, offset, name, best_effort)
-            return function
+            @peerage.cron("30 2 * * mon-fri", tz="Europe/Berlin")
+            def send_invoices(): ...
 
-        return decorate
+        A fixed time of day runs once, also on the days when the clocks change. It needs the package cronsim."""
+        return self._schedules.decorator(Cron(expression, tz), name, grace, best_effort)
 
     def owned(self, name: str, names: Names, *, best_effort: bool = False) -> Owned:
         """A set of names that have one worker each. Their work runs there, and requests for them are answered there,

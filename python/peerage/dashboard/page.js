@@ -2,6 +2,7 @@
 
 import { Chart } from "./charts.js";
 import { bytes, clock, count, duration, part, rate, text } from "./say.js";
+import { showSchedules } from "./schedules.js";
 import { Table, isRead, make, write } from "./table.js";
 
 const find = (selector) => document.querySelector(selector);
@@ -219,6 +220,7 @@ function show(seen) {
   workers.update(seen.members);
   functions.update(seen.functions);
   caches.update(seen.caches);
+  showSchedules(seen);
   showEvents(seen.events);
   say(...seen.verdict);
 }

@@ -7,9 +7,7 @@ slot is never run twice, and a run that takes longer than a slot is not joined b
 
 from __future__ import annotations
 
-import asyncio
-import concurrent.futures
-import inspect
+import dataclasses
 import logging
 import math
 import os
@@ -18,129 +16,199 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from .. import checks
-from .._native import ClosedError
-from ..checks import Seconds
+from .._native import ClosedError, UnsupportedError
 from ..greenlets import Wakeup
-from ..key_values import module_name
 from ..node import Node
-from .lease import Hold, LeaseLost, LeaseTimeout
+from . import _jobs
+from ._runs import Run, Runs
+from ._schedule_status import OVERDUE_S, ask, utc
+from ._timetables import Timetable, latest
+from .lease import Held, Hold, LeaseLost, LeaseTimeout
 from .leases import Leases
 
 log = logging.getLogger("peerage")
 
-LEAST_S = 1.0
 LOOK_S = 10.0       # clocks may be set, and machines sleep
+STARTUP_S = 2.0     # for the application to finish starting, before a run is made up
+LOAD_S = 0.5        # between looks for the arbiter's first answer
+YIELD_S = 2.0       # a guest leaves this time to workers that it can't ask
+FORKED_S = 60.0     # a forked guest ends by os._exit, which waits for no run. One that is older is a daemon
+AHEAD_S = 300.0     # clocks of workers differ by less
 
 
-def check_interval(interval: Seconds) -> float:
-    """In seconds."""
-    found = checks.duration("interval", interval)
-    if found < LEAST_S:
-        raise ValueError(f"interval: at least {LEAST_S:.0f} second, not {checks.shown(interval)}")
-    return found
+@dataclasses.dataclass
+class Plan:
+    """A function with several decorators has several timetables."""
+
+    name: str
+    function: Callable[[], Any]
+    timetables: dict[str, Timetable]
+    grace: float
+    best_effort: bool
+    pid: int = dataclasses.field(default_factory=os.getpid)
+
+    @property
+    def when(self) -> str:
+        return ", ".join(sorted(self.timetables))
+
+    def after(self, moment: float) -> float:
+        return min(timetable.after(moment) for timetable in self.timetables.values())
 
 
 class Schedule:
-    def __init__(
-        self, node: Node, leases: Leases, function: Callable[[], Any], interval: float, offset: Seconds,
-        name: str | None, best_effort: bool,
-    ) -> None:  # fmt: skip
-        checks.function("every decorates a function without arguments", function)
-        try:
-            inspect.signature(function).bind()
-        except TypeError as error:
-            raise TypeError(f"every decorates a function without arguments: {error}") from None
-        except ValueError:          # a compiled function may not name its parameters
-            pass
-        self._interval, self._offset = interval, checks.duration("offset", offset)
-        own_name = f"{module_name(function)}.{getattr(function, '__qualname__', repr(function))}"
-        self._name = checks.readable("a schedule", own_name if name is None else name)
-        leases.check(best_effort)
-        self._node, self._leases, self._function, self._best_effort = node, leases, function, best_effort
-        self._pid, self._ends, self._has_ended = 0, Wakeup(), Wakeup()
-        node.at_close(self.close)
-        node.at_start(self, self.start)
+    """A plan, from the start of the node to its end. With gevent, the thread is a greenlet, as the function expects."""
 
-    # -- with the node ------------------------------------------------------------------------
+    def __init__(self, node: Node, leases: Leases, plan: Plan) -> None:
+        self._node, self._plan = node, plan
+        self._runs = Runs(leases.keeper(plan.best_effort), plan.name)
+        self._started = self._since = time.time()       # runs are expected since then
+        self._is_loaded = self._is_running = self._is_stopped = self._has_warned = False
+        self._hold: Hold | None = None
+        self._wakeup, self.has_ended = Wakeup(), Wakeup()
+        self.thread = threading.Thread(target=self._run, name="peerage-every", daemon=True)
 
-    def start(self) -> None:
-        """Once in each process. With gevent, the thread is a greenlet, as the function expects."""
-        if self._pid != os.getpid():
-            self._pid, self._ends, self._has_ended = os.getpid(), Wakeup(), Wakeup()
-            signals = self._ends, self._has_ended
-            threading.Thread(target=self._run, args=signals, name="peerage-every", daemon=True).start()
+    # -- called by other threads -------------------------------------------------------------------
 
-    def close(self, drain: float) -> None:
-        """Begin no further run, and let the present one end."""
-        if self._pid == os.getpid():
-            self._pid = 0
-            self._ends.set()
-            self._has_ended.wait(drain)
+    def change(self, plan: Plan) -> None:
+        self._plan = plan
+        self._wakeup.set()
+
+    def stop(self) -> None:
+        self._is_stopped = True
+        self._wakeup.set()
+        if self._hold is not None:
+            self._hold.give_up()
+
+    def describe(self) -> dict[str, Any]:
+        last = self._runs.last()
+        return {
+            "name": self._plan.name, "when": self._plan.when, "last": last and last._asdict(),
+            "settled": self._runs.settled(), "next": self._pending(), "running": self._is_running,
+            "guest": self._node.is_guest, "ttl": self._node.settings["lease_ttl"],
+        }  # fmt: skip
+
+    def _pending(self) -> float:
+        """The first due time that nobody is known to have dealt with."""
+        return self._plan.after(max(_end_of(self._runs.settled()), self._since))
 
     # -- the thread -------------------------------------------------------------------------------
 
-    def _run(self, ends: Wakeup, has_ended: Wakeup) -> None:
-        slot = self._slot() + 1
-        while self._await_slot(slot, ends):
-            slot = max(slot, self._slot())      # if several were due during a long run or a standstill, only the last one
+    def _run(self) -> None:
+        handled = self._started
+        while not self._is_stopped:
+            now = time.time()
+            handled = min(handled, now)     # the clock was set back. The arbiter knows what has run
+            due = self._plan.after(handled)
+            try:
+                if due <= now:      # if several were due during a long run or a standstill, only the last one
+                    handled = latest(self._plan.after, due, now)
+                    self._run_slot(int(handled))
+                else:
+                    self._idle(due)
+            except ClosedError:
+                break
+            except Exception:
+                log.exception("%s() could not be scheduled", self._plan.name)
+                self._wakeup.wait(LOAD_S)
+        self.has_ended.set()
+
+    def _idle(self, until: float) -> None:
+        loads = not self._is_loaded and not self._node.is_guest
+        if loads and (since := self._runs.load(self._plan.when, self._started)) is not None:
+            self._since, self._is_loaded = since, True
+            self._make_up(until)
+        else:
+            self._runs.refresh()
+            is_young = not self._is_loaded and time.time() - self._started < LOOK_S
+            self._wakeup.wait(min(until - time.time(), LOAD_S if is_young else LOOK_S))
+
+    def _make_up(self, until: float) -> None:
+        """The last run that fell due before this process started, if nobody has begun it."""
+        first = self._pending()
+        if first > self._started:
+            return
+        self._wakeup.wait(min(min(self._started + STARTUP_S, until) - time.time(), STARTUP_S))
+        slot = int(latest(self._plan.after, first, time.time()))
+        if slot > self._started or any(row["settled"] >= slot for row in self._everywhere()):
+            return      # the next one is due already, or the arbiter has lost a note that the others remember
+        if self._started - slot <= self._plan.grace:
             self._run_slot(slot)
-            slot += 1
-        has_ended.set()
+        else:
+            self._log_missed(first, slot)
+            self._runs.tell(Run(slot, "missed"))
 
-    def _await_slot(self, slot: int, ends: Wakeup) -> bool:
-        """False: the schedule ends before."""
-        left = math.inf
-        while left > 0:
-            left = self._begins_at(slot) - time.time()
-            if ends.wait(min(left, LOOK_S)):
-                return False
-        return True
-
-    def _slot(self) -> int:
-        return int((time.time() - self._offset) // self._interval)
-
-    def _begins_at(self, slot: int) -> float:
-        return slot * self._interval + self._offset
+    def _everywhere(self) -> list[dict[str, Any]]:
+        return [row for row in ask(self._node) if row["name"] == self._plan.name]
 
     def _run_slot(self, slot: int) -> None:
-        try:
-            if inspect.iscoroutinefunction(self._function):
-                self._run_on_loop(slot)
-                return
-            with self._hold(slot) as held:
-                if held:
-                    self._function()
-        except LeaseTimeout:        # a run of an earlier slot still goes on
-            pass
-        except (LeaseLost, ClosedError) as error:
-            log.warning("%s() in slot %d: %s", self._name, slot, error)
-        except BaseException:       # sys.exit() or a cancelled task would end this thread
-            log.exception("%s() failed. It runs again when it is due", self._name)
-
-    def _hold(self, slot: int) -> Hold:
-        left = max(self._begins_at(slot + 1) - time.time(), 0.1)
-        begins_at = int(self._begins_at(slot))      # the slot's number would mean another time after a new interval
-        return Hold(
-            self._leases.keeper(self._best_effort), f"every {self._name}", left, lambda note: int(note) >= begins_at,
-            begun=str(begins_at))
-
-    def _run_on_loop(self, slot: int) -> None:
-        """On the application's loop, where its connections are. Without one, on a loop of its own."""
-        loop = self._node.loops.first()
-        if loop is None or not loop.is_running():
-            asyncio.run(self._arun(slot))
+        ends_at = self._plan.after(_end_of(slot))
+        if self._node.is_guest and self._yields(ends_at):
+            self._since = _end_of(slot)
             return
-        run = asyncio.run_coroutine_threadsafe(self._arun(slot), loop)
-        while not loop.is_closed():
-            try:
-                run.result(1.0)
-                return
-            except concurrent.futures.TimeoutError:
-                if run.done():
-                    raise
+        while not self._compete(slot, ends_at) and slot <= time.time() < ends_at:
+            self._wakeup.wait(min(LOAD_S, ends_at - time.time()))
 
-    async def _arun(self, slot: int) -> None:
-        async with self._hold(slot) as held:
-            if held:
-                await self._function()
+    def _yields(self, ends_at: float) -> bool:
+        """Does this guest leave the run to others? Workers with the layer off, or of an earlier release, don't answer."""
+        if self._plan.pid != os.getpid() and time.time() - self._started < FORKED_S:
+            return True
+        self._wakeup.wait(min(YIELD_S, (ends_at - time.time()) / 2))
+        return not self._is_stopped and self._node.is_guest and not all(row["guest"] for row in self._everywhere())
+
+    def _compete(self, slot: int, ends_at: float) -> bool:
+        """False: nobody is known to have begun the slot yet."""
+        runs, wait = self._runs, min(max(ends_at - time.time(), 0.1), LOOK_S)
+        self._hold = Hold(runs.keeper, runs.lease, wait, lambda note: runs.hear(note) >= slot, begun=str(slot))
+        if self._is_stopped:
+            return True
+        try:
+            with self._hold as held:
+                if held:
+                    self._perform(slot, held)
+        except LeaseTimeout as error:
+            if time.time() - self._pending() > self._node.settings["lease_ttl"] + OVERDUE_S:
+                self._warn_overdue(str(error))
+            return self._is_stopped
+        except UnsupportedError as error:
+            self._warn_overdue(str(error))
+            self._wakeup.wait(wait)
+            return False
+        except LeaseLost as error:
+            log.warning("%s(), due at %s: %s", self._plan.name, utc(slot), error)
+            return runs.begun >= slot
+        if runs.begun > time.time() + AHEAD_S:
+            self._warn_overdue(f"it last ran for {utc(runs.begun)}, so a clock is wrong, or was")
+        else:
+            self._has_warned = False
+        return True
+
+    def _perform(self, slot: int, held: Held) -> None:
+        first = self._pending() if self._is_loaded or not self._runs.begun else self._plan.after(_end_of(self._runs.begun))
+        if first < slot:
+            self._log_missed(first, latest(self._plan.after, first, _end_of(slot - 1)))
+        run, began = Run(slot, "running", time.time(), worker=self._node.native.address()), time.monotonic()
+        self._is_running, self._runs.begun = True, slot
+        self._runs.tell(run)
+        try:
+            _jobs.run(self._plan.function, held, self._node)
+            run = run._replace(result="ok")
+        except BaseException as error:      # sys.exit() or a cancelled task would end this thread
+            run = run._replace(result="failed", error=type(error).__name__)
+            if held.is_valid or not isinstance(error, LeaseLost):       # else the end of the hold says it
+                log.exception("%s() failed. It runs again when it is due", self._plan.name)
+        self._runs.tell(run._replace(seconds=time.monotonic() - began))
+        self._is_running = False
+
+    def _log_missed(self, first: float, last: float) -> None:
+        when = f"at {utc(first)}" if int(first) == int(last) else f"from {utc(first)} to {utc(last)}"
+        log.warning("%s() missed what was due %s", self._plan.name, when)
+
+    def _warn_overdue(self, reason: str) -> None:
+        if not self._has_warned:
+            log.warning("%s() is due, but can't run: %s", self._plan.name, reason)
+        self._has_warned = True
+
+
+def _end_of(slot: int) -> float:
+    """Of its first second, in which its due time lies."""
+    return math.nextafter(slot + 1, 0)

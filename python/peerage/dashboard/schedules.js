@@ -1,0 +1,47 @@
+/* The table of schedules. A fleet without any does not show it. */
+
+import { duration, text } from "./say.js";
+import { Table, make, write } from "./table.js";
+
+const section = document.querySelector("#schedules");
+const TROUBLE = { failed: "bad", missed: "care" };
+
+const date = (seconds) => new Date(seconds * 1000).toLocaleString("en-GB");
+const span = (seconds) => text(duration(Math.max(1, seconds)));
+
+function next(row) {
+  if (row.overdue) return `${span(row.time - row.next_run)} overdue`;
+  return row.next_run > row.time ? `in ${span(row.next_run - row.time)}` : "now";
+}
+
+const facts = (row) => [
+  row.when, row.last_run && `last run ${date(row.last_run)}`, row.worker && `on ${row.worker}`,
+  row.seconds !== null && `took ${text(duration(row.seconds))}`, row.error && `raised ${row.error}`,
+  `next run ${date(row.next_run)}`,
+].filter(Boolean).join(" · ");
+
+const table = new Table(section, {
+  id: (row) => row.name,
+  first: (row) => row.overdue || row.result in TROUBLE,
+  empty: "",
+  columns: [
+    { title: "Schedule", cell: (row, cell) => { write(cell, row.name); cell.title = row.name; }, order: (row) => row.name },
+    { title: "When", kind: "word soft wide", cell: (row, cell) => { write(cell, row.when); cell.title = row.when; }, order: (row) => row.when },
+    { title: "Last run", kind: "wide", order: (row) => -row.last_run,
+      cell: (row, cell) => write(cell, row.last_run ? `${span(row.time - row.last_run)} ago` : "–") },
+    { title: "Result", order: (row) => row.result,
+      cell: (row, cell) => { write(cell, row.result); cell.className = TROUBLE[row.result] ?? "soft"; } },
+    { title: "Next run", order: (row) => row.next_run,
+      cell: (row, cell) => { write(cell, next(row)); cell.className = row.overdue ? "bad" : ""; } },
+  ],
+  details: () => {
+    const element = make("p", { class: "facts" });
+    return { element, update: (row) => write(element, facts(row)) };
+  },
+});
+
+/* During an upgrade, a worker of an earlier release may answer. */
+export function showSchedules({ schedules = [], time }) {
+  section.hidden = !schedules.length;
+  table.update(schedules.map((row) => ({ ...row, time })));
+}

@@ -1,0 +1,54 @@
+"""Which callables are the same job. All workers must find the same name for it, and no two jobs may share one."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import hashlib
+import inspect
+import os
+from typing import Any
+
+from ..key_values import module_name
+
+PLAIN = (str, bytes, int, float, bool, type(None))
+
+
+def name_of(job: Any) -> str:
+    """Never with an address, which differs between processes."""
+    if hasattr(job, "__qualname__"):
+        return f"{module_name(job)}.{job.__qualname__}"
+    if isinstance(job, functools.partial):
+        plain = [pair for pair in (*enumerate(job.args), *sorted(job.keywords.items())) if type(pair[1]) in PLAIN]
+        return f"{name_of(job.func)}[{hashlib.sha256(repr(plain).encode()).hexdigest()[:8]}]"     # they may be secrets
+    return f"{module_name(type(job))}.{type(job).__qualname__ if '0x' in repr(job) else repr(job)}"
+
+
+def is_same(one: Any, other: Any) -> bool:
+    """Do both do the same? So it is when a script is also imported as a module, or a factory is called twice."""
+    first, second = _innermost(one), _innermost(other)
+    if inspect.isfunction(first) and inspect.isfunction(second) and first.__globals__ is not second.__globals__:
+        return _place(first) == _place(second)
+    with contextlib.suppress(Exception):        # a cycle, an empty cell, or values that can't be compared
+        return bool(one is other or _parts(one) == _parts(other))
+    return False
+
+
+def _innermost(job: Any) -> Any:
+    job = inspect.unwrap(job)
+    if isinstance(job, functools.partial):
+        return _innermost(job.func)
+    return getattr(job, "__func__", job) if inspect.isroutine(job) else type(job).__call__
+
+
+def _place(function: Any) -> tuple[str, int]:
+    return os.path.realpath(function.__code__.co_filename), function.__code__.co_firstlineno
+
+
+def _parts(job: Any) -> Any:
+    if isinstance(job, functools.partial):
+        return _parts(job.func), job.args, job.keywords
+    if inspect.isfunction(job):
+        captured = [_parts(cell.cell_contents) for cell in job.__closure__ or ()]
+        return job.__code__, job.__defaults__, job.__kwdefaults__, captured
+    return job

@@ -1,0 +1,92 @@
+"""Calls the function of a schedule, on the schedule's thread. If it returns an awaitable, that runs on the application's
+event loop, where its connections are, or on a loop of its own if there is none."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import inspect
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from .. import checks
+from .._values.signatures import signature_of
+from ..greenlets import Wakeup
+from ..integrations._connections import async_job_connections, job_connections
+from ..node import Node
+from .lease import Held
+
+CHECK_S = 0.05      # between looks at the lease of an async run
+GENERATOR = "a schedule can't run a generator: its body would never begin"
+
+
+def check(function: Any) -> None:
+    checks.function("a schedule decorates a function without arguments", function)
+    for called in (function, type(function).__call__):
+        if inspect.isgeneratorfunction(called) or inspect.isasyncgenfunction(called):
+            raise TypeError(GENERATOR)
+    try:
+        with contextlib.suppress(ValueError):       # a compiled function may not name its parameters
+            signature_of(function).bind()
+    except TypeError as error:
+        raise TypeError(f"a schedule decorates a function without arguments: {error}") from None
+
+
+def run(function: Callable[[], Any], held: Held, node: Node) -> None:
+    with job_connections(keeps=False):
+        result = function()
+    if inspect.isawaitable(result):
+        loop = node.loops.first()
+        if loop is None or not loop.is_running():
+            asyncio.run(_await_while_held(result, held))
+        else:
+            _run_on(loop, result, held, _LastingTask if node.is_guest else asyncio.Task)
+    elif inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError(GENERATOR)
+
+
+class _LastingTask(asyncio.Task[None]):
+    """At its end, `asyncio.run` stops the loop, cancels all tasks, and waits for them. This one goes on."""
+
+    def cancel(self, msg: Any = None) -> bool:
+        return self.get_loop().is_running() and super().cancel(msg)
+
+
+def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held, kind: type[asyncio.Task[None]]) -> None:
+    tasks: list[asyncio.Task[None]] = []
+    has_ended = Wakeup()
+
+    def begin() -> None:
+        tasks.append(kind(_await_while_held(pending, held), loop=loop))
+        tasks[0].add_done_callback(lambda _: has_ended.set())
+
+    loop.call_soon_threadsafe(begin)
+    while not (tasks and tasks[0].done()):
+        if loop.is_closed():
+            raise RuntimeError("its event loop was closed")
+        has_ended.wait(1.0)
+    tasks[0].result()
+
+
+async def _await_while_held(pending: Awaitable[Any], held: Held) -> None:
+    loop, task = asyncio.get_running_loop(), asyncio.current_task()
+
+    def watch() -> None:
+        nonlocal timer
+        if held.is_valid:
+            timer = loop.call_later(CHECK_S, watch)
+        elif task is not None:
+            task.cancel()
+
+    held.check()        # the loop may have been busy
+    timer = loop.call_later(CHECK_S, watch)
+    try:
+        async with async_job_connections():
+            await pending
+    except asyncio.CancelledError:
+        held.check()
+        raise
+    except SystemExit as error:     # it would end the application's loop
+        raise RuntimeError("the function called sys.exit()") from error
+    finally:
+        timer.cancel()

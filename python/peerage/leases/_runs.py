@@ -1,0 +1,82 @@
+"""What is known of a schedule's runs, in this process and at the arbiter. The arbiter has three texts for it:
+
+    every NAME              the note of its lease: the last slot that was begun. All releases read it
+    every:last:1 NAME       the last run and its result, in JSON
+    every:since:1 NAME      its timetable, and when a worker first had that, in JSON. Nothing was due before
+
+A slot is a due time in whole seconds.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from typing import Any, NamedTuple
+
+from .keeper import Keeper
+
+
+class Run(NamedTuple):
+    slot: int
+    result: str                     # "running", "ok", "failed" or "missed"
+    started: float | None = None
+    seconds: float | None = None
+    error: str = ""                 # the class of the exception
+    worker: str = ""
+
+    def order(self) -> tuple[int, bool, bool]:
+        """Of two accounts, the greater is the newer."""
+        return self.slot, self.started is not None, self.seconds is not None
+
+
+class Runs:
+    def __init__(self, keeper: Keeper, name: str) -> None:
+        self.keeper, self.lease = keeper, f"every {name}"
+        self._last_name, self._since_name = f"every:last:1 {name}", f"every:since:1 {name}"
+        self._own: Run | None = None
+        self.begun = 0      # the last slot that anybody is known to have begun
+
+    def hear(self, note: str | None) -> int:
+        """The slot in a note of the lease."""
+        self.begun = int(note) if note and note.isdecimal() else self.begun
+        return self.begun
+
+    def tell(self, run: Run) -> None:
+        self._own = run
+        self.keeper.record(self._last_name, json.dumps(run._asdict()))
+
+    def last(self) -> Run | None:
+        known = [self._own] if self._own else []
+        with contextlib.suppress(TypeError):
+            known.append(Run(**self._record(self._last_name)))
+        return max(known, key=Run.order, default=None)
+
+    def settled(self) -> int:
+        """The last slot that was begun, or given up as missed."""
+        last = self.last()
+        return max(self.begun, last.slot if last else 0)
+
+    def refresh(self) -> None:
+        """Ask for the result of another worker's run, unless it is known."""
+        last = self.last()
+        if self.begun and (last is None or last.slot < self.begun or last.result == "running"):
+            self.keeper.read(self._last_name)
+
+    def load(self, timetable: str, started: float) -> float | None:
+        """Since when runs have been due by this timetable. None: the arbiter has not answered yet, so call it again."""
+        names = self.lease, self._last_name, self._since_name
+        if not all(name in self.keeper.records for name in names):
+            self.keeper.read(*names)
+            return None
+        self.begun = max(self.begun, self.hear(self.keeper.records[self.lease]))
+        known = self._record(self._since_name)
+        if known.get("timetable") == timetable:
+            return min(float(known["since"]), started)
+        since = min(self.begun, started) if self.begun and not known else started      # an earlier release has run it
+        self.keeper.record(self._since_name, json.dumps({"timetable": timetable, "since": since}))
+        return since
+
+    def _record(self, name: str) -> dict[str, Any]:
+        with contextlib.suppress(ValueError, TypeError):
+            return dict(json.loads(self.keeper.records.get(name) or "{}"))
+        return {}

@@ -1,0 +1,93 @@
+"""The schedules of one node: which there are, and how they start and end with it."""
+
+from __future__ import annotations
+
+import atexit
+import logging
+import math
+import os
+import threading
+import time
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from .. import checks
+from .._native import Error
+from ..checks import Seconds
+from ..loops import in_loop
+from ..node import DRAIN_S
+from . import _job_names, _jobs
+from ._timetables import Timetable
+from .every import Plan, Schedule
+from .leases import Leases
+
+log = logging.getLogger("peerage")
+
+F = TypeVar("F", bound=Callable[[], Any])
+
+
+class Schedules:
+    def __init__(self, leases: Leases) -> None:
+        self._node, self._leases = leases.node, leases
+        self._plans: dict[str, Plan] = {}
+        self._fresh: set[str] = set()       # made since the node last closed. A test's next application may replace others
+        self._started: dict[tuple[int, str], Schedule] = {}     # by process, because a forked child inherits its parent's
+
+    def decorator(self, timetable: Timetable, name: str | None, grace: Seconds, best_effort: bool) -> Callable[[F], F]:
+        grace_s = checks.duration("grace", grace)
+
+        def decorate(function: F) -> F:
+            _jobs.check(function)
+            own_name = checks.readable("a schedule", _job_names.name_of(function) if name is None else name)
+            self._leases.check_arbiter(best_effort)
+            self._add(Plan(own_name, function, {timetable.text: timetable}, grace_s, best_effort))
+            return function
+
+        return decorate
+
+    def _add(self, plan: Plan) -> None:
+        if plan.name in self._fresh:
+            known = self._plans[plan.name]
+            if not _job_names.is_same(known.function, plan.function):
+                raise ValueError(f"two schedules are named {checks.shown(plan.name)}: give each its own name=")
+            plan.timetables = known.timetables | plan.timetables
+        if not self._plans:
+            self._node.at_close(self.close)
+            self._node.figures.schedules = self.describe
+        self._plans[plan.name] = plan
+        self._fresh.add(plan.name)
+        if started := self._started.get((os.getpid(), plan.name)):
+            started.change(plan)
+        self._node.at_start((self, plan.name), self._start, plan.name)
+
+    def _start(self, name: str) -> None:
+        if not self._node.runs_schedules:
+            return
+        try:
+            schedule = Schedule(self._node, self._leases, self._plans[name])
+        except Error as error:      # the node has got other settings since. Its caches must work all the same
+            log.error("%s() could not be scheduled: %s", name, error)
+            return
+        if self._started.setdefault((os.getpid(), name), schedule) is schedule:
+            schedule.thread.start()
+            atexit.unregister(self.close)
+            atexit.register(self.close, DRAIN_S)        # the newest comes first: before the leases and the node end
+
+    def _mine(self) -> list[Schedule]:
+        return [schedule for (pid, _), schedule in list(self._started.items()) if pid == os.getpid()]
+
+    def describe(self) -> list[dict[str, Any]]:
+        return [schedule.describe() for schedule in self._mine()]
+
+    def close(self, drain: float) -> None:
+        """Begin no further run, and let the present ones end. Nobody hurries a guest, so it waits for them."""
+        schedules, self._started, self._fresh = self._mine(), {}, set()
+        for schedule in schedules:
+            schedule.stop()
+        loop = self._node.loops.first()
+        is_loop_stuck = in_loop() or (loop is not None and not loop.is_running() and not loop.is_closed())
+        until = time.monotonic() + (math.inf if drain and self._node.is_guest and not is_loop_stuck else drain)
+        for schedule in schedules:
+            if schedule.thread is not threading.current_thread():
+                schedule.has_ended.wait(until - time.monotonic())
+        atexit.unregister(self.close)

@@ -1,0 +1,99 @@
+"""When a schedule is due: at intervals, or by a cron expression. Times are seconds since 1970."""
+
+from __future__ import annotations
+
+import datetime
+import math
+import time
+import zoneinfo
+from collections.abc import Callable
+from typing import Protocol
+
+from .. import checks
+from .._native import UnsupportedError
+from ..checks import Seconds
+
+LEAST_S = 1.0
+ALIASES = {
+    "@hourly": "0 * * * *", "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@weekly": "0 0 * * 0",
+    "@monthly": "0 0 1 * *", "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *",
+}  # fmt: skip
+
+
+class Timetable(Protocol):
+    text: str
+
+    def after(self, moment: float) -> float:
+        """The first due time that is later."""
+        ...
+
+
+class Interval:
+    def __init__(self, interval: Seconds, offset: Seconds) -> None:
+        self._interval, self._offset = checks.duration("interval", interval), checks.duration("offset", offset)
+        if self._interval < LEAST_S:
+            raise ValueError(f"interval: at least {LEAST_S:.0f} second, not {checks.shown(interval)}")
+        self.text = f"every {_span(self._interval)}" + (f" + {_span(self._offset)}" if self._offset else "")
+
+    def after(self, moment: float) -> float:
+        count = (moment - self._offset) // self._interval
+        while (due := count * self._interval + self._offset) <= moment:
+            count += 1
+        return due
+
+
+class Cron:
+    """cronsim treats changes of the clocks as Debian's cron does."""
+
+    def __init__(self, expression: str, tz: str | datetime.tzinfo) -> None:
+        if not isinstance(expression, str):
+            raise TypeError(f'expression: a text such as "30 2 * * *", not {checks.kind(expression)}')
+        try:
+            from cronsim import CronSim, CronSimError
+        except ImportError as error:
+            raise UnsupportedError("cron expressions need cronsim: pip install cronsim") from error
+        fields = ALIASES.get(expression.strip().lower(), expression).split()
+        if len(fields) != 5:
+            raise ValueError(f"expression: five fields (minute, hour, day, month, weekday), not {checks.shown(expression)}")
+        self._times, self._expression, self._zone = CronSim, " ".join(fields), _zone(tz)
+        self.text = f"{self._expression} {self._zone}"
+        try:
+            first = self.after(time.time())
+        except CronSimError as error:
+            raise ValueError(f"expression: {str(error).lower()} in {checks.shown(expression)}") from None
+        if first == math.inf:
+            raise ValueError(f"expression: {checks.shown(expression)} is never due")
+
+    def after(self, moment: float) -> float:
+        # During a repeated hour, the first result may lie in that hour's first pass.
+        times = self._times(self._expression, datetime.datetime.fromtimestamp(math.floor(moment), self._zone))
+        return next((due.timestamp() for due in times if due.timestamp() > moment), math.inf)
+
+
+def latest(after: Callable[[float], float], first: float, now: float) -> float:
+    """The last due time up to `now`, given an earlier one. It looks back in growing steps, because `first` may be years
+    ago."""
+    span = 1.0
+    while now - span > first and after(now - span) > now:
+        span *= 2
+    due = first if now - span <= first else after(now - span)
+    while (following := after(due)) <= now:
+        due = following
+    return due
+
+
+def _zone(tz: object) -> datetime.tzinfo:
+    tz = getattr(tz, "zone", None) or tz        # the zones of pytz give wrong offsets without its own functions
+    if isinstance(tz, datetime.tzinfo):
+        return tz
+    if not isinstance(tz, str):
+        raise TypeError(f'tz: a name such as "Europe/Berlin", or a tzinfo, not {checks.kind(tz)}')
+    try:
+        return datetime.timezone.utc if tz == "UTC" else zoneinfo.ZoneInfo(tz)
+    except (KeyError, ValueError, OSError):
+        raise ValueError(f"tz: unknown time zone {checks.shown(tz)}; if this system has none: pip install tzdata") from None
+
+
+def _span(seconds: float) -> str:
+    size, unit = next(((size, unit) for size, unit in ((86400, "d"), (3600, "h"), (60, "m")) if not seconds % size), (1, "s"))
+    return f"{seconds / size:.12g}{unit}"

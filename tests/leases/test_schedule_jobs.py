@@ -1,0 +1,131 @@
+"""Each schedule runs, or is refused when it is made."""
+
+import asyncio
+import functools
+import runpy
+
+import pytest
+from test_leases import run
+from workers import until
+
+import peerage
+from peerage.leases._job_names import name_of
+
+
+@pytest.fixture
+def peers(label):
+    with peerage.Peers(label=label) as made:
+        yield made
+
+
+class Report:
+    def __init__(self, ran):
+        self.ran = ran
+
+    async def __call__(self, what="object"):
+        await asyncio.sleep(0)
+        self.ran.add(what)
+
+
+@pytest.mark.parametrize("make", [
+    lambda shop: lambda: shop, lambda shop: lambda shop=shop: shop, Report, lambda shop: Report(shop).__call__,
+    lambda shop: functools.partial(len, [shop]),
+], ids=["closure", "default", "object", "method", "partial"])
+def test_jobs_that_differ_can_not_share_a_name(peers, make):
+    peers.every("1d")(make("north"))
+    with pytest.raises(ValueError, match="give each its own name="):
+        peers.every("1d")(make("south"))
+    peers.every("1d", name="south")(make("south"))
+    assert name_of(make("north")) == name_of(make("north")) and "0x" not in name_of(make("north"))
+
+
+def test_the_same_job_may_be_made_again_and_have_two_timetables(peers, tmp_path):
+    script = tmp_path / "app.py"
+    script.write_text("@peers.every('1d', offset='3h')\n@peers.every('1d', offset='15h')\ndef job(app=object()): ...")
+    for _ in range(2):
+        runpy.run_path(script, {"peers": peers}, "app")
+    assert [(row["name"], row["when"]) for row in peers._schedules.describe()] == [("app.job", "every 1d + 15h, every 1d + 3h")]
+
+
+def test_every_kind_of_callable_runs(peers):
+    ran = set()
+    for job in Report(ran), lambda: Report(ran)("lambda"), *(functools.partial(Report(ran), shop) for shop in "ab"):
+        peers.every(1)(job)
+    peers.every(1)(functools.partial(ran.add, "builtin"))
+    until(lambda: ran == {"object", "lambda", "a", "b", "builtin"})
+
+
+def test_what_could_never_run_is_refused(peers):
+    with pytest.raises(TypeError, match="generator"):
+        peers.every(1)(lambda: (yield))
+    with pytest.raises(peerage.UnsupportedError, match="URL can't be read"):
+        peerage.Peers(arbiter="redis://127.0.0.1:port").every(1)(lambda: None)
+
+
+def test_an_async_run_is_cancelled_with_its_lease(peers):
+    steps = []
+
+    @peers.every(1)
+    async def job():
+        try:
+            steps.append("begun")
+            await asyncio.sleep(600)
+        except asyncio.CancelledError:
+            steps.append("cancelled")
+            raise
+
+    until(lambda: steps)
+    peers.close(0)
+    until(lambda: steps == ["begun", "cancelled"])
+
+
+DJANGO = """
+    import asyncio, threading, django, psycopg
+    from asgiref.sync import sync_to_async
+    from django.conf import settings
+    from django.db import connection, transaction
+    from peerage.testing import fleet
+    url = os.environ["PEER_ARBITER"]
+    settings.configure(DATABASES={"default": {
+        "ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres", "HOST": "127.0.0.1",
+        "PORT": psycopg.conninfo.conninfo_to_dict(url)["port"], "CONN_MAX_AGE": None, "CONN_HEALTH_CHECKS": True}})
+    django.setup()
+
+    def query(number=0):        # and then the server drops the connection
+        with connection.cursor() as cursor, psycopg.connect(url) as admin:
+            cursor.execute("select pg_backend_pid()")
+            admin.execute("select pg_terminate_backend(%s)", cursor.fetchone())
+        return number
+
+    async def aquery(number=0):
+        return await sync_to_async(query)(number)
+
+    plain, awaited = [], []
+    peers.every(1, name="plain")(lambda: plain.append(query()))
+    @peers.every(1)
+    async def job():
+        awaited.append(await aquery())
+
+    with peers:
+        while min(len(plain), len(awaited)) < 3:
+            time.sleep(0.1)
+        with peers.lease("bill").hold() as held, transaction.atomic():
+            held.guard(connection), held.guard(connection.cursor())
+    with fleet(2) as nodes:
+        load, _ = (node.cache(ttl=60).cached(at_owner=True, name="query")(query) for node in nodes)
+        for number in range(12):
+            connection.close()      # as the end of a request does
+            assert load(number) == number
+    aload = peerage.Peers().cache(ttl=60).cached(at_owner=True, name="query")(aquery)
+    async def ask():
+        return [await aload(number) for number in range(3)]
+    print(asyncio.run(ask()))
+    """
+
+
+def test_runs_and_loads_of_django_outlive_dropped_connections(servers, label):
+    process = run(DJANGO, servers("postgresql").url, label)
+    try:
+        assert process.communicate(timeout=100)[0] == "[0, 1, 2]\n"
+    finally:
+        process.kill()
