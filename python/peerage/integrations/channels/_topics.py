@@ -1,4 +1,4 @@
-"""The subscriptions of a channel layer. They outlive event loops, because each call of `async_to_sync` may have its own.
+"""The subscriptions of a channel layer. They outlive event loops: each call of `async_to_sync` may have its own.
 
 The layer has an inbox of its own, and every loop that uses the layer watches it. While no loop runs, messages wait
 there. A thread would do too, but would cost each message a switch of threads.

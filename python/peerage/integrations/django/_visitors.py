@@ -20,7 +20,7 @@ VISIBLE_AUTHENTICATORS = {
 }  # fmt: skip
 
 
-def _noting(method: Callable[..., Any]) -> Any:
+def _noting(method: Any) -> Any:
     def read(cookies: _Cookies, *args: Any) -> Any:
         cookies.was_read = True
         return method(cookies, *args)

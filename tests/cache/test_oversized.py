@@ -1,0 +1,67 @@
+"""Input above a limit is refused before it has cost much memory or time."""
+
+import subprocess
+import sys
+
+import pytest
+from environment import clean_environment
+
+import peerage
+
+# The kernel ends the process above 512 MB, or if one call takes 5 s of CPU time, which a busy machine does not stretch.
+CAPPED = """
+import asyncio, collections, functools, resource, signal, sys, peerage
+from peerage.integrations.channels import PeerageChannelLayer
+resource.setrlimit(resource.RLIMIT_DATA, (512_000_000, 512_000_000))
+
+class Text(str): ...
+
+def doubled(pair):
+    return functools.reduce(lambda child, _: pair(child), range(40), None)
+
+value, cache = eval(sys.argv[1]), peerage.cache()
+calls = {
+    "set": lambda: cache.set("k", value),
+    "publish": lambda: peerage.bus("b").publish("t", value),
+    "id": lambda: peerage.presence("p").here("k", value).__enter__(),
+    "about": lambda: peerage.presence("p").here("k", 1, about=value).__enter__(),
+    "code": lambda: peerage.once("o", ttl=60).put(value),
+    "channels": lambda: asyncio.run(PeerageChannelLayer().group_send("g", {"value": value})),
+    "argument": lambda: cache.cached(lambda argument: 1)(value),
+}
+if isinstance(value, (str, bytes)):
+    calls["key"] = lambda: cache.get(value)
+if isinstance(value, bytes):
+    calls["pickle"] = lambda: peerage.cache("p", pickle=True).set("k", [value])
+cache.set("k", "kept")
+for name, call in calls.items():
+    signal.setitimer(signal.ITIMER_PROF, 5)
+    try:
+        call()
+        sys.exit(f"{name} took it")
+    except peerage.TooBigError:
+        pass
+signal.setitimer(signal.ITIMER_PROF, 5)
+assert cache.get_or_load("result", lambda: value) is value and cache.get("k") == "kept"
+"""
+
+
+@pytest.mark.parametrize("value", [
+    "[bytes(1 << 20)] * 5000", "doubled(lambda child: [child, child])", "[Text('a' * 40)] * 5_000_000",
+    "doubled(lambda child: collections.OrderedDict(a=child, b=child))", "bytes(300_000_000)", "'é' * 200_000_000",
+])  # fmt: skip
+def test_oversized_input_is_refused_early(value):
+    ran = subprocess.run(
+        [sys.executable, "-c", CAPPED, value], env=clean_environment(), capture_output=True, check=False)
+    assert ran.returncode == 0, ran.stderr.decode()
+
+
+def test_a_message_may_fill_its_limit(peers):
+    peers.bus("b").publish("t", [bytes((1 << 20) - 8), 0])
+    with pytest.raises(peerage.TooBigError, match="a message has at most 1 MiB"):
+        peers.bus("b").publish("t", [bytes((1 << 20) - 7), 0])
+
+
+def test_a_process_without_peers_keeps_a_result_that_fits_into_its_store(cache):
+    cache.get_or_load("large", lambda: [bytes(9 << 20)])
+    assert len(cache.get("large")[0]) == 9 << 20

@@ -1,0 +1,220 @@
+"""What frameworks pass to a cached function: its keys, its tags and its defaults."""
+
+import collections
+import dataclasses
+import enum
+import functools
+import ipaddress
+import pathlib
+import random
+import subprocess
+import sys
+import threading
+import time
+
+import django_site  # noqa: F401
+import pydantic
+import pytest
+import releases
+from django.http import QueryDict
+from django.utils.datastructures import MultiValueDict
+from django.utils.http import urlencode
+from fastapi import Depends, FastAPI, Query
+from fastapi.testclient import TestClient
+from starlette.datastructures import FormData, QueryParams
+from werkzeug.datastructures import CombinedMultiDict, ImmutableMultiDict, MultiDict
+
+from peerage.integrations.django import cache_page
+
+quick = pytest.mark.quick
+
+
+@pytest.fixture
+def key(cache):
+    return cache.cached(name="one")(lambda value: None).key
+
+
+MULTI_DICTS = [
+    MultiDict, ImmutableMultiDict, QueryParams, FormData, lambda pairs: QueryDict(urlencode(pairs)),
+    lambda pairs: CombinedMultiDict([MultiDict(pairs[:1]), MultiDict(pairs[1:])]),
+    lambda pairs: MultiValueDict(dict(MultiDict(pairs).lists())),
+]  # fmt: skip
+
+
+@quick
+@pytest.mark.parametrize("make", MULTI_DICTS)
+def test_every_value_of_a_repeated_parameter_is_in_the_key(key, make):
+    queries = [[("colour", value) for value in values] for values in ("", "r", "rg", "rb", "bg", "gr", "rgg")]
+    assert len({key(make(pairs)) for pairs in queries * 2}) == len(queries)
+
+
+@dataclasses.dataclass
+class Search:
+    text: object
+
+    @functools.cached_property
+    def words(self):
+        return self.text.split()
+
+
+@dataclasses.dataclass
+class Scoped:
+    tenant: dataclasses.InitVar[object]
+
+    def __post_init__(self, tenant):
+        self.scope = tenant
+
+
+@dataclasses.dataclass
+class Service:
+    name: str
+
+    def __post_init__(self):
+        self.lock = threading.Lock()
+
+
+@dataclasses.dataclass(init=False)
+class Page(list):
+    number: int = 1
+
+
+class Model(pydantic.BaseModel):
+    _extra: object = None
+
+
+class Firsts(dict):
+    def __iter__(self):
+        return super().__iter__()
+
+    def __getitem__(self, name):
+        return super().__getitem__(name)[0]
+
+
+class Pair(collections.namedtuple("Pair", "a b")): ...
+class Row(list): ...
+class Slug(str): ...
+
+
+class Slotted(dict):
+    __slots__ = ("_extra",)
+
+
+def holding(made, extra):
+    made._extra = extra
+    return made
+
+
+WRAPPERS = [
+    Search, Scoped, lambda x: Page([x]), lambda x: Row([x]), lambda x: [x], lambda x: [x, x],
+    lambda x: Firsts(a=[0, x]),
+    lambda x: collections.OrderedDict(a=x, b=0), lambda x: collections.OrderedDict(b=0, a=x),
+    lambda x: collections.defaultdict(int, a=x), lambda x: collections.defaultdict(list, a=x),
+    lambda x: collections.defaultdict(lambda: x), lambda x: MultiDict([("a", 0), ("a", x)]),
+    lambda x: time.struct_time((0,) * 9 + (x, 0)),
+    *(lambda x, make=make: holding(make(), x)
+      for make in (Model, Row, Slug, Slotted, MultiDict, lambda: Pair(1, 2), lambda: Search(""))),
+]  # fmt: skip
+
+
+@quick
+def test_arguments_that_differ_have_different_keys_or_are_refused(key):
+    seeded, recipes = random.Random(40), {}
+    for _ in range(4000):
+        recipe = seeded.choice([0, 1, "1", "a,b", None]), *seeded.choices(WRAPPERS, k=seeded.randint(1, 3))
+        try:
+            made = key(functools.reduce(lambda value, wrap: wrap(value), recipe))
+        except TypeError as error:
+            assert "'value' can't be part of a key" in str(error)
+        else:
+            assert recipes.setdefault(made, recipe) == recipe
+    assert len(recipes) > 800
+
+
+@quick
+def test_what_an_object_computes_from_its_fields_is_not_in_its_key(key):
+    search = Search("a b")
+    assert search.words and key(search) == key(Search("a b"))
+    assert key(Service("a")) == key(Service("a")) != key(Service("b"))
+
+
+@quick
+def test_a_subclass_of_bytes_names_no_key_of_another_cache(peers):
+    peers.cache("a").set("k", 1)
+    assert peers.cache("b").get(type("Raw", (bytes,), {})(b"a=k")) is None
+
+
+def test_the_release_before_writes_the_same_keys(root):
+    """Or an invalidation would miss its results. It ignored the order of an OrderedDict."""
+    code = f"""
+import collections, sys, peerage
+sys.path.append({str(root / "tests/cache")!r})
+from test_keys import VALUES
+key = peerage.Peers().cache().cached(name="one")(lambda value: None).key
+for value in [*VALUES, "".join(map(chr, range(300)))]:
+    if type(value) is not collections.OrderedDict:
+        print(key(value).hex())
+"""
+    old, new = (subprocess.check_output(releases.python(release, code)).split()
+                for release in (releases.PROTOCOL_1, releases.PRESENT))
+    assert old == new and len(new) > 100
+
+
+class Plan(str, enum.Enum):
+    PRO = "pro"
+
+
+class Level(enum.IntEnum):
+    TWO = 2
+
+
+@quick
+@pytest.mark.parametrize("plan", [
+    Plan.PRO, Level.TWO, Slug("a b"), pathlib.Path("a/b.txt"), ipaddress.ip_address("::1"), (1, "a"), Search("a")])
+def test_tags_and_channels_equal_the_f_string(cache, plan):
+    price = cache.cached(tags=["plan:{plan}"], channel="plan:{plan}")(lambda plan: 1)
+    for invalidate in cache.invalidate_tag, cache.invalidate_channel:
+        price(plan)
+        assert price.lookup(plan).tier == "local"
+        invalidate(f"plan:{plan}")
+        assert price.lookup(plan).tier == "load"
+
+
+@quick
+def test_a_route_may_have_the_defaults_of_fastapi(cache):
+    app, runs = FastAPI(), []
+
+    @app.get("/")
+    @cache.cached(ignore=["db"])
+    async def posts(page: int = Query(1, ge=1), db=Depends(lambda: object())):      # noqa: B008
+        runs.append(page)
+        return page
+
+    with TestClient(app) as client:
+        assert [client.get(f"/?{query}").json() for query in ("", "page=1", "page=2", "page=2")] == [1, 1, 2, 2]
+    assert runs == [1, 2]
+
+
+@quick
+def test_a_default_without_a_key_stands_for_itself(cache):
+    def make(function):
+        @cache.cached(tags=["by:{by}"])
+        def pick(self, by=function):
+            return by(self)
+
+        return pick
+
+    least, most = make(min), make(max)
+    assert (least([1, 2]), most([1, 2]), least.lookup(self=[1, 2]).tier) == (1, 2, "local")
+    with pytest.raises(TypeError, match="Only if the result does not depend on it"):
+        least([1, 2], max)
+
+
+@quick
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="older ones evaluate annotations at once")
+def test_annotations_may_name_what_is_not_defined(cache, peers):
+    def double(price: Later = 2) -> Later:      # noqa: F821
+        return 2 * price
+
+    cached = cache.cached(double)
+    assert cached(2) == 4 and cached.lookup(2).tier == "local"
+    assert callable(cache_page(60)(double)) and peers.every("1h", name="double")(double)
