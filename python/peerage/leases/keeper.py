@@ -41,6 +41,7 @@ class Claim:
         self.epoch, self.session = 0, ""
         self.note: str | None = None    # the text that the arbiter keeps with the name
         self.lost_at = math.inf
+        self.ends_at = math.inf         # it is released then, even if its work goes on
 
 
 class Keeper:
@@ -94,6 +95,10 @@ class Keeper:
     def is_in_use(self, name: str) -> bool:
         """Does somebody in this process have the lease, or wait for it?"""
         return name in self._working or name in self._waiting
+
+    def is_releasing(self, claim: Claim) -> bool:
+        """Has the arbiter yet to confirm its end?"""
+        return not self.is_inherited and self._session.is_releasing(claim.name, claim.epoch)
 
     def holds(self, claim: Claim) -> bool:
         return claim.state == "held" and not self.is_inherited and self._session.holds(
@@ -305,6 +310,9 @@ class Keeper:
                 late = [claim for claim in self._overdue if now - claim.lost_at > self._patience()]
                 for claim in late:
                     claim.lost_at = math.inf        # said once
+                timed_out = [claim for claim in (*self._working.values(), *self._overdue) if claim.ends_at <= now]
+            for claim in timed_out:
+                self.end(claim)
             for claim in late:
                 self._complain(claim)
 

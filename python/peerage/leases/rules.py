@@ -167,6 +167,9 @@ class Session:
         """When the next round is due. Infinity: there is nothing to say."""
         return min(self._renew_at, self._ask_at if self._wanted or self._reads or self.has_changes() else math.inf)
 
+    def is_releasing(self, name: str, epoch: int) -> bool:
+        return self._released.get(name) == epoch
+
     def has_changes(self) -> bool:
         """Are there notes, records or releases that the arbiter has not confirmed?"""
         return bool(self._notes or self._records or self._released)

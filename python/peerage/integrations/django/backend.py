@@ -12,8 +12,8 @@ from typing import Any
 
 from asgiref.sync import sync_to_async
 from django.conf import settings
-from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
-from django.core.exceptions import ImproperlyConfigured, SynchronousOnlyOperation
+from django.core.cache.backends.base import DEFAULT_TIMEOUT
+from django.core.exceptions import SynchronousOnlyOperation
 from django.db.models import QuerySet
 
 from ... import default as of_process
@@ -22,30 +22,23 @@ from ...cache import Cache
 from ...errors import log_too_big
 from ...terms import Loaded
 from . import sessions
+from ._django_redis import DjangoRedisMethods
+from ._location import cache_name
 from .results import results
 
 log = logging.getLogger("peerage")
 
-IGNORED = {"MAX_ENTRIES", "CULL_FREQUENCY"}     # PEER_CACHE_BYTES bounds the memory
 
-
-class PeerageCache(BaseCache):
+class PeerageCache(DjangoRedisMethods):
     """Django's cache, shared by all workers. Caches with different `LOCATION`s share nothing. Values may be of any
     class, as in Django's other caches, so they travel as pickles: all workers must trust each other.
 
     Only two workers keep a value, and the others ask them. So everybody sees a `set` at once. `get_or_set` with a
     function runs it once for all workers."""
 
-    def __init__(self, location: str, params: dict[str, Any]) -> None:
+    def __init__(self, location: str | list[str], params: dict[str, Any]) -> None:
         super().__init__(params)
-        unknown = sorted(params.get("OPTIONS", {}).keys() - IGNORED)
-        if unknown:
-            raise ImproperlyConfigured(
-                f"CACHES: PeerageCache takes no OPTIONS, but got {', '.join(unknown)}. Its settings stand in the "
-                "environment, such as PEER_CACHE_BYTES")
-        if not isinstance(location, str):
-            raise ImproperlyConfigured(f"CACHES: the LOCATION of a PeerageCache is a name, not {location!r}")
-        self._cache = _open(f"django.{location}" if location else "django")
+        self._cache = _open(cache_name(location, params.get("OPTIONS", {})))
         of_pages = settings.CACHES.get(settings.CACHE_MIDDLEWARE_ALIAS, {})
         self._has_pages = of_pages.get("LOCATION", "") == location
 

@@ -1,0 +1,156 @@
+"""`cache.lock(...)`: the interface of redis-py's Lock, on a lease.
+
+The lease alone decides who holds the lock. A marker under the lock's key only shows it to `has_key`, `ttl` and `keys`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import secrets
+import threading
+import time
+import types
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ... import checks
+from ..._native import Error
+from ...cache import Cache
+from ...default import get_peers
+from ...keys import NAME_BYTES_MAX, shortened
+from ...leases.clock import boot_time
+from ...leases.keeper import Claim, Keeper
+from ...leases.lease import LeaseTimeout
+
+try:        # applications catch redis-py's exceptions
+    from redis.exceptions import LockError, LockNotOwnedError
+except ImportError:
+    if not TYPE_CHECKING:
+
+        class LockError(Error, ValueError):
+            """The lock was not acquired."""
+
+        class LockNotOwnedError(LockError):
+            """The lock has expired, or was lost."""
+
+
+MARKER = b"peerage lock "
+RELEASE_S = 1.0         # the longest wait for the arbiter to confirm a release
+
+
+class Grant(NamedTuple):
+    keeper: Keeper
+    claim: Claim
+    marker: bytes
+
+    def is_valid(self) -> bool:
+        return self.keeper.holds(self.claim) and boot_time() < self.claim.ends_at
+
+    def end(self) -> None:
+        """Wait for the arbiter, or another worker's next attempt could still find the lock taken."""
+        self.keeper.end(self.claim)
+        deadline = boot_time() + RELEASE_S
+        while self.keeper.is_releasing(self.claim) and boot_time() < deadline:
+            time.sleep(0.0005)
+
+
+class Lock:
+    def __init__(
+        self, cache: Cache, name: str, *, timeout: float | None, blocking: bool, blocking_timeout: float | None,
+        thread_local: bool,
+    ) -> None:  # fmt: skip
+        self._cache, self.name, self.blocking, self.blocking_timeout = cache, name, blocking, blocking_timeout
+        self.timeout = checks.duration("timeout", timeout) if timeout else None
+        self._local: Any = threading.local() if thread_local else types.SimpleNamespace()
+
+    def __enter__(self) -> Lock:
+        if not self.acquire():
+            raise LockError(f"the lock {self.name!r} was not acquired in time")
+        return self
+
+    def __exit__(self, *error: object) -> None:
+        self.release()
+
+    def acquire(
+        self, sleep: float | None = None, blocking: bool | None = None, blocking_timeout: float | None = None,
+        token: str | bytes | None = None,
+    ) -> bool:  # fmt: skip
+        """`sleep` and `token` have no effect: the lease has its own."""
+        waits = self.blocking if blocking is None else blocking
+        limit = self.blocking_timeout if blocking_timeout is None else blocking_timeout
+        grant = self._request(limit if waits else 0)
+        if grant is None:
+            return False
+        try:
+            self._expire_in(grant, self.timeout or math.inf)
+        except BaseException:
+            grant.end()
+            raise
+        self._local.grant = grant
+        return True
+
+    def release(self) -> None:
+        grant = self._grant()
+        self._local.grant = None
+        try:
+            self._check(grant)
+            with contextlib.suppress(Error):
+                if self._marker() == grant.marker:
+                    self._cache.delete(self.name)
+        finally:
+            grant.end()
+
+    def owned(self) -> bool:
+        grant: Grant | None = getattr(self._local, "grant", None)
+        return grant is not None and grant.is_valid()
+
+    def locked(self) -> bool:
+        if self._cache.lookup(self.name) is None:
+            return self.owned()
+        # A marker outlives a dead holder, so the lease has to confirm it.
+        grant = self._request(0)
+        if grant is not None:
+            grant.end()
+        return grant is None
+
+    def extend(self, additional_time: float, replace_ttl: bool = False) -> bool:
+        grant = self._grant()
+        if self.timeout is None:
+            raise LockError(f"the lock {self.name!r} has no timeout to extend")
+        self._check(grant)
+        left = 0 if replace_ttl else grant.claim.ends_at - boot_time()
+        self._expire_in(grant, left + checks.duration("additional_time", additional_time))
+        self._check(grant)      # it may have expired in between
+        return True
+
+    def reacquire(self) -> bool:
+        return self.extend(self.timeout or 0, replace_ttl=True)
+
+    def _request(self, wait: float | None) -> Grant | None:
+        peers = get_peers()
+        name = shortened(f"lock {self._cache.name!a} {self.name!a}".encode(), NAME_BYTES_MAX).decode()
+        try:
+            held = peers.lease(name, best_effort=not peers._leases.url()).hold(wait=wait).__enter__()
+        except LeaseTimeout:
+            return None
+        return Grant(held._keeper, held._claim, MARKER + secrets.token_hex(16).encode())
+
+    def _grant(self) -> Grant:
+        grant: Grant | None = getattr(self._local, "grant", None)
+        if grant is None:
+            raise LockError(f"the lock {self.name!r} has not been acquired")
+        return grant
+
+    def _check(self, grant: Grant) -> None:
+        if not grant.is_valid():
+            raise LockNotOwnedError(f"the lock {self.name!r} is lost: {grant.claim.reason or 'its timeout has passed'}")
+
+    def _marker(self) -> bytes | None:
+        """None: the application keeps a value of its own under the key."""
+        found = self._cache.get(self.name, MARKER)
+        return found if isinstance(found, bytes) and found.startswith(MARKER) else None
+
+    def _expire_in(self, grant: Grant, seconds: float) -> None:
+        grant.claim.ends_at = boot_time() + seconds
+        if self._marker():
+            self._cache.set(self.name, grant.marker, ttl=seconds)
