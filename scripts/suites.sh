@@ -12,7 +12,8 @@
 #   PYTHON      the Python of a new virtual environment, with this peerage and pytest
 #   WORK        an empty folder; it leaves its results there, as pytest's --junitxml=$WORK/result.xml
 #   the environment of a node (ENABLE_PEERS and PEER_...), so that the integration needs no settings.
-# For each test that it does not run it prints `left out: TEST: REASON`.
+# For each test that it does not run it prints `left out: TEST: REASON`. A script with the comment line
+# "starts its own fleet" runs only once.
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=lib/setup.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
@@ -32,6 +33,8 @@ trap 'end_started; rm -rf "$folder"' EXIT
 lock_setup
 say "Checking what is installed"
 needs_build
+need redis-server redis-server has_command redis-server
+need pgrep procps has_command pgrep
 install_packages
 make_venv
 say "Making a wheel of this peerage"

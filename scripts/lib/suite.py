@@ -70,6 +70,9 @@ def read(results):
 def main():
     script, log = sys.argv[1], Path(sys.argv[2])
     alone, well_alone, reasons = run(script, log, 0)
+    if "\n# starts its own fleet\n" in Path(script).read_text():
+        print(f"{Path(script).stem}: {alone}", flush=True)
+        sys.exit(not well_alone)
     fleet, well_in_fleet, more = run(script, log, 2)
     reasons = "; ".join(dict.fromkeys(reasons + more)) or "nothing"
     print(f"{Path(script).stem}: alone {alone}; in a fleet of 3 {fleet}; left out: {reasons}", flush=True)
