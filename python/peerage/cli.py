@@ -1,7 +1,7 @@
 """The command `peerage`, also `python -m peerage`.
 
     peerage keygen               print a new secret
-    peerage status               list the members, and those that see other members than the rest
+    peerage status               list the members, those that see other members than the rest, and the schedules
     peerage top                  watch the workers, functions and caches
     peerage explain KEY          say where a key is, and which worker would answer
     peerage delete KEY           delete a key on all workers
@@ -40,6 +40,7 @@ from .doctor import (
     PROVEN, SLOW_S, THREADS, Doctor, Finding, Seen, join_address, probe, round_trip, span, split_address,
 )  # fmt: skip
 from .fleet import Fleet
+from .leases import _schedule_status
 from .peers import Peers
 from .typed_keys import Unknown
 
@@ -214,6 +215,7 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
                 break
             time.sleep(0.5)
         own = observer.address
+        schedules = _schedule_status.merge(_schedule_status.ask(observer._node))
     finally:
         observer.close(0)
     told = [describe(address, tables, differences) for address in members]
@@ -221,11 +223,14 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     well = agree(tables, differences) and not others_there
     told += others_there
     if options.json:
-        print_json({"observer": own, "release": _native.VERSION, "agree": well, "members": told})
+        print_json({"observer": own, "release": _native.VERSION, "agree": well, "members": told, "schedules": schedules})
     else:
         print_table(("MEMBER", "STATE", "UP", "PROTOCOL", "SEES", "DIFFERS"), [row(t) for t in told])
         print(f"{len(members)} members, {'all see the same members' if well else 'SOME SEE OTHER MEMBERS'}; "
               f"asked from {own}")
+        if schedules:
+            print()
+            print_table(_schedule_status.HEADS, [_schedule_status.cells(one) for one in schedules])
     return WELL if well else NOT_WELL
 
 

@@ -23,7 +23,8 @@ def url(servers):
 
 @pytest.fixture(scope="module")
 def held(url):
-    with peerage.Peers(arbiter=url, lease_ttl=8, label=secrets.token_hex(8)) as peers, peers.lease(NAME).hold() as found:
+    peers = peerage.Peers(arbiter=url, lease_ttl=8, label=secrets.token_hex(8))
+    with peers, peers.lease(NAME).hold() as found:
         yield found
 
 

@@ -22,12 +22,12 @@ def migrates(monkeypatch, tmp_path, label):
 
 def test_what_is_done_outlives_tmp_in_the_state_directory(migrates, tmp_path):
     state = str(tmp_path / "state")
-    assert [migrates("first", state_dir=state), migrates("second", state_dir=state), migrates("third")] == [True, False, True]
+    assert migrates("first", state_dir=state) and not migrates("second", state_dir=state) and migrates("third")
 
 
 def test_what_was_done_without_a_state_directory_is_copied_there(migrates, tmp_path):
     state = str(tmp_path / "state")
-    assert [migrates("first"), migrates("first", state_dir=state), migrates("second", state_dir=state)] == [True, False, False]
+    assert migrates("first") and not migrates("first", state_dir=state) and not migrates("second", state_dir=state)
 
 
 def test_a_state_directory_that_can_not_be_written_gives_one_warning(migrates, tmp_path, caplog):

@@ -7,7 +7,7 @@ import pytest
 import peerage
 
 FORMS = [
-    *(f"app:hush{sign}hush@{{at}}/0" for sign in ["", "%", "%ff", "%00", "/", "?", "#", "@", ":", " ", "[", "]", "\n", "℀"]),
+    *(f"app:hush{sign}hush@{{at}}/0" for sign in ["", "%", "%ff", "%00", *"/?#@: []\n℀"]),
     "{at}/hush@{at}/0", "{at}?hush@{at}", "{at}?hush=hush@{at}", "127.0.0.1:hush", "app:hush@[::1", "app:hush@{at}x",
     "{at}/0?password=hush&hush", "{at}/0?password=hush%&hush=hush", "{at}/0&password=hush", "app%3Ahush@{at}/0",
 ]
@@ -23,8 +23,8 @@ def test_no_piece_of_a_password_is_shown(servers, kind, label, caplog):
             try:
                 call(peers)
             except peerage.Error as error:
-                told = traceback.TracebackException(type(error), error, error.__traceback__.tb_next, capture_locals=True)
-                shown += told.format()
+                ours = error.__traceback__.tb_next
+                shown += traceback.TracebackException(type(error), error, ours, capture_locals=True).format()
         peers.close(0)
     assert len(shown) > 2 * len(FORMS)
     assert [line for line in (*shown, *caplog.text.splitlines()) if "hush" in line] == []

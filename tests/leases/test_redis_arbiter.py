@@ -25,7 +25,8 @@ def start(stack, base_port, tmp_path):
 
 
 def users_of(url, secret):
-    return Asker(RedisArbiter(url, "test", "fleet", TTL)), peerage.Peers(arbiter=url, secret=secret).once("codes", ttl="1d")
+    codes = peerage.Peers(arbiter=url, secret=secret).once("codes", ttl="1d")
+    return Asker(RedisArbiter(url, "test", "fleet", TTL)), codes
 
 
 def answer(asker, *wanted):

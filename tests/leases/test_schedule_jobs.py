@@ -44,7 +44,8 @@ def test_the_same_job_may_be_made_again_and_have_two_timetables(peers, tmp_path)
     script.write_text("@peers.every('1d', offset='3h')\n@peers.every('1d', offset='15h')\ndef job(app=object()): ...")
     for _ in range(2):
         runpy.run_path(script, {"peers": peers}, "app")
-    assert [(row["name"], row["when"]) for row in peers._schedules.describe()] == [("app.job", "every 1d + 15h, every 1d + 3h")]
+    [row] = peers._schedules.describe()
+    assert (row["name"], row["when"]) == ("app.job", "every 1d + 15h, every 1d + 3h")
 
 
 def test_every_kind_of_callable_runs(peers):

@@ -56,7 +56,8 @@ def shown(worker):
 
 
 def settled(worker, clock):
-    return until(lambda: (row := shown(worker))["next_run"] > clock.now and row["result"] not in ("running", "unknown") and row)
+    return until(lambda: (row := shown(worker))["next_run"] > clock.now
+                 and row["result"] not in ("running", "unknown") and row)
 
 
 @pytest.mark.parametrize("eve, wanted", [
@@ -104,11 +105,12 @@ def test_wrong_expressions_are_refused(peers, expression, tz, error, text):
 
 
 @pytest.mark.parametrize("back, options, result, missed", [
-    ("10T02:40", {}, "ok", ""), ("10T04:00", {}, "missed", "at 2031-01-10T01:30:00Z"), ("10T04:00", {"grace": "2h"}, "ok", ""),
+    ("10T02:40", {}, "ok", ""), ("10T04:00", {}, "missed", "at 2031-01-10T01:30:00Z"),
+    ("10T04:00", {"grace": "2h"}, "ok", ""),
     ("12T02:40", {}, "ok", "from 2031-01-10T01:30:00Z to 2031-01-11T01:30:00Z"),
     ("10T02:40", {"name": "new"}, "none", ""), ("10T02:40", {"expression": "35 2 * * *"}, "none", ""),
 ])
-def test_a_run_that_fell_due_during_a_restart_is_made_up_once_or_logged(start, clock, caplog, back, options, result, missed):
+def test_a_run_due_during_a_restart_is_made_up_once_or_logged(start, clock, caplog, back, options, result, missed):
     ran = []
     start(lambda: ran.append(1)).close()
     clock.now = at(f"2031-01-{back}")

@@ -1,5 +1,5 @@
-"""Calls the function of a schedule, on the schedule's thread. If it returns an awaitable, that runs on the application's
-event loop, where its connections are, or on a loop of its own if there is none."""
+"""Calls the function of a schedule, on the schedule's thread. If it returns an awaitable, that runs on the
+application's event loop, where its connections are, or on a loop of its own if there is none."""
 
 from __future__ import annotations
 
@@ -52,7 +52,9 @@ class _LastingTask(asyncio.Task[None]):
         return self.get_loop().is_running() and super().cancel(msg)
 
 
-def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held, kind: type[asyncio.Task[None]]) -> None:
+def _run_on(
+    loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held, kind: type[asyncio.Task[None]]
+) -> None:
     tasks: list[asyncio.Task[None]] = []
     has_ended = Wakeup()
 
@@ -70,6 +72,7 @@ def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held
 
 async def _await_while_held(pending: Awaitable[Any], held: Held) -> None:
     loop, task = asyncio.get_running_loop(), asyncio.current_task()
+    timer: asyncio.TimerHandle
 
     def watch() -> None:
         nonlocal timer

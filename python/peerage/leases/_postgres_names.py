@@ -1,8 +1,8 @@
 """Names and texts that PostgreSQL can't store: too long for an index, or outside the encoding of the database.
 
-One of them would fail a whole round, and with it all leases of the worker. Such a name is stored as a digest, and such a
-text in hex. Everything else is stored as it is, as earlier releases expect. What fits into an index depends on how well it
-compresses, so in doubt the server is asked.
+One of them would fail a whole round, and with it all leases of the worker. Such a name is stored as a digest, and
+such a text in hex. Everything else is stored as it is, as earlier releases expect. What fits into an index depends on
+how well it compresses, so in doubt the server is asked.
 """
 
 from __future__ import annotations
@@ -71,7 +71,8 @@ class StoredNames:
             name: self._stored.get(name) or self._held.get(name) or stored_name(connection, self.fleet, name)
             for name in {*round.about(), *round.released, *round.records}}
         return round._replace(
-            notes={stored[name]: (epoch, _stored_text(connection, text)) for name, (epoch, text) in round.notes.items()},
+            notes={stored[name]: (epoch, _stored_text(connection, text))
+                   for name, (epoch, text) in round.notes.items()},
             records={stored[name]: _stored_text(connection, text) for name, text in round.records.items()},
             released=_renamed(round.released, stored.get), wanted=_renamed(round.wanted, stored.get),
             reads=tuple(stored[name] for name in round.reads))

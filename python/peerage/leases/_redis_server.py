@@ -33,7 +33,7 @@ class RedisServer:
         self._checked: tuple[Address | None, Any] | None = None
         with contextlib.suppress(ValueError, TypeError, self._redis.RedisError):
             self._options = self._read_url(timeout, decodes)
-            self._redis.ConnectionPool(**self._options).make_connection()      # checks the options, and connects to nothing
+            self._redis.ConnectionPool(**self._options).make_connection()      # only checks the options
             return
         raise RefusedError(UNREADABLE)
 
@@ -45,7 +45,8 @@ class RedisServer:
         parts = urlsplit(url)
         if parts.scheme != "unix" and "@" in parts.path + parts.fragment + parts.query.partition("=")[0]:
             raise ValueError("a piece of the password would be taken for the address")
-        options = {"socket_timeout": timeout, "socket_connect_timeout": timeout, **self._redis.connection.parse_url(url)}
+        options = {"socket_timeout": timeout, "socket_connect_timeout": timeout}
+        options |= self._redis.connection.parse_url(url)
         # The URL may be the application's own. By itself, redis-py would repeat requests that got no answer.
         options |= {"decode_responses": decodes, "encoding": "utf-8",
                     "retry": self._redis.retry.Retry(self._redis.backoff.NoBackoff(), 0)}  # fmt: skip
@@ -55,8 +56,8 @@ class RedisServer:
         return options
 
     def call(self, request: Callable[[Any], T]) -> T:
-        """Call a function of a client. A server that has become a replica has changed nothing, so the request is repeated
-        once. A new connection resolves the name again, or asks Sentinel."""
+        """Call a function of a client. A server that has become a replica has changed nothing, so the request is
+        repeated once. A new connection resolves the name again, or asks Sentinel."""
         with contextlib.suppress(self._redis.ReadOnlyError):
             return self._call_once(request)
         return self._call_once(request)
@@ -84,15 +85,15 @@ class RedisServer:
             if not isinstance(error, self._redis.exceptions.NoPermissionError) and "unknown command" not in str(error):
                 raise
             if self.allows_info:
-                log.info("PEER_ARBITER does not allow INFO, so its eviction policy is unknown: it must not be allkeys-...")
+                log.info("PEER_ARBITER forbids INFO, so its eviction policy is unknown: it must not be allkeys-...")
             self.allows_info = False
             return
         self.allows_info = True
         policy = found.get("maxmemory_policy", "")
         if policy.startswith("allkeys"):
             raise RefusedError(
-                f"PEER_ARBITER: this Redis may throw away any key (maxmemory-policy {policy}), also a lease: use another "
-                "one, or the policy noeviction")
+                f"PEER_ARBITER: this Redis may throw away any key (maxmemory-policy {policy}), also a lease: "
+                "use another one, or the policy noeviction")
         if "sentinel_masters" in found:
             raise RefusedError("PEER_ARBITER: this is the port of a Sentinel: use redis+sentinel://HOST:PORT/SERVICE")
 
@@ -107,7 +108,8 @@ class RedisServer:
 
 class _Sentinels:
     def __init__(self, hosts: str, service: str, options: dict[str, Any]) -> None:
-        own = options | {"db": 0, "decode_responses": True, "socket_timeout": SENTINEL_S, "socket_connect_timeout": SENTINEL_S}
+        own = options | {"db": 0, "decode_responses": True,
+                         "socket_timeout": SENTINEL_S, "socket_connect_timeout": SENTINEL_S}
         places = [urlsplit(f"//{host}") for host in hosts.split(",")]
         self._clients = [_make_client(own, (place.hostname or "", place.port or SENTINEL_PORT)) for place in places]
         self._service = service

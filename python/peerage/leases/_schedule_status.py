@@ -1,5 +1,5 @@
-"""The schedules of a fleet for people: what all processes say of theirs, put together. `peerage status`, the dashboard and
-the metrics show it."""
+"""The schedules of a fleet for people: what all processes say of theirs, put together. `peerage status`, the
+dashboard and the metrics show it."""
 
 from __future__ import annotations
 
@@ -66,7 +66,8 @@ def cells(row: Mapping[str, Any]) -> list[str]:
     """Under HEADS."""
     return [
         row["name"] if row["name"].isprintable() else repr(row["name"]), row["when"],
-        utc(row["last_run"]) if row["last_run"] else "-", row["result"] + (f" ({row['error']})" if row["error"] else ""),
+        utc(row["last_run"]) if row["last_run"] else "-",
+        row["result"] + (f" ({row['error']})" if row["error"] else ""),
         utc(row["next_run"]) + (" OVERDUE" if row["overdue"] else ""),
     ]  # fmt: skip
 

@@ -30,8 +30,8 @@ class Schedules:
     def __init__(self, leases: Leases) -> None:
         self._node, self._leases = leases.node, leases
         self._plans: dict[str, Plan] = {}
-        self._fresh: set[str] = set()       # made since the node last closed. A test's next application may replace others
-        self._started: dict[tuple[int, str], Schedule] = {}     # by process, because a forked child inherits its parent's
+        self._fresh: set[str] = set()       # made since the node last closed. Older ones may be replaced
+        self._started: dict[tuple[int, str], Schedule] = {}     # by process: a forked child inherits them
 
     def decorator(self, timetable: Timetable, name: str | None, grace: Seconds, best_effort: bool) -> Callable[[F], F]:
         grace_s = checks.duration("grace", grace)

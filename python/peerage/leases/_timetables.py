@@ -54,7 +54,8 @@ class Cron:
             raise UnsupportedError("cron expressions need cronsim: pip install cronsim") from error
         fields = ALIASES.get(expression.strip().lower(), expression).split()
         if len(fields) != 5:
-            raise ValueError(f"expression: five fields (minute, hour, day, month, weekday), not {checks.shown(expression)}")
+            raise ValueError(
+                f"expression: five fields (minute, hour, day, month, weekday), not {checks.shown(expression)}")
         self._times, self._expression, self._zone = CronSim, " ".join(fields), _zone(tz)
         self.text = f"{self._expression} {self._zone}"
         try:
@@ -91,9 +92,12 @@ def _zone(tz: object) -> datetime.tzinfo:
     try:
         return datetime.timezone.utc if tz == "UTC" else zoneinfo.ZoneInfo(tz)
     except (KeyError, ValueError, OSError):
-        raise ValueError(f"tz: unknown time zone {checks.shown(tz)}; if this system has none: pip install tzdata") from None
+        raise ValueError(
+            f"tz: unknown time zone {checks.shown(tz)}; if this system has none: pip install tzdata") from None
 
 
 def _span(seconds: float) -> str:
-    size, unit = next(((size, unit) for size, unit in ((86400, "d"), (3600, "h"), (60, "m")) if not seconds % size), (1, "s"))
-    return f"{seconds / size:.12g}{unit}"
+    for size, unit in (86400, "d"), (3600, "h"), (60, "m"):
+        if not seconds % size:
+            return f"{seconds / size:.0f}{unit}"
+    return f"{seconds:.12g}s"

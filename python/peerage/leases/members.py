@@ -25,6 +25,7 @@ from .rules import Pace, Reply, Round
 
 JOINS_WITHIN_S = 5.0
 TICKET_S = 10.0             # longer than it takes to write the entry of the new holder
+FREED_S = 60.0              # then the entry of a free name goes. Longer than a ticket, because it counts from 0 again
 Entry = tuple[int, str, int]
 FREE: Entry = (0, "", 0)
 
@@ -54,7 +55,7 @@ class MembersArbiter:
         for name, ended in round.released.items():
             node, _, last = self._entry(name)       # perhaps of an earlier session
             if (node, last) == (self._id, ended):
-                self._cache.set(name, (0, "", ended))
+                self._cache.set(name, (0, "", ended), ttl=FREED_S)
             if self._claims.get(name) == ended:
                 del self._claims[name]
         granted = {name: epoch for name in round.wanted if (epoch := self._follow(name, round, live))}
@@ -90,6 +91,8 @@ class MembersArbiter:
             return None
         if not self._cache.add(f"after {last} {name}", self._id, ttl=TICKET_S):
             return None
+        if last and not node and not (self._cache.touch(name, None) and self._cache.get(name) == (0, "", last)):
+            return None     # it has just expired, so another node may have the ticket after 0
         epoch = self._claims[name] = max(last + 1, round.wall_ms)       # if this round fails, the next one frees it
         self._cache.set(name, (self._id, round.beat.session, epoch))
         return epoch
