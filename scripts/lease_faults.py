@@ -1,15 +1,17 @@
 #!/usr/bin/env python3
-"""Checks that no two workers ever hold a lease. Some workers compete for three leases, while they are killed, stopped
-for up to 30 s, and cut off from each other and from the arbiter. The arbiter is restarted, stopped, emptied, and
-restored from an older state, and its clock is stepped. Meanwhile a checker reads the log of who worked when. The run
-ends if it finds two holders.
+"""Checks that no two workers ever hold a lease, and that the work goes on. Some workers compete for three leases and two
+schedules, while they are killed, stopped for up to 30 s, and cut off from each other and from the arbiter. The arbiter is
+restarted, stopped, emptied, and restored from an older state, and its clock is stepped. Meanwhile a checker reads the log
+of who worked when. The run ends if it finds two holders.
 
     scripts/lease_faults.py --arbiter redis --minutes 3 --json
     scripts/lease_faults.py --arbiter redis --minutes 3 --without silence     takes out a rule: the check must fail
     scripts/lease_faults.py --arbiter redis --minutes 3 --owned               owned names instead of leases
+    scripts/lease_faults.py --arbiter redis --minutes 3 --old 2               two workers run the release f43e0bc
 
-It needs root, for network namespaces. Exit status: 0 if there was one holder at a time, and no worker ended by itself. With
---owned, also no name may have been without a worker for too long.
+It needs root, for network namespaces. Exit status: 0 if there was one holder at a time, no slot ran twice, no worker ended
+by itself, and nothing stalled: while the arbiter and a worker are well, a name gets a holder within the ttl and 4 s, and a
+schedule runs within its interval more.
 """
 
 from __future__ import annotations
@@ -37,12 +39,14 @@ sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from environment import clean_environment  # noqa: E402
 from hosts import HUB, Hosts, why_not  # noqa: E402
-from leasing.checker import Checker, Step  # noqa: E402
+from leasing.checker import Checker  # noqa: E402
 from leasing.engines import Engine, Host, PostgreSQL, Redis  # noqa: E402
+from leasing.liveness import intervals, read_steps, repeated_runs  # noqa: E402
 from leasing.proxy import Proxy  # noqa: E402
 from leasing.vacancies import longest_vacancy  # noqa: E402
 from leasing.worker import RULES  # noqa: E402
 from peerage.leases.clock import boot_time  # noqa: E402
+from releases import PROTOCOL_1, python  # noqa: E402
 
 NAMES = ["a", "b", "c"]
 OWNED = [f"thing-{number}" for number in range(20)]
@@ -58,8 +62,8 @@ class Worker:
 
     process: subprocess.Popen[bytes]
 
-    def __init__(self, host: int) -> None:
-        self.host, self.proxy = host, Proxy(HUB, PORT)
+    def __init__(self, host: int, is_old: bool) -> None:
+        self.host, self.is_old, self.proxy = host, is_old, Proxy(HUB, PORT)
         self.unable: list[tuple[float, float]] = []     # when it can take no name
 
     def disable(self, seconds: float) -> None:
@@ -69,12 +73,16 @@ class Worker:
 class Run:
     def __init__(self, args: argparse.Namespace, folder: Path, hosts: Hosts, engine: Engine) -> None:
         (folder / "log").touch()
+        (folder / "runs").touch()
+        self.schedules = {} if args.owned else intervals(args.ttl)
+        self.outages: list[tuple[float, float]] = []    # of the arbiter
+        self.stops: list[tuple[float, float]] = []      # of any worker
         self.args, self.folder, self.hosts, self.engine = args, folder, hosts, engine
         self.checker = Checker(folder / "log", args.ttl)
         self.env = clean_environment() | {
             "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_LEASE_TTL": str(args.ttl),
             "PEERS": hosts.peers}  # fmt: skip
-        self.workers = [Worker(i % len(hosts.names)) for i in range(args.workers)]
+        self.workers = [Worker(i % len(hosts.names), i < args.old) for i in range(args.workers)]
         self.faults: collections.Counter[str] = collections.Counter()
         self.lasting: set[tuple[str, int]] = set()      # faults that go on, and of which process or host
         self.killed: dict[int, float] = {}
@@ -84,9 +92,12 @@ class Run:
 
     def start(self, worker: Worker) -> None:
         without = ["--without", self.args.without] if self.args.without else []
-        command = [sys.executable, SCRIPTS / "leasing/worker.py", self.folder, *NAMES, *without]
+        command = [sys.executable, SCRIPTS / "leasing/worker.py", self.folder, *NAMES, *without,
+                   "--schedules", json.dumps(self.schedules)]  # fmt: skip
         if self.args.owned:
             command = [sys.executable, SCRIPTS / "leasing/owned_worker.py", self.folder, *OWNED]
+        if worker.is_old:
+            command[:2] = python(PROTOCOL_1, f"import runpy; runpy.run_path({str(command[1])!r}, run_name='__main__')")
         worker.disable(START_S)
         addresses = {
             "PEER_ADVERTISE_ADDR": self.hosts.address(worker.host),
@@ -125,6 +136,7 @@ class Run:
         process, ttl = worker.process, self.args.ttl
         seconds = random.choice([1.0, ttl, 2 * ttl, random.uniform(1, STOP_S)])
         worker.disable(seconds + START_S)
+        self.stops.append((boot_time(), boot_time() + seconds))
         self.for_a_while(
             "stopped", process.pid, seconds,
             lambda: process.send_signal(signal.SIGSTOP), lambda: process.send_signal(signal.SIGCONT))  # fmt: skip
@@ -162,15 +174,28 @@ class Run:
         if not isinstance(self.engine, Host) or not any(fault == "stopped" for fault, _ in self.lasting):
             self.calm[-1][1] = boot_time()
             self.faults[f"arbiter {self.engine.trouble()}"] += 1
+            self.outages.append((self.calm[-1][1], boot_time()))
             self.calm.append([boot_time() + 2 * self.args.ttl, float("inf")])
 
     # -- the result -----------------------------------------------------------------------------------
 
-    def vacancy(self) -> float:
-        steps = (Step(*json.loads(line)) for line in open(self.folder / "log"))
-        trouble = [(before[1], after[0]) for before, after in zip(self.calm, self.calm[1:], strict=False)]
+    def vacancy(self, log: str, names: list[str]) -> float:
+        """The lock of a host stays with a process that stands still. Owned names first need the worker's own lease."""
+        trouble = [(begin, end + (2 * self.args.ttl if self.args.owned else 0)) for begin, end in self.outages]
+        trouble += self.stops if isinstance(self.engine, Host) else []
+        steps = [step for step in read_steps(self.folder / log) if step.name in names]
         whole = self.calm[0][0], boot_time()
-        return longest_vacancy(steps, OWNED, whole, trouble, [worker.unable for worker in self.workers])
+        return round(longest_vacancy(steps, names, whole, trouble, [worker.unable for worker in self.workers]), 2)
+
+    def liveness(self) -> dict[str, Any]:
+        runs, allowed = read_steps(self.folder / "runs"), self.args.ttl + VACANT_S
+        vacant = self.vacancy("log", OWNED if self.args.owned else NAMES)
+        gaps = {name: self.vacancy("runs", [name]) for name in self.schedules}
+        stalled = [name for name, gap in gaps.items() if gap > allowed + self.schedules[name]]
+        return {
+            "vacant_s_max": vacant, "intervals_s": self.schedules, "between_runs_s_max": gaps, "runs": len(runs),
+            "repeated_runs": repeated_runs(runs, self.outages), "stalled": stalled + ["leases"] * (vacant > allowed),
+        }  # fmt: skip
 
     def report(self) -> dict[str, Any]:
         checker = self.checker
@@ -182,7 +207,7 @@ class Run:
             "takeovers_after_kills": len(times),
             "takeover_s_median": round(times[len(times) // 2], 2) if times else None,
             "takeover_s_max": round(times[-1], 2) if times else None, "faults": dict(self.faults),
-            **({"vacant_s_max": round(self.vacancy(), 2)} if self.args.owned else {}),
+            **self.liveness(),
         }  # fmt: skip
 
 
@@ -202,6 +227,7 @@ def main() -> None:
     parser.add_argument("--only", choices=FAULTS, help="let only this fault happen")
     parser.add_argument("--without", choices=RULES, help="take out a rule")
     parser.add_argument("--owned", action="store_true", help="owned names instead of leases")
+    parser.add_argument("--old", type=int, default=0, help="how many workers run the release f43e0bc (%(default)s)")
     parser.add_argument("--json", action="store_true", help="print one JSON object")
     args = parser.parse_args()
     if why_not():
@@ -225,9 +251,8 @@ def main() -> None:
                     worker.process.kill()
                     worker.process.wait()
     print(json.dumps(report) if args.json else "\n".join(f"{name}: {value}" for name, value in report.items()))
-    # The lock of a host stays with a process that stands still.
-    is_vacant = report.get("vacant_s_max", 0.0) > VACANT_S + (STOP_S if args.arbiter == "host" else args.ttl)
-    sys.exit(report["double_holders"] > 0 or report["workers_that_ended"] > 0 or not report["grants"] or is_vacant)
+    failures = "double_holders", "repeated_runs", "workers_that_ended", "stalled"
+    sys.exit(any(report[failure] for failure in failures) or not report["grants"])
 
 
 if __name__ == "__main__":

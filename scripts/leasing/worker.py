@@ -2,6 +2,8 @@
 Each step of the work is a line at the end of the log, with the fields of `checker.Step`:
 
     ["a", 1766447000123, 17, 81.2]
+
+For the last name it never waits, but asks again and again. It also has schedules, whose runs go to a log of their own.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ from pathlib import Path
 import peerage
 from peerage.leases import host, rules
 from peerage.leases.clock import boot_time
+from peerage.leases.every import Schedule
 
 STEP_S = 0.05
 
@@ -26,10 +29,10 @@ def write_step(log: int, name: str, epoch: int, checked: float) -> None:
     os.write(log, json.dumps([name, epoch, os.getpid(), checked]).encode() + b"\n")
 
 
-def work(peers: peerage.Peers, name: str, log: int) -> None:
+def work(peers: peerage.Peers, name: str, log: int, wait: float | None) -> None:
     while True:
         try:
-            with peers.lease(name).hold() as held:
+            with peers.lease(name).hold(wait=wait) as held:
                 until = time.monotonic() + random.choice([1, 4, 30])
                 while time.monotonic() < until:
                     checked = boot_time()
@@ -38,6 +41,25 @@ def work(peers: peerage.Peers, name: str, log: int) -> None:
                     write_step(log, name, held.epoch, checked)
         except peerage.LeaseLost:
             pass
+        except peerage.LeaseTimeout:
+            time.sleep(0.5)
+
+
+def schedule(peers: peerage.Peers, intervals: dict[str, int], log: int) -> None:
+    """A run takes most of its interval, so that faults hit it."""
+    current, run_slot = threading.local(), Schedule._run_slot
+
+    def note_slot(self: Schedule, slot: int) -> None:
+        current.slot = slot
+        run_slot(self, slot)
+
+    Schedule._run_slot = note_slot
+    for name, interval in intervals.items():
+        @peers.every(interval, name=name)
+        def run(name: str = name, interval: int = interval) -> None:
+            is_time = current.slot > time.time() * 0.9      # f43e0bc counts intervals instead
+            write_step(log, name, current.slot * (1 if is_time else interval), boot_time())
+            time.sleep(0.6 * interval)
 
 
 # -- rules that can be taken out, to show that the checker notices it -----------------------------------
@@ -73,15 +95,17 @@ def main() -> None:
     parser.add_argument("folder", type=Path)
     parser.add_argument("names", nargs="+")
     parser.add_argument("--without", choices=RULES)
+    parser.add_argument("--schedules", type=json.loads, default={})
     args = parser.parse_args()
     if args.without:
         RULES[args.without]()
     host.FOLDER = args.folder / "locks"
     log = os.open(args.folder / "log", os.O_WRONLY | os.O_APPEND)
     with peerage.Peers.from_env() as peers:
-        threads = [threading.Thread(target=work, args=(peers, name, log), daemon=True) for name in args.names]
-        for thread in threads:
-            thread.start()
+        for name in args.names:
+            wait = 0 if name == args.names[-1] else None
+            threading.Thread(target=work, args=(peers, name, log, wait), daemon=True).start()
+        schedule(peers, args.schedules, os.open(args.folder / "runs", os.O_WRONLY | os.O_APPEND))
         sys.stdin.read()        # until the script ends, however it ends
 
 
