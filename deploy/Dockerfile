@@ -24,7 +24,7 @@ RUN python -m venv /app
 COPY setup.py pyproject.toml README.md LICENSE MANIFEST.in ./
 COPY licenses licenses
 COPY native native
-COPY python/peerage python/peerage
+COPY python python
 RUN /app/bin/pip install --no-cache-dir ".[demo,prometheus,server]"
 
 FROM python:${PYTHON}
@@ -36,7 +36,6 @@ COPY --from=build /app /app
 COPY deploy/gunicorn.conf.py /app/gunicorn.conf.py
 # Python searches the folder in which it starts for the application.
 WORKDIR /srv
-COPY python/peerage_demo peerage_demo
 ENV PATH=/app/bin:$PATH \
     PYTHONUNBUFFERED=1 \
     PYTHONDONTWRITEBYTECODE=1 \

@@ -10,6 +10,8 @@
 #     --send-image               send the local image over ssh instead of pulling it there
 #     --env-file FILE            settings of the application, as NAME=value lines (docs/SETTINGS.md); needs python3
 #     --wheel FILE               with process: run the demo from this wheel of peerage
+#     --incompatible             the new release can't join the running one (docs/UPGRADING.md): each server
+#                                must see only the servers that were replaced before it
 #     --dry-run                  check everything, change nothing
 #
 # HOST is a name for ssh, which also reads ~/.ssh/config and SSH_OPTIONS. Environment variables and their
@@ -52,6 +54,7 @@ send_image=
 wheel=
 env_file=
 app_env=
+incompatible=
 dry_run=
 hosts=()
 while [ $# -gt 0 ]; do
@@ -60,6 +63,7 @@ while [ $# -gt 0 ]; do
     --send-image) send_image=yes ;;
     --wheel) wheel=${2:-} && shift ;;
     --env-file) env_file=${2:-} && shift ;;
+    --incompatible) incompatible=yes ;;
     --dry-run) dry_run=yes ;;
     -h | --help) sed -n '2,/^set -e/{/^#/s/^# \{0,1\}//p}' "$0" && exit 0 ;;
     -*) die "unknown option '$1', see --help" ;;
@@ -188,7 +192,7 @@ for i in "${!hosts[@]}"; do
         "${advertised[i]:--}" "${REMOTE_PYTHON:--}" 2>"$errors") ||
         die "$host: $(last_line)"
     address[$host]=$(sed -n 's/^address=//p' <<<"$facts")
-    members[$host]=$(sed -n 's/^members=//p' <<<"$facts")
+    [ -n "$incompatible" ] || members[$host]=$(sed -n 's/^members=//p' <<<"$facts")
     if [ "$ENABLE_PEERS" = true ] && [ -z "$PEER_ALLOW_CIDR" ] && ! private "${address[$host]}"; then
         die "$host: its address ${address[$host]} is not private; PEER_ADVERTISE_ADDR has to name its private one, or PEER_ALLOW_CIDR the servers' network"
     fi
@@ -259,7 +263,7 @@ send()
     [ "$engine" != compose ] ||
         on "$1" "umask 077 && cd $next && bash -s >inlined && mv inlined compose.prod.yaml" <"$here/inline-env.sh" || return
     [ -z "$wheel" ] || tar -C "$(dirname "$wheel")" -cf - "$(basename "$wheel")" | on "$1" "tar -C $next -xf -"
-    # the demo is not in the package; gunicorn finds it in the folder in which it starts
+    # the package of release f43e0bc lacks the demo; gunicorn finds it in the folder in which it starts
     [ "$engine" != process ] || [ -n "$APPLICATION" ] ||
         tar -C "$here/../python" --exclude=__pycache__ -cf - peerage_demo | on "$1" "umask 077 && tar -C $next -xf -"
     [ -z "$send_image" ] || docker save "$IMAGE" | on "$1" "cat >$next/image.tar"
@@ -288,6 +292,8 @@ for host in "${hosts[@]}"; do
         done_hosts+=("$host")
         ;;
     result=rolled-back)
+        [[ -n $incompatible || $why != *"members instead of"* ]] ||
+            echo "If 'peerage doctor' finds an incompatible release on the other servers, use --incompatible" >&2
         die "$host: the new release is not healthy ($why); the previous one is running again; $rest"
         ;;
     result=stopped) die "$host: the new release is not healthy ($why); it was stopped, and there is no previous one; $rest" ;;

@@ -25,7 +25,7 @@ try:
     from peerage_demo.load.run import Plan, Result, measure
 except ModuleNotFoundError as missing:
     sys.exit(f"coalescing_load: {missing.name} is missing; "
-             "scripts/demo.sh sets everything up, or: pip install -e '.[demo]'")
+             "scripts/demo.sh sets everything up, or: pip install '.[demo]'")
 
 MODES = ("none", "redis", "peers")
 

@@ -7,9 +7,10 @@ expires together with its page.
 The functions run at the owner, so only that worker fetches and renders. With DEMO_AT_CALLER=true they run where
 they were called.
 
-Two settings are off by default. With DEMO_LIMIT, a client may read so many pages in DEMO_LIMIT_WINDOW seconds,
+Three settings are off by default. With DEMO_LIMIT, a client may read so many pages in DEMO_LIMIT_WINDOW seconds,
 from all workers together. With DEMO_EARLY, older posts that somebody reads are loaded again so many seconds before
-they expire, so nobody waits for them.
+they expire, so nobody waits for them. With DEMO_REFRESH, the coordinator does that for the pages and feeds of so many of
+the most popular channels.
 
 Run it with `python -m peerage_demo`, or with `uvicorn --workers 4 peerage_demo.app:app`.
 """
@@ -38,6 +39,7 @@ from peerage.health import health
 
 from . import reader, recorded, render
 from .limit import Limit
+from .refresher import Refresher
 
 TTL_S = float(os.environ.get("DEMO_TTL", "10"))
 WORKER = os.environ.get("DEMO_WORKER") or str(os.getpid())
@@ -45,6 +47,7 @@ LIMIT = int(os.environ.get("DEMO_LIMIT", "0"))
 LIMIT_WINDOW_S = float(os.environ.get("DEMO_LIMIT_WINDOW", "60"))
 AT_OWNER = os.environ.get("DEMO_AT_CALLER", "false") != "true"
 EARLY_S = float(os.environ.get("DEMO_EARLY", "0"))
+REFRESH = int(os.environ.get("DEMO_REFRESH", "0"))
 
 # peerage leaves it to the application to configure logging. Its messages start at INFO.
 logging.basicConfig(format="%(asctime)s [%(process)d] %(levelname)s %(message)s")
@@ -53,7 +56,8 @@ logging.getLogger("peerage").setLevel("INFO")
 peers = peerage.Peers.from_env()
 pages = peers.cache("pages", ttl=TTL_S)
 visits = peers.counter("visits", window=LIMIT_WINDOW_S)
-counts = {"demo_limit_passed": 0, "demo_limit_refused": 0}
+popularity = peers.counter("popularity", window=60)
+counts = {"demo_limit_passed": 0, "demo_limit_refused": 0, "demo_refreshing": 0, "demo_refreshed": 0}
 _upstream: reader.Upstream
 
 
@@ -109,6 +113,8 @@ def _channel(request: Request) -> str:
     name = request.path_params["channel"]
     if not reader.is_channel_name(name):
         raise HTTPException(404, "no such channel")
+    if REFRESH and name in recorded.CHANNELS:
+        popularity.add(name)
     return name
 
 
@@ -150,7 +156,7 @@ async def get_index(request: Request) -> Response:
     channels = list(recorded.CHANNELS.values())
     return HTMLResponse(render.index(
         channels=channels, worker=WORKER, state=peers.stats()["state"],
-        members=_live(), owners={c.name: peers.owner(c.name) for c in channels}))
+        members=_live(), coordinator=peers.coordinator(), owners={c.name: peers.owner(c.name) for c in channels}))
 
 
 async def get_ready(request: Request) -> Response:
@@ -202,12 +208,28 @@ class SafeHeaders:
         await self.app(scope, receive, send_with_headers if scope["type"] == "http" else send)
 
 
+async def _age_s(channel: str) -> float:
+    return float((await page.lookup(channel)).age_ms / 1000)
+
+
+@contextlib.asynccontextmanager
+async def refreshing() -> AsyncIterator[None]:
+    task = asyncio.create_task(Refresher(
+        peers, popularity, recorded.CHANNELS, ttl=TTL_S, most=REFRESH, age=_age_s,
+        refresh=page.refresh, counts=counts).run())
+    try:
+        yield
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
 @contextlib.asynccontextmanager
 async def lifespan(app: Starlette) -> AsyncIterator[None]:
     global _upstream
     _upstream = reader.from_env()
     try:
-        async with peers:
+        async with peers, refreshing() if REFRESH else contextlib.nullcontext():
             yield
     finally:
         await _upstream.close()

@@ -127,6 +127,18 @@ nothing_changed()
     [ "$(running 1)" = "runs registry.example/app:good-1" ]
 }
 
+@test "with --incompatible, a server must see only those that were replaced before it" {
+    deploy "$ONE" "$TWO"
+    echo 4 >"$(server_home 1)/members"
+    echo 4 >"$(server_home 2)/members"
+    HEALTH_SECONDS=10 IMAGE=registry.example/app:good-2 run deploy --incompatible "$ONE" "$TWO"
+    [[ $output == *"sees 4 members instead of 8"*"1 of 2 servers were replaced"* ]]
+    echo 8 >"$(server_home 2)/members"
+    IMAGE=registry.example/app:good-2 deploy --incompatible "$ONE" "$TWO"
+    [ "$(running 1)" = "runs registry.example/app:good-2" ]
+    [ "$(running 2)" = "runs registry.example/app:good-2" ]
+}
+
 @test "if the first release fails, it is stopped and removed" {
     HEALTH_SECONDS=5 IMAGE=registry.example/app:sick-1 run deploy "$ONE"
     [ "$status" -eq 1 ]
