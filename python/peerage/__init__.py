@@ -42,6 +42,9 @@ from .terms import Loaded
 from .default import (  # last: a submodule is named cache, too
     bus, cache, configure, counter, cron, every, get_peers, lease, once, owned, presence,
 )  # fmt: skip
+from ._compat.forwards import install as _install_forwards
+
+_install_forwards()
 
 __all__ = [
     "Bus", "Cache", "CacheInfo", "ClosedError", "Counter", "Error", "ForkedError", "FullError",

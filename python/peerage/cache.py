@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 
 from . import _native, checks
 from ._listing.search import Search, in_thread
+from ._compat import arguments
 from ._native import MISS, ClosedError, Hit
 from .asking import (
     Change, Report, Verb, achange, aget_many, aload, alookup, aupdate, change, get_many, load, lookup,
@@ -174,7 +175,7 @@ class Cache:
         """The value of a key. If nobody has it, `loader()` makes it, once for all nodes. The options replace those of
         the cache."""
         if inspect.iscoroutinefunction(loader):
-            raise TypeError("get_or_load takes a plain function; await aget_or_load for an async one")
+            loader = arguments.blocking(loader)
         work = self._work(loader, options)
         return self._usage.count(load(self._node, *place(self.key(key), channel), work)).value
 

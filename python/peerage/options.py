@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, TypedDict
 
 from . import checks
+from ._compat import arguments
 from .checks import Seconds
 
 
@@ -43,6 +44,8 @@ def check(given: Options, standard: dict[str, Any]) -> dict[str, Any]:
     found = dict(standard)
     for name, value in given.items():
         if name not in STANDARD:
+            if arguments.is_retired(name):
+                continue
             raise TypeError(f"there is no option {checks.shown(name)}")
         is_plain = name == "pickle" or (value is None and STANDARD[name] is None)
         found[name] = value if is_plain else checks.seconds(name, value)

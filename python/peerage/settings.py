@@ -17,6 +17,7 @@ from types import NoneType
 from typing import Any, NamedTuple
 
 from . import checks
+from ._compat import renamed
 from ._native import SettingError
 from .checks import line, shown
 
@@ -250,7 +251,7 @@ def is_plain(text: str) -> bool:
 def check(given: Mapping[str, Any]) -> dict[str, Any]:
     """Check keyword arguments. Returns them in their own types, with the defaults that Python needs."""
     checked: dict[str, Any] = dict(DEFAULTS)
-    for keyword, value in given.items():
+    for keyword, value in renamed.translate(given, renamed.KEYWORDS).items():
         setting = BY_KEYWORD.get(keyword)
         if setting is None:
             raise TypeError(f"Peers() got an unexpected setting {shown(keyword)}")

@@ -103,8 +103,13 @@ def test_an_async_function_must_be_awaited(cache):
     async def loader():
         return "made"
 
-    with pytest.raises(TypeError, match="await aget_or_load"):
+    async def on_the_loop():
         cache.get_or_load("k", loader)
+
+    with pytest.raises(TypeError, match="await aget_or_load"):
+        asyncio.run(on_the_loop())
+    with pytest.warns(DeprecationWarning, match="await aget_or_load"):
+        assert cache.get_or_load("k", loader) == "made"
 
 
 def test_a_sync_call_on_an_event_loop_waits_for_nobody(cache, caplog):

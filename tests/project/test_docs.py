@@ -11,6 +11,8 @@ import sys
 
 import pytest
 
+from peerage._compat.renamed import STATISTICS
+
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -157,7 +159,7 @@ def names_of_table(page, heading):
 
 
 def test_exactly_the_statistics_that_exist_are_documented(peers):
-    assert set(names_of_table("docs/ARCHITECTURE.md", "Statistics")) == set(peers.stats())
+    assert set(names_of_table("docs/ARCHITECTURE.md", "Statistics")) == peers.stats().keys() - STATISTICS.keys()
 
 
 def test_statistics_named_in_operations_exist(peers):

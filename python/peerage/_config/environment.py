@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from .. import _native, checks, settings
+from .._compat import renamed
 
 log = logging.getLogger("peerage")
 
@@ -32,7 +33,8 @@ def variables(env: Mapping[str, Any] | None) -> dict[str, settings.Hidden]:
     """The variables that are set, hidden from tracebacks. An empty one counts as unset."""
     env = os.environ if env is None else env
     checks.mapping("env: variables and their values", env)
-    return {name: settings.Hidden(value) for name, value in env.items() if _is_set(name, value)}
+    found = {name: settings.Hidden(value) for name, value in env.items() if _is_set(name, value)}
+    return renamed.translate(found, renamed.VARIABLES)
 
 
 def _is_set(name: str, value: Any) -> bool:
@@ -63,6 +65,7 @@ def select(
     """Keyword arguments for `Peers`: the overrides, and the variables that they leave. Raises SettingError."""
     if unknown := ", ".join(misspelt(found)):
         warn(f"no settings of peerage: {unknown}")
+    overrides = renamed.translate(overrides, renamed.KEYWORDS)
     replaced = set(overrides)
     if replaced & {"secret", "secret_file"}:
         replaced |= {"secret", "secret_file"}

@@ -1,0 +1,86 @@
+"""Rewrites the values that 12028b4 stored in Redis, in place, to the format that f43e0bc and later releases read.
+
+Both have the same names and the same 16 bytes in front of a value. 12028b4 differs in three ways: it sealed values only
+with PEER_ENCRYPTION, its seal also covered a version byte in front of the name, and value type 2 was JSON.
+"""
+
+from __future__ import annotations
+
+import collections
+import json
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from .. import _native, settings
+
+HEAD_BYTES = 16
+VERSION = b"\1"
+JSON, ERROR = 2, 4
+UNSEALED = re.compile(rb"\x01[\0-\4]\0\0.{12}", re.DOTALL)
+
+OUTCOMES = {
+    "migrated": "migrated",
+    "current": "need no migration",
+    "unsealed": "are not sealed, so anybody with access to Redis may have written them; --trust-unsealed migrates them",
+    "unreadable": "do not open with this PEER_SECRET, or are damaged",
+}
+
+# A value that changed or expired meanwhile stays as it is.
+REPLACE = """
+if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
+local left = redis.call('PTTL', KEYS[1])
+redis.call('SET', KEYS[1], ARGV[2])
+if left >= 0 then redis.call('PEXPIRE', KEYS[1], left) end
+return 1
+"""
+
+
+def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) -> dict[str, int]:
+    """How many of the fleet's values had each of the OUTCOMES. `given` are checked settings. It deletes nothing, and
+    may be run again."""
+    url, secret = settings.show(given.get("redis_url")), settings.show(given.get("secret"))
+    if not secret:
+        raise _native.SettingError("PEER_SECRET: got nothing, takes the secret with which the workers will read the values")
+    if not url:
+        raise _native.SettingError("REDIS_URL: got nothing, takes the Redis that has the values")
+    try:
+        import redis
+    except ImportError:
+        raise _native.SettingError("migrate needs the Redis client: pip install redis") from None
+    prefix = f"{given.get('redis_prefix', 'peerage:v1')}:value:{given.get('label', 'default')}:"
+    counts: collections.Counter[str] = collections.Counter()
+    client: Any = redis.Redis.from_url(re.sub("^valkey", "redis", url), socket_timeout=30, socket_connect_timeout=10)
+    try:
+        with client:
+            for name in client.scan_iter(re.sub(r"[][*?\\]", r"\\\g<0>", prefix) + "*", 1000):
+                (stored,) = client.mget(name)       # None also for what is no string
+                if stored is None:
+                    continue
+                outcome, converted = _convert(secret, name, stored, trust_unsealed)
+                if converted is None or dry_run or client.eval(REPLACE, 1, name, stored, converted):
+                    counts[outcome] += 1
+    except redis.RedisError as error:
+        raise _native.UnreachableError(f"Redis, after {counts.total()} values: {error}") from None
+    return {outcome: counts[outcome] for outcome in OUTCOMES}
+
+
+def _convert(secret: str, name: bytes, stored: bytes, trust_unsealed: bool) -> tuple[str, bytes | None]:
+    """The outcome, and what to store instead. A pickle is copied, never loaded."""
+    if not stored.startswith(VERSION) or _native.unseal(secret, name, stored) is not None:
+        return "current", None
+    opened = _native.unseal(secret, VERSION + name, stored)
+    clear = stored if opened is None else opened
+    if not UNSEALED.match(clear):
+        return "unreadable", None
+    if opened is None and not trust_unsealed:
+        return "unsealed", None
+    value_type, value = clear[1], clear[HEAD_BYTES:]
+    if value_type == ERROR:     # a cached exception: the function runs again
+        return "current", None
+    try:
+        if value_type == JSON:
+            value_type, value = _native.encode(json.loads(value), False)
+        return "migrated", _native.seal(secret, name, VERSION + bytes([value_type]) + clear[2:HEAD_BYTES] + value)
+    except (ValueError, TypeError, RecursionError):
+        return "unreadable", None
