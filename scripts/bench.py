@@ -2,7 +2,7 @@
 """Compares the speed and the memory of peerage with its alternatives. Each row prints medians, the p99, and
 the ratio of peerage to one alternative. Below 1, peerage is better.
 
-    scripts/bench.py                          all rows, in about thirty minutes
+    scripts/bench.py                          all rows, in about forty minutes
     scripts/bench.py --only local_hit         the rows whose names begin like this; may be repeated
     scripts/bench.py --json                   one JSON object per row
     scripts/bench.py --chart docs/bench.png   also draw the ratios
@@ -28,7 +28,8 @@ SCRIPTS = Path(__file__).resolve().parent
 sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
-    application, bus, chart, first_request, fleet, kept, leases, local, owner, relays, repair,
+    application, bus, chart, django_application, first_request, fleet, kept, leases, local, owner, relays, repair,
+    verbs,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
 from benching.rivals import Missing  # noqa: E402
@@ -50,6 +51,9 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "owner_cpu_1k_pipelined": partial(owner.owner_cpu, label="1k", deep=16),
     "application_56k": partial(application.application, label="56k"),
     "application_1k": partial(application.application, label="1k"),
+    **{f"verbs_{workers}": partial(verbs.verbs, workers=workers) for workers in verbs.WORKERS},
+    "django_application": django_application.django_application,
+    "write_soak": verbs.write_soak,
     "first_request": first_request.first_request,
     "load_overhead": fleet.load_overhead,
     "hit_ratio": kept.hit_ratio,

@@ -19,6 +19,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 KB56 = 56 * 1024
+SETTLED_S = 7       # so long after a join, no owner asks a former one any more
 
 
 def value_of(key: str, size: int) -> bytes:
@@ -26,13 +27,13 @@ def value_of(key: str, size: int) -> bytes:
     return random.Random(key).randbytes(size)
 
 
-def base_port() -> int:
-    """The first of 24 free ports, below those that Linux gives to outgoing connections."""
+def base_port(count: int = 24) -> int:
+    """The first of `count` free ports, below those that Linux gives to outgoing connections."""
     for _ in range(1000):
         base = random.SystemRandom().randrange(10240, 32768 - 64)
         try:
             for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-                for port in range(base, base + 24):
+                for port in range(base, base + count):
                     with socket.socket(socket.AF_INET, kind) as s:
                         s.bind(("127.0.0.1", port))
         except OSError:
@@ -54,6 +55,11 @@ def settings(encrypted: bool = False) -> dict[str, str]:
         "PEER_ADVERTISE_ADDR": "127.0.0.1", "PEER_PORT": str(base_port()),
         "PEER_PORT_RANGE": "24", "PEER_BACKUP": "0", "PEER_ENCRYPTION": "1" if encrypted else "0",
     }  # fmt: skip
+
+
+def defaults(workers: int = 24) -> dict[str, str]:
+    """Settings for peers of their own, and otherwise as an application has them."""
+    return {**settings(), "PEER_BACKUP": "1", "PEER_PORT": str(base_port(workers)), "PEER_PORT_RANGE": str(workers)}
 
 
 def made(key: str) -> bytes:
@@ -122,7 +128,7 @@ def join(processes: list[Process]) -> list[Process]:
     try:
         for process in processes:
             process("start")
-        until = time.monotonic() + 30
+        until = time.monotonic() + 60
         while any(process("ready") != len(processes) for process in processes):
             if time.monotonic() > until:
                 raise RuntimeError("the nodes did not find each other")

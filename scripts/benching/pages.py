@@ -1,5 +1,5 @@
 """The FastAPI application of the rows `application_...`. CACHE says where it keeps what it has loaded. Each cache
-is used as its own documentation shows it, with early renewal if it has that."""
+is used as its own documentation shows it. "peerage early" and cashews also renew popular pages before they expire."""
 
 from __future__ import annotations
 
@@ -34,6 +34,8 @@ def with_peerage() -> Page:
     from peerage.integrations.asgi import Lifespan
 
     app.router.lifespan_context = Lifespan
+    if os.environ["CACHE"] == "peerage":
+        return peerage.cache(ttl=TTL).cached(load)
     return peerage.cache(ttl=TTL, early=EARLY).cached(at_owner=True)(load)
 
 
@@ -86,7 +88,7 @@ def with_nothing() -> Page:
     return page
 
 
-page = {"peerage": with_peerage, "cashews": with_cashews, "redis.asyncio": with_redis,
+page = {"peerage": with_peerage, "peerage early": with_peerage, "cashews": with_cashews, "redis.asyncio": with_redis,
         "dict": with_dict, "nothing": with_nothing}[os.environ["CACHE"]]()  # fmt: skip
 
 if IS_JSON:

@@ -1,11 +1,13 @@
 -- wrk asks for the pages 1 to PAGES. Few of them are popular: their shares follow Zipf's law.
---     wrk ... -s zipf.lua URL -- PAGES
+--     wrk ... -s zipf.lua URL -- PAGES COOKIE
+-- COOKIE is empty, or a format for the number of the page.
 
 local requests, up_to, sum = {}, {}, 0
 
 function init(arguments)
     for page = 1, tonumber(arguments[1]) do
-        requests[page] = wrk.format("GET", "/" .. page)
+        local cookie = arguments[2] ~= "" and arguments[2]:format(page) or nil
+        requests[page] = wrk.format("GET", "/" .. page, {Cookie = cookie})
         sum = sum + page ^ -0.9
         up_to[page] = sum
     end

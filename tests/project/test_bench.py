@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from environment import PATIENT_S
 
 ROOT = Path(__file__).resolve().parents[2]
 FIELDS = {"name", "ours", "others", "unit", "ratio"}
@@ -17,9 +18,10 @@ FIELDS = {"name", "ours", "others", "unit", "ratio"}
 
 def bench(*arguments):
     return subprocess.run(
-        [sys.executable, str(ROOT / "scripts" / "bench.py"), *arguments], text=True, timeout=100,
+        [sys.executable, str(ROOT / "scripts" / "bench.py"), *arguments], text=True, timeout=280,
         capture_output=True,
         env={**os.environ, "PYTHONPATH": os.pathsep.join(path for path in sys.path if path),
+             "PEER_TIMEOUT": str(PATIENT_S),
              # the same compiler as for the native tests, so that nothing is built twice
              "PEERAGE_BUILD": str(ROOT / "native" / "build" / "check"), "WERROR": "-Werror"},
     )  # fmt: skip
@@ -75,10 +77,31 @@ def test_the_benchmark_asks_an_application_with_each_cache():
         if not shutil.which(program):
             pytest.skip(f"{program} is not installed")
     rows = rows_of("--only", "application_1k")
-    assert set(rows) == {"application_1k" + what for what in ("", "_cashews", "_dict", "_p99", "_loads", "_memory")}
+    assert set(rows) == {"application_1k" + what for what in (
+        "", "_dict", "_early", "_early_cashews", "_p99", "_early_p99", "_loads", "_memory")}
     for row in rows.values():
         check_shape(row)
-        assert {"redis.asyncio", "cashews", "dict", "nothing"} == set(row["others"])
+        assert {"redis.asyncio", "cashews", "dict", "nothing"} < set(row["others"])
+
+
+@pytest.mark.alone       # as above
+def test_the_benchmark_asks_a_django_application():
+    pytest.importorskip("django_redis")
+    rows = rows_of("--only", "django_application")
+    assert set(rows) == {"django_application" + what for what in ("", "_p99", "_memory")}
+    for row in rows.values():
+        check_shape(row)
+
+
+def test_the_benchmark_times_reads_and_writes_through_django():
+    pytest.importorskip("django_redis")
+    rows = rows_of("--only", "verbs_4", "--only", "write_soak")
+    verbs = "get", "set", "add", "incr", "touch", "delete", "get_many", "set_many", "delete_many"
+    assert {f"verbs_4_{prefix}{verb}" for prefix in ("", "a") for verb in verbs} < set(rows)
+    assert {"write_soak_rate", "write_soak_memory"} < set(rows)
+    for row in rows.values():
+        check_shape(row)
+    assert {"django-redis", "two hops"} <= set(rows["verbs_4_set"]["others"])
 
 
 def test_the_benchmark_asks_a_web_server_that_has_just_started():

@@ -1,0 +1,50 @@
+"""Rows about a whole Django application at full load, under four sync workers of gunicorn. The backends take turns."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import statistics
+import time
+from collections.abc import Iterator
+
+from . import django_backends, rivals
+from .measure import Row, Size
+from .nodes import SETTLED_S, defaults
+from .web_server import WebServer
+
+COOKIE = "sessionid=visitor-%d"
+
+
+def django_application(size: Size) -> Iterator[Row]:
+    import gunicorn  # noqa: F401 (if it is missing, nothing starts)
+
+    rivals.program("wrk")
+    workers = size.calls(4, 2)
+    command = f"gunicorn benching.django_site:app --workers {workers} --bind 127.0.0.1:{{port}}"
+    with contextlib.ExitStack() as stack:
+        def start(who: str) -> WebServer:
+            if who == "ours":
+                redis, environment, hooks = None, defaults(), " --config python:peerage.integrations.gunicorn"
+            else:
+                redis, environment, hooks = stack.enter_context(contextlib.closing(rivals.Redis())), {}, ""
+            environment["CACHE"] = json.dumps(django_backends.setting(who, redis))
+            return stack.enter_context(contextlib.closing(WebServer(command + hooks, environment, redis)))
+
+        sites = {who: start(who) for who in ("ours", *django_backends.installed_rivals())}
+        for site in sites.values():
+            site.await_start(workers)
+        time.sleep(SETTLED_S)
+        for site in sites.values():
+            site.get("/fill")
+        turns = [{who: site.turn(size.calls(3, 1), COOKIE) for who, site in sites.items()}
+                 for _ in range(size.calls(7, 1))]
+
+    def row(name: str, what: str, unit: str) -> Row:
+        found = {who: statistics.median(turn[who][what] for turn in turns) for who in sites}
+        return Row("django_application" + name, unit, found.pop("ours"), found, "django-redis", note="the same run")
+
+    rate = row("", "requests", "requests/s")
+    rate.goal, rate.ratio_is = 0.85, rate.others["django-redis"] / rate.ours
+    rate.note = f"the ratio is of the time for a request; {django_backends.versions()}"
+    yield from (rate, row("_p99", "p99", "ms"), row("_memory", "memory", "MB"))

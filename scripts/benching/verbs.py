@@ -1,0 +1,78 @@
+"""Rows about every verb of Django's cache, beside the backends for Redis, and about writing for a long time."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import statistics
+import time
+from collections.abc import Iterator
+
+from . import django_backends, rivals
+from .measure import Row, Size, private_dirty
+from .nodes import SETTLED_S, Process, close_all, defaults, join
+
+WORKERS = 4, 16, 40
+# The highest ratio to django-redis with so many workers.
+LIMITS = {
+    "get": (0.4, 0.75, 0.75),
+    "get_miss": (None, None, None),
+    "set": (1.2, 2.0, 2.0),
+    "add": (1.5, 2.5, 2.5),
+    "incr": (1.3, 1.7, 1.7),
+    "touch": (None, None, None),
+    "delete": (1.7, 3.0, 3.0),
+    "delete_miss": (1.7, 3.0, 3.0),
+    "get_many": (0.6, None, None),
+    "get_many_miss": (1.2, None, None),
+    "set_many": (1.0, 2.0, None),
+    "delete_many": (4.0, None, None),
+    "delete_many_miss": (4.0, None, None),
+}
+SOAK_S, SOAK_STEPS = 300, 30
+
+
+@contextlib.contextmanager
+def fleet(size: Size, workers: int, callers: int, others: dict[str, dict[str, str]]) -> Iterator[list[Process]]:
+    """Yields the callers of a settled fleet. They have our backend and the `others`. The other workers only answer."""
+    environment = {**defaults(workers), "CACHES": json.dumps({"ours": django_backends.setting("ours"), **others})}
+    processes = join([Process(environment, "verbs_node" if n < callers else "nodes") for n in range(workers)])
+    try:
+        time.sleep(size.calls(SETTLED_S, 0))
+        yield processes[:callers]
+    finally:
+        close_all(processes)
+
+
+def verbs(size: Size, workers: int) -> Iterator[Row]:
+    names, note = django_backends.installed_rivals(), django_backends.versions()
+    with (contextlib.closing(rivals.Redis()) as redis,
+          fleet(size, workers, 1, {who: django_backends.setting(who, redis) for who in names}) as (caller,)):
+        for prefix in "", "a":
+            for verb, limits in LIMITS.items():
+                timed = caller("time_verb", verb, prefix == "a", size.calls(15, 1))
+                medians = {who: statistics.median(means) for who, means in timed.items()}
+                yield Row(f"verbs_{workers}_{prefix}{verb}", "us", medians.pop("ours"), medians, "django-redis",
+                          limits[WORKERS.index(workers)], note=note)
+                note = ""
+
+
+def write_soak(size: Size) -> Iterator[Row]:
+    """Four workers write new keys at full speed, far more than they have room for."""
+    import django  # noqa: F401 (if it is missing, nothing starts)
+
+    rates, grown = [], []
+    with fleet(size, 4, 4, {}) as writers:
+        before = {writer.pid: private_dirty(writer.pid) for writer in writers}
+        bound = writers[0]("stats")["cache_bytes_max"] / 2**20
+        for _ in range(size.calls(SOAK_STEPS, 5)):
+            for writer in writers:
+                writer.begin("write_new_keys", size.calls(SOAK_S, 1) / SOAK_STEPS)
+            rates.append(sum(writer.answer() for writer in writers))
+            grown.append(max(private_dirty(pid) - was for pid, was in before.items()) / 2**20)
+    fifth = len(rates) // 5
+    first, *later = (statistics.median(rates[at:at + fifth]) for at in range(0, len(rates), fifth))
+    yield Row("write_soak_rate", "writes/s", min(later), {"the first minute": first}, "the first minute", 1.1,
+              ratio_is=first / min(later), note="step by step: " + " ".join(f"{rate:.0f}" for rate in rates))
+    yield Row("write_soak_memory", "MiB", max(grown), {"PEER_CACHE_BYTES": bound}, "PEER_CACHE_BYTES", 1.25,
+              note="step by step: " + " ".join(f"{mib:.0f}" for mib in grown))
