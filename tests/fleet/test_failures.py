@@ -486,7 +486,7 @@ def test_a_popular_value_is_loaded_again_before_it_expires(fleet):
         return owner("stats")["refreshes_early"] >= 2
 
     until(is_refreshed_twice)
-    until(lambda: not owner("has", "hot", "hot"), what="it is refreshed although nobody reads it")
+    until(lambda: owner("stats")["entries"] == 0, what="it is refreshed although nobody reads it")
     assert total(workers, "hot") == owner("loaded")["hot"] == 1 + owner("stats")["refreshes_early"]
 
 

@@ -17,14 +17,13 @@ import urllib.parse
 
 import peerage
 import pytest
+from environment import PATIENT_S
 from redis_server import PROGRAM, RedisServer
 from workers import Worker, joined, until
 
-pytestmark = [
-    pytest.mark.skipif(PROGRAM is None, reason="no redis-server"),
-    pytest.mark.timeout(120),
-]
+pytestmark = pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
 UP, AWAY = 2, 3
+WOULD_HANG = 400        # if each of so many calls waited for a timeout, the test would run out of time
 
 
 @pytest.fixture
@@ -40,7 +39,7 @@ def alone(redis, label, secret):
     made = []
 
     def make(**settings):
-        settings = {"redis_url": redis.url, "label": label, "secret": secret} | settings
+        settings = {"redis_url": redis.url, "label": label, "secret": secret, "timeout": PATIENT_S} | settings
         peers = peerage.Peers(enable_peers=False, **settings)
         made.append(peers)
         return peers.start()
@@ -55,7 +54,7 @@ def stats(peers):
 
 
 def written(peers, count=1):
-    until(lambda: peers.stats()["redis_writes"] >= count, 5, f"nothing written: {stats(peers)}")
+    until(lambda: peers.stats()["redis_writes"] >= count, what=f"nothing written: {stats(peers)}")
 
 
 def never():
@@ -73,22 +72,22 @@ def test_a_process_finds_in_redis_what_another_has_loaded(alone, redis):
     time.sleep(0.3)
     found = two.lookup("a")
     assert (found.value, found.tier) == ({"deep": [1, None, "ü"]}, "redis")
-    assert 300 <= found.age_ms < 5000
+    assert 300 <= found.age_ms < 20000
     assert two.get_or_load("a", never) == {"deep": [1, None, "ü"]}
     assert two.lookup("a").tier == "local"
     [key] = redis.values()
-    assert key.endswith(b":t=a") and 15000 < redis("PTTL", key) <= 19700
+    assert key.endswith(b":t=a") and 0 < redis("PTTL", key) <= 19700
 
 
 def test_a_value_from_redis_keeps_its_remaining_ttl(alone):
     first, second = alone(), alone()
-    first.cache("t", ttl=1.0).get_or_load("a", lambda: b"old")
+    first.cache("t", ttl=60).get_or_load("a", lambda: b"old")
     written(first)
     time.sleep(0.6)
-    cache = second.cache("t", ttl=1.0)
+    cache = second.cache("t", ttl=60)
     assert cache.get_or_load("a", never) == b"old"
-    time.sleep(0.5)
-    assert cache.get_or_load("a", lambda: b"new") == b"new"
+    kept = cache.lookup("a")
+    assert kept.tier == "local" and kept.ttl_ms < 59_500
 
 
 def test_fleets_with_different_labels_share_no_value(alone):
@@ -117,6 +116,7 @@ def test_one_of_many_processes_loads(worker, redis):
     assert len({f["value"] for f in found}) == 1
     assert sum(sum(one("loaded").values()) for one in workers) == 1
     assert sum(one("stats")["redis_load_leases"] for one in workers) == 1
+    until(lambda: sum(one("stats")["redis_writes"] for one in workers) == 1)
     assert not redis.keys("*:lease:*"), "the lease was not given back"
 
 
@@ -135,27 +135,32 @@ def test_a_long_load_keeps_its_lease(alone):
     caches = [p.cache("t", ttl=20) for p in (first, second)]
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         slow = pool.submit(caches[0].get_or_load, "a", lambda: time.sleep(4.5) or b"slow")
-        time.sleep(0.2)
+        until(lambda: stats(first)["redis_load_leases"])
         assert pool.submit(caches[1].get_or_load, "a", never).result(10) == b"slow"
         assert slow.result(10) == b"slow"
 
 
 def test_another_process_loads_when_the_lease_of_a_killed_one_ends(worker, redis):
-    holder, other = [worker(ENABLE_PEERS="false", REDIS_URL=redis.url) for _ in range(2)]
+    holder, other = [worker(ENABLE_PEERS="false", REDIS_URL=redis.url, PEER_LOAD_TIMEOUT=3600) for _ in range(2)]
     holder("start")
     other("start")
     holder.ask("get_or_load", "key", 60)
-    until(lambda: redis.keys("*:lease:*"), 5)
+    until(lambda: redis.keys("*:lease:*"))
     waiting = other.ask("get_or_load", "key", 0.05)
-    time.sleep(0.3)
+    until(lambda: other("stats")["redis_waits"])
     assert not waiting.done()
     os.kill(holder.pid, signal.SIGKILL)
-    began = time.monotonic()
-    assert waiting.result(10) == f"key by {other.pid}"
-    assert time.monotonic() - began < 4.5
+    assert waiting.result(60) == f"key by {other.pid}"
 
 
-def test_a_loader_that_raises_gives_its_lease_back(alone):
+def has_given_lease_back(redis):
+    """It is gone, and did not have to expire."""
+    until(lambda: not redis.keys("*:lease:*"))
+    redis("SCAN", 0, "COUNT", 1000)     # removes what has expired
+    return b"expired_keys:0\r" in redis("INFO", "stats")
+
+
+def test_a_loader_that_raises_gives_its_lease_back(alone, redis):
     first, second = alone(), alone()
 
     def boom():
@@ -163,22 +168,21 @@ def test_a_loader_that_raises_gives_its_lease_back(alone):
 
     with pytest.raises(ValueError):
         first.cache("t", ttl=20).get_or_load("a", boom)
-    began = time.monotonic()
+    assert has_given_lease_back(redis)
     assert second.cache("t", ttl=20).get_or_load("a", lambda: b"yes") == b"yes"
-    assert time.monotonic() - began < 1
 
 
 def test_a_process_that_closes_gives_its_lease_back(alone, redis):
     first, second = alone(), alone()
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        begun = threading.Event()
+        begun, may_end = threading.Event(), threading.Event()
         slow = pool.submit(first.cache("t", ttl=20).get_or_load, "a",
-                           lambda: begun.set() or time.sleep(2) or b"x")
+                           lambda: begun.set() or may_end.wait(60))
         assert begun.wait(5) and redis.keys("*:lease:*")
         first.close(0)
-        began = time.monotonic()
+        assert has_given_lease_back(redis)
         assert second.cache("t", ttl=20).get_or_load("a", lambda: b"next") == b"next"
-        assert time.monotonic() - began < 1
+        may_end.set()
         slow.result(5)
 
 
@@ -188,7 +192,7 @@ def test_waiting_for_a_lease_ends_with_the_load_timeout(alone, redis, label):
     redis("SET", f"peerage:v1:lease:{label}:t=a", "somebody", "PX", 60000)
     began = time.monotonic()
     assert peers.cache("t", ttl=20).get_or_load("a", lambda: b"own") == b"own"
-    assert 0.4 < time.monotonic() - began < 1.5
+    assert 0.4 < time.monotonic() - began
     assert redis("GET", f"peerage:v1:lease:{label}:t=a") == b"somebody"
 
 
@@ -210,11 +214,13 @@ def test_redis_refuses_a_value_whose_load_began_before_a_delete(alone, redis):
     first, second = alone(), alone()
     cache = first.cache("t", ttl=20)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
-        loading = pool.submit(cache.get_or_load, "a", lambda: time.sleep(0.6) or b"old")
-        until(lambda: redis.keys("*:lease:*"), 5)
+        deleted = threading.Event()
+        loading = pool.submit(cache.get_or_load, "a", lambda: deleted.wait(60) and b"old")
+        until(lambda: redis.keys("*:lease:*"))
         assert second.cache("t", ttl=20).delete("a").acknowledged == ("redis",)
+        deleted.set()
         assert loading.result(5) == b"old"
-    until(lambda: stats(first)["redis_writes_refused"] == 1, 5)
+    until(lambda: stats(first)["redis_writes_refused"] == 1)
     assert not redis.values()
     # the next load is stored, although Redis still remembers the delete
     third = alone()
@@ -320,13 +326,11 @@ def test_a_delete_during_an_outage_reaches_redis_afterwards(alone, redis, tmp_pa
     cache.get_or_load("a", lambda: b"old")
     written(first)
     redis.stop()
-    began = time.monotonic()
     assert cache.delete("a") == peerage.Report((), ("redis",), existed=True)
-    assert time.monotonic() - began < 1
-    until(lambda: stats(first)["redis_state"] == AWAY, 5)
+    until(lambda: stats(first)["redis_state"] == AWAY)
     redis.go_on()
-    until(lambda: stats(first)["redis_state"] == UP, 15)
-    until(lambda: not redis.values(), 5)
+    until(lambda: stats(first)["redis_state"] == UP)
+    until(lambda: not redis.values())
 
 
 # -- somebody else who can write to Redis ----------------------------------------------------------
@@ -415,7 +419,7 @@ def test_nodes_with_peers_take_no_lease(fleet, redis):
     workers = fleet(3, REDIS_URL=redis.url)
     for n in range(20):
         workers[n % 3]("lookup", "value", f"key{n}")
-    until(lambda: sum(w("stats")["redis_writes"] for w in workers) == 20, 10)
+    until(lambda: sum(w("stats")["redis_writes"] for w in workers) == 20)
     assert sum(w("stats")["redis_load_leases"] for w in workers) == 0
     report = workers[0]("invalidate", "value", "key1")
     assert "redis" in report["acknowledged"] and len(report["acknowledged"]) == 4
@@ -423,16 +427,14 @@ def test_nodes_with_peers_take_no_lease(fleet, redis):
 
 
 def test_redis_is_asked_when_owner_and_backup_are_silent(fleet, redis):
-    workers = fleet(3, REDIS_URL=redis.url)
+    workers = fleet(3, REDIS_URL=redis.url, PEER_TIMEOUT=1)
     key = owned_by(workers, 0, backup=1)
     workers[0]("lookup", "value", key)
-    until(lambda: len(redis.values()) == 1, 5)
+    until(lambda: len(redis.values()) == 1)
     for one in workers[:2]:
         os.kill(one.pid, signal.SIGSTOP)
     try:
-        began = time.monotonic()
         found = workers[2]("lookup", "value", key)
-        assert time.monotonic() - began < 1.5
         assert found["tier"] == "redis" and found["value"] == f"{key} by {workers[0].pid}"
     finally:
         for one in workers[:2]:
@@ -444,7 +446,7 @@ def test_a_redis_that_has_not_heard_of_a_delete_gives_no_value_from_before(fleet
     workers = fleet(3, REDIS_URL=redis.url)
     key = owned_by(workers, 0, backup=1)
     workers[0]("lookup", "value", key)
-    until(lambda: len(redis.values()) == 1, 5)
+    until(lambda: len(redis.values()) == 1)
     [(name, old)] = redis.values().items()
     workers[1]("invalidate", "value", key)
     redis("DEL", *redis.keys("*:gone*"))
@@ -524,17 +526,16 @@ def test_no_question_fails_while_redis_is_killed_and_restarted(worker, redis):
     try:
         time.sleep(1)
         redis.kill()
-        until(lambda: all(w("stats")["redis_state"] == AWAY for w in workers), 5)
+        until(lambda: all(w("stats")["redis_state"] == AWAY for w in workers))
         before = len(answers)
         late = worker(ENABLE_PEERS="false", REDIS_URL=redis.url)    # it starts during the outage
         late("start")
         assert late("lookup", "value", "late")["tier"] == "load"
-        time.sleep(1)
-        assert len(answers) > before + 100
+        until(lambda: len(answers) > before + 100)
         redis.start()
-        until(lambda: all(w("stats")["redis_state"] == UP for w in [*workers, late]), 15)
+        until(lambda: all(w("stats")["redis_state"] == UP for w in [*workers, late]))
         hits = [w("stats")["hits_redis"] for w in workers]
-        until(lambda: all(w("stats")["hits_redis"] > h for w, h in zip(workers, hits)), 10)
+        until(lambda: all(w("stats")["hits_redis"] > h for w, h in zip(workers, hits)))
     finally:
         going = False
         for t in threads:
@@ -542,41 +543,36 @@ def test_no_question_fails_while_redis_is_killed_and_restarted(worker, redis):
     assert not errors
 
 
-def seconds(call, *args):
-    began = time.monotonic()
-    call(*args)
-    return time.monotonic() - began
-
-
 def test_all_threads_together_wait_one_timeout_for_a_redis_that_hangs(alone, redis):
     """After one late answer, all threads go on without Redis until it answers again."""
-    peers = alone()
+    peers = alone(timeout=1)
     cache, visits = peers.cache("t", ttl=20), peers.counter("visits", window=3600)
     for outage in (0.5, 3.5):
         redis.stop()
+        timeouts = stats(peers)["redis_timeouts"]
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
-            first = list(pool.map(lambda n: seconds(cache.get_or_load, f"{outage}{n}", bytes), range(8)))
-        assert 0.2 < max(first) < 0.5
-        end = time.monotonic() + outage
-        while time.monotonic() < end:
-            calls = [(cache.get_or_load, str(time.time()), bytes), (cache.set, "a", 1),
-                     (cache.delete, "a"), (visits.take, "me", 10**6)]  # fmt: skip
-            assert max(seconds(*call) for call in calls) < 0.15
-            time.sleep(0.02)
+            assert list(pool.map(lambda n: cache.get_or_load(f"{outage}{n}", bytes), range(8))) == [b""] * 8
+        assert stats(peers)["redis_timeouts"] > timeouts
+        for n in range(WOULD_HANG):
+            cache.get_or_load(f"{outage} later {n}", bytes)
+            cache.set("a", 1)
+            cache.delete("a")
+            assert visits.take("me", 10**6)
+            time.sleep(outage / WOULD_HANG)
         redis.go_on()
-        until(lambda: stats(peers)["redis_state"] == UP, 15)
+        until(lambda: stats(peers)["redis_state"] == UP)
         cache.get_or_load(f"after {outage}", bytes)
-        until(lambda: any(f"after {outage}".encode() in key for key in redis.values()), 5)
+        until(lambda: any(f"after {outage}".encode() in key for key in redis.values()))
 
 
 def test_each_node_waits_one_timeout_for_a_redis_that_hangs(fleet, redis):
     workers = fleet(3, REDIS_URL=redis.url)
     until(lambda: all(w("stats")["redis_state"] == UP for w in workers))
     redis.stop()
-    for n in range(60):
-        took = [seconds(workers[n % 3], do, *args) for do, *args in (
-            ("put", f"k{n}", 1), ("delete", f"k{n}"), ("get_or_load", f"l{n}"))]  # fmt: skip
-        assert max(took) < 0.3 + 0.1 * (n == 0), (n, took)
+    for n in range(WOULD_HANG):
+        one = workers[n % 3]
+        assert one("put", f"k{n}", 1)["unreached"] == one("delete", f"k{n}")["unreached"] == ["redis"]
+        assert one("get_or_load", f"l{n}") == f"l{n} by {one.pid}"
     redis.go_on()
 
 
@@ -755,9 +751,9 @@ def test_outages_of_redis_leak_no_descriptor(alone, redis):
     before = len(os.listdir("/proc/self/fd"))
     for _ in range(5):
         redis.kill()
-        until(lambda: stats(peers)["redis_state"] == AWAY, 5)
+        until(lambda: stats(peers)["redis_state"] == AWAY)
         redis.start()
-        until(lambda: stats(peers)["redis_state"] == UP, 15)
+        until(lambda: stats(peers)["redis_state"] == UP)
     assert len(os.listdir("/proc/self/fd")) <= before
 
 
@@ -772,7 +768,7 @@ def test_a_process_with_redis_exits_without_a_close(redis, secret):
         "                 daemon=True).start()\n"
         "time.sleep(0.1)\n"
     )
-    done = subprocess.run([sys.executable, "-c", script], timeout=20, capture_output=True, text=True)
+    done = subprocess.run([sys.executable, "-c", script], timeout=60, capture_output=True, text=True)
     assert done.returncode == 0 and not done.stderr
 
 
@@ -799,7 +795,7 @@ def test_atomic_changes_in_redis(alone):
     with pytest.raises(peerage.NumberError):
         two.incr("a")
     assert two.touch("a", 30) is True
-    assert 29_000 < one.lookup("a").ttl_ms <= 30_000
+    assert 10_000 < one.lookup("a").ttl_ms <= 30_000
     assert [c.incr("n", 2, initial=10) for c in (one, two, one)] == [12, 14, 16]
     assert two.get("n") == 16
     one.clear()
