@@ -75,7 +75,7 @@ def test_a_worker_of_gunicorn_joins_before_its_first_request_and_leaves_when_it_
 def test_the_main_process_of_gunicorn_leaves_if_it_has_used_a_cache(gunicorn):
     master, port = gunicorn("gthread", "warmed()", 2, "--preload")
     first = first_answer(port)
-    until(lambda: master.log.read_text().count(" left") == 2, what="it stays")      # as each worker says
+    until(lambda: len(os.listdir(f"/proc/{master.pid}/task")) == 1, what="it stays")      # a node has threads
     os.kill(first[0], signal.SIGTERM)
     until(lambda: master.log.read_text().count("Peer layer on") == 4, what="no new worker joins")
     assert {first[1], first_answer(port)[1]} <= JOINED
