@@ -124,3 +124,18 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} (port {{ $labels.port }}) loaded values above 8 MiB, which are not shared"
           action: "Every worker loads them for itself: split them"
+
+      - alert: PeerageScheduleOverdue
+        expr: max by (job, schedule) (peerage_schedule_overdue) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The schedule {{ $labels.schedule }} is due, but no worker has begun it"
+          action: "The run before it hangs, or the arbiter is unavailable: the log says which"
+
+      - alert: PeerageScheduleFailed
+        expr: max by (job, schedule) (peerage_schedule_last_run_failed) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The last run of {{ $labels.schedule }} failed or was missed"
+          action: "It is not repeated before it is due again: see the log, and run it by hand if need be"

@@ -46,3 +46,17 @@ tests:
       - expr: count by (alertname, port) (ALERTS{alertname="PeerageAlone", alertstate="firing"})
         eval_time: 10m
         exp_samples: [{labels: '{alertname="PeerageAlone", port="7947"}', value: 1}]
+
+  - name: a schedule has one alert, however many hosts report it
+    interval: 30s
+    input_series:
+      - {series: 'peerage_schedule_overdue{job="web", instance="a", schedule="mail"}', values: 0x4 1x16}
+      - {series: 'peerage_schedule_overdue{job="web", instance="b", schedule="mail"}', values: 0x4 1x16}
+      - {series: 'peerage_schedule_overdue{job="web", instance="a", schedule="bills"}', values: 0x20}
+      - {series: 'peerage_schedule_last_run_failed{job="web", instance="a", schedule="bills"}', values: 0x4 1x16}
+    promql_expr_test:
+      - expr: count by (alertname, schedule) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="PeerageScheduleOverdue", schedule="mail"}', value: 1}
+          - {labels: '{alertname="PeerageScheduleFailed", schedule="bills"}', value: 1}

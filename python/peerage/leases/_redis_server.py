@@ -45,7 +45,7 @@ class RedisServer:
         parts = urlsplit(url)
         if parts.scheme != "unix" and "@" in parts.path + parts.fragment + parts.query.partition("=")[0]:
             raise ValueError("a piece of the password would be taken for the address")
-        options = {"socket_timeout": timeout, "socket_connect_timeout": timeout}
+        options: dict[str, Any] = {"socket_timeout": timeout, "socket_connect_timeout": timeout}
         options |= self._redis.connection.parse_url(url)
         # The URL may be the application's own. By itself, redis-py would repeat requests that got no answer.
         options |= {"decode_responses": decodes, "encoding": "utf-8",
