@@ -28,7 +28,7 @@ SCRIPTS = Path(__file__).resolve().parent
 sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
-    application, bus, chart, django_application, first_request, fleet, kept, leases, local, owner, relays, repair,
+    application, bus, chart, django_application, first_request, fleet, holder, kept, leases, local, owner, relays, repair,
     verbs,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
@@ -74,6 +74,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "lease": leases.takeovers,
     "relay_request": relays.relay_request,
     "relay_websocket": relays.relay_websocket,
+    "holder_memory": holder.holder_memory,
     "grow_get": fleet.grow_get,
     "grow_owner": owner.grow_owner,
     "grow_nodes": fleet.grow_nodes,

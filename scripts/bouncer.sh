@@ -3,6 +3,7 @@
 # one of the workers. Connect irssi or WeeChat to any of them, then kill a worker, or deploy a new version.
 #
 #   scripts/bouncer.sh [options of python -m peerage_demo.bouncer]
+#   scripts/bouncer.sh --check-restart      stops all workers for 10 s, and prints as JSON what the users have lost
 #
 # It brings its own IRC server, and needs no configuration. PYTHON=... picks the Python.
 set -euo pipefail
@@ -10,7 +11,7 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 cd "$ROOT"
 
-install_demo
+install_demo >&2
 
 export ENABLE_PEERS=true PEER_LISTEN=127.0.0.1 PEER_ADVERTISE_ADDR=127.0.0.1 PEER_ARBITER=host
 PEER_SECRET=$("$VENV/bin/python" -c 'import secrets; print(secrets.token_hex(32))')

@@ -45,7 +45,7 @@ peers = peerage.get_peers()
 FIRST = (
     peerage.Cache, peerage.Options, peerage.Peers, peerage.Counter, peerage.Bus, peerage.Presence, peerage.Holder,
     peerage.Here, peerage.Lease, peerage.Held, peerage.Once, peerage.Owned)  # fmt: skip
-CONSTRUCTED = (peerage.Peers, peerage.Loaded)       # by the application itself
+CONSTRUCTED = (peerage.Peers, peerage.Tls, peerage.Loaded)       # by the application itself
 MODULES = {
     testing: (testing.clean, testing.advance, testing.verify, testing.fleet),
     metrics: (metrics.text, metrics.Collector), health: (health.health,), asgi: (asgi.Lifespan,),

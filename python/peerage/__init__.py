@@ -33,6 +33,8 @@ from .functions import CacheInfo
 from .keys import Key
 from .leases.lease import Held, Lease, LeaseLost, LeaseTimeout
 from .leases.once import Once
+from .owned._upstream.target import Tls
+from .owned._upstream.upstreams import Upstream
 from .owned.owned import Owned
 from .peers import Member, Peers
 from .presence import Here, Holder, Presence
@@ -51,6 +53,6 @@ __all__ = [
     "Held", "Here", "Hit", "Holder", "Key", "Lease", "LeaseLost", "LeaseTimeout", "LoadLostError",
     "LoadTimeout", "Loaded", "LostError", "Member", "MissingError", "NumberError", "Once", "Owned", "Options", "Peers",
     "Place", "Presence", "RecursiveLoadError", "RemoteLoadError", "RemoteTraceback", "Report", "SettingError",
-    "Subscription", "SystemCallError", "Taken", "TooBigError", "UnreachableError", "UnsupportedError", "bus",
+    "Subscription", "SystemCallError", "Taken", "Tls", "TooBigError", "UnreachableError", "UnsupportedError", "Upstream", "bus",
     "cache", "configure", "counter", "cron", "every", "get_peers", "lease", "once", "owned", "presence", "__version__",
 ]  # fmt: skip

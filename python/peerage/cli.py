@@ -9,6 +9,7 @@
     peerage delete-pattern CACHE PATTERN    delete them on all workers
     peerage owner CHANNEL        print the owner and the backup of a channel
     peerage doctor               find out why nodes do not find each other, and how to mend it
+    peerage hold --socket PATH   keep the workers' connections to other servers while they restart
 
 KEY is a function and its arguments (`shop.price 7`), or a cache and a key (`pages=home`). The application need not be
 importable here: a worker makes the key.
@@ -41,6 +42,7 @@ from .doctor import (
 )  # fmt: skip
 from .fleet import Fleet
 from .leases import _schedule_status
+from .owned._upstream import command as hold
 from .peers import Peers
 from .typed_keys import Unknown
 
@@ -398,6 +400,7 @@ def parser() -> argparse.ArgumentParser:
         ("keys", by_pattern, asking, "list the keys of a cache that match a pattern"),
         ("delete-pattern", by_pattern, asking, "delete the keys of a cache that match a pattern, on all workers"),
         ("owner", owner, asking, "print the owner and the backup of a channel"),
+        ("hold", hold.run, hold.options(), "keep the workers' connections to other servers while they restart"),
         ("doctor", doctor, asking, "find out why nodes do not find each other, and how to mend it"),
     ):
         command = commands.add_parser(name, parents=[parent], help=text, description=text)

@@ -172,6 +172,14 @@ def directory(value: Any) -> str:
     return os.path.abspath(os.path.expanduser(path))
 
 
+def socket_path(value: Any) -> str:
+    path = stripped(os.fspath(value) if isinstance(value, os.PathLike) else value)
+    whole_path = os.path.abspath(os.path.expanduser(path))
+    if not path or "\0" in path or len(os.fsencode(whole_path)) > 107:
+        raise Wrong("the path of a Unix socket, of at most 107 bytes")
+    return whole_path
+
+
 class Setting(NamedTuple):
     variable: str
     keyword: str
@@ -207,6 +215,7 @@ SETTINGS = [
     Setting("PEER_REDIS_PREFIX", "redis_prefix", "redis_prefix", text),
     Setting("PEER_ARBITER", "arbiter", None, arbiter),
     Setting("PEER_LEASE_TTL", "lease_ttl", None, lease_ttl),
+    Setting("PEER_HOLDER", "holder", None, socket_path),
 ]
 SECRETS = {"secret", "secret_file", "redis_url", "arbiter"}   # keywords; never shown
 BY_KEYWORD = {setting.keyword: setting for setting in SETTINGS}

@@ -189,6 +189,7 @@ needs_test()
     need openssl openssl has_command openssl
     need "libfaketime (a wrong clock)" libfaketime has_faketime
     need "nss_wrapper (a name with several addresses)" libnss-wrapper has_nss_wrapper
+    need ngircd ngircd has_command ngircd
     need irssi irssi has_command irssi
     need Chromium chromium has_chromium
 }

@@ -19,13 +19,14 @@ from peerage import metrics
 ROOT = Path(__file__).resolve().parents[2]
 DEPLOY = ROOT / "deploy"
 
-def test_the_systemd_unit_is_valid(tmp_path):
+@pytest.mark.parametrize("name", ["peerage.service", "peerage-hold.service"])
+def test_the_systemd_unit_is_valid(tmp_path, name):
     """systemd checks it. The programs that the unit starts are replaced, because they are not installed
     here."""
     if shutil.which("systemd-analyze") is None:
         pytest.skip("no systemd-analyze")
-    unit = tmp_path / "peerage.service"
-    text = (DEPLOY / "peerage.service").read_text()
+    unit = tmp_path / name
+    text = (DEPLOY / name).read_text()
     unit.write_text(re.sub(r"^ExecStart=.*$", "ExecStart=/bin/true", text, flags=re.MULTILINE))
     done = subprocess.run(
         ["systemd-analyze", "verify", "--man=no", str(unit)],
@@ -35,8 +36,9 @@ def test_the_systemd_unit_is_valid(tmp_path):
     assert done.returncode == 0 and not about_it, done.stdout
 
 
-def test_the_systemd_unit_is_hardened(tmp_path):
-    text = (DEPLOY / "peerage.service").read_text()
+@pytest.mark.parametrize("name", ["peerage.service", "peerage-hold.service"])
+def test_the_systemd_unit_is_hardened(tmp_path, name):
+    text = (DEPLOY / name).read_text()
     for line in ("NoNewPrivileges=yes", "ProtectSystem=strict", "CapabilityBoundingSet=", "DynamicUser=yes"):
         assert f"\n{line}\n" in text
 

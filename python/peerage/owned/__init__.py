@@ -10,4 +10,5 @@ what an application calls.
     relays.py      connections to other workers
     requests.py    HTTP requests and websockets that another worker answers
     streams.py     the same for TCP connections
+    _upstream/     connections to other servers that outlive a worker
 """

@@ -26,6 +26,8 @@ class Board:
         self._native, self._names, self._workers = node.native, place + b"=name", place + b"=worker"
         self._changed = changed
         self._numbers: dict[str, int] = {}      # of the records of this worker; "" is its own
+        self._upstreams = place + b" upstream"
+        self._upstream_numbers: dict[str, dict[str, int]] = {}      # by name and key
         self._news = Subscription(node, NEWS + place + b"=", self._hear, lambda _: self._read())
         self._taken: set[str] = set()
 
@@ -64,7 +66,15 @@ class Board:
     def free(self, name: str) -> None:
         self._remove(name)
 
+    def announce_upstream(self, name: str, key: str, epoch: int) -> None:
+        """Say that the name has this connection here, until the name is freed."""
+        numbers = self._upstream_numbers.setdefault(name, {})
+        if key not in numbers:
+            numbers[key] = self._native.here(0, self._upstreams, name, (key, epoch), None)
+
     def _remove(self, name: str) -> None:
+        for upstream in self._upstream_numbers.pop(name, {}).values():
+            self._native.gone(upstream)
         number = self._numbers.pop(name, None)
         if number is not None:
             self._native.gone(number)
@@ -89,3 +99,8 @@ class Board:
         found = [Location(epoch, address, node_id) for _, holders in self._native.present(self._names, name)
                  for node_id, _, (epoch, address) in holders]  # fmt: skip
         return max(found, default=None)
+
+    def upstream_epochs(self) -> dict[tuple[str, str], int]:
+        """The greatest epoch of each announced connection, by name and key."""
+        return dict(sorted(((name, key), epoch) for name, holders in self._native.present(self._upstreams)
+                           for _, _, (key, epoch) in holders))  # fmt: skip

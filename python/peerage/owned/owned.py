@@ -18,6 +18,8 @@ from ..leases.lease import LeaseLost
 from ..leases.leases import Leases
 from ..loops import in_loop
 from ..node import Node
+from ._upstream.target import Target, Tls
+from ._upstream.upstreams import Pace, Upstream, Upstreams, checked_keepalive
 from .client import Client, answer_here
 from .placement import Names, Placement
 from .relays import END, FAILED, MOVED, REFUSED, Connection, Relays
@@ -87,6 +89,25 @@ class Owned:
         If the name moves, the reader comes to its end, and a second later the function is cancelled."""
         self._attached = _coroutine_function("connection", function)
         return function
+
+    def upstream(
+        self, name: str, host: str, port: int, *, tls: bool | Tls = False, source: str | None = None,
+        keepalive: tuple[str, str] | None = None, pace: Pace | None = None, key: str = "main",
+    ) -> contextlib.AbstractAsyncContextManager[Upstream]:  # fmt: skip
+        """A connection to another server, for `async with` in the function of `run`. With `PEER_HOLDER`, it stays open
+        when this worker ends, and the name's next worker on this host resumes it.
+
+        - `source`: the address of this host to connect from.
+        - `keepalive`: two words, such as `("PING", "PONG")`. While no worker is attached, a line that begins with the
+          first is sent back with the second in its place.
+        - `pace`: an `async def` function that is awaited before a new connection opens. By default, a worker opens 50
+          a second.
+        - `key`: tells several connections of one name apart.
+
+        A ConnectionError if it can't connect, LeaseLost if this worker does not have the name."""
+        target, words = Target.of(host, port, source, tls), checked_keepalive(keepalive)
+        self.check(name)
+        return self._upstreams.open(name, checks.readable("a connection's key", key), target, words, pace)
 
     # -- clients -------------------------------------------------------------------------------------
 
@@ -297,6 +318,8 @@ class Owned:
             self._placement = Placement(
                 self._node, self._leases.keeper(self._best_effort), f"owned {self.name}", self._place, self._names,
                 self._run, lambda: self._relays.begin(self.name, self._answer_other))
+            given = self._node.settings
+            self._upstreams = Upstreams(self._placement, given.get("holder"), f"{given.get('label', 'default')}/{self.name}")
 
     def _close(self, drain: float) -> None:
         """Give all names to other workers. On the event loop itself nobody can wait for it: that needs `aclose`."""
@@ -314,6 +337,8 @@ class Owned:
         until = placement.loop.time() + drain
         await placement.close(drain)
         await self._relays.end(self.name, until - placement.loop.time())
+        if self._upstreams.orphans:
+            await self._upstreams.orphans.linger(until - placement.loop.time())
 
 
 def _coroutine_function(what: str, value: F) -> F:

@@ -56,6 +56,7 @@ class Placement:
         self._claims: dict[str, Claim] = {}         # "": this worker's own
         self._stops: dict[str, asyncio.Task[None]] = {}
         self._names: dict[str, None] = {}
+        self._has_names = False
         self._names_change = asyncio.Event()
         self._asks_from = math.inf                  # for names. Not without a lease of its own
         self._enters_in = ENTER_S
@@ -99,11 +100,15 @@ class Placement:
 
     # -- the names ------------------------------------------------------------------------------
 
+    def is_removed(self, name: str) -> bool:
+        return self._has_names and name not in self._names
+
     async def _ask_names(self) -> None:
         logged: Set[str] = set()
         while True:
             try:
                 self._names, complaints = _checked(await run_apart(_ask(self._source)))
+                self._has_names = True
                 self._change.set()
                 for complaint in complaints - logged:
                     log.error("%s: left out: %s", self._title, complaint)

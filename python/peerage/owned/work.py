@@ -44,7 +44,7 @@ async def run_apart(coroutine: Coroutine[Any, Any, T]) -> T:
 class Work:
     def __init__(self, name: str, epoch: int, run: Run | None) -> None:
         self.name, self.epoch, self.since = name, epoch, asyncio.get_running_loop().time()
-        self.is_ending = False
+        self.is_ending = self.is_cancelled = False
         self._visits: dict[asyncio.Task[Any], Callable[[], Any] | None] = {}
         self._task = None if run is None else asyncio.create_task(self._run_on(run), name=f"{name} (owned)")
 
@@ -88,6 +88,7 @@ class Work:
         if self._visits and patience:
             await asyncio.wait(list(self._visits), timeout=patience)
         left = [*self._visits, *([self._task] if self._task is not None else [])]
+        self.is_cancelled = True
         for task in left:
             task.cancel()
         if left:

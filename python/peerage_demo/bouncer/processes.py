@@ -4,8 +4,11 @@ from __future__ import annotations
 import contextlib
 import importlib
 import multiprocessing
+import os
 import socket
+import subprocess
 import sys
+import tempfile
 import time
 from multiprocessing.connection import wait
 from multiprocessing.process import BaseProcess
@@ -35,6 +38,29 @@ def start(module: str, host: str, port: int) -> BaseProcess:
     return process
 
 
+class Holder:
+    """`peerage hold`, for the workers that start after it."""
+
+    def __init__(self) -> None:
+        self._folder = tempfile.TemporaryDirectory()
+        self._path = os.environ["PEER_HOLDER"] = f"{self._folder.name}/socket"
+        self._start()
+        while not os.path.exists(self._path) and self._process.poll() is None:
+            time.sleep(0.05)
+
+    def _start(self) -> None:
+        self._process = subprocess.Popen([sys.executable, "-m", "peerage", "hold", "--socket", self._path])
+
+    def watch(self) -> None:
+        if self._process.poll() is not None:
+            self._start()
+
+    def close(self) -> None:
+        self._process.kill()
+        self._process.wait()
+        self._folder.cleanup()
+
+
 class Workers:
     """One for each port."""
 
@@ -57,6 +83,13 @@ class Workers:
             process.join()
             self._processes[port] = start("worker", self._host, port)
             wait_until_open(self._host, port)
+
+    def stop(self) -> None:
+        """All at once, gracefully."""
+        for process in self._processes.values():
+            process.terminate()
+        for process in self._processes.values():
+            process.join()
 
     def kill(self) -> None:
         """Nobody is left to whom they could hand over."""

@@ -1,7 +1,7 @@
 """A small IRC server with a recorded talk, so that the demo needs no real one.
 
-In a channel everybody hears what the others say, and the talk of talk.txt, again and again. Nobody hears who comes and
-goes, because with each deploy all do. As at real servers, nobody can be there twice, and clients that connect too fast are
+In a channel everybody hears what the others say, and the talk of talk.txt, again and again. Only the nick "observer" hears
+who comes and goes; the talk pauses for it. As at real servers, nobody can be there twice, and clients that connect too fast are
 refused.
 """
 from __future__ import annotations
@@ -15,6 +15,7 @@ from .connection import Connection
 from .irc import Message, parse
 
 NAME = "irc.harbour.example"
+OBSERVER = "observer"
 TALK = [parse(line) for line in Path(__file__).with_name("talk.txt").read_bytes().splitlines()]
 SPEAKERS = sorted({message.nick for message in TALK})
 TALK_S = 3.0
@@ -49,6 +50,7 @@ class Server:
         client.close()
         if nick:
             del self.clients[nick]
+            self._tell(OBSERVER, Message("QUIT", [], nick))
             for nicks in self.channels.values():
                 nicks.discard(nick)
 
@@ -63,6 +65,7 @@ class Server:
             case Message("JOIN", [channel, *_]):
                 self.channels[channel].add(nick)
                 client.say("JOIN", channel, source=source)
+                self._tell(OBSERVER, Message("JOIN", [channel], source), but=nick)
                 self._answer(client, nick, Message("NAMES", [channel]))
             case Message("PART", [channel, *_]):
                 self.channels[channel].discard(nick)
@@ -82,7 +85,8 @@ class Server:
     async def talk(self) -> None:
         for message in itertools.cycle(TALK):
             await asyncio.sleep(TALK_S)
-            self._tell(message.params[0], message)
+            if OBSERVER not in self.clients:
+                self._tell(message.params[0], message)
 
 
 async def serve(host: str, port: int) -> None:

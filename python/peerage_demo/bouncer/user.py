@@ -10,7 +10,7 @@ from collections import deque
 from typing import Any
 
 from .connection import Connection
-from .irc import Message
+from .irc import Message, parse
 
 FIRST_CHANNEL = "#harbour"
 LAST = 50       # so many lines for a client that connects
@@ -18,7 +18,7 @@ END_OF_GREETING = ("376", "422")        # of the message of the day, or there is
 
 
 class User:
-    """`hear` and `say` may change `state`, which the fleet keeps for the user's next worker."""
+    """`hear` and `say` may change `state`, which is kept for the user's next worker."""
 
     def __init__(self, name: str) -> None:
         self.name = self.nick = name
@@ -30,11 +30,12 @@ class User:
 
     @property
     def state(self) -> dict[str, Any]:
-        return {"nick": self.nick, "channels": self.channels, "lines": list(self.lines)}
+        return {"nick": self.nick, "channels": sorted(self.channels), "lines": [line.decode() for line in self.lines],
+                "greeting": [message.encode().decode() for message in self.greeting], "is_online": self.is_online}
 
     def restore(self, state: dict[str, Any]) -> None:
-        self.nick, self.channels = state["nick"], state["channels"]
-        self.lines.extend(state["lines"])
+        self.nick, self.channels = state["nick"], set(state["channels"])
+        self.lines.extend(line.encode() for line in state["lines"])
 
     # -- the server -------------------------------------------------------------------------------
 
@@ -42,6 +43,13 @@ class User:
         self.server = server
         server.say("NICK", self.nick)
         server.say("USER", self.name, "0", "*", self.name)
+
+    def resume(self, server: Connection, state: dict[str, Any]) -> None:
+        self.restore(state)
+        self.server, self.is_online = server, state["is_online"]
+        self.greeting = [parse(line.encode()) for line in state["greeting"]]
+        for client in self.clients:
+            self.enter(client)
 
     def hear(self, message: Message) -> None:
         """A message of the server."""

@@ -1,12 +1,11 @@
 """One worker of the bouncer. It is a door for all users, and holds the connections of its share of them.
 
-The fleet runs `be_online` once for each user. If its worker ends, another one begins it, with what the fleet has kept of
-the user. A client may come to any worker: `splice` brings it to the one that has the user.
+The fleet runs `be_online` once for each user. If its worker ends, another one resumes the connection, which the holder
+has kept. A client may come to any worker: `splice` brings it to the one that has the user.
 """
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import hmac
 import os
 import signal
@@ -14,23 +13,31 @@ import time
 
 import peerage
 
+from .config import Config
 from .connection import Connection
 from .irc import Message
 from .pace import Pace
 from .user import User
 
-IRC_HOST, _, IRC_PORT = os.environ["BOUNCER_IRC"].rpartition(":")
-NAMES = [f"user{number}" for number in range(1, int(os.environ["BOUNCER_USERS"]) + 1)]
-PASSWORD = os.environ["BOUNCER_PASSWORD"]       # a real bouncer has one for each user
 PER_SECOND = 50     # new connections to the IRC server, of the whole fleet
 LOG_IN_S = 10
 STARTED = time.strftime("%H:%M:%S")
 
+config = Config()
 peers = peerage.Peers.from_env()
-users = peers.owned("users", names=NAMES)
+users = peers.owned("users", names=config.names)
 kept = peers.cache("users", ttl="7d", copies=False)
 pace = Pace(peers.cache("pace", copies=False), PER_SECOND)
 here: dict[str, User] = {}
+upstreams: dict[str, peerage.Upstream] = {}
+
+
+async def save(user: User) -> None:
+    """With the connection, for the worker that resumes it, and in the fleet, for one that has to connect anew."""
+    upstream, state = upstreams.get(user.name), user.state
+    if upstream and state != upstream.state:
+        upstream.save(state)
+        await kept.aset(user.name, state)
 
 
 @users.run
@@ -38,18 +45,24 @@ async def be_online(name: str, epoch: int) -> None:
     """The connection of one user to IRC. If it ends, this raises an error, and begins again after a while."""
     user = here[name] = User(name)
     try:
-        if state := await kept.aget(name):
-            user.restore(state)
-        await pace.wait()
-        server = Connection(*await asyncio.open_connection(IRC_HOST, int(IRC_PORT)))
-        with contextlib.closing(server):
-            user.connect(server)
+        async with users.upstream(name, config.irc_host, config.irc_port, tls=config.tls, source=config.source_of(name),
+                                  keepalive=("PING", "PONG"), pace=pace.wait) as upstream:  # fmt: skip
+            server = Connection(upstream.reader, upstream.writer)
+            if upstream.state:
+                user.resume(server, upstream.state)
+            else:
+                if state := await kept.aget(name):
+                    user.restore(state)
+                user.connect(server)
+            upstreams[name] = upstream
+            await save(user)
             async for message in server:
                 user.hear(message)
-                await kept.aset(name, user.state)
+                await save(user)
         raise ConnectionError("the IRC server has ended the connection")
     finally:
         del here[name]
+        upstreams.pop(name, None)
         user.close()
 
 
@@ -58,7 +71,7 @@ async def attach(name: str, reader: asyncio.StreamReader, writer: asyncio.Stream
     """A client of this user, whichever worker it came to. The first line is the password, from `enter`."""
     client, user = Connection(reader, writer), here.get(name)
     password = (await reader.readline()).rstrip()
-    if not hmac.compare_digest(password, PASSWORD.encode()):
+    if not hmac.compare_digest(password, config.password.encode()):
         client.say("464", "*", "Wrong password", source="bouncer")
     elif user is None:
         client.say("ERROR", "The connection to IRC is broken. Try again soon")
@@ -68,7 +81,7 @@ async def attach(name: str, reader: asyncio.StreamReader, writer: asyncio.Stream
         try:
             async for message in client:
                 user.say(client, message)
-                await kept.aset(name, user.state)
+                await save(user)
         finally:
             user.leave(client)
 
@@ -78,7 +91,7 @@ async def enter(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
     client = Connection(reader, writer)
     try:
         name, password = await asyncio.wait_for(log_in(client), LOG_IN_S)
-        if name in NAMES:
+        if name in config.names:
             await users.splice(name, reader, writer, password.encode() + b"\n")
         else:
             client.say("464", "*", "The server's password is USER:PASSWORD", source="bouncer")

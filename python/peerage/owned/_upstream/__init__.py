@@ -1,0 +1,17 @@
+"""Outbound connections of owned names that outlive their worker (docs/UPSTREAM.md). Open upstreams.py first.
+
+In a worker:
+    upstreams.py    `Owned.upstream`: attach to the holder, or connect directly
+    attachment.py   a reader and a writer over the holder's socket
+    orphans.py      closes the held connections of names that were removed or have left this host
+
+In the holder:
+    command.py      the options of `peerage hold`
+    holder.py       the socket, and the workers' requests
+    connection.py   one held connection
+    backlog.py      what arrives while no worker is attached
+
+In both:
+    frames.py       the protocol
+    target.py       where a connection leads
+"""

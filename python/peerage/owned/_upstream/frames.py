@@ -1,0 +1,101 @@
+"""The holder's protocol. A frame is its kind (1 byte), its length (4, big-endian) and its body.
+
+Each request has a Unix connection of its own, and its first frame names the version. A holder outlives deploys, so
+unknown JSON fields are ignored, and any other change needs a new version. docs/UPSTREAM.md has the conversations.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import enum
+import json
+import os
+import socket
+import struct
+from typing import Any, cast
+
+VERSION = 1
+HEAD = struct.Struct(">BI")
+BODY_BYTES_MAX = 256 * 1024
+
+
+class Kind(enum.IntEnum):
+    ERROR = 0
+    ATTACH = 1
+    ATTACHED = 2
+    OPEN = 3
+    DATA = 4
+    STATE = 5
+    CLOSE = 6
+    DETACH = 7
+    UNREAD = 8
+    DETACHED = 9
+    LIST = 10
+    RELEASE = 11
+
+
+class ProtocolError(ValueError):
+    """The other side has broken the protocol."""
+
+
+def fields_of(body: bytes, **types: Any) -> dict[str, Any]:
+    """A JSON object that has fields of these types."""
+    try:
+        fields = json.loads(body)
+    except (ValueError, RecursionError):
+        fields = None
+    if not isinstance(fields, dict):
+        raise ProtocolError("the frame's body is no JSON object")
+    for name, expected in types.items():
+        if not isinstance(fields.setdefault(name, None), expected):
+            raise ProtocolError(f"the field {name!r} is missing, or has a wrong type")
+    return fields
+
+
+class Framed(asyncio.Protocol):
+    """One end of a connection between worker and holder."""
+
+    def __init__(self) -> None:
+        self._received = bytearray()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self.transport = cast(asyncio.Transport, transport)
+
+    def is_own_user(self) -> bool:
+        credentials = self.transport.get_extra_info("socket").getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
+        return bool(struct.unpack("iII", credentials)[1] == os.geteuid())
+
+    def data_received(self, data: bytes) -> None:
+        self._received += data
+        try:
+            while len(self._received) >= HEAD.size and not self.transport.is_closing():
+                kind, length = HEAD.unpack_from(self._received)
+                if kind >= len(Kind):
+                    raise ProtocolError(f"no frame has the kind {kind}")
+                if length > BODY_BYTES_MAX:
+                    raise ProtocolError(f"a frame has at most {BODY_BYTES_MAX} bytes, not {length}")
+                end = HEAD.size + length
+                if len(self._received) < end:
+                    return
+                body = bytes(self._received[HEAD.size : end])
+                del self._received[:end]
+                self.frame_received(Kind(kind), body)
+        except ProtocolError as error:
+            self.fail("protocol", str(error))
+
+    def frame_received(self, kind: Kind, body: bytes) -> None:
+        raise NotImplementedError
+
+    def fail(self, code: str, message: str) -> None:
+        raise NotImplementedError
+
+    def send(self, kind: Kind, body: bytes = b"") -> None:
+        if not self.transport.is_closing():
+            self.transport.write(HEAD.pack(kind, len(body)) + body)
+
+    def send_fields(self, kind: Kind, **fields: Any) -> None:
+        self.send(kind, json.dumps(fields).encode())
+
+    def send_stream(self, kind: Kind, data: bytes) -> None:
+        for start in range(0, len(data), BODY_BYTES_MAX):
+            self.send(kind, data[start : start + BODY_BYTES_MAX])

@@ -1,0 +1,227 @@
+"""`peerage hold`: the process that keeps connections while workers come and go. It is no member of the fleet."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import fcntl
+import functools
+import logging
+import os
+import resource
+import signal
+import socket
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from .connection import Budget, HeldConnection, close_soon
+from .frames import VERSION, Framed, Kind, ProtocolError, fields_of
+from .target import Target
+
+log = logging.getLogger("peerage")
+
+REQUEST_S = 30.0
+CLOSED_MAX = 10_000         # closed connections whose epoch and reason are remembered
+NAME_CHARS_MAX = 2048
+ACCEPT_QUEUE = 4096
+
+Name = tuple[str, str, str]     # the group of owned names, the name, and the connection's key
+
+
+class Holder:
+    def __init__(self, budget: Budget) -> None:
+        self._budget = budget
+        self.open: dict[Name, HeldConnection] = {}
+        self._closed: dict[Name, tuple[int, str | None]] = {}
+
+    def admit(self, worker: Framed, name: Name, epoch: int, target: Target) -> HeldConnection | None:
+        """Answer an ATTACH. Returns the connection, without its former worker, or None if this one is refused."""
+        held = self.open.get(name)
+        last_epoch = held.epoch if held else self._closed.get(name, (0, None))[0]
+        if epoch < last_epoch:
+            worker.fail("fenced", "a worker with a greater epoch has had this connection")
+            return None
+        if held and held.worker:
+            if epoch == last_epoch:
+                worker.fail("busy", "this connection is in use: give each connection of a name its own key")
+                return None
+            held.worker.fail("fenced", "a worker with a greater epoch has taken this connection")
+        if held and held.target.route != target.route:
+            held.close("changed")
+        if held is None or held.is_closed:
+            held = self.open[name] = HeldConnection(target, self._budget, functools.partial(self._remember, name))
+            held.reason = self._closed.pop(name, (0, None))[1]
+        held.epoch = epoch
+        worker.send(Kind.STATE, held.state)
+        worker.send_fields(Kind.ATTACHED, resumed=held.was_used, gap=held.gap, reason=held.reason)
+        return held
+
+    def release(self, name: Name, epoch: int, reason: str) -> None:
+        """Unless another worker has attached since it was listed."""
+        held = self.open.get(name)
+        if held and held.epoch == epoch:
+            held.close(reason)
+
+    def _remember(self, name: Name, held: HeldConnection) -> None:
+        del self.open[name]
+        self._closed[name] = held.epoch, held.reason
+        if len(self._closed) > CLOSED_MAX:
+            del self._closed[next(iter(self._closed))]
+        if held.reason and held.was_used:
+            log.warning("closed the connection of %r in %r: %r", name[1], name[0], held.reason)
+
+
+class Request(Framed):
+    """One connection of a worker. Whatever goes wrong here ends it alone."""
+
+    def __init__(self, holder: Holder) -> None:
+        super().__init__()
+        self._holder = holder
+        self._held: HeldConnection | None = None
+        self._opening: asyncio.Task[None] | None = None
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        super().connection_made(transport)
+        self._deadline = asyncio.get_running_loop().call_later(REQUEST_S, self.fail, "protocol", "no request came")
+        if not self.is_own_user():
+            self.fail("user", "the holder serves only its own user")
+
+    def eof_received(self) -> None:
+        self.fail("protocol", "the request has ended too early")
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._end()
+
+    def pause_writing(self) -> None:
+        if self._held:
+            self._held.set_reading(False)
+
+    def resume_writing(self) -> None:
+        if self._held:
+            self._held.set_reading(True)
+
+    def fail(self, code: str, message: str) -> None:
+        self.send_fields(Kind.ERROR, code=code, message=message, version=VERSION)
+        self._end()
+
+    def _end(self) -> None:
+        self._deadline.cancel()
+        held, self._held = self._held, None
+        if self._opening:
+            self._opening.cancel()
+        if held and held.worker is self:
+            held.lose_worker()
+        close_soon(self.transport)
+
+    def frame_received(self, kind: Kind, body: bytes) -> None:
+        held = self._held
+        if held is None:
+            self._begin(kind, body)
+        elif kind is Kind.OPEN and not held.was_opened and not self._opening:
+            self._opening = asyncio.create_task(self._open(held))
+        elif kind is Kind.ATTACHED and held.was_opened:
+            held.confirm()
+        elif kind is Kind.DATA:
+            held.write(body)
+        elif kind is Kind.STATE:
+            held.state = body
+        elif kind is Kind.CLOSE:
+            held.close(None)
+            self._end()
+        elif kind is Kind.DETACH:
+            held.take_back(b"")
+            self.send(Kind.DETACH)
+        elif kind is Kind.UNREAD:
+            held.take_back(body)
+        elif kind is Kind.DETACHED:
+            held.detach(fields_of(body, mid_line=bool)["mid_line"])
+            self._end()
+        else:
+            raise ProtocolError(f"{kind.name} is not expected now")
+
+    def _begin(self, kind: Kind, body: bytes) -> None:
+        version = fields_of(body, version=int)["version"]
+        if version != VERSION:
+            self.fail("version", f"the holder speaks version {VERSION}, not {version}: restart it")
+        elif kind is Kind.ATTACH:
+            self._attach(body)
+        elif kind is Kind.LIST:
+            wanted = fields_of(body, group=str)["group"]
+            for (group, name, key), held in self._holder.open.items():
+                if group == wanted:
+                    self.send_fields(Kind.LIST, name=name, key=key, epoch=held.epoch, attached=bool(held.worker))
+            self._end()
+        elif kind is Kind.RELEASE:
+            asked = fields_of(body, group=str, name=str, key=str, epoch=int, reason=str)
+            self._holder.release(_name_of(asked), asked["epoch"], asked["reason"][:32])
+            self._end()
+        else:
+            raise ProtocolError(f"a request begins with ATTACH, LIST or RELEASE, not {kind.name}")
+
+    def _attach(self, body: bytes) -> None:
+        asked = fields_of(body, group=str, name=str, key=str, epoch=int, ping=str, pong=str)
+        try:
+            known = {field.name for field in dataclasses.fields(Target)}
+            target = Target(**{name: value for name, value in asked.items() if name in known})
+            keepalive = asked["ping"].encode(), asked["pong"].encode()
+        except (TypeError, ValueError) as error:
+            raise ProtocolError(str(error)[:200]) from None
+        self._deadline.cancel()
+        self._held = self._holder.admit(self, _name_of(asked), asked["epoch"], target)
+        if self._held:
+            self._held.keepalive = keepalive if keepalive[0] else None
+            self._held.attach(self)
+
+    async def _open(self, held: HeldConnection) -> None:
+        try:
+            await held.target.connect(held)
+        except ConnectionError as error:
+            self.fail("connect", str(error))
+
+
+def _name_of(asked: dict[str, Any]) -> Name:
+    name = asked["group"], asked["name"], asked["key"]
+    if sum(map(len, name)) > NAME_CHARS_MAX:
+        raise ProtocolError(f"group, name and key have at most {NAME_CHARS_MAX} characters together")
+    return name
+
+
+@contextlib.contextmanager
+def _listener(path: Path) -> Iterator[socket.socket]:
+    """The lock tells the socket of a running holder from one that a killed holder has left."""
+    if path.exists() and not path.is_socket():
+        raise FileExistsError(f"{path} exists, and is no socket")
+    lock = os.open(f"{path}.lock", os.O_CREAT | os.O_RDONLY | os.O_NOFOLLOW, 0o600)
+    with open(lock, "rb"), socket.socket(socket.AF_UNIX) as listener, socket.socket(socket.AF_UNIX) as probe:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise FileExistsError(f"another holder listens at {path}") from None
+        probe.setblocking(False)
+        if probe.connect_ex(str(path)) == 0:
+            raise FileExistsError(f"another program listens at {path}")
+        path.unlink(missing_ok=True)
+        os.fchmod(listener.fileno(), 0o600)     # the file gets this mode
+        listener.bind(str(path))
+        try:
+            yield listener
+        finally:
+            path.unlink(missing_ok=True)
+
+
+async def hold(path: str, budget: Budget) -> None:
+    """Serve until SIGTERM or SIGINT."""
+    allowed, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if allowed < most:      # a connection takes two descriptors
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    loop, holder, stop = asyncio.get_running_loop(), Holder(budget), asyncio.Event()
+    for number in (signal.SIGTERM, signal.SIGINT):
+        loop.add_signal_handler(number, stop.set)
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)        # it may be meant for the workers of the same process group
+    with _listener(Path(path)) as listener:
+        server = await loop.create_unix_server(lambda: Request(holder), sock=listener, backlog=ACCEPT_QUEUE)
+        log.info("holding connections at %s, protocol version %d", path, VERSION)
+        await stop.wait()
+        server.close()

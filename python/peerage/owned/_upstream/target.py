@@ -1,0 +1,88 @@
+"""Where a connection leads. Worker and holder connect in the same way."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import ipaddress
+import os
+import socket
+import ssl
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass(frozen=True)
+class Tls:
+    """TLS for `Owned.upstream`, with arguments as in the module `ssl`. An SSLContext can't go to another process.
+
+    The server's certificate is always verified: by `cafile`, or else by the system's authorities. `certfile` and
+    `keyfile` are a client certificate."""
+
+    cafile: str | os.PathLike[str] | None = None
+    certfile: str | os.PathLike[str] | None = None
+    keyfile: str | os.PathLike[str] | None = None
+    server_hostname: str | None = None
+
+
+@dataclass(frozen=True)
+class Target:
+    host: str
+    port: int
+    source: str | None = None
+    tls: bool = False
+    cafile: str | None = None
+    certfile: str | None = None
+    keyfile: str | None = None
+    server_hostname: str | None = None
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.host, str) or not self.host or not self.host.isprintable():
+            raise ValueError(f"host is a name or an address, not {self.host!r:.80}")
+        if not isinstance(self.port, int) or not 0 < self.port < 1 << 16:
+            raise ValueError(f"port is a number from 1 to 65535, not {self.port!r:.80}")
+        for name in ("source", "cafile", "certfile", "keyfile", "server_hostname"):
+            if not isinstance(getattr(self, name), str | None):
+                raise TypeError(f"{name} is a str or None")
+        if self.source is not None:
+            ipaddress.ip_address(self.source)
+
+    @classmethod
+    def of(cls, host: str, port: int, source: str | None, tls: bool | Tls) -> Target:
+        if isinstance(tls, bool):
+            return cls(host, port, source, tls)
+        if not isinstance(tls, Tls):
+            raise TypeError(f"tls is True, False or a peerage.Tls, not {type(tls).__name__}")
+        # The holder has another working directory.
+        ca, cert, key = (os.path.abspath(path) if path else None for path in (tls.cafile, tls.certfile, tls.keyfile))
+        return cls(host, port, source, True, ca, cert, key, tls.server_hostname)
+
+    @property
+    def route(self) -> tuple[object, ...]:
+        """What must stay the same for a connection to be resumed. Paths of files may change with each deploy."""
+        return self.host, self.port, self.source, self.tls, self.server_hostname
+
+    async def connect(self, protocol: asyncio.Protocol) -> asyncio.Transport:
+        """Every failure is a ConnectionError. The timeouts are those of the kernel and of asyncio."""
+        options: dict[str, Any] = {"local_addr": self.source and (self.source, 0)}
+        try:
+            if self.tls:
+                files = self.cafile, self.certfile, self.keyfile
+                options["ssl"] = _context(*files, tuple(os.stat(path).st_mtime_ns for path in files if path))
+                options["server_hostname"] = self.server_hostname
+            loop = asyncio.get_running_loop()
+            transport, _ = await loop.create_connection(lambda: protocol, self.host, self.port, **options)
+            if not transport.is_closing():
+                transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        except (OSError, ValueError) as error:
+            raise ConnectionError(f"can't connect to {self.host}:{self.port}: {error}") from error
+        return transport
+
+
+@functools.lru_cache(maxsize=64)
+def _context(cafile: str | None, certfile: str | None, keyfile: str | None, _times: tuple[int, ...]) -> ssl.SSLContext:
+    """Shared until a file changes, because reading the system's authorities is slow."""
+    context = ssl.create_default_context(cafile=cafile)
+    if certfile:
+        context.load_cert_chain(certfile, keyfile, password="")     # never prompt
+    return context

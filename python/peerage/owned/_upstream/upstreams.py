@@ -1,0 +1,144 @@
+"""`Owned.upstream`: attach to the holder's connection, or connect directly if there is no holder."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import json
+import logging
+import math
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any
+
+from ...leases.lease import LeaseLost
+from ..placement import Placement
+from .attachment import Attachment
+from .frames import BODY_BYTES_MAX, Kind, fields_of
+from .orphans import Orphans
+from .target import Target
+
+log = logging.getLogger("peerage")
+
+PACE_S = 0.02           # between two new connections of a worker
+HOLDER_START_S = 2.0    # for a holder that starts or restarts just now
+RETRY_S = 0.1
+OPEN_S = 300.0          # longer than the kernel tries two addresses
+
+Pace = Callable[[], Awaitable[object]]
+
+
+class Upstream:
+    """A connection to another server. `Owned.upstream` makes it.
+
+    - `reader`, `writer`: those of asyncio.
+    - `resumed`: an earlier worker has opened the connection, so do not log in again.
+    - `state`: what was last saved with this connection, or None.
+    - `gap`: the earlier worker crashed or was fenced, so bytes may be missing in both directions.
+    - `reason`: for a new connection, why the holder closed the one before it: "overflow", "timeout", "server",
+      "changed", "moved" or "removed". Otherwise None.
+    - `held`: a holder has the connection. False for a direct one."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, holder: Attachment | None) -> None:
+        self.reader, self.writer, self._holder = reader, writer, holder
+        self.held = holder is not None
+        self.resumed = self.gap = False
+        self.state: Any = None
+        self.reason: str | None = None
+
+    def save(self, state: Any) -> None:
+        """Keep a value with the connection, for the next worker: up to 256 KiB as JSON. It does not wait, and reaches
+        the holder in order with what is written."""
+        body = json.dumps(state).encode()
+        if len(body) > BODY_BYTES_MAX:
+            raise ValueError(f"a connection's state has at most {BODY_BYTES_MAX} bytes as JSON, not {len(body)}")
+        self.state = state
+        if self._holder:
+            self._holder.send(Kind.STATE, body)
+
+
+class Upstreams:
+    """The connections of one set of owned names in this worker. `path` is the holder's socket."""
+
+    def __init__(self, placement: Placement, path: str | None, group: str) -> None:
+        self._placement, self._path, self._group = placement, path, group
+        self._pacing = asyncio.Lock()
+        self._missed_at = math.inf      # since when the holder does not listen
+        self._has_warned = False
+        self.orphans = Orphans(placement, path, group) if path else None
+
+    @contextlib.asynccontextmanager
+    async def open(
+        self, name: str, key: str, target: Target, keepalive: tuple[str, str], pace: Pace | None
+    ) -> AsyncIterator[Upstream]:
+        placement, pace = self._placement, pace or self._pace
+        work, is_interrupted = placement.works[name], False
+
+        def is_moving() -> bool:
+            return (work.is_cancelled or is_interrupted) and not placement.is_removed(name)
+
+        holder = await self._attach(is_moving, name=name, key=key, epoch=work.epoch, ping=keepalive[0],
+                                    pong=keepalive[1], **dataclasses.asdict(target))
+        if holder is None:
+            placement.board.announce_upstream(name, key, work.epoch)
+            await pace()
+            upstream = await _connect_directly(target)
+            with contextlib.closing(upstream.writer):
+                yield upstream
+            return
+        upstream = Upstream(holder.reader, holder.writer(), holder)
+        try:
+            upstream.state = json.loads(await holder.answer(Kind.STATE))
+            said = fields_of(await holder.answer(Kind.ATTACHED), resumed=bool, gap=bool, reason=str | None)
+            upstream.resumed, upstream.gap, upstream.reason = said["resumed"], said["gap"], said["reason"]
+            placement.board.announce_upstream(name, key, work.epoch)
+            if not upstream.resumed:
+                await pace()
+                holder.send(Kind.OPEN)
+                await holder.answer(Kind.OPEN, OPEN_S)
+            holder.send(Kind.ATTACHED)
+            yield upstream
+        except (asyncio.CancelledError, LeaseLost):
+            is_interrupted = True
+            raise
+        finally:
+            await holder.end(is_moving())
+
+    async def _attach(self, is_moving: Callable[[], bool], **fields: Any) -> Attachment | None:
+        if not self._path:
+            return None
+        holder, loop = Attachment(is_moving), self._placement.loop
+        while True:
+            with contextlib.suppress(FileNotFoundError, ConnectionRefusedError):
+                await holder.request(self._path, Kind.ATTACH, group=self._group, **fields)
+                self._missed_at, self._has_warned = math.inf, False
+                return holder
+            self._missed_at = min(self._missed_at, loop.time())
+            if loop.time() > self._missed_at + HOLDER_START_S:
+                break
+            await asyncio.sleep(RETRY_S)
+        if not self._has_warned:
+            self._has_warned = True
+            log.warning("No holder listens at %s: new connections are direct, and end with this worker", self._path)
+        return None
+
+    async def _pace(self) -> None:
+        async with self._pacing:
+            await asyncio.sleep(PACE_S)
+
+
+def checked_keepalive(given: object) -> tuple[str, str]:
+    """Empty words: there is no rule."""
+    match given:
+        case None:
+            return "", ""
+        case [str(request), str(response)] if request and response and (request + response).isprintable():
+            return request, response
+    raise ValueError(f'keepalive is two words, such as ("PING", "PONG"), not {given!r:.80}')
+
+
+async def _connect_directly(target: Target) -> Upstream:
+    reader = asyncio.StreamReader()
+    protocol = asyncio.StreamReaderProtocol(reader)
+    transport = await target.connect(protocol)
+    return Upstream(reader, asyncio.StreamWriter(transport, protocol, reader, asyncio.get_running_loop()), None)
