@@ -28,6 +28,8 @@ jobs:
       # git, so that the checkout is a repository; the scripts install the rest
       - run: apt-get update && apt-get install -y git ca-certificates
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0      # tests/releases builds earlier releases
       - run: git config --global --add safe.directory "$PWD"
       - run: .ci/run
       - run: scripts/demo.sh --nodes 4 --seconds 8

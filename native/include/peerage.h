@@ -666,7 +666,8 @@ enum peerage_probe_stage {      /* how far the connection came */
     PEERAGE_PROBE_OTHER_LABEL,
     PEERAGE_PROBE_OTHER_MODE,
     PEERAGE_PROBE_REFUSED,      /* closed after our first frame: another secret, or another time */
-    PEERAGE_PROBE_PROVEN        /* both sides have proven that they know the secret */
+    PEERAGE_PROBE_PROVEN,       /* both sides have proven that they know the secret */
+    PEERAGE_PROBE_OTHER_RELEASE /* it knows the secret, but its frames have another layout */
 };
 
 /* One member in another node's table. */

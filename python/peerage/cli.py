@@ -9,6 +9,7 @@
     peerage delete-pattern CACHE PATTERN    delete them on all workers
     peerage owner CHANNEL        print the owner and the backup of a channel
     peerage doctor               find out why nodes do not find each other, and how to mend it
+    peerage migrate              convert the values that release 12028b4 stored in Redis
     peerage hold --socket PATH   keep the workers' connections to other servers while they restart
 
 KEY is a function and its arguments (`shop.price 7`), or a cache and a key (`pages=home`). The application need not be
@@ -34,11 +35,12 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from . import _native, explain as explaining, settings
+from ._compat import redis_values
 from ._config import env_file
 from ._listing import commands as patterns
 from ._native import Error, SettingError
 from .doctor import (
-    PROVEN, SLOW_S, THREADS, Doctor, Finding, Seen, join_address, probe, round_trip, span, split_address,
+    OTHER_RELEASE, PROVEN, SLOW_S, THREADS, Doctor, Finding, Seen, join_address, probe, round_trip, span, split_address,
 )  # fmt: skip
 from .fleet import Fleet
 from .leases import _schedule_status
@@ -137,6 +139,17 @@ def not_joined(env: Mapping[str, str], tables: Mapping[str, list[Seen] | None]) 
             if probed.stage == PROVEN and probed.node_id not in joined]  # fmt: skip
 
 
+def incompatible(env: Mapping[str, str], members: Sequence[str]) -> list[dict[str, Any]]:
+    """Nodes of a release that can't join, on this host and on those of PEERS."""
+    it = Doctor(env, lambda found: None)
+    it.settings()
+    addresses = sorted({join_address(host, port) for _, host, ports in it.targets() for port in ports} - {*members})
+    with ThreadPoolExecutor(THREADS) as pool:
+        found = list(pool.map(lambda address: probe(it.given, address), addresses))
+    by_id = {probed.node_id: address for address, probed in zip(addresses, found) if probed.stage == OTHER_RELEASE}
+    return [{"address": address, "state": "incompatible", "answers": True} for address in by_id.values()]
+
+
 def live_in(table: list[Seen]) -> set[str]:
     return {m.address for m in table if STATES[m.state] in LIVE and not m.observer}
 
@@ -193,6 +206,8 @@ def row(told: Mapping[str, Any]) -> list[str]:
         way = told["round_trip_ms"]
         differs = [f"too slow: a round trip takes {way} ms" if way > SLOW_S * 1000
                    else "does not join: `peerage doctor` finds out why"]  # fmt: skip
+    if told.get("state") == "incompatible":
+        differs = [f"runs a release that can't join {_native.VERSION}: see docs/UPGRADING.md"]
     low, high = told.get("protocol", ("?", "?"))
     up = span(time.time() - told["started_ms"] / 1000) if "started_ms" in told else "?"
     return [
@@ -205,7 +220,8 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     given = settings.from_env(env)
     observer = join_fleet(env)
     try:
-        if not others(observer):
+        of_other_release = incompatible(env, [m.address for m in observer.members()])
+        if not others(observer) and not of_other_release:
             return nobody(options.json)
         until = time.monotonic() + SETTLED_S
         while True:
@@ -217,19 +233,21 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
                 break
             time.sleep(0.5)
         own = observer.address
+        coordinator = getattr(observer.coordinator(), "address", None)
         schedules = _schedule_status.merge(_schedule_status.ask(observer._node))
     finally:
         observer.close(0)
     told = [describe(address, tables, differences) for address in members]
-    others_there = not_joined(env, tables)
+    others_there = not_joined(env, tables) + of_other_release
     well = agree(tables, differences) and not others_there
-    told += others_there
+    told = [one | {"coordinator": one["address"] == coordinator} for one in told + others_there]
     if options.json:
-        print_json({"observer": own, "release": _native.VERSION, "agree": well, "members": told, "schedules": schedules})
+        print_json({"observer": own, "release": _native.VERSION, "coordinator": coordinator, "agree": well, "members": told,
+                    "schedules": schedules})
     else:
         print_table(("MEMBER", "STATE", "UP", "PROTOCOL", "SEES", "DIFFERS"), [row(t) for t in told])
         print(f"{len(members)} members, {'all see the same members' if well else 'SOME SEE OTHER MEMBERS'}; "
-              f"asked from {own}")
+              f"coordinator: {coordinator or 'none'}; asked from {own}")
         if schedules:
             print()
             print_table(_schedule_status.HEADS, [_schedule_status.cells(one) for one in schedules])
@@ -339,6 +357,18 @@ def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     return WELL
 
 
+def migrate(options: argparse.Namespace, env: Mapping[str, str]) -> int:
+    counts = redis_values.migrate(settings.from_env(env), trust_unsealed=options.trust_unsealed, dry_run=options.dry_run)
+    if options.json:
+        print_json(counts)
+    else:
+        lines = [f"{count} values {redis_values.OUTCOMES[outcome]}" for outcome, count in counts.items() if count]
+        print("\n".join(lines) or "Redis has no values of this PEER_LABEL and PEER_REDIS_PREFIX")
+        if options.dry_run:
+            print("That was a dry run: nothing has changed")
+    return NOT_WELL if counts["unsealed"] or counts["unreadable"] else WELL
+
+
 def keygen(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     secret = secrets.token_hex(32)
     if options.json:
@@ -402,11 +432,16 @@ def parser() -> argparse.ArgumentParser:
         ("owner", owner, asking, "print the owner and the backup of a channel"),
         ("hold", hold.run, hold.options(), "keep the workers' connections to other servers while they restart"),
         ("doctor", doctor, asking, "find out why nodes do not find each other, and how to mend it"),
+        ("migrate", migrate, asking, "convert the values that release 12028b4 stored in Redis"),
     ):
         command = commands.add_parser(name, parents=[parent], help=text, description=text)
         command.set_defaults(run=run)
         if run is by_pattern:
             patterns.add_arguments(command, needs_pattern=name != "keys")
+        if name == "migrate":
+            command.add_argument("--trust-unsealed", action="store_true",
+                                 help="also values stored without PEER_ENCRYPTION, whose writer can't be verified")
+            command.add_argument("--dry-run", action="store_true", help="count, and change nothing")
         if name == "owner":
             command.add_argument("channel", metavar="CHANNEL", help="the channel, as given to the cache")
         if name in ("explain", "delete"):

@@ -10,6 +10,7 @@ just seems to be alone. The doctor tries one step after the other, and each step
   read them                                another label, or encryption on one side only
   send our first frame                     its clock, if it accepts the frame with another time in it;
                                            otherwise the secret
+  read its answer                          an incompatible release
   join it as an observer                   UDP in either direction, or TCP from it to this host
 
 An observer owns nothing, and it leaves when the doctor is done.
@@ -34,7 +35,7 @@ from ._native import Error, SettingError
 from .health import REDIS
 from .peers import Member, Peers
 
-UNREACHED, SHUT, MUTE, FOREIGN, OTHER_LABEL, OTHER_MODE, REFUSED, PROVEN = range(8)
+UNREACHED, SHUT, MUTE, FOREIGN, OTHER_LABEL, OTHER_MODE, REFUSED, PROVEN, OTHER_RELEASE = range(9)
 PROBE_MS = 4000         # enough for four round trips
 SLOW_S = 2 / 3          # longest round trip with which nodes can join: they need three within 2 s
 JOIN_S = 4.0
@@ -369,6 +370,9 @@ class Doctor:
             there = "off" if self.given.get("encryption") else "on"
             self.find("fault", address, "mode", f"PEER_ENCRYPTION is {here} here and {there} there",
                       "Set PEER_ENCRYPTION to the same value on all nodes, and restart them all")
+        elif found.stage == OTHER_RELEASE:
+            self.find("fault", address, "release", f"it runs a release of peerage that is incompatible with {_native.VERSION}",
+                      "Replace the workers of the older release (docs/UPGRADING.md). Until then, the two are separate fleets")
         elif found.stage == REFUSED:
             self._refused(address)
         else:

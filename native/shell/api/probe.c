@@ -125,6 +125,11 @@ static bool take(struct probe_client *p, const struct message *m, struct blob *v
 
 static void refuse(struct peerage_probe *out, enum verdict v)
 {
+    /* Release 12028b4 takes a HELLO of a newer version, and answers with too few fields. */
+    if (out->stage == PEERAGE_PROBE_REFUSED && v == VERDICT_FIELDS) {
+        out->stage = PEERAGE_PROBE_OTHER_RELEASE;
+        return;
+    }
     if (out->stage == PEERAGE_PROBE_REFUSED || out->stage == PEERAGE_PROBE_PROVEN)
         return;
     out->stage = v == VERDICT_LABEL  ? PEERAGE_PROBE_OTHER_LABEL

@@ -1,0 +1,28 @@
+"""Fixtures for the tests of earlier releases."""
+
+import subprocess
+
+import pytest
+from redis_server import PROGRAM, RedisServer
+from releases import python
+
+
+@pytest.fixture
+def redis(base_port, tmp_path):
+    if PROGRAM is None:
+        pytest.skip("no redis-server")
+    server = RedisServer(base_port + 20, tmp_path)
+    yield server
+    server.close()
+
+
+@pytest.fixture
+def run():
+    """run(release, code, env) -> what it prints. It must succeed."""
+
+    def run(release, code, env):
+        done = subprocess.run(python(release, code), env=env, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    return run
