@@ -4,6 +4,7 @@
 #
 #   make                 libpeerage.a and libpeerage.so
 #   make check           unit tests (cmocka), warnings are errors
+#   make check-small     the same with shrunken limits
 #   make sim SEED=7      the simulator, a bounded run
 #   make sanitize        check and sim under ASan + UBSan, with shrunken limits to give bugs a
 #                        chance; threaded tests under TSan
@@ -80,7 +81,7 @@ object = $(patsubst %.c,$(BUILD)/%.o,$(1))
 program = $(patsubst %.c,$(BUILD)/%,$(1))
 LIB_OBJECTS := $(call object,$(CORE) $(SHELL_SOURCES))
 
-.PHONY: all libpeerage.a libpeerage.so check run-tests tests corpora sim run-sim \
+.PHONY: all libpeerage.a libpeerage.so check check-small run-tests tests corpora sim run-sim \
     sanitize fuzz run-fuzz benches bench example clean print-cflags print-libs FORCE
 
 all: libpeerage.a libpeerage.so
@@ -149,6 +150,7 @@ $(BUILD)/examples/%: examples/%.c include/peerage.h $(BUILD)/libpeerage.so
 ASAN = -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer
 THREADED = $(shell grep -lE '"(shell/|tests/support/shell_|peerage\.h)' $(TESTS) /dev/null)
 how_check = WERROR=-Werror
+how_small = WERROR=-Werror VARIANT=-DPEERAGE_SMALL_LIMITS
 how_asan = CFLAGS='-O1 -g' VARIANT='$(ASAN) -DPEERAGE_SMALL_LIMITS'
 how_tsan = CFLAGS='-O1 -g' VARIANT=-fsanitize=thread TESTS='$(THREADED)'
 how_fuzzing = WERROR=-Werror CFLAGS='-O1 -g' CC='$(FUZZ_CC)' LIBFUZZER=-fsanitize=fuzzer \
@@ -157,6 +159,9 @@ in = +@$(MAKE) --no-print-directory BUILD=$(BUILD)/$(1) $(how_$(1))
 
 check:
 	$(call in,check) run-tests
+
+check-small:
+	$(call in,small) run-tests
 
 # check and sim share a folder: asked for both, one waits for the other.
 sim: | $(filter check,$(MAKECMDGOALS))

@@ -50,7 +50,13 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
         raise _native.SettingError("migrate needs the Redis client: pip install redis") from None
     prefix = f"{given.get('redis_prefix', 'peerage:v1')}:value:{given.get('label', 'default')}:"
     counts: collections.Counter[str] = collections.Counter()
-    client: Any = redis.Redis.from_url(re.sub("^valkey", "redis", url), socket_timeout=30, socket_connect_timeout=10)
+    try:
+        options = redis.connection.parse_url(re.sub("^valkey", "redis", url))  # type: ignore[no-untyped-call]
+        pool = redis.ConnectionPool(**options | {"decode_responses": False, "socket_timeout": 30})
+        pool.make_connection()      # only checks the options
+    except (ValueError, TypeError):
+        raise _native.SettingError("REDIS_URL: migrate takes the primary's redis://, rediss:// or unix:// URL") from None
+    client: Any = redis.Redis.from_pool(pool)
     try:
         with client:
             for name in client.scan_iter(re.sub(r"[][*?\\]", r"\\\g<0>", prefix) + "*", 1000):

@@ -1,0 +1,148 @@
+"""What earlier releases stored opens: that of f43e0bc as it is, that of 12028b4 after `peerage migrate`."""
+
+import json
+import secrets
+import subprocess
+import sys
+
+import pytest
+from releases import FIRST, PRESENT, PROTOCOL_1
+from workers import until
+
+pytestmark = pytest.mark.timeout(600)
+
+FIRST_APPLICATION = """
+import fractions, peerage
+peers = peerage.Peers.from_env().start()
+cache, pickled = peers.cache("c", ttl=3600), peers.cache("p", pickle=True)
+VALUES = {"bytes": b"\\0\\xff", "empty": b"", "text": "žluť", "none": None, "number": 2**70, "big": "x" * 300_000,
+          "json": {"a": [1, 2.5, True, None], "b": {"c": "é"}}}
+
+@cache.cached("{name}/{page}", channel="{name}", name="posts")
+def posts(name, page=1):
+    return [name, page, WHO]
+"""
+FIRST_WRITES = FIRST_APPLICATION + """
+WHO = "writer"
+posts("a/b")
+cache.set_many(VALUES)
+pickled.set("third", fractions.Fraction(1, 3))
+"""
+FIRST_READS = FIRST_APPLICATION + """
+WHO = "reader"
+assert {key: cache.get(key, "missing") for key in VALUES} == VALUES
+assert posts("a/b") == ["a/b", 1, "writer"] and pickled.get("third") == fractions.Fraction(1, 3)
+"""
+COUNT = 9
+
+SECOND_APPLICATION = """
+import dataclasses, datetime, decimal, enum, fractions, uuid, zoneinfo, peerage
+peers = peerage.Peers.from_env().start()
+caches = [peers.cache("c", ttl=3600), peers.cache("s", copies=False, version=2), peers.cache("v", vary=lambda: "cs")]
+pickled, codes = peers.cache("p", pickle=True), peers.once("codes", ttl=3600)
+visits = peers.counter("visits", window=4_000_000)
+VALUES = {"bytes": b"\\0\\xff", "text": "žluť", "none": None, "long" * 500: 2**70, "mixed": (
+    {1: [2.5, True]}, {3}, frozenset("a"), decimal.Decimal("1.10"), uuid.UUID(int=7), datetime.timedelta(1, 2, 3),
+    datetime.date(2026, 1, 2), datetime.datetime(2026, 1, 2, 3, tzinfo=zoneinfo.ZoneInfo("Europe/Prague")))}
+Colour = enum.Enum("Colour", "RED")
+
+@dataclasses.dataclass
+class User:
+    name: str
+    colour: Colour
+
+@caches[0].cached(name="users")
+def users(*arguments) -> list[User]:
+    return [User(WHO, Colour.RED)]
+"""
+SECOND_WRITES = SECOND_APPLICATION + """
+WHO = "writer"
+users(*VALUES["mixed"][3:])
+for cache in caches:
+    cache.set_many(VALUES)
+    cache.incr("count", 5, initial=0)
+    for tag in "kept", "dropped":
+        cache.set(tag, 1, tags=[tag])
+    cache.invalidate_tag("dropped")
+pickled.set("third", fractions.Fraction(1, 3))
+visits.take("ann", 10, 3)
+codes.first("form")
+with peers.lease("migrate").hold(done="42") as held:
+    print(f"CODE, EPOCH = {codes.put({'user': 7})!r}, {held.epoch}")
+"""
+SECOND_READS = SECOND_APPLICATION + """
+WHO = "reader"
+assert users(*VALUES["mixed"][3:]) == [User("writer", Colour.RED)]
+for cache in caches:
+    assert {key: cache.get(key, "missing") for key in VALUES} == VALUES
+    assert (cache.incr("count"), cache.get("kept"), cache.get("dropped")) == (6, 1, None)
+assert pickled.get("third") == fractions.Fraction(1, 3) and visits.total("ann") == 3
+assert (codes.take(CODE), codes.take(CODE), codes.first("form")) == ({"user": 7}, None, False)
+with peers.lease("migrate").hold(done="42") as held:
+    assert not held
+with peers.lease("migrate").hold(done="43") as held:
+    assert held.epoch > EPOCH
+"""
+
+
+@pytest.fixture
+def env(peer_env, redis):
+    return peer_env(ENABLE_PEERS=None, REDIS_URL=redis.url, PEER_TIMEOUT=5, PEER_LABEL="shop[1]")
+
+
+def command(env, *flags):
+    return subprocess.run([sys.executable, "-m", "peerage", "migrate", *flags], env=env, capture_output=True,
+                          text=True, check=False)
+
+
+def migrate(env, *flags):
+    """The exit status, and the outcomes that occurred."""
+    done = command(env, "--json", *flags)
+    assert not done.stderr
+    return done.returncode, {outcome: count for outcome, count in json.loads(done.stdout).items() if count}
+
+
+def test_values_counters_codes_and_leases_of_the_second_release_open(run, env, redis):
+    env |= {"PEER_ARBITER": redis.url, "PEER_LEASE_TTL": "4"}
+    written = run(PROTOCOL_1, SECOND_WRITES, env)
+    assert migrate(env) == (0, {"current": len(redis.values())})
+    run(PRESENT, written + SECOND_READS, env)
+
+
+def test_sealed_values_of_the_first_release_migrate_with_their_secret(run, env, redis):
+    run(FIRST, FIRST_WRITES, env | {"PEER_ENCRYPTION": "true"})
+    until(lambda: len(redis.values()) == COUNT)
+    before = redis.values()
+    left = {name: redis("PTTL", name) for name in before}
+    assert migrate(env | {"PEER_SECRET": secrets.token_hex(32)}, "--trust-unsealed") == (1, {"unreadable": COUNT})
+    assert migrate(env | {"PEER_LABEL": "*"}) == (0, {})
+    assert migrate(env, "--dry-run") == (0, {"migrated": COUNT})
+    assert redis.values() == before
+
+    assert migrate(env) == (0, {"migrated": COUNT})
+    assert migrate(env) == (0, {"current": COUNT})
+    assert all(ms / 2 < redis("PTTL", name) <= ms for name, ms in left.items())
+    run(PRESENT, FIRST_READS, env)
+
+
+def test_unsealed_values_migrate_only_on_request(run, env, redis):
+    run(FIRST, FIRST_WRITES + "cache.set('early', 1)", env | {"PEER_SECRET": ""})
+    run(PRESENT, FIRST_APPLICATION + "assert cache.get('early') is None; cache.delete('early')", env)
+    redis("SET", "peerage:v1:value:shop[1]:c=damaged", b"\1\2" + bytes(14) + b"{no json")
+    before = redis.values()
+    status, outcomes = migrate(env)
+    assert (status, outcomes["unsealed"], redis.values()) == (1, COUNT + 1, before)
+
+    status, outcomes = migrate(env, "--trust-unsealed")
+    assert (status, outcomes["migrated"], outcomes["unreadable"]) == (1, COUNT, 1)
+    run(PRESENT, FIRST_READS, env)
+
+
+def test_migrate_names_what_it_lacks(env, redis):
+    redis.kill()
+    for changes, status, cause in [
+        ({"PEER_SECRET": ""}, 2, "PEER_SECRET"), ({"REDIS_URL": ""}, 2, "REDIS_URL"), ({}, 1, "Redis"),
+        ({"REDIS_URL": f"redis+sentinel://127.0.0.1:{redis.port}/main"}, 2, "the primary's"),
+    ]:
+        done = command(env | changes)
+        assert (done.returncode, len(done.stderr.splitlines())) == (status, 1) and cause in done.stderr
