@@ -212,7 +212,7 @@ def row(told: Mapping[str, Any]) -> list[str]:
     up = span(time.time() - told["started_ms"] / 1000) if "started_ms" in told else "?"
     return [
         told["address"], told.get("state", "?"), up, f"{low}" if low == high else f"{low}-{high}",
-        str(told.get("sees", "?")), ", ".join(differs),
+        str(told.get("sees", "?")), told.get("role", "?"), ", ".join(differs),
     ]  # fmt: skip
 
 
@@ -225,7 +225,8 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
             return nobody(options.json)
         until = time.monotonic() + SETTLED_S
         while True:
-            members = [m.address for m in others(observer)]
+            roles = {m.address: "guest" if m.guest else "worker" for m in others(observer)}
+            members = list(roles)
             tables = member_lists(given, members)
             differences = compare(tables)
             known = all(live_in(table or []) == set(members) for table in tables.values())
@@ -237,7 +238,7 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         schedules = _schedule_status.merge(_schedule_status.ask(observer._node))
     finally:
         observer.close(0)
-    told = [describe(address, tables, differences) for address in members]
+    told = [describe(address, tables, differences) | {"role": roles[address]} for address in members]
     others_there = not_joined(env, tables) + of_other_release
     well = agree(tables, differences) and not others_there
     told = [one | {"coordinator": one["address"] == coordinator} for one in told + others_there]
@@ -245,7 +246,7 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         print_json({"observer": own, "release": _native.VERSION, "coordinator": coordinator, "agree": well, "members": told,
                     "schedules": schedules})
     else:
-        print_table(("MEMBER", "STATE", "UP", "PROTOCOL", "SEES", "DIFFERS"), [row(t) for t in told])
+        print_table(("MEMBER", "STATE", "UP", "PROTOCOL", "SEES", "ROLE", "DIFFERS"), [row(t) for t in told])
         print(f"{len(members)} members, {'all see the same members' if well else 'SOME SEE OTHER MEMBERS'}; "
               f"coordinator: {coordinator or 'none'}; asked from {own}")
         if schedules:

@@ -95,6 +95,7 @@ class Fleet:
         members += _gone(events, known)
         for one in members:
             one["says"] = WORDS.get(one["state"], one["state"]) + (f", {one['names']} names" if one.get("names") else "")
+            one["says"] += ", guest" if one.get("role") == "guest" else ""
         return {
             "time": time.time(), "verdict": _judge(members, functions, total, self.peers.enabled, schedules),
             "members": members, "schedules": schedules, "total": total, "caches": _merge_caches(live), "functions": functions,
@@ -145,7 +146,8 @@ def _merge_steps(said: Mapping[str, Any], since: int, missing_is_idle: bool = Fa
 
 def _describe(address: str, member: Member | None, state: str, said: Mapping[str, Any]) -> dict[str, Any]:
     found: dict[str, Any] = {
-        "address": address, "state": state, "started": member.started_ms / 1000 if member else None}
+        "address": address, "state": state, "started": member.started_ms / 1000 if member else None,
+        "role": "guest" if member and member.guest else "worker"}
     if said:
         found |= {name: said[name] for name in ("pid", "host", "release")}
         found["names"] = said.get("names", 0)       # older releases don't say it
@@ -221,7 +223,8 @@ def _judge(
     enabled: bool, schedules: list[dict[str, Any]],
 ) -> tuple[str, str]:  # fmt: skip
     """The worst thing that is true now, in one line, and how bad it is: well, care or bad."""
-    states = [member["state"] for member in members if member["state"] != "left"]
+    present = [member for member in members if member["state"] != "left"]
+    states = [member["state"] for member in [one for one in present if one.get("role") != "guest"] or present]
     silent, dead, busy = map(states.count, ("silent", "dead", "busy"))
     failing = next((f for f in functions if f["runs"] >= MANY and f["failed"] > f["runs"] / 10), None)
     long = next((f for f in functions if f["oldest"] > LONG_S), None)

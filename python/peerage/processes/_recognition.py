@@ -92,6 +92,7 @@ MARKERS: dict[tuple[str, str], Callable[[FrameType], Process]] = {
     ("hypercorn.asyncio.run", "uvloop_worker"): _hypercorn,
     ("hypercorn.run", "run"): _hypercorn_main,
     ("granian.server.mp", "wrapped"): _granian,
+    ("daphne.cli", "run"): _single,
     ("daphne.server", "run"): _single,
     ("waitress.server", "run"): _single,
     ("aiohttp.web", "run_app"): _single,
@@ -154,7 +155,8 @@ def _callers(frame: FrameType | None) -> Iterator[FrameType]:
 
 def _before_fork() -> None:
     global _worker_pid
-    if not _worker_pid and recognise().kind == "worker":
+    is_by_python = sys._getframe().f_back is not None       # without a master, uWSGI's first worker forks the others
+    if is_by_python and not _worker_pid and recognise().kind == "worker":
         _worker_pid = os.getpid()
 
 

@@ -29,7 +29,7 @@ class Role:
 
     def has_changed(self) -> bool:
         """Has a script started its server since `decide`?"""
-        return self.process.kind == "other" and recognise().kind != "other"
+        return self.process.kind != "worker" and recognise().kind not in ("other", self.process.kind)
 
     def _is_worker(self, setting: str | None) -> bool:
         if setting == "guest" or self.process.kind in ("master", "reloader"):

@@ -67,7 +67,7 @@ def guard_forks(leave: Callable[[], None], start: Callable[[], None]) -> None:
         return
 
     def before_fork() -> None:
-        if is_master():
+        if os.getpid() == master_pid():
             _start_after_fork(start)
             if module().masterpid():        # else this process goes on as the first worker
                 leave()

@@ -1,0 +1,67 @@
+"""Processes that run the lines which a test gives them."""
+
+import ast
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+sys.path.append(str(Path(__file__).resolve().parents[2] / "scripts"))
+
+PROGRAM = """
+import os, sys, time, peerage
+peers = peerage.get_peers()
+cache, sessions = peerage.cache(ttl="1h"), peerage.cache("sessions", ttl="1h", copies=False)
+def me():
+    sessions.get("starts the node")
+    return next(member for member in peers.members() if member.self)
+def in_child(function):
+    if not (pid := os.fork()):
+        os._exit(bool(function()))
+    return bool(os.waitpid(pid, 0)[1])
+for line in sys.stdin:
+    *statements, last = line.split("; ")
+    exec("; ".join(statements))
+    result = eval(last)
+    print(repr(result if type(result).__module__ == "builtins" else None), flush=True)
+"""
+
+
+class Shell:
+    def __init__(self, process, log):
+        self.process, self.pid, self.log = process, process.pid, log
+
+    def __call__(self, line):
+        print(line, file=self.process.stdin, flush=True)
+        answer = self.process.stdout.readline()
+        assert answer, self.log.read_text()
+        return ast.literal_eval(answer)
+
+    def exit(self):
+        """Returns its warnings."""
+        self.process.communicate(timeout=60)
+        assert self.process.returncode == 0, self.log.read_text()
+        return self.log.read_text().splitlines()
+
+    def kill(self):
+        self.process.kill()
+        self.process.communicate()
+
+
+@pytest.fixture
+def shell(spawn, peer_env, tmp_path):
+    """shell(**changes to the environment) -> Shell: a guest, unless it calls `peers.start()`."""
+    made = []
+
+    def make(**changes):
+        log = tmp_path / f"shell-{len(made)}.log"
+        with log.open("w") as errors:
+            made.append(Shell(spawn([sys.executable, "-c", PROGRAM], env=peer_env(**changes), text=True, stderr=errors,
+                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE), log))  # fmt: skip
+        return made[-1]
+
+    yield make
+    for one in made:
+        if one.process.returncode is None:
+            one.kill()
