@@ -166,6 +166,7 @@ def is_sent(path):
 
 def test_alerts_and_dashboard_use_metrics_that_exist():
     with peerage.Peers() as peers:
+        peers.every("1d")(lambda: None)
         text = metrics.text(peers)
     exist = set(re.findall(r"^(peerage_\w+)", text, re.MULTILINE))
     for name in ("prometheus-rules.yaml", "grafana-dashboard.json"):
