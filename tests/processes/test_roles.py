@@ -35,7 +35,8 @@ def test_the_setting_overrides_the_role_and_a_child_does_not_inherit_it(shell):
 
 def test_writes_and_events_of_a_job_outlive_its_sudden_end(shell):
     worker, queue = shell(), shell()
-    worker("peers.start(); heard = []; held = peerage.bus('b').subscribe('t', heard.append, lost=str); held.__enter__()")
+    worker("heard = []; peers.start()")
+    worker("held = peerage.bus('b').subscribe('t', heard.append, lost=str); held.__enter__()")
     for job in range(3):
         queue(f"in_child(lambda: (sessions.set('{job}', 1), peerage.bus('b').publish('t', {job})))")
     until(lambda: worker("heard") == [0, 1, 2])

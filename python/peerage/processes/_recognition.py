@@ -47,6 +47,10 @@ def _gunicorn(frame: FrameType) -> Process:
     return Process("worker", os.getppid(), bool(_local(frame, "self", "cfg", "reload")))
 
 
+def _gunicorn_fork(frame: FrameType) -> Process:
+    return _gunicorn(frame) if _local(frame, "pid") == 0 else _master(frame)
+
+
 def _uvicorn(frame: FrameType) -> Process:
     return _spawned_worker(bool(_local(frame, "self", "config", "reload")))
 
@@ -83,7 +87,7 @@ def _celery_child(frame: FrameType) -> Process:
 # By module and function. On one stack, the innermost counts.
 MARKERS: dict[tuple[str, str], Callable[[FrameType], Process]] = {
     ("gunicorn.workers.base", "init_process"): _gunicorn,
-    ("gunicorn.arbiter", "spawn_worker"): lambda frame: _gunicorn(frame) if _local(frame, "pid") == 0 else _master(frame),
+    ("gunicorn.arbiter", "spawn_worker"): _gunicorn_fork,
     ("gunicorn.app.base", "run"): _master,
     ("uvicorn.server", "run"): _uvicorn,
     ("uvicorn.supervisors.multiprocess", "run"): _master,
