@@ -353,6 +353,7 @@ void redis_leave(struct redis *r)
     if (!r)
         return;
     redis_remove_marker(r);
+    redis_writes_echo(r, NEVER_MS);
     redis_values_leave(r);
     r->leaving = true;
     if (r->phase == PHASE_UP)   /* answers come in order: after this one, all writes have arrived */

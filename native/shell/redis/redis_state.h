@@ -52,6 +52,7 @@ struct redis_epoch {
 
 struct redis_writes {
     struct list queue, awaited;     /* struct queued_write, the oldest first */
+    struct list echoes;             /* the same, not in the queue yet */
     size_t count, value_bytes;
 };
 
@@ -148,6 +149,7 @@ void redis_writes_init(struct redis *);
 void redis_writes_deinit(struct redis *);
 void redis_writes_take(struct redis *, struct effect *);        /* EFFECT_TIER_DELETE */
 void redis_writes_resend(struct redis *);                       /* on a new connection */
+void redis_writes_echo(struct redis *, uint64_t until_ms);      /* queues those due by then */
 uint64_t redis_writes_due_ms(const struct redis *);
 void redis_writes_tick(struct redis *, uint64_t now_ms);
 

@@ -3,6 +3,10 @@
  * A write stays in a queue until Redis has acknowledged it. Each new connection sends the queue
  * before any read. Versions make that safe: Redis ignores a write if it has a later one. A write
  * that is given up raises the epoch (redis_epoch.h).
+ *
+ * An owner may be the only one that can't reach Redis, and end with its queue. So the key's backup
+ * sends an echo of each write, which removes only older values. It waits a moment, because the
+ * owner's write should find the value that it replaces.
  */
 #include "core/base/limits.h"
 #include "core/base/memory.h"
@@ -14,6 +18,7 @@
 #define WRITES_MAX 262144U              /* a connection with more is given up */
 #define VALUE_BYTES_MAX (64U << 20U)    /* beyond that, a set only removes the old value */
 #define ERRORS_MAX 2U
+#define ECHO_MS 500U
 
 struct queued_write {
     struct list of;
@@ -24,7 +29,7 @@ struct queued_write {
     uint64_t call_id;
     uint64_t taken_ms, reply_ms;
     unsigned errors;
-    bool value_dropped, repeated;
+    bool value_dropped, repeated, is_echo;
 };
 
 static void reply_to_core(struct redis *r, struct queued_write *w, bool acknowledged, bool existed)
@@ -119,7 +124,8 @@ static void write_answered(struct redis *r, uint64_t token, const redisReply *a)
     if (outcome == WRITE_RAISED_EPOCH)
         redis_epoch_raised(r, "too many tags were invalidated");
     bool whole = !w->value_dropped && outcome != WRITE_TOO_OLD;
-    count(whole ? &r->totals->deletes : &r->totals->writes_lost);
+    if (!w->is_echo)
+        count(whole ? &r->totals->deletes : &r->totals->writes_lost);
     reply_to_core(r, w, whole, a->element[1]->integer == 1);
     free_write(r, w);
 }
@@ -153,38 +159,67 @@ static void keep_value(struct redis *r, struct queued_write *w, const struct eff
     r->writes.value_bytes += bytes;
 }
 
-void redis_writes_take(struct redis *r, struct effect *e)
+static void enqueue(struct redis *r, struct queued_write *w)
 {
     struct redis_writes *all = &r->writes;
-    struct queued_write *w = mem_zalloc(sizeof *w);
-    uint64_t now_ms = clock_now_ms();
 
-    if (r->phase != PHASE_IDLE && (!w || all->count >= WRITES_MAX))
-        redis_drop(r, w ? "it can't keep up with the writes" : "out of memory");
-    if (!w) {
-        redis_epoch_lose(r, now_ms);
-        return;
-    }
+    if (r->phase != PHASE_IDLE && all->count >= WRITES_MAX)
+        redis_drop(r, "it can't keep up with the writes");
     /* Only between connections, so that the first heartbeat of each tells every loss. */
     LIST_FOREACH_SAFE(&all->queue, l) {
         if (r->phase != PHASE_IDLE || all->count < OFFLINE_WRITES_MAX)
             break;
         give_up(r, CONTAINER_OF(l, struct queued_write, of));
     }
-    w->write = write_of(r, &e->message);
-    keep_value(r, w, e);
-    w->text = e->text;
-    e->text = NULL;
-    w->call_id = e->call_id;
-    w->taken_ms = now_ms;
-    w->reply_ms = now_ms + e->timeout_ms;
     list_add_tail(&all->queue, &w->of);
     all->count++;
-    list_init(&w->of_awaited);
-    if (w->call_id)
-        list_add_tail(&all->awaited, &w->of_awaited);
     if (r->phase == PHASE_UP)
         send_queued(r, w);
+}
+
+void redis_writes_take(struct redis *r, struct effect *e)
+{
+    struct queued_write *w = mem_zalloc(sizeof *w);
+    uint64_t now_ms = clock_now_ms();
+
+    if (!w) {
+        redis_epoch_lose(r, now_ms);
+        redis_drop(r, "out of memory");
+        return;
+    }
+    w->write = write_of(r, &e->message);
+    w->text = e->text;
+    e->text = NULL;
+    w->taken_ms = now_ms;
+    list_init(&w->of_awaited);
+    w->is_echo = e->node_id != 0;
+    if (w->is_echo) {
+        w->write.delete_ids[0] -= w->write.script == SCRIPT_KEY;
+        list_add_tail(&r->writes.echoes, &w->of);
+        return;
+    }
+    keep_value(r, w, e);
+    w->call_id = e->call_id;
+    w->reply_ms = now_ms + e->timeout_ms;
+    if (w->call_id)
+        list_add_tail(&r->writes.awaited, &w->of_awaited);
+    enqueue(r, w);
+}
+
+static uint64_t echo_due_ms(const struct redis *r)
+{
+    if (list_empty(&r->writes.echoes))
+        return NEVER_MS;
+    return CONTAINER_OF(r->writes.echoes.next, struct queued_write, of)->taken_ms + ECHO_MS;
+}
+
+void redis_writes_echo(struct redis *r, uint64_t until_ms)
+{
+    while (!list_empty(&r->writes.echoes) && echo_due_ms(r) <= until_ms) {
+        struct queued_write *w = CONTAINER_OF(r->writes.echoes.next, struct queued_write, of);
+        list_remove(&w->of);
+        enqueue(r, w);
+    }
 }
 
 void redis_writes_resend(struct redis *r)
@@ -195,7 +230,7 @@ void redis_writes_resend(struct redis *r)
     }
 }
 
-uint64_t redis_writes_due_ms(const struct redis *r)
+static uint64_t reply_due_ms(const struct redis *r)
 {
     if (list_empty(&r->writes.awaited))
         return NEVER_MS;
@@ -204,21 +239,26 @@ uint64_t redis_writes_due_ms(const struct redis *r)
     return CONTAINER_OF(r->writes.awaited.next, struct queued_write, of_awaited)->reply_ms;
 }
 
+uint64_t redis_writes_due_ms(const struct redis *r) { return min_u64(reply_due_ms(r), echo_due_ms(r)); }
+
 void redis_writes_tick(struct redis *r, uint64_t now_ms)
 {
-    while (now_ms >= redis_writes_due_ms(r))
+    redis_writes_echo(r, now_ms);
+    while (now_ms >= reply_due_ms(r))
         reply_to_core(r, CONTAINER_OF(r->writes.awaited.next, struct queued_write, of_awaited), false,
                       false);
 }
 
 void redis_writes_init(struct redis *r)
 {
+    list_init(&r->writes.echoes);
     list_init(&r->writes.queue);
     list_init(&r->writes.awaited);
 }
 
 void redis_writes_deinit(struct redis *r)
 {
+    redis_writes_echo(r, NEVER_MS);
     LIST_FOREACH_SAFE(&r->writes.queue, l)
         free_write(r, CONTAINER_OF(l, struct queued_write, of));
 }
