@@ -76,7 +76,7 @@ peerage.leases._schedules.DRAIN_S = peerage.leases.keeper.EXIT_S = 0.01
 begun = threading.Event()
 
 def plain():
-    begun.set(), time.sleep(1), print("ended")
+    begun.set(), time.sleep(1), asyncio.run(asyncio.to_thread(int)), print("ended")
 
 async def awaited():
     begun.set(), await asyncio.sleep(1), print("ended")

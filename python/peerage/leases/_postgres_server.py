@@ -110,7 +110,8 @@ def _deadline(connection: Any, until: float) -> Iterator[None]:
     with socket_of(connection) as copy:
         timer = threading.Timer(until - time.monotonic(), cut, [copy])
         timer.daemon = True
-        timer.start()
+        with contextlib.suppress(RuntimeError):     # Python starts no thread while it exits
+            timer.start()
         try:
             yield
         except driver().OperationalError:
@@ -119,7 +120,8 @@ def _deadline(connection: Any, until: float) -> Iterator[None]:
             raise
         finally:
             timer.cancel()
-            timer.join()
+            if timer.is_alive():
+                timer.join()
 
 
 def socket_of(connection: Any) -> socket.socket:

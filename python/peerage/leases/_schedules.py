@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import atexit
+import contextlib
+import functools
 import logging
 import math
 import os
 import threading
 import time
+import weakref
 from collections.abc import Callable
 from typing import Any, TypeVar
 
@@ -53,6 +56,8 @@ class Schedules:
             plan.timetables = known.timetables | plan.timetables
         if not self._plans:
             self._node.at_close(self.close)
+            _of_process.add(self)
+            _close_with_main_thread()
             self._node.figures.schedules = self.describe
         self._plans[plan.name] = plan
         self._fresh.add(plan.name)
@@ -91,3 +96,21 @@ class Schedules:
             if schedule.thread is not threading.current_thread():
                 schedule.has_ended.wait(until - time.monotonic())
         atexit.unregister(self.close)
+
+
+_of_process: weakref.WeakSet[Schedules] = weakref.WeakSet()
+
+
+@functools.cache
+def _close_with_main_thread() -> None:
+    """Thread pools refuse work before `atexit`, and a run may need one. But other threads may keep the process."""
+    def close() -> None:
+        ending = {threading.main_thread(), *pools._threads_queues}
+        if all(thread.daemon or thread in ending for thread in threading.enumerate()):
+            for schedules in list(_of_process):
+                schedules.close(DRAIN_S)
+
+    with contextlib.suppress(RuntimeError):     # the main thread has ended already
+        from concurrent.futures import thread as pools  # its own hook must be the older one
+
+        threading._register_atexit(close)  # type: ignore[attr-defined]
