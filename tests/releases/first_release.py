@@ -3,14 +3,16 @@ and on today's."""
 
 import asyncio
 import importlib
+import re
 import time
+
+from peerage.tallies import Tally
 
 import peerage
 from peerage import health, metrics
 from peerage.cache import KEY_BYTES_MAX
 from peerage.integrations.asgi import Lifespan
 from peerage.peers import close_all
-from peerage.tallies import Tally
 
 peers = peerage.Peers.from_env(heir=False, loaders=2, spin_us=0, coordinate=True)
 pages = peers.cache("pages", ttl=600)
@@ -63,7 +65,7 @@ def look_at_the_node():
     assert member.self and member.live and member.coordinates and not member.warming
     assert health.health(peers)["warming"] == 0 and peers.stats()["tally_keys"] == 1
     assert metrics.Sample("tally_keys", "peerage_tally_keys", "gauge", 1.0) in metrics.samples(peers)
-    assert any(line.startswith("peerage_tally_keys") and line.endswith(" 1") for line in metrics.text(peers).splitlines())
+    assert re.search(r"\npeerage_tally_keys\S* 1\n", metrics.text(peers))
 
 
 async def serve():

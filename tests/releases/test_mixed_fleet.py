@@ -38,7 +38,8 @@ class Traffic:
         expected = self.expected[cache]
         verb = self.random.choice(["set", "set", "delete", "add", "incr"])
         # Hot keys change during each handoff; cold ones must outlive several.
-        key = f"n{self.random.randrange(8)}" if verb == "incr" else f"k{self.random.randrange(self.random.choice([10, 150]))}"
+        number = self.random.randrange(self.random.choice([10, 150]))
+        key = f"n{number % 8}" if verb == "incr" else f"k{number}"
         history = self.history.setdefault((cache, key), [])
         history.append(f"{self.writes}: {verb} at {worker.name}")
         if verb == "set":

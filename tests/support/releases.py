@@ -38,7 +38,7 @@ def source(release):
             archive = shutil.which("git") and subprocess.run(
                 ["git", "-C", ROOT, "archive", release], capture_output=True, check=False)
             if not archive or archive.returncode:
-                pytest.skip(f"release {release} is built from git history, which this tree lacks (git fetch --unshallow)")
+                pytest.skip(f"{release} is built from git history, which this tree lacks (git fetch --unshallow)")
             partial = tree.with_suffix(".partial")
             partial.mkdir(exist_ok=True)
             subprocess.run(["tar", "-x", "-C", partial], input=archive.stdout, check=True)

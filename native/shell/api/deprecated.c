@@ -2,6 +2,7 @@
 #include "core/base/errors.h"
 #include "core/base/memory.h"
 #include "peerage_deprecated.h"
+#include "shell/client/client.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
@@ -80,7 +81,8 @@ int peerage_old_register(peerage *p, const void *loader, size_t bytes, int is_as
 struct peerage_port {
     peerage *node;
     peerage_client *client;
-    struct list calls;
+    struct list calls;          /* those that have their answer come first */
+    struct peerage_answer returned;
 };
 
 /* A call that awaits its completion. The client knows it as the token. */
@@ -88,6 +90,7 @@ struct port_call {
     struct list link;
     void *token;
     bool is_tally;
+    struct peerage_answer answer;       /* PEERAGE_PENDING: the client will complete it */
     struct peerage_ask ask;     /* points to the copies below */
     uint64_t chain[CHAIN_MAX];
     uint8_t key[KEY_BYTES_MAX], channel[CHANNEL_BYTES_MAX], loader[LOADER_BYTES_MAX];
@@ -107,6 +110,7 @@ static struct port_call *begin_call(peerage_port *port, void *token)
 static void end_call(struct port_call *call)
 {
     list_remove(&call->link);
+    peerage_blob_free(call->answer.blob);
     mem_free(call);
 }
 
@@ -127,23 +131,53 @@ static void keep_ask(struct port_call *call, const struct peerage_ask *ask)
     call->ask.trace = NULL;
 }
 
-/* The call has got an answer. After PEERAGE_LOAD it asks again, and so waits for its own load. */
+static void move_answer(struct peerage_answer *to, struct peerage_answer *from)
+{
+    *to = *from;
+    if (from->at == from->inline_bytes)
+        to->at = to->inline_bytes;
+    from->blob = NULL;
+}
+
+/* The call has got an answer. After PEERAGE_LOAD it asks again, and so waits for its own load. If
+ * an older value answers that at once, the port keeps it as the completion. */
 static void take_answer(peerage_port *port, struct port_call *call, struct peerage_answer *answer)
 {
-    while (answer->kind == PEERAGE_LOAD) {
-        struct peerage_answer again;
-        call->ask.flags = PEERAGE_LOADS | PEERAGE_FRESH;    /* not the stale value */
-        peerage_client_ask(port->client, &call->ask, call, &again);
-        if (again.kind == PEERAGE_PENDING)
-            return;
-        /* The load has ended already, say by a delete. The newer answer counts. */
-        peerage_lose(port->node, answer->load_id);
-        *answer = again;
-        if (again.at == again.inline_bytes)
-            answer->at = answer->inline_bytes;
+    if (answer->kind != PEERAGE_LOAD) {
+        if (answer->kind != PEERAGE_PENDING)
+            end_call(call);
+        return;
     }
-    if (answer->kind != PEERAGE_PENDING)
-        end_call(call);
+    call->ask.flags = PEERAGE_LOADS;
+    peerage_client_ask(port->client, &call->ask, call, &call->answer);
+    if (call->answer.kind != PEERAGE_PENDING) {
+        list_remove(&call->link);
+        list_add_head(&port->calls, &call->link);
+        wakeup_set(&port->client->queue.wakeup);
+    }
+}
+
+static int next_completion(peerage_port *port, struct peerage_event *event)
+{
+    struct port_call *first =
+        list_empty(&port->calls) ? NULL : CONTAINER_OF(port->calls.next, struct port_call, link);
+
+    if (!first || first->answer.kind == PEERAGE_PENDING)
+        return peerage_client_next(port->client, event);
+    move_answer(&port->returned, &first->answer);
+    list_remove(&first->link);
+    list_add_tail(&port->calls, &first->link);
+    *event = (struct peerage_event){
+        .kind = PEERAGE_EVENT_ANSWER, .token = first, .answer = &port->returned};
+    return 1;
+}
+
+/* Nobody will take its completion. */
+static void abandon_call(peerage_port *port, struct port_call *call)
+{
+    if (call->answer.kind == PEERAGE_LOAD)
+        peerage_lose(port->node, call->answer.load_id);
+    end_call(call);
 }
 
 int peerage_port_new(peerage *p, peerage_port **out)
@@ -217,7 +251,7 @@ int peerage_port_tally(peerage_port *port, const struct peerage_counter *counter
 
 int peerage_port_next(peerage_port *port, struct peerage_event *event)
 {
-    int rc = peerage_client_next(port->client, event);
+    int rc = next_completion(port, event);
 
     if (rc != 1 || (event->kind != PEERAGE_EVENT_ANSWER && event->kind != PEERAGE_EVENT_REPORT))
         return rc;
@@ -240,8 +274,9 @@ int peerage_port_leave(peerage_port *port, void *token)
 {
     LIST_FOREACH(&port->calls, l) {
         struct port_call *call = CONTAINER_OF(l, struct port_call, link);
-        if (call->token == token && peerage_client_leave(port->client, call) == 1) {
-            end_call(call);
+        if (call->token == token &&
+            (call->answer.kind != PEERAGE_PENDING || peerage_client_leave(port->client, call) == 1)) {
+            abandon_call(port, call);
             return 1;
         }
     }
@@ -258,7 +293,7 @@ void peerage_port_gone(peerage_port *port, void (*token_gone)(void *token, void 
         struct port_call *call = CONTAINER_OF(l, struct port_call, link);
         if (token_gone)
             token_gone(call->token, argument);
-        mem_free(call);
+        abandon_call(port, call);
     }
     mem_free(port);
 }

@@ -71,7 +71,8 @@ def _forward_attributes() -> None:
         (Place, "owned_here", "Peers.owner", lambda place: _address_of(place, "owner") in (None, place._peers.address)),
         (Place, "owner", "workers", lambda place: _address_of(place, "owner")),
         (Place, "ranks", "the command `peerage owner`", _ranks),
-        (Place, "registered", "at_owner= of the decorator", lambda place: getattr(_definition(place), "at_owner", False)),
+        (Place, "registered", "at_owner= of the decorator",
+         lambda place: getattr(_definition(place), "at_owner", False)),
         (RemoteLoadError, "remote_traceback", "__cause__", lambda error: str(error.__cause__ or "").removeprefix("\n")),
     ]
     for cls, name, successor, read in attributes:
@@ -249,6 +250,7 @@ class Sample(NamedTuple):
 
 def _samples(peers: Peers) -> list[Sample]:
     numbers = peers.stats() | {"state": peers._node.native.state()}
+    gauges = metrics.GAUGES | {"tally_keys"}
     return [
-        Sample(name, f"peerage_{name}", "gauge" if STATISTICS.get(name, name) in metrics.GAUGES else "counter", float(value))
+        Sample(name, f"peerage_{name}", "gauge" if name in gauges else "counter", float(value))
         for name, value in sorted(numbers.items())]

@@ -41,7 +41,7 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
     may be run again."""
     url, secret = settings.show(given.get("redis_url")), settings.show(given.get("secret"))
     if not secret:
-        raise _native.SettingError("PEER_SECRET: got nothing, takes the secret with which the workers will read the values")
+        raise _native.SettingError("PEER_SECRET: got nothing, takes the workers' secret")
     if not url:
         raise _native.SettingError("REDIS_URL: got nothing, takes the Redis that has the values")
     try:
@@ -55,7 +55,7 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
         pool = redis.ConnectionPool(**options | {"decode_responses": False, "socket_timeout": 30})
         pool.make_connection()      # only checks the options
     except (ValueError, TypeError):
-        raise _native.SettingError("REDIS_URL: migrate takes the primary's redis://, rediss:// or unix:// URL") from None
+        raise _native.SettingError("REDIS_URL: migrate takes the primary's own URL, such as redis://...") from None
     client: Any = redis.Redis.from_pool(pool)
     try:
         with client:
