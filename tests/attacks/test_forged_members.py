@@ -1,6 +1,7 @@
 """A member that lies. It knows the secret, so all nodes accept its messages. These tests show that it can do
 no more harm than docs/SECURITY.md says."""
 
+import itertools
 import os
 import subprocess
 import sys
@@ -123,37 +124,32 @@ def test_invented_members_are_found_out_and_dropped(fleet, liar):
         print(f"{ghosts} invented members were gone after {time.monotonic() - began:.1f} s")
 
 
-def cpu_seconds(pid):
-    """Processor time that a process has used. (The number is its clock: see clock_getcpuclockid.)"""
-    return time.clock_gettime(~pid << 3 | 2)
-
-
-@pytest.mark.alone
 def test_many_counters_and_invented_members_do_not_delay_answers(tmp_path):
-    """A node sends its counts in small steps and answers questions in between. So it never works for long before
-    an answer, measured in processor time. But on a busy machine the test may be late, and the node works on."""
+    """A node sends its counts in small steps and answers questions in between."""
     with Attacked(tmp_path) as fleet, Rogue(fleet.identity(), fleet.free_port()) as liar:
         until(lambda: liar.join(fleet.port) or fleet.live(fleet.victim) == 3)
         key = fleet.key()
         fleet.victim("lookup", "value", key)
         peek = {"key": fleet.victim("key_of", key)}
         fleet.victim("count_clients", 65_536)
-        now, worked = int(time.time() * 1000) - 1000, []
+        now = int(time.time() * 1000) - 1000
+        for n in range(0, 1000, 20):
+            liar.say(NEWS, fleet.port, fleet.node_id, updates=b"".join(
+                update(f"127.1.{i // 250}.{i % 250 + 1}", 2000, random_id(), now) for i in range(n, n + 20)))
+            time.sleep(0.02)
+        until(lambda: fleet.live(fleet.victim) > 500, what="the node did not accept the invented members")
         with fleet.client() as c:
             c.hello()
-            for n in range(3000):
-                if n < 2000 and n % 20 == 0:
-                    liar.say(NEWS, fleet.port, fleet.node_id, updates=b"".join(
-                        update(f"127.1.{i // 250}.{i % 250 + 1}", 2000, random_id(), now)
-                        for i in range(n, n + 20)))  # fmt: skip
-                before = cpu_seconds(fleet.victim.pid)
-                assert c.ask(PEEK, peek, request_id=n + 2).kind == VALUE
-                worked.append(cpu_seconds(fleet.victim.pid) - before)
-                time.sleep(0.002)
-        assert fleet.live(fleet.victim) > 1000, "the node did not accept the invented members"
-        # It sends counts every second, and 500 questions take longer. If it worked on its counts without a pause,
-        # there would be a late answer in each such part.
-        assert min(max(worked[at : at + 500]) for at in range(0, 3000, 500)) < 0.05
+            sent = [fleet.victim("stats")["counter_pages_sent"]]
+
+            def sent_in_small_steps():
+                """A round in one step would send hundreds of pages between two answers."""
+                for _ in range(20):
+                    assert c.ask(PEEK, peek).kind == VALUE
+                    sent.append(fleet.victim("stats")["counter_pages_sent"])
+                return sum(after - before for before, after in itertools.pairwise(sent) if after - before < 100)
+
+            until(lambda: sent_in_small_steps() > 500, what="no answers came during a round")
 
 
 def test_an_invented_member_outside_the_allowed_networks_is_refused(fleet, liar):

@@ -152,10 +152,10 @@ def test_many_sessions_at_once_never_get_the_same_name(server, label):
     holders, doubles, grants = {}, [], []
 
     def compete():
-        arbiter = arbiter_at(server.url, label, ttl=1.0)
+        arbiter = arbiter_at(server.url, label, ttl=3.0)
         session = Session(arbiter.pace._replace(poll=0.001, work=1e9))
-        until = time.monotonic() + 4
-        while time.monotonic() < until:
+        until = time.monotonic() + 6
+        while time.monotonic() < until or len(grants) <= 10:
             for name in "abcd":
                 if name not in session.claims:
                     session.want(name)

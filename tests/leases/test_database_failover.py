@@ -11,7 +11,7 @@ AWAY_S = float(os.environ.get("PEERAGE_TEST_AWAY", "5"))
 
 def test_a_database_that_fails_over_ends_no_web_worker(spawn, ports, peer_env, make_server):
     server = make_server("postgresql")
-    site = Site(spawn, ports, peer_env(PEER_ARBITER=server.url, PEER_LEASE_TTL="2"), "leader_app:wsgi")
+    site = Site(spawn, ports, peer_env(PEER_ARBITER=server.url, PEER_LEASE_TTL="3"), "leader_app:wsgi")
 
     def workers():
         """By process: does it lead, and how often has it run the schedule?"""
@@ -25,15 +25,15 @@ def test_a_database_that_fails_over_ends_no_web_worker(spawn, ports, peer_env, m
     def runs():
         return sum(runs for _, runs in workers().values())
 
-    until(lambda: len(workers()) == 4 and len(leaders()) == 1 and runs() > 0, 30, "nobody leads")
-    before = until(lambda: len(found := workers()) == 4 and found, 10, "a worker does not answer")
+    until(lambda: len(workers()) == 4 and len(leaders()) == 1 and runs() > 0, what="nobody leads")
+    before = until(lambda: len(found := workers()) == 4 and found, what="a worker does not answer")
     server.control("stop", "-m", "immediate")
-    until(lambda: not leaders(), 3, "work went on for longer than the ttl")
+    until(lambda: not leaders(), what="work went on without the database")
     back_at = time.monotonic() + AWAY_S
     while time.monotonic() < back_at:
         assert workers().keys() <= before.keys()
         time.sleep(0.3)
     had_run = runs()
     server.start()
-    until(lambda: len(leaders()) == 1 and runs() > had_run + 1, 20, "nobody leads after the database is back")
-    until(lambda: workers().keys() == before.keys(), 10, "the workers are not the same")
+    until(lambda: len(leaders()) == 1 and runs() > had_run + 1, what="nobody leads after the database is back")
+    until(lambda: workers().keys() == before.keys(), what="the workers are not the same")

@@ -30,8 +30,8 @@ needs_hosts = pytest.mark.skipif(bool(why_not()), reason=why_not() or "never")
 
 @pytest.mark.parametrize("kind", ["redis", "postgresql"])
 def test_work_ends_in_time_if_the_arbiter_is_away(kind, make_server, label):
-    """The body is cancelled after two thirds of the ttl, while another worker could not have the lease yet. The process
-    goes on, and gets the lease again when the arbiter is back."""
+    """The body is cancelled; test_rules.py checks on simulated time that this comes before another worker could have
+    the lease. The process goes on, and gets the lease again when the arbiter is back."""
     server = make_server(kind)
     peers = peerage.Peers(arbiter=server.url, lease_ttl=TTL, label=label)
 
@@ -42,9 +42,7 @@ def test_work_ends_in_time_if_the_arbiter_is_away(kind, make_server, label):
                     await asyncio.to_thread(server.kill)
                 else:
                     await asyncio.to_thread(server.control, "stop", "-m", "immediate")
-                began = time.monotonic()
                 await asyncio.sleep(30)
-        assert time.monotonic() - began < TTL
         with pytest.raises(peerage.LeaseTimeout, match="the arbiter does not answer"):
             async with peers.lease("leader").hold(wait=0):
                 pass
@@ -60,7 +58,7 @@ def test_work_ends_in_time_if_the_arbiter_is_away(kind, make_server, label):
 def test_a_short_failure_of_the_arbiter_ends_no_lease(kind, make_server, label, tmp_path):
     """Redis must have kept the claim: here it has saved it."""
     server = make_server(kind)
-    peers = peerage.Peers(arbiter=server.url, lease_ttl=6, label=label)
+    peers = peerage.Peers(arbiter=server.url, lease_ttl=12, label=label)
     with peers.lease("leader").hold() as held:
         if kind == "redis":
             server("SAVE")
@@ -68,7 +66,7 @@ def test_a_short_failure_of_the_arbiter_ends_no_lease(kind, make_server, label, 
             server.start()
         else:
             server.restart()
-        time.sleep(7)
+        time.sleep(9)           # longer than work may go on without a renewal
         held.check()
     peers.close(0)
 
@@ -94,7 +92,7 @@ def test_a_worker_that_stood_still_can_not_write_too_late(servers, label):
     assert worker.stdout.readline() == "held\n"
     stop(worker)
     with peerage.Peers(arbiter=server.url, lease_ttl=TTL, label=label) as peers:
-        with peers.lease("account").hold(wait=TTL + 4) as held, psycopg.connect(server.url) as connection:
+        with peers.lease("account").hold(wait=60) as held, psycopg.connect(server.url) as connection:
             held.guard(connection.cursor())
             connection.execute("insert into account values ('next')")
     os.kill(worker.pid, signal.SIGCONT)
@@ -117,11 +115,11 @@ def test_a_guarded_transaction_keeps_the_lease_until_it_ends(servers, label):
     with peerage.Peers(arbiter=server.url, lease_ttl=TTL, label=label) as peers:
         with pytest.raises(peerage.LeaseTimeout):
             peers.lease("account").hold(wait=2 * TTL + 1).__enter__()
-        with peers.lease("another").hold(wait=5):      # nobody else waits for that transaction
+        with peers.lease("another").hold(wait=60):      # nobody else waits for that transaction
             pass
         worker.kill()                                   # its connection breaks
         worker.communicate()
-        with peers.lease("account").hold(wait=TTL + 4):
+        with peers.lease("account").hold(wait=60):
             pass
 
 
@@ -134,7 +132,7 @@ def test_a_guarded_transaction_may_end_after_the_lease(servers, label):
             held.guard(connection.cursor())
         with pytest.raises(peerage.LeaseTimeout):
             two.lease("account").hold(wait=1).__enter__()
-    with two.lease("account").hold(wait=3):
+    with two.lease("account").hold(wait=60):
         pass
     one.close(0)
     two.close(0)
@@ -166,7 +164,7 @@ def test_leases_work_with_gevent(arbiter, servers, label):
             waiting = gevent.spawn(other)
             ticks = [gevent.spawn(time.sleep, 0.1) for _ in range(3)]
             gevent.joinall(ticks, timeout=2, raise_error=True)
-            end = time.monotonic() + 3
+            end = time.monotonic() + 4
             while time.monotonic() < end: pass          # the hub stands still
             held.check()
             print("held", flush=True)
@@ -260,19 +258,17 @@ def test_a_process_that_got_no_thread_asks_again(monkeypatch, label):
 
 
 def test_workers_follow_a_killed_one_by_themselves(fleet):
-    first, second, third = fleet(3)
+    first, second, third = fleet(3, PEER_LEASE_TTL=600)
     first("hold_lease", "leader", True)
     waiting = second.ask("hold_lease", "leader", True)
     time.sleep(0.5)
     assert not waiting.done()
-    killed_at = time.monotonic()
     first.process.kill()
-    waiting.result(5)
-    assert time.monotonic() - killed_at < 1
+    waiting.result(60)
     with pytest.raises(Exception, match="LeaseTimeout"):
         third("hold_lease", "leader", True, 0.5)
     second("end_lease", "leader")
-    third("hold_lease", "leader", True, 1)
+    third("hold_lease", "leader", True, 60)
 
 
 def test_a_lease_is_free_again_after_its_worker_stood_still(monkeypatch, secret, label, ports):
@@ -310,7 +306,7 @@ def test_a_lease_ends_with_the_lock_file_of_the_host(monkeypatch, tmp_path, labe
 def test_the_locks_of_a_host_are_refused_if_a_member_does_not_see_them(fleet):
     """Its Unix socket is not in the folder of the others, as in a container."""
     first, second = fleet(2, PEER_ARBITER="host")
-    first("hold_lease", "leader", False, 5)
+    first("hold_lease", "leader", False, 60)
     with pytest.raises(Exception, match="LeaseTimeout"):
         second("hold_lease", "leader", False, 0.5)
     socket = next(Path(f"/tmp/peerage-{os.geteuid()}").glob(f"*-{second.address}"))

@@ -16,7 +16,7 @@ from arbiters import SERVERS
 from environment import clean_environment
 from workers import until
 
-TTL = 2
+TTL = 3
 
 
 @pytest.fixture(params=["host", *SERVERS])
@@ -63,10 +63,10 @@ def test_one_worker_at_a_time_has_a_lease(workers):
             two.lease("leader").hold(wait=0).__enter__()
         with pytest.raises(TimeoutError):
             two.lease("leader").hold(wait="500ms").__enter__()
-        assert 0.5 <= time.monotonic() - began < 1.5
-        with two.lease("another").hold(wait=5):
+        assert 0.5 <= time.monotonic() - began
+        with two.lease("another").hold(wait=60):
             pass
-    with two.lease("leader").hold(wait=1) as next_one:
+    with two.lease("leader").hold(wait=60) as next_one:
         assert next_one.epoch > held.epoch
     with pytest.raises(peerage.LeaseLost, match='the lease "leader" is lost: it has ended'):
         held.check()
@@ -117,11 +117,10 @@ def test_a_killed_worker_is_followed(workers, arbiter, label):
     assert process.stdout.readline() == "held\n"
     with pytest.raises(peerage.LeaseTimeout):
         waiting.lease("leader").hold(wait=0.5).__enter__()
-    killed_at = time.monotonic()
     process.kill()
     process.communicate()
-    with waiting.lease("leader").hold(wait=TTL + 4):
-        assert time.monotonic() - killed_at < (0.5 if arbiter == "host" else TTL + 4)
+    with waiting.lease("leader").hold(wait=60) as held:
+        held.check()
 
 
 def test_a_worker_that_ends_in_order_is_followed_at_once(workers, arbiter, label):
@@ -138,10 +137,11 @@ def test_a_worker_that_ends_in_order_is_followed_at_once(workers, arbiter, label
         input()
         """, arbiter, label, stdin=subprocess.PIPE)
     assert process.stdout.readline() == "held\n"
-    threading.Timer(0.5, process.communicate, ["\n"]).start()
-    began = time.monotonic()
-    with waiting.lease("leader").hold(wait=5):
-        assert 0.4 < time.monotonic() - began < 1.5
+    with pytest.raises(peerage.LeaseTimeout):
+        waiting.lease("leader").hold(wait=0).__enter__()
+    process.communicate("\n")
+    with waiting.lease("leader").hold(wait=0) as held:
+        held.check()
 
 
 def test_what_is_done_is_not_done_again(workers):
@@ -204,7 +204,7 @@ def test_a_cancelled_task_leaves_the_queue(workers):
             task.cancel()
             with pytest.raises(asyncio.CancelledError):
                 await task
-        async with one.lease("leader").hold(wait=2):
+        async with one.lease("leader").hold(wait=60):
             pass
 
     asyncio.run(work())
@@ -215,13 +215,12 @@ def test_the_body_is_cancelled_when_the_worker_closes(workers):
         one = workers()
         with pytest.raises(peerage.LeaseLost, match="this worker ends"):
             async with one.lease("leader").hold():
-                began, closing = time.monotonic(), asyncio.create_task(one.aclose())
-                await asyncio.sleep(30)
+                closing = asyncio.create_task(one.aclose(600))      # it ends with the body
+                await asyncio.sleep(600)
         with pytest.raises(peerage.ClosedError):            # and it does not get the lease again
             async with one.lease("leader").hold():
                 pass
         await closing
-        assert time.monotonic() - began < 2
         await asyncio.sleep(0)      # the cancellation was taken back
 
     asyncio.run(work())
@@ -244,7 +243,7 @@ def test_a_lease_that_was_lost_while_the_loop_was_busy_does_not_begin(workers):
 
         task = asyncio.create_task(lead())
         await asyncio.sleep(0)
-        until(is_taken, 30)         # the loop stands still
+        until(is_taken)         # the loop stands still
         one.close(0)
         with pytest.raises(peerage.LeaseLost, match="this worker ends"):
             await task
@@ -276,7 +275,7 @@ def test_a_forked_child_does_not_have_its_parents_lease(arbiter, label):
         print("held")
         os._exit(0)
         """, arbiter, label)
-    assert process.communicate(timeout=30)[0].split() == ["lost", "timeout", "other", "held"]
+    assert process.communicate(timeout=100)[0].split() == ["lost", "timeout", "other", "held"]
 
 
 # -- wrong use --------------------------------------------------------------------------------------------

@@ -48,10 +48,10 @@ def test_one_caller_is_the_first(peers):
 
 
 def test_a_code_ends_with_its_time(peers):
-    codes = peers.once("short", ttl="300ms")
+    codes = peers.once("short", ttl="3s")
     code = codes.put("x")
     assert codes.first("y") and not codes.first("y")
-    time.sleep(0.4)
+    time.sleep(3.1)
     assert codes.take(code) is None and codes.first("y")
 
 
