@@ -34,16 +34,15 @@ if [ ! -x "$uv" ]; then
 fi
 unlock_setup
 
-# One `name==version` for each lower bound. `test` and `bench` are our tools, and promise nothing to users.
-lowest_pins()
+# What the extras require. `test` and `bench` are our tools, and promise nothing to users.
+requirements()
 {
     "$1" - <<'PYTHON'
 import tomllib
 with open("pyproject.toml", "rb") as file:
     extras = tomllib.load(file)["project"]["optional-dependencies"]
 for name in sorted(extras.keys() - {"test", "bench"}):
-    for requirement in extras[name]:
-        print(requirement.replace(">=", "==", 1))
+    print(*extras[name], sep="\n")
 PYTHON
 }
 
@@ -51,9 +50,15 @@ prepare()
 {
     local environment=$folder/$1 pins=()
     "$uv" venv --clear --python "${1/lowest/3.11}" "$environment" || return
-    [ "$1" != lowest ] || mapfile -t pins < <(lowest_pins "$environment/bin/python")
+    echo uwsgi >"$environment/excluded.txt"     # it compiles for a minute, and no quick test needs it
+    if [ "$1" = lowest ]; then      # a bound rises only where another package of the extras needs that
+        requirements "$environment/bin/python" >"$environment/extras.in" || return
+        "$uv" pip compile --python "$environment" --resolution lowest-direct --annotation-style line --no-header \
+            "$environment/extras.in" | grep -F extras.in >"$environment/pins.txt" || return
+        pins=(--requirements "$environment/pins.txt")
+    fi
     PEERAGE_BUILD=${PEERAGE_BUILD:-$ROOT/native/build/python} "$uv" pip install --python "$environment" \
-        --reinstall-package peerage --editable ".[test]" "${pins[@]}"
+        --excludes "$environment/excluded.txt" --reinstall-package peerage --editable ".[test]" "${pins[@]}"
 }
 
 failed=()

@@ -85,8 +85,8 @@ def test_a_deleted_bytes_object_is_released_by_the_next_call(cache, peers):
     cache.delete("k")
     cache.get("other")
     assert sys.getrefcount(value) == before
-    with pytest.raises(TypeError):
-        cache.set("k", Big(b"x" * 50_000))
+    cache.set("k", Big(value))
+    assert cache.get("k") == value and type(cache.get("k")) is bytes
 
 
 def test_a_set_without_free_descriptors_keeps_no_value(cache):
