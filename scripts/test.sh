@@ -7,7 +7,7 @@
 #                                                       take less than a minute
 #
 # Most tests wait most of the time, so four of them run at once for each processor. `-n 0` runs one after
-# the other. Tests that measure time run alone.
+# the other. Tests that need a quiet machine run alone.
 #
 # Run it as often as you like: it installs and builds only what is missing. PYTHON=... picks the Python.
 set -euo pipefail

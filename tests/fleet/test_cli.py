@@ -239,7 +239,7 @@ def far(pair, tmp_path):
     def env(i, **changes):
         return clean_environment() | {
             "ENABLE_PEERS": "true", "PEER_SECRET": secret, "PEER_PORT": "7946", "PEER_PORT_RANGE": "4",
-            "PEERS": pair.address(1 - i), "PEER_ADVERTISE_ADDR": pair.address(i),
+            "PEERS": pair.address(1 - i), "PEER_ADVERTISE_ADDR": pair.address(i), "PEER_TIMEOUT": "1",
         } | changes  # fmt: skip
 
     def start(**changes):

@@ -18,7 +18,7 @@ from peerage import fleet as fleets
 from peerage import testing
 from peerage.dashboard import Dashboard
 from peerage.explain import find
-from workers import stop, until
+from workers import gil_held, stop, until
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -226,9 +226,8 @@ def test_a_function_that_still_runs_is_among_the_slow_ones(peers):
 
 def test_a_worker_whose_python_is_busy_is_told_from_one_that_stands_still(peer_env, fleet):
     busy, frozen, _ = fleet(3)
-    with peerage.Peers.from_env(peer_env(), observer=True) as observer:
+    with peerage.Peers.from_env(peer_env(PEER_TIMEOUT=1), observer=True) as observer, gil_held(busy):
         until(lambda: len(observer.members()) == 4)
-        spinning = busy.ask("spin", 6)
         stop(frozen)
 
         def see():
@@ -240,7 +239,6 @@ def test_a_worker_whose_python_is_busy_is_told_from_one_that_stands_still(peer_e
             assert until(see)["verdict"] == ("bad", "1 of 3 workers does not answer")
         finally:
             os.kill(frozen.pid, signal.SIGCONT)
-        spinning.result(20)
 
 
 def test_history_is_there_when_somebody_first_looks(peer_env, fleet):

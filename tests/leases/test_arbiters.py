@@ -128,7 +128,7 @@ def test_a_worker_that_stands_still_in_the_middle_of_a_round_holds_up_no_other(s
 
 
 def test_a_worker_that_stood_still_keeps_its_lease_from_others_until_its_work_has_ended():
-    with fleet(2) as nodes:
+    with fleet(2, timeout=2) as nodes:
         here, there = (MembersArbiter(one._node) for one in nodes)
         holder, taker = Session(here.pace), Session(there.pace)
         holder.want("x")

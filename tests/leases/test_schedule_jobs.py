@@ -112,7 +112,7 @@ DJANGO = """
             time.sleep(0.1)
         with peers.lease("bill").hold() as held, transaction.atomic():
             held.guard(connection), held.guard(connection.cursor())
-    with fleet(2) as nodes:
+    with fleet(2, timeout=2) as nodes:
         load, _ = (node.cache(ttl=60).cached(at_owner=True, name="query")(query) for node in nodes)
         for number in range(12):
             connection.close()      # as the end of a request does

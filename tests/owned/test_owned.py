@@ -68,7 +68,7 @@ def test_refresh_reaches_all_workers(monkeypatch):
             users[0].refresh()
             await until(lambda: asked == [2, 2])
 
-    with fleet(2) as nodes:
+    with fleet(2, timeout=2) as nodes:
         users = [make(at, peers) for at, peers in enumerate(nodes)]
         asyncio.run(main(*nodes))
 

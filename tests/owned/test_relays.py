@@ -19,7 +19,7 @@ SCOPE = {"type": "http", "asgi": {"version": "3.0"}, "http_version": "1.1", "met
 @pytest.fixture
 def pair():
     """pair() -> both ends of a new relay, and the node that accepted it."""
-    with fleet(2) as (one, other):
+    with fleet(2, timeout=2) as (one, other):
         native = other._node.native
         address = native.address()
         node_id = next(member.node_id for member in one._node.native.members() if member.address == address)
@@ -110,7 +110,7 @@ def test_a_worker_that_closes_writes_its_answers_first():
             reads.set()
             await asyncio.gather(asking, closing)
 
-    with fleet(2) as (one, other):
+    with fleet(2, timeout=2) as (one, other):
         ended = asyncio.Event()
         front = one.owned("rooms", [], best_effort=True)
         door = front.route(answer, by=lambda scope: "a")
