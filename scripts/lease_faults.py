@@ -65,6 +65,7 @@ class Worker:
     def __init__(self, host: int, is_old: bool) -> None:
         self.host, self.is_old, self.proxy = host, is_old, Proxy(HUB, PORT)
         self.unable: list[tuple[float, float]] = []     # when it can take no name
+        self.started: dict[int, float] = {}             # by process
 
     def disable(self, seconds: float) -> None:
         self.unable.append((boot_time(), boot_time() + seconds))
@@ -72,8 +73,8 @@ class Worker:
 
 class Run:
     def __init__(self, args: argparse.Namespace, folder: Path, hosts: Hosts, engine: Engine) -> None:
-        (folder / "log").touch()
-        (folder / "runs").touch()
+        for name in "log", "runs", "ready":
+            (folder / name).touch()
         self.schedules = {} if args.owned else intervals(args.ttl)
         self.outages: list[tuple[float, float]] = []    # of the arbiter
         self.stops: list[tuple[float, float]] = []      # of any worker
@@ -96,9 +97,9 @@ class Run:
                    "--schedules", json.dumps(self.schedules)]  # fmt: skip
         if self.args.owned:
             command = [sys.executable, SCRIPTS / "leasing/owned_worker.py", self.folder, *OWNED]
+            worker.disable(START_S)
         if worker.is_old:
             command[:2] = python(PROTOCOL_1, f"import runpy; runpy.run_path({str(command[1])!r}, run_name='__main__')")
-        worker.disable(START_S)
         addresses = {
             "PEER_ADVERTISE_ADDR": self.hosts.address(worker.host),
             "PEER_ARBITER": self.engine.url.format(f"{HUB}:{worker.proxy.port}")}  # fmt: skip
@@ -106,6 +107,7 @@ class Run:
             worker.process = subprocess.Popen(
                 self.hosts.command(worker.host, *command), env=self.env | addresses, stdin=subprocess.PIPE,
                 stderr=errors)
+        worker.started[worker.process.pid] = boot_time()
 
     def go(self) -> None:
         # Nothing is between a worker and the locks of its host.
@@ -179,13 +181,20 @@ class Run:
 
     # -- the result -----------------------------------------------------------------------------------
 
+    def unable(self) -> list[list[tuple[float, float]]]:
+        """For each worker. Beside new ones, those of the old release don't count: they are known to stall."""
+        ready = self.killed | {step.pid: step.checked for step in read_steps(self.folder / "ready")}
+        return [
+            worker.unable + [(at, ready.get(pid, boot_time())) for pid, at in worker.started.items() if not self.args.owned]
+            for worker in [worker for worker in self.workers if not worker.is_old] or self.workers]
+
     def vacancy(self, log: str, names: list[str]) -> float:
         """The lock of a host stays with a process that stands still. Owned names first need the worker's own lease."""
         trouble = [(begin, end + (2 * self.args.ttl if self.args.owned else 0)) for begin, end in self.outages]
         trouble += self.stops if isinstance(self.engine, Host) else []
         steps = [step for step in read_steps(self.folder / log) if step.name in names]
         whole = self.calm[0][0], boot_time()
-        return round(longest_vacancy(steps, names, whole, trouble, [worker.unable for worker in self.workers]), 2)
+        return round(longest_vacancy(steps, names, whole, trouble, self.unable()), 2)
 
     def liveness(self) -> dict[str, Any]:
         runs, allowed = read_steps(self.folder / "runs"), self.args.ttl + VACANT_S
@@ -196,6 +205,13 @@ class Run:
             "vacant_s_max": vacant, "intervals_s": self.schedules, "between_runs_s_max": gaps, "runs": len(runs),
             "repeated_runs": repeated_runs(runs, self.outages), "stalled": stalled + ["leases"] * (vacant > allowed),
         }  # fmt: skip
+
+    def keep(self, folder: Path) -> None:
+        folder.mkdir(parents=True, exist_ok=True)
+        for name in "log", "runs", "errors":
+            shutil.copy(self.folder / name, folder)
+        times = {"outages": self.outages, "killed": self.killed, "unable": self.unable()}
+        (folder / "faults").write_text(json.dumps(times))
 
     def report(self) -> dict[str, Any]:
         checker = self.checker
@@ -228,6 +244,7 @@ def main() -> None:
     parser.add_argument("--without", choices=RULES, help="take out a rule")
     parser.add_argument("--owned", action="store_true", help="owned names instead of leases")
     parser.add_argument("--old", type=int, default=0, help="how many workers run the release f43e0bc (%(default)s)")
+    parser.add_argument("--keep", type=Path, help="copy the logs and the times of the faults to this folder")
     parser.add_argument("--json", action="store_true", help="print one JSON object")
     args = parser.parse_args()
     if why_not():
@@ -243,6 +260,8 @@ def main() -> None:
             try:
                 run.go()
                 report = run.report()
+                if args.keep:
+                    run.keep(args.keep)
                 if run.ended():
                     statuses = [worker.process.returncode for worker in run.workers]
                     sys.stderr.write(f"{(run.folder / 'errors').read_text()[-4000:]}exit statuses: {statuses}\n")

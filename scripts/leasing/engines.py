@@ -114,6 +114,12 @@ class PostgreSQL(Engine):
         self.data = Path(self.server.folder) / "data"
         self.older = Path(self.server.folder) / "older"
 
+    def step_clock(self) -> None:
+        """And back. Under libfaketime's offset, the server's timeouts fire at the wrong time, which is an outage."""
+        super().step_clock()
+        time.sleep(random.uniform(1, STOP_S))
+        self.clock.set(0)
+
     def restart(self) -> None:
         """And keep a copy for `restore`."""
         self.server.control("stop", "-m", "immediate")

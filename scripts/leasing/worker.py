@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import logging
 import os
 import random
 import sys
@@ -99,6 +100,7 @@ def main() -> None:
     args = parser.parse_args()
     if args.without:
         RULES[args.without]()
+    logging.basicConfig(level=logging.INFO, format="%(created).2f %(process)d %(message)s")
     host.FOLDER = args.folder / "locks"
     log = os.open(args.folder / "log", os.O_WRONLY | os.O_APPEND)
     with peerage.Peers.from_env() as peers:
@@ -106,6 +108,7 @@ def main() -> None:
             wait = 0 if name == args.names[-1] else None
             threading.Thread(target=work, args=(peers, name, log, wait), daemon=True).start()
         schedule(peers, args.schedules, os.open(args.folder / "runs", os.O_WRONLY | os.O_APPEND))
+        write_step(os.open(args.folder / "ready", os.O_WRONLY | os.O_APPEND), "", 0, boot_time())
         sys.stdin.read()        # until the script ends, however it ends
 
 
