@@ -19,10 +19,12 @@ static struct peerage_event next_event(peerage_port *port)
     struct peerage_event event;
     struct pollfd readable = {.fd = peerage_port_fd(port), .events = POLLIN};
 
-    while (!peerage_port_next(port, &event)) {
-        assert(poll(&readable, 1, 30000) == 1);
-        peerage_port_run(port);
-    }
+    do {
+        while (!peerage_port_next(port, &event)) {
+            assert(poll(&readable, 1, 30000) == 1);
+            peerage_port_run(port);
+        }
+    } while (event.kind == PEERAGE_EVENT_CANCEL);
     return event;
 }
 
