@@ -137,8 +137,9 @@ def _search_stacks() -> Process:
     collects = gc.isenabled()
     gc.disable()        # before Python 3.12, a collection inside _current_frames can deadlock
     try:
-        stacks = [greenlets.main_frame(), *sys._current_frames().values()]
-        return next((found for found in map(_innermost, stacks) if found != OTHER), OTHER)
+        # No variable holds the frames. This one is among them, and the cycle would keep its callers' arguments alive.
+        kinds = list(map(_innermost, [greenlets.main_frame(), *sys._current_frames().values()]))
+        return next((found for found in kinds if found != OTHER), OTHER)
     finally:
         if collects:
             gc.enable()
