@@ -29,6 +29,8 @@ _ESCAPE = re.compile(rb"%(..)")
 
 def escaped(text: str) -> bytes:
     raw = text.encode("utf-8", "surrogatepass")
+    if raw.isalnum():
+        return raw
     if len(raw) < 64:
         return _SPECIAL.sub(lambda found: b"%%%02X" % found[0][0], raw)
     for special in _SPECIALS:       # without a call for each match
@@ -111,22 +113,20 @@ class _Writer:
 
     def write(self, value: Any) -> bytes:
         kind, start = type(value), self._bytes
-        if isinstance(value, (str, bytes)):
-            self._check(start + len(value))
         if kind in SCALARS:
+            if (kind is str or kind is bytes) and len(value) > checks.KEY_TEXT_MAX:
+                raise _too_big()
             found = SCALARS[kind](value)
         elif value is None or kind is bool:
-            found = CONSTANTS[value]
+            return CONSTANTS[value]
+        elif self._values < 100:        # too few for sharing to matter
+            found = self._write_composite(value)
         else:
             found = self._write_once(value)
         self._bytes = start + len(found)
-        self._check(self._bytes)
+        if self._bytes > checks.KEY_TEXT_MAX or self._values > VALUES_MAX:
+            raise _too_big()
         return found
-
-    def _check(self, size: int) -> None:
-        if size > checks.KEY_TEXT_MAX or self._values > VALUES_MAX:
-            raise TooBigError(
-                f"too big: an argument in a key has at most {checks.KEY_TEXT_MAX >> 20} MiB and {VALUES_MAX:,} values")
 
     def _write_once(self, value: Any) -> bytes:
         if id(value) in self._seen:
@@ -153,12 +153,20 @@ class _Writer:
         if isinstance(value, type):
             _check_name(value, None)
             return b"C=" + _class_name(value)
+        if isinstance(value, (str, bytes)) and len(value) > checks.KEY_TEXT_MAX:     # before it is copied
+            raise _too_big()
         return b"o" + _class_name(kind) + b"=" + self.write(_plain(value))
 
     def _write_each(self, members: Iterable[Any], count: int) -> Iterator[bytes]:
         self._values += count
-        self._check(self._bytes)
+        if self._values > VALUES_MAX:
+            raise _too_big()
         return map(self.write, members)
+
+
+def _too_big() -> TooBigError:
+    return TooBigError(
+        f"too big: an argument in a key has at most {checks.KEY_TEXT_MAX >> 20} MiB and {VALUES_MAX:,} values")
 
 
 def module_name(named: Any) -> str:
