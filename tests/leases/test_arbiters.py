@@ -16,6 +16,7 @@ from peerage.leases.rules import Beat, Round, Session
 from peerage.testing import fleet
 from simple_arbiter import SimpleArbiter
 from threads import run_together
+from workers import until
 
 
 def arbiter_at(url, label, ttl=15.0):
@@ -145,6 +146,16 @@ def test_a_worker_that_stood_still_keeps_its_lease_from_others_until_its_work_ha
         turn(holder, here, 113.0)
         turn(taker, there, 113.0)
         assert set(taker.claims) == {"x"}
+
+
+def test_the_workers_forget_a_free_name_and_grant_it_again(monkeypatch):
+    monkeypatch.setattr("peerage.leases.members.FREED_S", 0.2)
+    monkeypatch.setattr("peerage.leases.members.TICKET_S", 0.1)
+    with fleet(2) as nodes:
+        for node in nodes:
+            with node.lease("x", best_effort=True).hold(wait=60):
+                pass
+            until(lambda node=node: MembersArbiter(node._node)._cache.get("x") is None)
 
 
 def test_many_sessions_at_once_never_get_the_same_name(server, label):

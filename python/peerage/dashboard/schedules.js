@@ -34,8 +34,8 @@ const table = new Table(section, {
     { title: "Next run", order: (row) => row.next_run,
       cell: (row, cell) => { write(cell, next(row)); cell.className = row.overdue ? "bad" : ""; } },
   ],
-  details: () => {
-    const element = make("p", { class: "facts" });
+  details: (opened) => {
+    const element = make("p", { class: "facts" }, facts(opened));
     return { element, update: (row) => write(element, facts(row)) };
   },
 });
