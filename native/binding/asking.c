@@ -234,9 +234,9 @@ PyObject *answer_report(int error, struct peerage_report *report)
     else if (!report->acknowledged)
         out = answer_counted(report->changed, (uint64_t)report->sum);
     else
-        out = Py_BuildValue("NNO", addresses(report->acknowledged, report->acknowledged_count),
+        out = Py_BuildValue("NNi", addresses(report->acknowledged, report->acknowledged_count),
                             addresses(report->unreached, report->unreached_count),
-                            report->existed ? Py_True : Py_False);
+                            report->existed);
     peerage_report_free(report);
     return out;
 }
@@ -292,7 +292,7 @@ int arguments_item(PyObject *tuple, struct peerage_item *item)
 
     *item = (struct peerage_item){0};
     if (!PyTuple_Check(tuple) ||
-        !PyArg_ParseTuple(tuple, "y#iSIIy#", &item->key, &item->key_bytes, &item->value_type,
+        !PyArg_ParseTuple(tuple, "y#iSKIy#", &item->key, &item->key_bytes, &item->value_type,
                           &bytes, &item->ttl_ms, &item->stale_ms, &item->tags, &item->tags_bytes))
         return -1;
     item->at = PyBytes_AS_STRING(bytes);
@@ -409,6 +409,17 @@ PyObject *asking_change(struct node_object *self, PyObject *args)
     PyEval_RestoreThread(saved);
     node_leave(native);
     return answer_report(rc, &report);
+}
+
+/* digest(bytes) -> the amount of a REPLACE that expects them */
+PyObject *asking_digest(PyObject *module, PyObject *value)
+{
+    char *at;
+    Py_ssize_t bytes;
+
+    (void)module;
+    return PyBytes_AsStringAndSize(value, &at, &bytes) < 0 ? NULL
+                                                           : PyLong_FromLongLong(peerage_digest(at, (size_t)bytes));
 }
 
 /* counter_add(name, key, window_ms, amount, None) -> the sum; never waits */

@@ -134,9 +134,15 @@ int arguments_count(PyObject *tuple, struct peerage_counter *, uint64_t *amount,
 int asking_interrupted(void *argument);
 PyObject *asking_peek(struct node_object *, PyObject *args);
 PyObject *asking_ask(struct node_object *, PyObject *args);
+PyObject *asking_digest(PyObject *module, PyObject *value);
 PyObject *asking_change(struct node_object *, PyObject *args);
 PyObject *asking_counter_add(struct node_object *, PyObject *args);
 PyObject *asking_counter_take(struct node_object *, PyObject *args);
+
+/* many_changes.c */
+int many_changes_read(PyObject *args, struct peerage_changes *out);     /* -1: an exception is set */
+void many_changes_free(struct peerage_changes *);
+PyObject *many_changes_run(struct node_object *, PyObject *args);
 
 /* many_keys.c */
 /* places(start, [key], other) -> [(full key, channel)], as place() in keys.py. If a key is a short
@@ -148,6 +154,8 @@ PyObject *many_keys_ask(struct node_object *, PyObject *args);
  * return all that was found. */
 PyObject *many_keys_new(PyObject *args);
 int many_keys_fetch(PyObject *many, peerage_client *, PyObject *future);
+/* (many_keys_read, the indices of the keys that must be asked for again) */
+PyObject *many_keys_read_fetched(struct native_node *, PyObject *many);
 PyObject *many_keys_read(struct native_node *, PyObject *many);
 
 /* loading.c */

@@ -129,7 +129,7 @@ static PyObject *run(struct loop_client *c, PyObject *unused)
             complete(c, future, answer_report(event.error, &event.report));
             break;
         case PEERAGE_EVENT_FETCHED:
-            complete(c, future, many_keys_read(c->node, arguments));
+            complete(c, future, many_keys_read_fetched(c->node, arguments));
             break;
         case PEERAGE_EVENT_LOAD:
             on_load(c, &event.load);
@@ -200,7 +200,7 @@ static PyObject *ask_many(struct loop_client *c, PyObject *args)
     }
     PyObject *out = many_keys_fetch(many, c->native, future)
                         ? Py_NewRef(Py_None)
-                        : end_at_once(c, future, many_keys_read(c->node, many));
+                        : end_at_once(c, future, many_keys_read_fetched(c->node, many));
     Py_DECREF(many);
     return out;
 }
@@ -217,6 +217,22 @@ static PyObject *change(struct loop_client *c, PyObject *args)
     if (arguments_change(arguments, &name, &change, &item) < 0)
         return end_at_once(c, future, NULL);
     int rc = peerage_client_change(c->native, &name, &change, future);
+    if (rc < 0)
+        return end_at_once(c, future, errors_raise(rc, NULL));
+    Py_RETURN_NONE;
+}
+
+static PyObject *change_many(struct loop_client *c, PyObject *args)
+{
+    struct peerage_changes changes;
+    PyObject *arguments, *future;
+
+    if (!begin(c, args, &arguments, &future))
+        return NULL;
+    if (many_changes_read(arguments, &changes) < 0)
+        return end_at_once(c, future, NULL);
+    int rc = peerage_client_change_many(c->native, &changes, future);
+    many_changes_free(&changes);
     if (rc < 0)
         return end_at_once(c, future, errors_raise(rc, NULL));
     Py_RETURN_NONE;
@@ -378,6 +394,7 @@ static PyMethodDef methods[] = {
     {"ask", METHOD_CAST(ask), METH_VARARGS, NULL},
     {"ask_many", METHOD_CAST(ask_many), METH_VARARGS, NULL},
     {"change", METHOD_CAST(change), METH_VARARGS, NULL},
+    {"change_many", METHOD_CAST(change_many), METH_VARARGS, NULL},
     {"counter_take", METHOD_CAST(counter_take), METH_VARARGS, NULL},
     {"leave", METHOD_CAST(leave), METH_O, NULL},
     {"gone", METHOD_CAST(end_now), METH_NOARGS, NULL},

@@ -144,6 +144,22 @@ PyObject *many_keys_read(struct native_node *native, PyObject *many)
     return found;
 }
 
+PyObject *many_keys_read_fetched(struct native_node *native, PyObject *many)
+{
+    struct many_keys *m = many_of(many);
+    PyObject *open = PyList_New(0);
+
+    for (unsigned i = 0; open && i < m->count; i++) {
+        if (m->answers[i].kind != PEERAGE_PENDING)
+            continue;
+        PyObject *index = PyLong_FromUnsignedLong(i);
+        if (!index || PyList_Append(open, index) < 0)
+            Py_CLEAR(open);
+        Py_XDECREF(index);
+    }
+    return open ? Py_BuildValue("NN", many_keys_read(native, many), open) : NULL;
+}
+
 /* ask_many([the caller's keys], [(key, channel)], the arguments of ask) -> {the caller's key: value};
  * the calling thread waits for all. */
 PyObject *many_keys_ask(struct node_object *self, PyObject *args)

@@ -167,6 +167,7 @@ static PyMethodDef functions[] = {
     {"encode", encode, METH_VARARGS, NULL},
     {"decode", decode, METH_VARARGS, NULL},
     {"probe", probe, METH_VARARGS, NULL},
+    {"digest", METHOD_CAST(asking_digest), METH_O, NULL},
     {"places", many_keys_places, METH_VARARGS, NULL},
     {"seal", seal, METH_VARARGS, NULL},
     {"unseal", unseal, METH_VARARGS, NULL},

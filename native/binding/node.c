@@ -342,6 +342,7 @@ static PyMethodDef methods[] = {
     {"next_notice", METHOD_CAST(next_notice), METH_VARARGS, NULL},
     {"loop_client", METHOD_CAST(client_of_loop), METH_O, NULL},
     {"set_load_client", METHOD_CAST(set_load_client), METH_O, NULL},
+    {"change_many", METHOD_CAST(many_changes_run), METH_VARARGS, NULL},
     {"change", METHOD_CAST(asking_change), METH_VARARGS, NULL},
     {"counter_add", METHOD_CAST(asking_counter_add), METH_VARARGS, NULL},
     {"counter_take", METHOD_CAST(asking_counter_take), METH_VARARGS, NULL},

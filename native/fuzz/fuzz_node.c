@@ -8,7 +8,6 @@
 #include "core/base/memory.h"
 #include "core/node/counter_exchange.h"
 #include "core/node/node.h"
-#include "core/node/updates.h"
 
 #define CONNS 4u
 #define WALL_MS 1700000000000u
@@ -351,7 +350,7 @@ static void change(struct world *w)
         a->changes = true;
         a->waits = true;
         a->waiter.client = w;
-        struct update u = {.verb = (enum update_verb)name.request_id, .amount = 1, .item = item};
+        struct update u = {.verb = (enum write_verb)name.request_id, .amount = 1, .item = item};
         if (name.flags & MESSAGE_MORE)
             node_update(w->node, &name, &u, &a->waiter, w->now_ms, &w->fx);
         else

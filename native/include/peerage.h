@@ -259,7 +259,9 @@ struct peerage_item {
                                 /* keeps the bytes where they are; taken even after an error. NULL:
                                    the bytes are copied */
     int value_type;
-    uint32_t ttl_ms, stale_ms;  /* ttl_ms 0: for the waiting callers only, not stored */
+    uint64_t ttl_ms;            /* 0: for the waiting callers only, not stored. UINT32_MAX and
+                                   UINT64_MAX: for ever */
+    uint32_t stale_ms;
     const void *tags;           /* at most 7 names with `,` between them (see PEERAGE_MARKS) */
     size_t tags_bytes;
 };
@@ -316,7 +318,12 @@ enum peerage_verb {
     PEERAGE_SET,                /* owner and backup keep the item, and all others drop theirs */
     PEERAGE_DELETE,
     PEERAGE_DELETE_CHANNEL,     /* every key of the channel */
+    /* Atomic too. */
+    PEERAGE_REPLACE,            /* store the item if there is a value. With an `amount`, only if that
+                                   is the value's peerage_digest; its expiry and tags then stay */
 };
+
+PEERAGE_API int64_t peerage_digest(const void *at, size_t bytes);    /* never 0 */
 
 struct peerage_change {
     int verb;
@@ -328,8 +335,8 @@ struct peerage_change {
 struct peerage_report {
     int changed;                /* an atomic change: was it applied? */
     int64_t sum;                /* INCR */
-    /* A set or delete: was there a value before? Which members have acknowledged it, as addresses?
-     * Redis is "redis". */
+    /* A set or delete: how many keys had a value? Which members have acknowledged it, as
+     * addresses? Redis is "redis". */
     int existed;
     unsigned acknowledged_count, unreached_count;
     char (*acknowledged)[PEERAGE_ADDRESS_MAX], (*unreached)[PEERAGE_ADDRESS_MAX];
@@ -343,6 +350,17 @@ PEERAGE_API void peerage_report_free(struct peerage_report *);
 PEERAGE_API int peerage_change(peerage *, const struct peerage_ask *name,
                                const struct peerage_change *, struct peerage_report *,
                                int (*interrupted)(void *), void *argument);
+
+/* Sets or deletes of several keys, in one message for each owner. */
+struct peerage_changes {
+    const struct peerage_ask *names;
+    const struct peerage_item *items;       /* one for each name. NULL: delete them */
+    unsigned count;                         /* at least 1 */
+};
+
+/* As peerage_change, with one report for all. After PEERAGE_E_TOO_BIG nothing has changed. */
+PEERAGE_API int peerage_change_many(peerage *, const struct peerage_changes *, struct peerage_report *,
+                                    int (*interrupted)(void *), void *argument);
 
 /* To invalidate a tag, delete this channel with the tag as the key. Each value with the tag whose
  * load began earlier is then a miss, on every node and in Redis. Every value has one more tag, the
@@ -537,6 +555,8 @@ PEERAGE_API int peerage_client_fetch(peerage_client *, const struct peerage_ask 
 /* As peerage_change. PEERAGE_EVENT_REPORT follows for `token`. */
 PEERAGE_API int peerage_client_change(peerage_client *, const struct peerage_ask *name,
                                       const struct peerage_change *, void *token);
+PEERAGE_API int peerage_client_change_many(peerage_client *, const struct peerage_changes *,
+                                           void *token);
 /* As peerage_counter_take, or PEERAGE_PENDING_COUNTER: Redis is asked, and PEERAGE_EVENT_REPORT
  * follows for `token`. */
 #define PEERAGE_PENDING_COUNTER 2

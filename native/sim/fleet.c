@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "core/protocol/frame.h"
 #include "core/base/memory.h"
 
 #define RETRANSMIT_MS 15000u    /* a frame that a partition delays for longer is lost */
@@ -99,6 +100,8 @@ void fleet_make_node(struct fleet *f, unsigned i, const struct swim_config *swim
         .peers = swim != NULL,
         .node_id = swim ? swim->node_id : ++f->last_node_id,
         .wall_ms = fleet_wall_ms(f) + at->skew_ms,
+        .horizon_ms = f->config.horizon_ms,
+        .broken_rules = f->config.broken_rules,
     };
 
     if (swim)
@@ -138,6 +141,7 @@ static void set_members(struct fleet *f, unsigned i, uint32_t members, uint32_t 
         const struct station *scored = &f->stations[swapped && j < 2 ? 1 - j : j];
         if (members >> j & 1) {
             v->members[v->count++] = (struct listed_member){
+            .speaks_max = FRAME_VERSION,
                 .addr = f->stations[j].addr,
                 .node_id = f->stations[j].node_id,
                 .started_ms = f->stations[j].started_ms,
@@ -173,7 +177,7 @@ void fleet_set_all_members(struct fleet *f, uint32_t members)
 void fleet_drain(struct fleet *f, unsigned i) { f->draining |= 1u << i; }
 bool fleet_handed_off(struct fleet *f, unsigned i)
 {
-    return cache_handed_off(fleet_cache(f, i)) && node_updates_handed_off(f->stations[i].node);
+    return replication_handed_off(node_replication(f->stations[i].node));
 }
 
 struct fleet *fleet_new_empty(const struct fleet_config *config)
@@ -565,8 +569,6 @@ static void request(struct fleet *f, struct event *e, struct effects *fx)
 
     if (m->kind == MESSAGE_COUNTER)
         node_counter_frame(n, e->conn, m, e->frame.value, fleet_wall_ms(f), fx);
-    else if (message_is_change(m) && fleet_conn(f, e->conn)->closed)
-        node_late_change(n, m, f->now_ms);
     else
         node_frame(n, e->conn, m, e->frame.value, f->now_ms, fx);
 }

@@ -12,7 +12,6 @@
 
 #include "core/node/counter_exchange.h"
 #include "core/node/node.h"
-#include "core/node/updates.h"
 
 #define FLEET_NODES_MAX 16u
 #define FLEET_WALL_MS 1700000000000u        /* wall time when simulated time is 0 */
@@ -120,7 +119,7 @@ const struct fleet_change *fleet_set(struct fleet *, unsigned i, const char *key
 
 /* Node i updates the key atomically. An ADD or INCR brings `first`, unless it is 0. */
 const struct fleet_change *fleet_update(struct fleet *, unsigned i, const char *key,
-                                        enum update_verb, int64_t amount, int64_t first,
+                                        enum write_verb, int64_t amount, int64_t first,
                                         uint32_t ttl_ms);
 
 /* The number in a value; 0 if it is text. */

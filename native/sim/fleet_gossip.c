@@ -30,7 +30,7 @@ static void take_news(void *ctx, uint32_t i, uint32_t news)
     struct node *node = fleet_node(f, i);
 
     if (news & SWIM_NEWS_SELF_DEAD)
-        cache_drop_all(node_cache(node));
+        replication_doubt(node_replication(node), false, f->now_ms);
     if (news & (SWIM_NEWS_MEMBERS | SWIM_NEWS_PHASE))
         fleet_tell_members(f, i, node_member_list(node));
     else if (news & SWIM_NEWS_SUSPECTS)
@@ -145,7 +145,7 @@ static void wake(struct fleet *f, unsigned i)
     f->gossip->stalled &= ~(1u << i);
     fleet_silence(f, i, false);
     if (f->now_ms - f->gossip->stalled_ms[i] >= STALL_NOTICED_MS)
-        cache_drop_all(fleet_cache(f, i));
+        replication_doubt(node_replication(fleet_node(f, i)), true, f->now_ms);
 }
 
 static void sweep(struct fleet *f)

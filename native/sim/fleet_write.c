@@ -5,6 +5,12 @@
 
 #define PACKED_INT 4u           /* the Python package's tag; a zigzag varint follows */
 
+static const enum write_verb verbs[] = {
+    [FLEET_SET] = WRITE_SET, [FLEET_DELETE] = WRITE_DELETE, [FLEET_ADD] = WRITE_ADD,
+    [FLEET_INCR] = WRITE_INCR, [FLEET_TOUCH] = WRITE_TOUCH,
+    [FLEET_DELETE_CHANNEL] = WRITE_DELETE_CHANNEL, [FLEET_MARK] = WRITE_DELETE_CHANNEL,
+};
+
 static struct blob *pack_number(int64_t number)
 {
     uint8_t bytes[11] = {PACKED_INT};
@@ -65,13 +71,9 @@ const struct fleet_change *fleet_write(struct fleet *f, unsigned i, const struct
     f->changers[f->changer_count++] = c;
     c->updates = w->verb >= FLEET_ADD && w->verb <= FLEET_TOUCH;
     effects_init(&fx);
-    if (c->updates) {
-        struct update u = {(enum update_verb)(w->verb - FLEET_ADD + UPDATE_ADD), w->amount, item};
-        node_update(fleet_node(f, i), &name, &u, &c->waiter, f->now_ms, &fx);
-    } else {
-        node_change(fleet_node(f, i), &name, w->verb >= FLEET_DELETE_CHANNEL,
-                    item.blob ? &item : NULL, &c->waiter, f->now_ms, &fx);
-    }
+    struct write_item one = {name.key, name.channel, item};
+    struct write write = {verbs[w->verb], w->amount, &one, 1};
+    replication_write(node_replication(fleet_node(f, i)), &write, &c->waiter, f->now_ms, &fx);
     fleet_apply(f, i, &fx);
     effects_deinit(&fx);
     blob_unref(item.blob);
@@ -81,18 +83,17 @@ const struct fleet_change *fleet_write(struct fleet *f, unsigned i, const struct
 void fleet_written(struct fleet *f, struct waiter *w)
 {
     struct changer *c = CONTAINER_OF(w, struct changer, waiter);
-    struct node_report report;
+    struct report report = {.nodes = NULL};
 
     c->result = (struct fleet_change){.done = true, .done_ms = f->now_ms, .said = -1};
     if (w->answer.outcome != OUTCOME_VALUE)
         return;
-    if (c->updates) {
-        c->result.said = node_update_result(blob_span(w->answer.blob), &c->result.sum);
-    } else if (node_report_read(blob_span(w->answer.blob), &report)) {
-        c->result.said = report.existed;
-        c->result.acknowledged = report.acknowledged_count;
-        c->result.unreached = report.unreached_count;
-    }
+    report_decode(blob_span(w->answer.blob), &report);
+    c->result.said = c->updates ? report.said : report.sum > 0;
+    c->result.sum = c->updates ? report.sum : 0;
+    for (unsigned k = 0; k < report.count; k++)
+        ++*(report.nodes[k].confirmed ? &c->result.acknowledged : &c->result.unreached);
+    report_deinit(&report);
 }
 
 const struct fleet_change *fleet_set(struct fleet *f, unsigned i, const char *key,
@@ -117,10 +118,10 @@ const struct fleet_change *fleet_mark(struct fleet *f, unsigned i, const char *t
 }
 
 const struct fleet_change *fleet_update(struct fleet *f, unsigned i, const char *key,
-                                        enum update_verb verb, int64_t amount, int64_t first,
+                                        enum write_verb verb, int64_t amount, int64_t first,
                                         uint32_t ttl_ms)
 {
-    enum fleet_verb same = (enum fleet_verb)(verb - UPDATE_ADD + FLEET_ADD);
+    enum fleet_verb same = (enum fleet_verb)(verb - WRITE_ADD + FLEET_ADD);
 
     return fleet_write(f, i, &(struct fleet_write){same, key, NULL, first, amount, ttl_ms});
 }

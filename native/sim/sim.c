@@ -1,6 +1,7 @@
 /* The engine: a heap of events, nodes, and the network between them. */
 #include "sim/sim.h"
 
+#include "core/protocol/frame.h"
 #include "core/membership/swim_state.h"
 
 #include <stdarg.h>
@@ -384,7 +385,7 @@ void sim_start(struct sim *sim, uint32_t node, const uint32_t *seeds, size_t see
     n->started_us = sim->now_us;
     struct swim_config config = {
         .self = n->addr, .node_id = n->id, .started_ms = wall_ms(sim, n),
-        .speaks_min = 1, .speaks_max = 1, .payload_bytes_max = sim->payload_bytes_max,
+        .speaks_min = 1, .speaks_max = FRAME_VERSION, .payload_bytes_max = sim->payload_bytes_max,
         .seed = prng_next(&sim->prng), .params = sim->params,
     };
     if (sim->embedder.ctx)

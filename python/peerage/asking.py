@@ -75,8 +75,7 @@ def get_many(
     node: Node, terms: Terms, keys: list[Any], places: list[tuple[bytes, bytes]]
 ) -> dict[Any, Any]:
     """The values that exist, by the caller's keys. `places` has the full key and the channel of each. Each owner is
-    asked once for all of its keys. Those that it lacks are asked for again, each by itself, since another node may
-    have them."""
+    asked once for all of its keys. Those that it is not sure of are asked for again, each by itself."""
     common = _question(terms, b"", b"", NO_WAIT if in_loop() else 0)
     parts = [slice(at, at + KEYS_AT_ONCE) for at in range(0, len(keys), KEYS_AT_ONCE)]
     answers = [node.ready().ask_many(keys[part], places[part], common) for part in parts]
@@ -95,8 +94,9 @@ async def aget_many(
     for at in range(0, len(keys), KEYS_AT_ONCE):
         part = slice(at, at + KEYS_AT_ONCE)
         future = asyncio.get_running_loop().create_future()
-        found.update(await _answer(client, future, client.ask_many((keys[part], places[part], common), future)))
-        missing = [i for i in range(at, min(at + KEYS_AT_ONCE, len(keys))) if keys[i] not in found]
+        values, unsure = await _answer(client, future, client.ask_many((keys[part], places[part], common), future))
+        found.update(values)
+        missing = [at + i for i in unsure]
         answers = await _ask_all(node, [_question(terms, *places[i], 0) for i in missing])
         found.update((keys[i], a.value) for i, a in zip(missing, answers, strict=True) if a is not MISS)
     terms.usage.count_many(len(keys), len(found))
@@ -273,6 +273,7 @@ class Verb(IntEnum):
     SET = 4
     DELETE = 5
     DELETE_CHANNEL = 6
+    REPLACE = 7
 
 
 # Of a change: key, channel, verb, amount, item or None.
@@ -288,14 +289,46 @@ def change(
     node: Node, key: bytes, channel: bytes, item: Item | None, by_channel: bool = False
 ) -> Report:
     """Set a key to `item`, or delete it if that is None; `by_channel`: delete all of a channel."""
-    return Report(*node.ready().change(*_change(key, channel, item, by_channel)))
+    return _report(*node.ready().change(*_change(key, channel, item, by_channel)))
 
 
 async def achange(
     node: Node, key: bytes, channel: bytes, item: Item | None, by_channel: bool = False
 ) -> Report:
     """`change`, from an event loop."""
-    return Report(*await _change_from_loop(node, _change(key, channel, item, by_channel)))
+    return _report(*await _change_from_loop(node, _change(key, channel, item, by_channel)))
+
+
+def _report(acknowledged: tuple[str, ...], unreached: tuple[str, ...], existed: int) -> Report:
+    return Report(acknowledged, unreached, existed > 0)
+
+
+CHANGES_AT_ONCE = 1024      # the node holds its lock for those that it owns
+
+
+def change_many(node: Node, places: list[tuple[bytes, bytes]], items: list[Item]) -> tuple[Report, int]:
+    """Set each key to its item, or delete all if there are no items. Also returns how many had a value."""
+    return _sum_up([node.ready().change_many(*batch) for batch in _batches(places, items)])
+
+
+async def achange_many(node: Node, places: list[tuple[bytes, bytes]], items: list[Item]) -> tuple[Report, int]:
+    """`change_many`, from an event loop."""
+    client = await node.loop_client()
+    results = []
+    for batch in _batches(places, items):
+        future = asyncio.get_running_loop().create_future()
+        client.change_many(batch, future)
+        results.append(await _answer(client, future, None))
+    return _sum_up(results)
+
+
+def _batches(places: list[Any], items: list[Item]) -> list[tuple[list[Any], list[Item]]]:
+    starts = range(0, len(places), CHANGES_AT_ONCE)
+    return [(places[at : at + CHANGES_AT_ONCE], items[at : at + CHANGES_AT_ONCE]) for at in starts]
+
+
+def _sum_up(results: list[Any]) -> tuple[Report, int]:
+    return Report.merged(_report(*one) for one in results), sum(one[2] for one in results)
 
 
 def update(node: Node, change: Change) -> tuple[bool, int]:

@@ -13,8 +13,8 @@ from ._listing.search import Search, in_thread
 from ._compat import arguments
 from ._native import MISS, ClosedError, Hit
 from .asking import (
-    Change, Report, Verb, achange, aget_many, aload, alookup, aupdate, change, get_many, load, lookup,
-    update,
+    Change, Report, Verb, achange, achange_many, aget_many, aload, alookup, aupdate, change, change_many, get_many,
+    load, lookup, update,
 )  # fmt: skip
 from .checks import Seconds
 from .functions import BoundFunction, Definition, OfClass, cached_result
@@ -461,52 +461,48 @@ class Cache:
         self, values: Mapping[Any, Any], *, channel: str | bytes | None = None,
         ttl: Seconds | None = UNSET, stale: Seconds | None = UNSET, tags: Iterable[str] = (),
     ) -> Report:  # fmt: skip
-        """`set` for each key, one after the other; `aset_many` sets all at the same time. The Report names the
-        nodes that confirmed all of them."""
-        tags = tuple(checks.several("tags", tags))
-        return Report.merged(
-            self.set(key, value, channel=channel, ttl=ttl, stale=stale, tags=tags)
-            for key, value in _pairs(values)
-        )
+        """`set` for each key, in one message for each owner. The Report names the nodes that confirmed all of
+        theirs."""
+        return change_many(self._node, *self._items(values, channel, ttl, stale, tags))[0]
 
     async def aset_many(
         self, values: Mapping[Any, Any], *, channel: str | bytes | None = None,
         ttl: Seconds | None = UNSET, stale: Seconds | None = UNSET, tags: Iterable[str] = (),
     ) -> Report:  # fmt: skip
-        """`set_many`, from an event loop, for all at the same time."""
+        """`set_many`, from an event loop."""
+        return (await achange_many(self._node, *self._items(values, channel, ttl, stale, tags)))[0]
+
+    def _items(self, values: Any, channel: Any, ttl: Any, stale: Any, tags: Any) -> tuple[list[Any], list[Item]]:
+        checks.mapping("several values: keys and their values", values)
         tags = tuple(checks.several("tags", tags))
-        return Report.merged(await _all([
-            self.aset(key, value, channel=channel, ttl=ttl, stale=stale, tags=tags)
-            for key, value in _pairs(values)
-        ]))  # fmt: skip
+        keys = list(values)
+        return self._names.places(keys, channel), [self._item(values[key], ttl, stale, tags) for key in keys]
 
     def delete_many(
         self, keys: Iterable[str | bytes], *, channel: str | bytes | None = None
     ) -> Report:
-        """`delete` for each key, one after the other; `adelete_many` deletes all at the same time. The Report
-        names the nodes that confirmed all of them."""
-        each = checks.several("keys", keys)
-        return Report.merged(self.delete(key, channel=channel) for key in each)
+        """`delete` for each key, in one message for each owner. The Report names the nodes that confirmed all of
+        theirs."""
+        keys = list(checks.several("keys", keys))
+        if self._any_varies(keys):
+            return Report.merged(self.delete(key, channel=channel) for key in keys)
+        return change_many(self._node, self._names.places(keys, channel), [])[0]
 
     async def adelete_many(
         self, keys: Iterable[str | bytes], *, channel: str | bytes | None = None
     ) -> Report:
-        """`delete_many`, from an event loop, for all at the same time."""
-        return Report.merged(await _all([
-            self.adelete(key, channel=channel) for key in checks.several("keys", keys)
-        ]))
+        """`delete_many`, from an event loop."""
+        keys = list(checks.several("keys", keys))
+        if self._any_varies(keys):
+            return Report.merged(await asyncio.gather(*(self.adelete(key, channel=channel) for key in keys)))
+        return (await achange_many(self._node, self._names.places(keys, channel), []))[0]
+
+    def _any_varies(self, keys: list[Any]) -> bool:
+        """To delete such a key is to delete the channel of its variants."""
+        return self._names.vary is not None or any(type(key) is Key and key.varies for key in keys)
 
 
 def _sum(key: Any, done: bool, sum: int) -> int:
     if not done:
         raise KeyError(key)
     return sum
-
-
-def _pairs(values: Any) -> Any:
-    checks.mapping("several values: keys and their values", values)
-    return values.items()
-
-
-async def _all(questions: list[Any]) -> list[Any]:
-    return list(await asyncio.gather(*questions))

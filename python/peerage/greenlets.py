@@ -180,14 +180,17 @@ class HubNode:
     def change(self, *change: Any) -> Any:
         return self._get(*self._begin(self._client.change, change))
 
+    def change_many(self, *changes: Any) -> Any:
+        return self._get(*self._begin(self._client.change_many, changes))
+
     def counter_take(self, *amount: Any) -> Any:
         return self._get(*self._begin(self._client.counter_take, amount))
 
     def ask_many(self, keys: list[Any], places: list[tuple[bytes, bytes]], common: tuple[Any, ...]) -> dict[Any, Any]:
-        """Ask each owner once. Then ask for the keys that it lacks one by one: other nodes may have them."""
-        found: dict[Any, Any] = self._get(*self._begin(self._client.ask_many, (keys, places, common)))
-        missing = [(key, self._begin(self._client.ask, (*place, *common[2:])))
-                   for key, place in zip(keys, places, strict=True) if key not in found]  # fmt: skip
+        """Ask each owner once. Then ask one by one for the keys that it is not sure of."""
+        found: dict[Any, Any]
+        found, unsure = self._get(*self._begin(self._client.ask_many, (keys, places, common)))
+        missing = [(keys[i], self._begin(self._client.ask, (*places[i], *common[2:]))) for i in unsure]
         answers = [(key, self._get(*begun)) for key, begun in missing]
         return found | {key: hit.value for key, hit in answers if type(hit) is Hit}
 

@@ -27,7 +27,6 @@
 #define UNPROVEN_MAX 8u
 #define UNPROVEN_PER_ADDRESS_MAX 4u
 #define WAITING_LOADS_MAX 16u
-#define DELETES_REMEMBERED_MAX 8u
 #define UPDATED_KEYS_MAX 64u
 #define MARKS_MAX 16u
 #define BUNDLED_MAX 16u
@@ -43,7 +42,6 @@
 #define UNPROVEN_MAX 512u               /* inbound without a verified frame; an eighth of them */
 #define UNPROVEN_PER_ADDRESS_MAX 64u
 #define WAITING_LOADS_MAX 4096u
-#define DELETES_REMEMBERED_MAX 65536u
 #define UPDATED_KEYS_MAX 65536u         /* whose atomic changes are remembered */
 #define MARKS_MAX 65536u                /* caches and tags (store/marks.h) */
 #define EARLY_MAX 8192u                 /* keys that wait for an early refresh, as owner or backup */
@@ -54,6 +52,8 @@
 #define BUS_TOPICS_MAX 65536u           /* without subscribers, whose last message is remembered */
 #define BUS_QUEUED_MAX 10000u           /* messages that wait for one subscriber */
 #endif
+#define TOMBSTONE_BYTES_MIN (4u << 20)  /* of each table; lasting ones may take */
+#define TOMBSTONE_PART 4u               /* this part of PEER_CACHE_BYTES, beside it */
 #define BUS_MESSAGE_BYTES_MAX (1u << 20)
 #define BUS_BATCH_BYTES 65536u          /* records that share a frame, unless one is larger */
 #define BUS_QUEUE_BYTES_MAX (16u << 20) /* waiting for one subscriber, */
@@ -77,6 +77,8 @@
 #define WORKING_SILENCE_MS (3u * WORKING_EVERY_MS)
 #define JOINING_MS 1000u
 #define DISCOVERING_MS 1000u
+#define HORIZON_MS (15u * 60u * 1000u)  /* a longer absence is not repaired (replication/sides.c) */
+#define UPDATED_MS 10000u               /* after an atomic write, readers keep no copy */
 #define DRAIN_MS_MAX 5000u
 
 #endif

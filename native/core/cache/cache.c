@@ -19,16 +19,15 @@ struct cache *cache_new(const struct cache_config *config)
     list_init(&s->loaders);
     map_init(&s->early);
     map_init(&s->remote);
-    map_init(&s->bundled);
-    s->marks_ms = NEVER_MS;
+    s->view.settled = true;
     s->store = store_new(config->cache_bytes, config->hash_key);
     s->flights = flights_new(config->hash_key);
-    s->deletes = tombstones_new(config->hash_key);
-    if (!s->store || !s->flights || !s->deletes) {
+    if (!s->store || !s->flights) {
         cache_free(s);
         return NULL;
     }
     store_marks(s->store)->hash = &s->rendezvous;
+    store_tombstones(s->store, false)->kept_ms = deletes_remembered_ms(s);
     return s;
 }
 
@@ -41,13 +40,10 @@ void cache_free(struct cache *s)
     map_deinit(&s->remote);
     LIST_FOREACH_SAFE(&s->loaders, link)
         mem_free(CONTAINER_OF(link, struct loader, link));
-    handoff_end(s);
     early_free(s);
-    bundled_free(s);
     flights_free(s->flights);
     store_free(s->store);
-    tombstones_free(s->deletes);
-    mem_free(s->member_list);
+    view_deinit(&s->view);
     mem_free(s);
 }
 
@@ -59,6 +55,8 @@ void due_by(struct cache *s, uint64_t at_ms)
 const struct cache_stats *cache_stats(const struct cache *s) { return &s->stats; }
 size_t cache_flights(const struct cache *s) { return flights_count(s->flights); }
 struct store *cache_store(struct cache *s) { return s->store; }
+struct view *cache_view(struct cache *s) { return &s->view; }
+struct flights *cache_flight_table(struct cache *s) { return s->flights; }
 
 uint64_t cache_channel_hash(const struct cache *s, struct span channel)
 {
@@ -73,13 +71,13 @@ uint64_t cache_member_hash(const struct cache *s, const struct addr *addr)
 void cache_sweep(struct cache *s, uint64_t now_ms, unsigned steps)
 {
     store_sweep(s->store, now_ms, steps);
-    tombstones_sweep(s->deletes, now_ms, steps);
+    tombstones_sweep(store_tombstones(s->store, true), now_ms, steps);
+    tombstones_sweep(store_tombstones(s->store, false), now_ms, steps);
 }
 
 /* Answers. */
 
-void fill_hit(struct cache *s, const struct store_hit *hit, struct span key, struct span channel,
-              uint64_t now_ms, struct answer *out)
+void fill_hit(const struct store_hit *hit, uint64_t now_ms, struct answer *out)
 {
     *out = (struct answer){
         .outcome = OUTCOME_VALUE,
@@ -91,7 +89,8 @@ void fill_hit(struct cache *s, const struct store_hit *hit, struct span key, str
         .stored_ms = hit->stored_ms,
         .expires_ms = hit->expires_ms,
         .stale_until_ms = hit->stale_until_ms,
-        .delete_id = cache_last_delete(s, key, channel, now_ms),
+        .updated = cache_forbids_copy(hit, now_ms),
+        .delete_id = hit->version,
         .tags = store_tags(hit),
     };
     if (!out->blob)
@@ -129,16 +128,22 @@ void join(struct cache *s, struct flight *f, struct waiter *w, uint64_t now_ms,
     due_by(s, min_u64(f->working_ms, min_u64(f->until_ms, w->until_ms)));
 }
 
-/* A former owner may still have an old value of a key without copies. */
-static bool find_here(struct cache *s, struct span key, uint64_t now_ms, bool stale_too,
-                      struct store_hit *hit)
+bool cache_find(struct cache *s, struct span key, uint64_t now_ms, bool stale_too,
+                struct store_hit *hit)
 {
-    return store_get(s->store, key, now_ms, stale_too, hit) && may_keep(s, key, hit->channel_hash);
+    if (!store_get(s->store, key, now_ms, stale_too, hit))
+        return false;
+    bool hears_writes = key_has_copies(key) && !hit->updated;
+    if (hears_writes && !s->view.doubts)
+        return true;
+    if (view_keeps(&s->view, hit->channel_hash, true))
+        return view_is_sure(&s->view, hit->channel_hash);
+    return hears_writes && hit->is_copy;
 }
 
 bool cache_get(struct cache *s, struct span key, uint64_t now_ms, struct store_hit *hit)
 {
-    if (!find_here(s, key, now_ms, false, hit))
+    if (!cache_find(s, key, now_ms, false, hit))
         return false;
     s->stats.hits_local++;
     return true;
@@ -203,7 +208,9 @@ bool nobody_can_load(const struct cache *s, const struct message *ask, const str
 
 void load_at_once(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
 {
-    if (!is_loading(f))
+    if (f->state == FLIGHT_PEEKING)
+        f->fresh = true;        /* it still has to learn the key's version */
+    else if (!is_loading(f))
         choose_loader(s, f, now_ms, fx);
 }
 
@@ -234,7 +241,7 @@ struct flight *begin_flight(struct cache *s, enum flight_role role, const struct
     if (f) {
         f->joining = is_joining(s);
         f->begun_mark_id = cache_last_mark(s);
-        f->delete_id = cache_last_delete(s, f->key, f->channel, now_ms);
+        f->delete_id = store_last_write(s->store, f->key, f->channel_hash, now_ms).version;
     }
     return f;
 }
@@ -245,7 +252,7 @@ bool cache_hit(struct cache *s, const struct question *q, uint64_t now_ms, struc
 
     if (is_fresh(&q->ask) || !cache_get(s, q->ask.key, now_ms, &hit))
         return false;
-    fill_hit(s, &hit, q->ask.key, message_channel(&q->ask), now_ms, out);
+    fill_hit(&hit, now_ms, out);
     return true;
 }
 
@@ -255,10 +262,10 @@ static bool answer_stale(struct cache *s, const struct message *ask, uint64_t no
 {
     struct store_hit hit;
 
-    if (!find_here(s, ask->key, now_ms, true, &hit))
+    if (!cache_find(s, ask->key, now_ms, true, &hit))
         return false;
     s->stats.hits_stale++;
-    fill_hit(s, &hit, ask->key, message_channel(ask), now_ms, out);
+    fill_hit(&hit, now_ms, out);
     return true;
 }
 
@@ -279,6 +286,7 @@ void cache_ask(struct cache *s, const struct question *q, struct waiter *w, uint
     memcpy(w->chain, ask->chain, ask->chain_count * sizeof w->chain[0]);
     w->circular = false;
     w->mark_id = cache_last_mark(s);
+    w->after_flight = w->after_flight ? w->after_flight : flights_last_id(s->flights);
     w->until_ms = NEVER_MS;
     list_init(&w->link);
     if (cache_hit(s, q, now_ms, out))
@@ -290,7 +298,7 @@ void cache_ask(struct cache *s, const struct question *q, struct waiter *w, uint
         return;
     }
     s->stats.misses++;
-    if (s->member_list && s->member_list->phase == PHASE_DISCOVERING) {
+    if (s->view.list && s->view.list->phase == PHASE_DISCOVERING) {
         list_add_tail(&s->discovering, &w->link);
         return;
     }
@@ -336,7 +344,7 @@ void cache_ask(struct cache *s, const struct question *q, struct waiter *w, uint
     if (owns) {
         f->wants = *count == 0 ? TIER_WANT_LEASE : TIER_WANT_NONE;
         wait_in(s, f, w, now_ms, out, fx);
-        begin_owned(s, f, false, now_ms, fx);
+        begin_owned(s, f, *count == 0, now_ms, fx);
         return_answer(w, out);
         return;
     }

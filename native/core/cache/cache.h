@@ -2,7 +2,7 @@
  *
  * The store, the flights, the deletes and the member list come together here. A question is
  * answered from the store, or it joins a flight, or it begins one. If this node owns the key and
- * the members have just changed, the flight first asks the former owner for the value. Then a
+ * the members have just changed, the flight first asks other nodes for the value. Then a
  * registered loader runs, or a local caller's, or a remote caller gets a permit to run it.
  *
  * If a caller gives up its load, the next one who waits runs the function. If nobody has one,
@@ -17,9 +17,9 @@
 #include "core/cache/effects.h"
 #include "core/cache/failover.h"
 #include "core/cache/flight.h"
-#include "core/ownership/owners.h"
+#include "core/ownership/view.h"
 #include "core/store/store.h"
-#include "core/store/tombstones.h"
+#include "core/store/versions.h"
 
 struct cache_config {
     struct span label;
@@ -36,8 +36,8 @@ struct cache_stats {
     uint64_t served_hits, served_misses, served_loads, served_not_me, served_busy;
     uint64_t loads_started, loads_joined, loads_finished, loads_failed, loads_lost;
     uint64_t permits_granted, permits_returned, peeks_asked, peeks_hit, peeks_served;
-    uint64_t pushes_sent, pushes_taken, stored, stored_refused, too_big;
-    uint64_t asks_silent, asks_busy, deletes_applied, early, deadlocks;
+    uint64_t pushes_sent, stored, stored_refused, too_big;
+    uint64_t asks_silent, asks_busy, early, deadlocks;
 };
 
 struct cache;
@@ -52,8 +52,6 @@ void cache_free(struct cache *);
 void cache_set_members(struct cache *, struct member_list *, uint64_t now_ms, struct effects *);
 const struct member_list *cache_members(const struct cache *);    /* NULL: the layer is off */
 void cache_set_suspect(struct cache *, unsigned member, bool suspect);  /* by its index there */
-/* Has every entry reached its new owner and backup, as far as possible? */
-bool cache_handed_off(const struct cache *);
 /* Can no other node own a channel? */
 bool cache_is_alone(const struct cache *);
 /* The nodes to ask for a channel, in this order. Silent ones are left out, and tried again after a
@@ -96,14 +94,18 @@ void describe_hit(struct message *, const struct store_hit *, uint64_t now_ms);
 
 /* Many keys in one question (fetch_many.c). */
 
-bool cache_can_fetch(struct cache *, uint64_t now_ms);  /* may this node ask such questions now? */
+bool cache_can_fetch(const struct cache *);     /* may this node ask such questions now? */
+/* Does this node own the key, and know that nobody has or loads a value? */
+bool cache_surely_misses(struct cache *, struct span key, struct span channel, uint64_t now_ms);
+void cache_count_miss(struct cache *);
 /* Add a key to the question. It takes 5 bytes, and those of key and channel. The answer repeats the
  * number. An empty channel: the same as the key. */
 void fetch_add_key(struct writer *, uint16_t number, struct span key, struct span channel);
 /* The next part of the owner's answer. Takes its keys from the question: while some are left, there
- * is another part. NULL: out of memory. */
-struct blob *cache_fetch(struct cache *, struct reader *keys, uint64_t now_ms);
-/* The next entry of an answer, as a VALUE without key and channel. False: it can't be read. */
+ * is another part. `flags` are the question's. NULL: out of memory. */
+struct blob *cache_fetch(struct cache *, struct reader *keys, unsigned flags, uint64_t now_ms);
+/* The next entry of an answer, as a MISS, or a VALUE without key and channel.
+ * False: it can't be read. */
 bool fetch_next_entry(struct reader *, uint16_t *number, struct message *, struct span *value);
 /* Is the entry still valid? Then this node also keeps a copy, if it may. Otherwise, ask again for
  * its key alone. */
@@ -176,6 +178,7 @@ void cache_set_load_loop(struct cache *, bool there);
 /* Is there one for EFFECT_TIER_...? If it goes, flights that wait for it load. */
 void cache_set_tier(struct cache *, bool there, uint64_t now_ms, struct effects *);
 bool cache_has_tier(const struct cache *);
+const bool *cache_tier_flag(const struct cache *);      /* the same, for as long as the cache lives */
 /* The result of an EFFECT_TIER_ASK: the value, whose ttl counts from asked_ms, when the request was
  * sent; or permission to load. False: the flight is gone. */
 void cache_tier_value(struct cache *, uint64_t load_id, const struct loaded *, uint64_t asked_ms,
@@ -195,38 +198,15 @@ void cache_closed(struct cache *, uint64_t conn_id, uint64_t now_ms, struct effe
 void cache_reply(struct cache *, uint64_t call_id, const struct message *, struct blob *value,
                  uint64_t now_ms, struct effects *);
 
-/* Sets and deletes. */
+/* A PUSH has been merged: take over the early refresh that it describes. */
+void cache_pushed(struct cache *, const struct message *push, uint64_t now_ms);
 
-/* Apply a delete of the key, or of the whole channel, and remember its id (0: it has none). Flights
- * of the key are detached. With `item`, a set, that value takes the place of the old one, unless a
- * later delete is remembered. */
-void cache_drop(struct cache *, struct span key, struct span channel, bool by_channel,
-                uint64_t delete_id, const struct loaded *item, uint64_t now_ms);
-/* The id of the last remembered delete of the key or its channel; 0: none. */
+/* Writes, which core/replication carries out. */
+
+/* The version of the last known write of the key or its channel; 0: none. */
 uint64_t cache_last_delete(struct cache *, struct span key, struct span channel, uint64_t now_ms);
 /* The id of the last mark (store/marks.h), or 0. */
 uint64_t cache_last_mark(struct cache *);
-/* Has one load stored several entries of this channel that may still live? Then a change of one of
- * its keys must take the whole channel. */
-bool cache_is_bundled(const struct cache *, struct span channel, uint64_t now_ms);
-/* If memory is full, must the member at this address (NULL: this node) keep an entry of the channel?
- * Its owner must. So must its backup if the value was set, because nobody can load that again.
- * Without members, this node must. */
-bool cache_keeps(struct cache *, uint64_t channel_hash, bool is_set, const struct addr *);
-/* A key that begins with `(` has no copies: only its owner and its backup keep it. A set or delete
- * waits for these two, and not for all nodes. */
-static inline bool key_has_copies(struct span key) { return !key.bytes || key.at[0] != '('; }
-/* This node takes the key from all others (node/updates.h), which drop their values. Until
- * cache_end_take, questions for the key wait for the value. Returns the id of the flight in which
- * they wait, or 0: they don't. */
-uint64_t cache_begin_take(struct cache *, const struct message *name, uint64_t now_ms);
-/* This node has the key now. `item->blob` NULL: there is no value. */
-void cache_end_take(struct cache *, uint64_t flight_id, const struct loaded *item, uint64_t take_id,
-                    uint64_t now_ms, struct effects *);
-/* Drop everything: this node was declared dead, and is back. */
-void cache_drop_all(struct cache *);
-/* How often that happened. A value that was asked for before may be one that was deleted since. */
-unsigned cache_clears(const struct cache *);
 
 /* Time. */
 
@@ -240,5 +220,7 @@ uint64_t cache_channel_hash(const struct cache *, struct span channel);
 uint64_t cache_member_hash(const struct cache *, const struct addr *);
 size_t cache_flights(const struct cache *);
 struct store *cache_store(struct cache *);
+struct view *cache_view(struct cache *);
+struct flights *cache_flight_table(struct cache *);
 
 #endif

@@ -4,11 +4,10 @@
 
 #include "core/base/limits.h"
 #include "core/cache/cache.h"
+#include "core/store/bundled.h"
 
-/* Ids of calls to other nodes. A question to a former owner has its flight's id. */
+/* Ids of calls to other nodes. A peek has its flight's id. */
 #define CALL_PUSH (UINT64_C(1) << 62)
-#define CALL_MARKS (CALL_PUSH | 1)
-#define CALL_OFFER (UINT64_C(3) << 61)  /* and the place in handoff.at */
 #define CALL_PING (UINT64_C(1) << 61)   /* and the id of the permit's flight */
 
 struct loader {
@@ -24,19 +23,8 @@ struct cache {
     struct rendezvous rendezvous;
     struct store *store;
     struct flights *flights;
-    struct tombstones *deletes;
-    unsigned clears;                /* how often it lost everything (cache_drop_all) */
-    uint64_t channels_until_ms;     /* no delete of a whole channel is remembered longer */
-    struct member_list *member_list;        /* NULL: the layer is off */
-    uint64_t marks_ms;              /* ask another node for its marks then (deletes.c) */
-    uint64_t lacks_mark_id;         /* a mark that came with a value, but not by itself */
-    unsigned marks_from;            /* the member that was asked last */
+    struct view view;
     struct map early;               /* struct early by its key (early_refresh.c) */
-    struct map bundled;             /* struct bundled (deletes.c) */
-    struct handoff *handoff;        /* NULL: the members have not changed yet (handoff.c) */
-    struct wanted {
-        uint64_t key_hash, at_ms;
-    } wanted[256];                  /* entries that this node was offered and lacks (handoff.c) */
     bool tier;                      /* there is a second tier */
     struct list queue_sync, queue_async;        /* flights QUEUED, oldest first */
     struct load_wait {
@@ -61,8 +49,13 @@ static inline bool travels(const struct blob *b)
 }
 
 /* cache.c */
-void fill_hit(struct cache *, const struct store_hit *, struct span key, struct span channel,
-              uint64_t now_ms, struct answer *);
+void fill_hit(const struct store_hit *, uint64_t now_ms, struct answer *);
+/* store_get, unless another node may have a later version. */
+bool cache_find(struct cache *, struct span key, uint64_t now_ms, bool stale_too, struct store_hit *);
+static inline bool cache_forbids_copy(const struct store_hit *hit, uint64_t now_ms)
+{
+    return hit->updated && now_ms < hit->stored_ms + UPDATED_MS;
+}
 void join(struct cache *, struct flight *, struct waiter *, uint64_t now_ms, struct effects *);
 void due_by(struct cache *, uint64_t at_ms);
 bool is_fresh(const struct message *ask);       /* a refresh */
@@ -84,16 +77,16 @@ void end_flight(struct cache *, struct flight *, struct effects *);
 /* Everyone who waits gets this answer, and the flight ends. */
 void end_with(struct cache *, struct flight *, const struct answer *, uint64_t now_ms,
               struct effects *);
-/* May this node keep the key, and answer from its store? Without copies, only owner and backup may. */
+/* May this node keep the key? Without copies, only owner and backup may. */
 bool may_keep(struct cache *, struct span key, uint64_t channel_hash);
 int put_entry(struct cache *, struct store_item *, uint64_t now_ms);    /* sets is_copy */
-/* A value comes from another node, which stored it at stored_ms, after the delete of this id. Learn
- * of that delete. False: this node knows a later one, so the value is too old to be stored. */
-bool learn_delete(struct cache *, struct span key, uint64_t channel_hash, uint64_t delete_id,
-                  uint64_t stored_ms, uint64_t now_ms);
-/* The entry that `item` makes when its ttl counts from since_ms on. */
-struct store_item store_item_of(const struct loaded *item, struct span key, uint64_t channel_hash,
-                                uint64_t since_ms);
+/* Writes of this key may not reach this node. So its answer is too old for those who asked after the
+ * flight began, and they ask again. `loaders`: also those that would go on to load. */
+void cache_retry_latecomers(struct cache *, struct flight *, bool loaders, uint64_t now_ms,
+                            struct effects *);
+/* Send an entry that was loaded here to its owner and backup. */
+void send_loaded(struct cache *, struct span key, uint64_t channel_hash, uint64_t now_ms,
+                 struct effects *);
 void finish_flight(struct cache *, struct flight *, const struct loaded *items, unsigned count,
                    uint64_t delete_id, enum tier, uint64_t since_ms, uint64_t now_ms,
                    struct effects *);
@@ -102,33 +95,13 @@ bool fail_flight(struct cache *, struct flight *, struct blob *error, uint32_t n
                  uint64_t now_ms, struct effects *);
 
 /* deletes.c */
-#define CHANNEL_NAME_BYTES 9u
-/* The name under which the deletes of a whole channel are remembered. */
-struct span channel_name(uint64_t channel_hash, uint8_t name[CHANNEL_NAME_BYTES]);
-/* How long a delete is remembered: every load that began before it has ended by then. */
+/* How long a write counts as recent: every load that began before it has ended by then. */
 static inline uint64_t deletes_remembered_ms(const struct cache *s)
 {
     return (uint64_t)s->config.load_timeout_ms + 2 * s->config.timeout_ms;
 }
-/* The last deletes of the key and of its channel. */
-void delete_ids_of(struct cache *, struct span key, struct span channel, uint64_t now_ms,
-                   uint64_t out[2]);
-/* The later one, where only the channel's hash is known. */
-uint64_t delete_id_by(struct cache *, struct span key, uint64_t channel_hash, uint64_t now_ms);
-/* When the last one was applied here, 0: none. */
+/* When the last write was applied here; 0: none, or long ago. */
 uint64_t deleted_ms(struct cache *, struct span key, uint64_t channel_hash, uint64_t now_ms);
-/* False: there is no room, so don't store the further entries. */
-bool bundled_add(struct cache *, uint64_t channel_hash, uint64_t until_ms, uint64_t now_ms);
-bool bundled_has(const struct cache *, uint64_t channel_hash, uint64_t now_ms);
-void bundled_free(struct cache *);
-/* Marks may have missed this node: ask for all of them. */
-void marks_begin(struct cache *, uint64_t now_ms);
-void marks_tick(struct cache *, uint64_t now_ms, struct effects *);
-/* An entry has come whose load knew this mark, and this node does not. */
-void lacks_mark(struct cache *, uint64_t mark_id, uint64_t now_ms);
-/* Another node asks for the marks, or has sent its own. */
-void tell_marks(struct cache *, uint64_t conn_id, const struct message *, struct effects *);
-void marks_told(struct cache *, const struct message *, struct blob *, uint64_t now_ms);
 
 /* peer_questions.c */
 void answer_kind(uint64_t conn_id, uint64_t request_id, uint8_t kind, struct effects *);
@@ -200,31 +173,22 @@ bool early_note(struct cache *, const struct flight *, uint64_t expires_ms, uint
 void early_count_hits(struct cache *, const struct flight *, uint64_t now_ms);
 /* The schedule travels in a PUSH of the entry, and is taken from there. */
 void early_describe(const struct cache *, struct message *push);
-void early_take(struct cache *, const struct message *push, uint64_t expires_ms, uint64_t now_ms);
+/* The placement has changed: send the schedules to the new replicas. */
+void early_hand_off(struct cache *, uint64_t now_ms, struct effects *);
 void early_tick(struct cache *, uint64_t now_ms, struct effects *);
 void early_free(struct cache *);
 
 /* members.c */
 bool is_joining(const struct cache *);                  /* this node */
 bool owns(const struct cache *, uint64_t channel_hash);     /* this node, the channel */
+bool acts_as_owner(const struct cache *);               /* for others: it is a candidate */
 
-/* handoff.c */
-/* The members have changed. Takes the list of those before. */
-void handoff_begin(struct cache *, struct member_list *before, uint64_t now_ms);
-void handoff_end(struct cache *);
-void handoff_tick(struct cache *, uint64_t now_ms, struct effects *);
-void offer_answered(struct cache *, uint64_t call_id, const struct message *, uint64_t now_ms,
-                    struct effects *);
-/* Send an entry that was loaded here to its owner and backup. */
-void send_loaded(struct cache *, struct span key, uint64_t channel_hash, uint64_t now_ms,
-                 struct effects *);
-/* A PUSH has come. */
-void take_entry(struct cache *, uint64_t conn_id, const struct message *, struct blob *,
-                uint64_t now_ms, struct effects *);
-/* False: there is nobody to ask. Else the flight goes on when the former owner has answered or
- * not. */
-bool ask_former_owner(struct cache *, struct flight *, uint64_t now_ms, struct effects *);
-void former_owner_answered(struct cache *, uint64_t flight_id, const struct message *,
-                           struct blob *, uint64_t now_ms, struct effects *);
+/* peek.c */
+/* Ask the nodes that may have the value. The flight then ends with it, or goes on to begin_load. */
+void peek_begin(struct cache *, struct flight *, bool owner_silent, uint64_t now_ms, struct effects *);
+void peek_answered(struct cache *, uint64_t flight_id, const struct message *, struct blob *,
+                   uint64_t now_ms, struct effects *);
+/* Go on with the answers so far. */
+void peek_end(struct cache *, struct flight *, uint64_t now_ms, struct effects *);
 
 #endif

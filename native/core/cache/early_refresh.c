@@ -97,14 +97,25 @@ void early_describe(const struct cache *s, struct message *push)
 
 /* Others have asked the sender for this value, or have copies, and this node would not know. So the
  * value counts as hit, and is loaded again at least once if this node owns it then. */
-void early_take(struct cache *s, const struct message *push, uint64_t expires_ms, uint64_t now_ms)
+void cache_pushed(struct cache *s, const struct message *push, uint64_t now_ms)
 {
     struct message ask = *push;
     struct store_hit hit;
 
     ask.ttl_ms += push->age_ms;         /* the whole ttl, not what is left of it */
-    if (schedule(s, &ask, expires_ms, now_ms))
+    if (push->loader.bytes && store_peek(s->store, push->key, now_ms, &hit) && !hit.is_set &&
+        schedule(s, &ask, hit.expires_ms, now_ms))
         store_get(s->store, push->key, now_ms, false, &hit);
+}
+
+void early_hand_off(struct cache *s, uint64_t now_ms, struct effects *fx)
+{
+    LIST_FOREACH(&s->early.all, link) {
+        const struct early *e = MAP_ELEMENT(link, struct early, by_key);
+        uint64_t channel_hash = cache_channel_hash(s, e->channel);
+        if (view_has_moved(&s->view, channel_hash))
+            send_loaded(s, e->key, channel_hash, now_ms, fx);
+    }
 }
 
 void early_tick(struct cache *s, uint64_t now_ms, struct effects *fx)

@@ -19,7 +19,7 @@ enum effect_kind {
     EFFECT_ANSWER,      /* send `message` (+ value) on connection conn_id */
     EFFECT_CALL,        /* ask node_id at addr, for at most timeout_ms. Each frame of the reply
                            comes back under call_id; the last one is neither MORE nor ACCEPTED nor
-                           WORKING */
+                           WORKING. With `client`, that client may send it itself */
     EFFECT_LOADS,       /* a registered loader must run: cache_take; `async`: on the load loop */
     EFFECT_CANCEL_LOAD, /* nobody waits for load_id: `client` may stop it, and call cache_lose */
     EFFECT_TIER_ASK,    /* ask the second tier for the message's key, and with `lease` for the
@@ -32,7 +32,7 @@ enum effect_kind {
                            with a value, set that. The reply comes under call_id */
     EFFECT_TIER_COUNTER,    /* count there: then node_counter_tier_answer, unless call_id is 0 */
     EFFECT_TIER_UPDATE, /* run the update in `value` there, or read the key's value if there is none
-                           (node/updates.h). The reply comes under call_id */
+                           (replication/verbs.h). The reply comes under call_id */
     EFFECT_GONE,        /* node_id at addr is no live member any more: read its last answers, then
                            end every connection to it */
 };

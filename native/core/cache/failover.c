@@ -37,8 +37,6 @@ static enum failover_step at_rank(struct failover *q, uint64_t now_ms)
     if (q->rank < q->count && !failover_at(q)->self)
         return send(q, now_ms);
     q->due_ms = NEVER_MS;
-    if (!q->loads)
-        return FAILOVER_MISSED;
     return q->rank < q->count ? FAILOVER_OWN : FAILOVER_LOAD;
 }
 
@@ -158,9 +156,7 @@ enum failover_step failover_frame(struct failover *q, uint8_t kind, uint64_t now
 bool failover_value_is_deleted(const struct failover *q, uint64_t delete_id, uint32_t age_ms,
                                uint64_t now_ms)
 {
-    /* An odd id is a TAKE's (node/updates.h): this node gave the value away, and nobody deleted it. */
-    return q->deleted_ms && q->delete_id % 2 == 0 && delete_id != q->delete_id &&
-           now_ms < q->deleted_ms + age_ms;
+    return q->deleted_ms && delete_id < q->delete_id && now_ms < q->deleted_ms + age_ms;
 }
 
 enum failover_step failover_deleted(struct failover *q, uint64_t now_ms)
@@ -222,11 +218,11 @@ unsigned cache_ranks(struct cache *s, struct span channel, bool claims_probe, ui
                      struct failover_rank out[RANKS_MAX])
 {
     unsigned at[RANKS_MAX], count = 0;
-    unsigned found = member_list_rank(s->member_list, rendezvous_channel(&s->rendezvous, channel),
+    unsigned found = member_list_rank(s->view.list, rendezvous_channel(&s->rendezvous, channel),
                                       RANKS_ASKED, at);
 
     for (unsigned i = 0; i < found && !(count && out[count - 1].self); i++) {
-        struct listed_member *m = &s->member_list->members[at[i]];
+        struct listed_member *m = &s->view.list->members[at[i]];
         if (!m->self && avoid(&m->health, claims_probe, now_ms, s->config.timeout_ms))
             continue;
         out[count++] = (struct failover_rank){
@@ -243,9 +239,9 @@ unsigned cache_ranks(struct cache *s, struct span channel, bool claims_probe, ui
 /* NULL: it is no member any more. */
 static struct peer_health *health_of(const struct cache *s, const struct addr *addr)
 {
-    int at = member_list_find(s->member_list, addr);
+    int at = member_list_find(s->view.list, addr);
 
-    return at >= 0 ? &s->member_list->members[at].health : NULL;
+    return at >= 0 ? &s->view.list->members[at].health : NULL;
 }
 
 void cache_round_trip(struct cache *s, const struct addr *addr, uint32_t ms)

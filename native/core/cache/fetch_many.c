@@ -1,7 +1,8 @@
 /* Many keys in one question: get_many() asks each owner once.
  *
- * The owner answers with those entries that it has, except for large values. For each key that is
- * missing, the caller asks again as usual, because another node may have it.
+ * The owner answers with those entries that it has, except for large values. It also names the keys
+ * that are surely missing. For each other key, the caller asks again as usual, because
+ * another node may have it.
  */
 #include "core/cache/cache_state.h"
 
@@ -11,11 +12,12 @@
 
 /* The caller's side. */
 
-bool cache_can_fetch(struct cache *s, uint64_t now_ms)
+bool cache_can_fetch(const struct cache *s)
 {
-    return s->member_list && s->member_list->phase != PHASE_DISCOVERING && !is_joining(s) &&
-           !tombstones_full(s->deletes, now_ms);
+    return s->view.list && s->view.list->phase != PHASE_DISCOVERING && !is_joining(s);
 }
+
+void cache_count_miss(struct cache *s) { s->stats.misses++; }
 
 void fetch_add_key(struct writer *w, uint16_t number, struct span key, struct span channel)
 {
@@ -32,8 +34,8 @@ bool fetch_next_entry(struct reader *r, uint16_t *number, struct message *m, str
     size_t field_bytes = take_u16(r), value_bytes = take_u16(r);
     struct span fields = take_span(r, field_bytes);
     *value = take_span(r, value_bytes);
-    *m = (struct message){.kind = MESSAGE_VALUE};
-    return !r->failed && message_decode(fields, true, m);
+    *m = (struct message){.kind = field_bytes ? MESSAGE_VALUE : MESSAGE_MISS};
+    return !r->failed && (!field_bytes || message_decode(fields, true, m));
 }
 
 bool cache_accept_fetched(struct cache *s, struct span key, struct span channel,
@@ -44,16 +46,18 @@ bool cache_accept_fetched(struct cache *s, struct span key, struct span channel,
     struct store_item put = store_item_of(&item, key, cache_channel_hash(s, channel), asked_ms);
     struct store_hit has;
 
-    if (!cache_can_fetch(s, now_ms) || put.expires_ms <= now_ms ||
-        marks_later(store_marks(s->store), key, &put.tags) ||
-        !learn_delete(s, key, put.channel_hash, m->delete_id, put.stored_ms, now_ms))
+    if (!cache_can_fetch(s) || put.expires_ms <= now_ms ||
+        marks_later(store_marks(s->store), key, &put.tags, m->delete_id) ||
+        m->delete_id < store_last_write(s->store, key, put.channel_hash, now_ms).version)
         return false;
     s->stats.hits_owner++;
     put.bytes = value;
     put.alone = span_equal(key, channel);
-    /* An entry that has come meanwhile is younger. Of a key that is updated atomically, only owner
-     * and backup keep a copy (node/updates.h). */
-    if (m->delete_id % 2 == 0 && may_keep(s, key, put.channel_hash) &&
+    put.version = m->delete_id;
+    /* An entry that has come meanwhile is younger. */
+    if (!item.updated && key_has_copies(key) &&
+        !(item.is_set && view_keeps(&s->view, put.channel_hash, true)) &&
+        store_tombstones(s->store, false)->forgotten_ms < asked_ms &&
         !store_get(s->store, key, now_ms, false, &has) &&
         put_entry(s, &put, now_ms) == 0)
         s->stats.stored++;
@@ -62,10 +66,20 @@ bool cache_accept_fetched(struct cache *s, struct span key, struct span channel,
 
 /* The owner's side. */
 
-static void write_entry(struct cache *s, uint16_t number, struct span key, struct span channel,
-                        const struct store_hit *hit, uint64_t now_ms, struct writer *w)
+bool cache_surely_misses(struct cache *s, struct span key, struct span channel, uint64_t now_ms)
 {
-    struct message m = {.delete_id = cache_last_delete(s, key, channel, now_ms)};
+    uint64_t channel_hash = cache_channel_hash(s, channel);
+    struct store_hit hit;
+
+    return !s->tier && owns(s, channel_hash) && view_is_sure(&s->view, channel_hash) &&
+           !store_get(s->store, key, now_ms, true, &hit) &&
+           !flights_find(s->flights, key, FLIGHT_OWNS);
+}
+
+static void write_entry(uint16_t number, const struct store_hit *hit, uint64_t now_ms,
+                        struct writer *w)
+{
+    struct message m = {.kind = MESSAGE_VALUE};
     struct writer front = writer_of(wire_put(w, 6), 6);
     const uint8_t *fields = w->at;
 
@@ -77,7 +91,7 @@ static void write_entry(struct cache *s, uint16_t number, struct span key, struc
     put_span(w, hit->bytes);
 }
 
-struct blob *cache_fetch(struct cache *s, struct reader *keys, uint64_t now_ms)
+struct blob *cache_fetch(struct cache *s, struct reader *keys, unsigned flags, uint64_t now_ms)
 {
     struct blob *part = blob_new(PART_BYTES);
     struct store_hit hit;
@@ -89,12 +103,18 @@ struct blob *cache_fetch(struct cache *s, struct reader *keys, uint64_t now_ms)
         uint16_t number = take_u16(keys);
         size_t key_bytes = take_u16(keys), channel_bytes = take_u8(keys);
         struct span key = take_span(keys, key_bytes), channel = take_span(keys, channel_bytes);
-        if (keys->failed || !store_get(s->store, key, now_ms, false, &hit) ||
-            hit.bytes.bytes > VALUE_BYTES_MAX)
-            continue;
-        span_prefetch(hit.bytes);
-        write_entry(s, number, key, channel.bytes ? channel : key, &hit, now_ms, &w);
-        s->stats.served_hits++;
+        if (keys->failed)
+            break;
+        if (cache_find(s, key, now_ms, false, &hit) && hit.bytes.bytes <= VALUE_BYTES_MAX) {
+            span_prefetch(hit.bytes);
+            write_entry(number, &hit, now_ms, &w);
+            s->stats.served_hits++;
+        } else if (flags & MESSAGE_MISSES &&
+                   cache_surely_misses(s, key, channel.bytes ? channel : key, now_ms)) {
+            put_u16(&w, number);
+            put_u32(&w, 0);         /* neither fields nor a value */
+            s->stats.served_misses++;
+        }
     }
     part->bytes = writer_bytes(&w);
     return part;

@@ -17,6 +17,60 @@ struct bundle {
     struct loaded items[];      /* the keys' bytes follow */
 };
 
+struct store_item store_item_of(const struct loaded *item, struct span key, uint64_t channel_hash,
+                                uint64_t since_ms)
+{
+    bool lasts = item->ttl_ms == UINT32_MAX;
+    uint64_t expires_ms = since_ms + item->ttl_ms + 1000 * (uint64_t)item->ttl_more_s;
+
+    return (struct store_item){
+        .key = key,
+        .channel_hash = channel_hash,
+        .blob = item->blob,
+        .bytes = blob_span(item->blob),
+        .value_type = item->value_type,
+        .is_set = item->is_set,
+        .stored_ms = since_ms - min_u64(item->age_ms, since_ms),
+        .expires_ms = lasts ? NEVER_MS : expires_ms,
+        .stale_until_ms = lasts || item->stale_ms == UINT32_MAX ? NEVER_MS
+                                                                : expires_ms + item->stale_ms,
+        .tags = item->tags,
+    };
+}
+
+static uint64_t left_ms(uint64_t until_ms, uint64_t now_ms)
+{
+    return until_ms == NEVER_MS ? NEVER_MS : until_ms - min_u64(now_ms, until_ms);
+}
+
+struct loaded loaded_of_item(const struct store_item *item, uint64_t now_ms)
+{
+    uint64_t stale_ms = left_ms(item->stale_until_ms, max_u64(item->expires_ms, now_ms));
+    struct loaded out = {
+        .key = item->key,
+        .blob = item->blob,
+        .value_type = item->value_type,
+        .stale_ms = (uint32_t)min_u64(stale_ms, UINT32_MAX),
+        .age_ms = (uint32_t)min_u64(left_ms(now_ms, item->stored_ms), UINT32_MAX),
+        .is_set = item->is_set,
+        .tags = item->tags,
+    };
+
+    out.ttl_ms = message_split_ttl(left_ms(item->expires_ms, now_ms), &out.ttl_more_s);
+    return out;
+}
+
+struct store_item store_item_of_hit(struct span key, const struct store_hit *hit)
+{
+    return (struct store_item){
+        .key = key, .channel_hash = hit->channel_hash, .alone = hit->alone, .blob = hit->blob,
+        .bytes = hit->bytes, .value_type = hit->value_type, .is_set = hit->is_set,
+        .updated = hit->updated, .version = hit->version, .stored_ms = hit->stored_ms,
+        .expires_ms = hit->expires_ms, .stale_until_ms = hit->stale_until_ms,
+        .tags = store_tags(hit),
+    };
+}
+
 /* The entries of `first` (may be NULL), then these. */
 static struct bundle *join(const struct bundle *first, const struct loaded *items, unsigned count)
 {
@@ -110,8 +164,10 @@ void flights_free(struct flights *t)
 {
     if (!t)
         return;
-    LIST_FOREACH_SAFE(&t->by_id.all, link)
+    LIST_FOREACH_SAFE(&t->by_id.all, link) {
+        blob_unref(MAP_ELEMENT(link, struct flight, by_id)->peeked.item.blob);
         mem_free(MAP_ELEMENT(link, struct flight, by_id));
+    }
     map_deinit(&t->by_key);
     map_deinit(&t->by_id);
     mem_free(t);
@@ -173,6 +229,34 @@ void flight_detach(struct flights *t, struct flight *f)
     f->attached = false;
 }
 
+static void outdate(struct flights *t, struct flight *f, uint64_t version)
+{
+    if (f && f->state != FLIGHT_PEEKING && (f->delete_id < version || f->role == FLIGHT_ASKS)) {
+        flight_detach(t, f);
+        f->superseded = false;
+    }
+}
+
+void flights_outdate(struct flights *t, struct span key, uint64_t channel_hash, uint64_t version)
+{
+    if (key.bytes && t->by_key.count) {
+        outdate(t, flights_find(t, key, FLIGHT_OWNS), version);
+        outdate(t, flights_find(t, key, FLIGHT_ASKS), version);
+    }
+    for (struct flight *f = NULL; !key.bytes && (f = flights_next(t, f));) {
+        if (f->channel_hash == channel_hash)
+            outdate(t, f, version);
+    }
+}
+
+void flights_outdate_all(struct flights *t)
+{
+    for (struct flight *f = NULL; (f = flights_next(t, f));)
+        outdate(t, f, UINT64_MAX);
+}
+
+uint64_t flights_last_id(const struct flights *t) { return t->last_id; }
+
 void flight_own(struct flights *t, struct flight *f)
 {
     assert(f->role == FLIGHT_ASKS);
@@ -186,6 +270,7 @@ void flight_end(struct flights *t, struct flight *f)
     map_remove(&t->by_key, &f->by_key);
     map_remove(&t->by_id, &f->by_id);
     list_remove(&f->queue);
+    blob_unref(f->peeked.item.blob);
     mem_free(f);
 }
 

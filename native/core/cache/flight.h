@@ -19,13 +19,14 @@
 #include "core/base/blob.h"
 #include "core/base/map.h"
 #include "core/protocol/message.h"
+#include "core/store/store.h"
 
 enum flight_role { FLIGHT_OWNS, FLIGHT_ASKS };
 
 /* OWNS: PEEKING -> TIER -> QUEUED | RUNNING | PERMITTED, and QUEUED -> RUNNING. The first two are
  * left out if there is nobody to ask. ASKS: ASKING -> RUNNING, or TIER and on as an owning one. */
 enum flight_state {
-    FLIGHT_PEEKING,     /* asks the former owner, which may have the value (handoff.c), or all */
+    FLIGHT_PEEKING,     /* asks other nodes that may have the value (peek.c) */
     FLIGHT_TIER,        /* asks the second tier for the value, or for the lease to load it */
     FLIGHT_QUEUED,      /* a registered loader waits until Python takes it */
     FLIGHT_RUNNING,     /* this process runs the loader */
@@ -67,10 +68,11 @@ struct loaded {
     struct blob *blob;
     uint8_t value_type;
     uint32_t ttl_ms, stale_ms;  /* ttl_ms 0: answer with it, store nothing; UINT32_MAX: for ever */
+    uint32_t ttl_more_s;        /* added to ttl_ms (message_split_ttl) */
     uint32_t age_ms;            /* since its owner stored it */
     bool stale;                 /* its owner gave it past its ttl */
     bool is_set;                /* no function can load it again (store.h) */
-    bool updated;               /* from the second tier: updated atomically, so keep no copy */
+    bool updated;               /* updated atomically, so keep no copy */
     struct tags tags;           /* mark_id 0 if the value was made here (finish_flight) */
 };
 
@@ -80,6 +82,8 @@ static inline struct loaded loaded_of(const struct message *m, struct blob *valu
     return (struct loaded){.key = m->key, .blob = value, .value_type = m->value_type,
                            .ttl_ms = m->ttl_ms, .stale_ms = m->stale_ms, .age_ms = m->age_ms,
                            .stale = m->kind == MESSAGE_VALUE && m->flags & MESSAGE_STALE,
+                           .ttl_more_s = m->ttl_more_s,
+                           .updated = m->kind == MESSAGE_VALUE && message_forbids_copy(m),
                            .is_set = m->flags & MESSAGE_SET, .tags = message_tags(m)};
 }
 
@@ -88,10 +92,19 @@ static inline void loaded_describe(const struct loaded *item, struct message *m)
 {
     m->value_type = item->value_type;
     m->ttl_ms = item->ttl_ms;
+    m->ttl_more_s = item->ttl_more_s;
     m->stale_ms = item->stale_ms;
     m->age_ms = item->age_ms;
     message_set_tags(m, &item->tags);
 }
+
+/* The entry that `item` makes when its ttl counts from since_ms on. */
+struct store_item store_item_of(const struct loaded *item, struct span key, uint64_t channel_hash,
+                                uint64_t since_ms);
+/* And back, with times that count from now_ms on. The blob is NULL if the value is in `bytes`. */
+struct loaded loaded_of_item(const struct store_item *, uint64_t now_ms);
+/* Borrows, as the hit does. */
+struct store_item store_item_of_hit(struct span key, const struct store_hit *);
 
 /* Several entries, shared by the waiters. Counts references like a blob, and owns its keys and a
  * reference to each value. */
@@ -112,7 +125,7 @@ struct answer {
     struct blob *blob;          /* a reference, or NULL */
     struct bundle *also;        /* a reference, or NULL: further entries of the channel */
     uint8_t value_type;
-    bool stale, is_set;
+    bool stale, is_set, updated;
     uint64_t stored_ms, expires_ms, stale_until_ms;     /* on this node's clock */
     uint64_t delete_id;         /* the last delete of the key that this node knew then */
     uint64_t deleted_ms;        /* OUTCOME_ASK: when that delete was applied, 0: none */
@@ -139,6 +152,7 @@ struct waiter {
     bool leads;                 /* it runs the load, or asks the owner, for all who wait */
     bool circular;              /* at the last check, the load waited for one of its chain */
     uint64_t mark_id;           /* the last mark known when it asked */
+    uint64_t after_flight;      /* the last flight that began before it first asked; 0 at first */
     uint64_t until_ms;          /* remote: withdrawn as busy if not accepted by then */
     uint64_t conn_id, request_id, node_id;      /* remote */
     void *client;               /* local: where to wake it */
@@ -167,7 +181,12 @@ struct flight {
     bool fresh;                 /* a refresh: what others have is not wanted */
     bool joining;               /* begun while this node was joining */
     bool load_seen;             /* a function has begun, here or on a node that said so */
-    bool taking;                /* PEEKING: the value is on its way (cache_begin_take) */
+    struct peeked {             /* PEEKING */
+        unsigned waiting, rounds;
+        uint64_t epoch;         /* of the member list when the round began */
+        uint64_t version;       /* the greatest so far, */
+        struct loaded item;     /* and its value, with a reference; blob NULL: none */
+    } peeked;
     struct waiter *holder;      /* PERMITTED: the last remote waiter that loads */
     struct addr holder_addr;    /* PERMITTED: its node's; zero: this node does not know it yet */
     void *client;               /* RUNNING: the local holder's client, NULL: a thread */
@@ -206,6 +225,11 @@ struct flight *flights_by_id(struct flights *, uint64_t id);
 struct flight *flights_add(struct flights *, enum flight_role, const struct message *ask,
                            uint64_t channel_hash, uint64_t now_ms);
 void flight_detach(struct flights *, struct flight *);
+/* A write of this version has come: detach the flights of the key that began without it. No key: those
+ * of the channel. Those that still peek will see the write. */
+void flights_outdate(struct flights *, struct span key, uint64_t channel_hash, uint64_t version);
+void flights_outdate_all(struct flights *);
+uint64_t flights_last_id(const struct flights *);
 /* ASKS becomes OWNS; there must be no attached owning flight of the key. */
 void flight_own(struct flights *, struct flight *);
 /* Free a flight that has no waiters any more. */

@@ -1,6 +1,6 @@
 /* The course of a load, if this node acts as the owner:
  *
- *   begin -> [former owner] -> [second tier] -> choose_loader -> finish | fail | lose
+ *   begin -> [peek] -> [second tier] -> choose_loader -> finish | fail | lose
  *
  * results.c has the three ends.
  *
@@ -192,6 +192,8 @@ void choose_loader(struct cache *s, struct flight *f, uint64_t now_ms, struct ef
 
 void begin_load(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
 {
+    if (f->wants == TIER_WANT_NONE && !can_load(s, f))
+        f->wants = TIER_WANT_VALUE;
     if (!tier_first(s, f, f->wants, now_ms, fx))
         choose_loader(s, f, now_ms, fx);
 }
@@ -203,8 +205,7 @@ void begin_owned(struct cache *s, struct flight *f, bool owner_silent, uint64_t 
         f->wants = TIER_WANT_LEASE;
     else if (f->wants == TIER_WANT_NONE && owner_silent)
         f->wants = TIER_WANT_VALUE;
-    if (f->fresh || owner_silent || !ask_former_owner(s, f, now_ms, fx))
-        begin_load(s, f, now_ms, fx);
+    peek_begin(s, f, owner_silent, now_ms, fx);
 }
 
 void refresh_behind(struct cache *s, const struct message *ask, uint64_t now_ms,
@@ -247,8 +248,8 @@ void cache_answered_load(struct cache *s, uint64_t load_id, enum failover_step s
         flight_own(s->flights, f);
     }
     f->stay = false;
-    if (!tier_first(s, f, step == FAILOVER_LOAD ? TIER_WANT_LEASE : TIER_WANT_VALUE, now_ms, fx))
-        choose_loader(s, f, now_ms, fx);
+    f->wants = step == FAILOVER_LOAD ? TIER_WANT_LEASE : TIER_WANT_VALUE;
+    peek_begin(s, f, true, now_ms, fx);
 }
 
 /* Take. */
@@ -432,7 +433,7 @@ static void tick_flight(struct cache *s, struct flight *f, uint64_t now_ms, stru
     else if (f->until_ms > now_ms)
         due_by(s, f->until_ms);
     else if (f->state == FLIGHT_PEEKING)
-        begin_load(s, f, now_ms, fx);
+        peek_end(s, f, now_ms, fx);
     else
         choose_loader(s, f, now_ms, fx);
 }
@@ -446,6 +447,4 @@ void cache_tick(struct cache *s, uint64_t now_ms, struct effects *fx)
         tick_flight(s, f, now_ms, fx);
     }
     early_tick(s, now_ms, fx);
-    handoff_tick(s, now_ms, fx);
-    marks_tick(s, now_ms, fx);
 }

@@ -3,23 +3,21 @@
  */
 #include "core/cache/cache_state.h"
 
-#include "core/base/memory.h"
-
-const struct member_list *cache_members(const struct cache *s) { return s->member_list; }
+const struct member_list *cache_members(const struct cache *s) { return s->view.list; }
 
 void cache_set_suspect(struct cache *s, unsigned member, bool suspect)
 {
-    s->member_list->members[member].suspect = suspect;
+    s->view.list->members[member].suspect = suspect;
 }
 
 bool is_joining(const struct cache *s)
 {
-    return s->member_list && s->member_list->phase == PHASE_JOINING;
+    return s->view.list && s->view.list->phase == PHASE_JOINING;
 }
 
 bool owns(const struct cache *s, uint64_t channel_hash)
 {
-    const struct listed_member *owner = member_list_owner(s->member_list, channel_hash);
+    const struct listed_member *owner = member_list_owner(s->view.list, channel_hash);
 
     return owner && owner->self;
 }
@@ -39,18 +37,12 @@ static void tell_gone(const struct member_list *before, const struct member_list
 void cache_set_members(struct cache *s, struct member_list *list, uint64_t now_ms,
                        struct effects *fx)
 {
-    struct member_list *before = s->member_list;
+    unsigned moves = s->view.moves;
 
-    if (list && before && list->phase != before->phase)
-        marks_begin(s, now_ms);
-    tell_gone(before, list, fx);
-    s->member_list = list;
-    if (list && before && !member_list_follow(list, before))
-        handoff_begin(s, before, now_ms);
-    else
-        mem_free(before);
-    if (!list)
-        handoff_end(s);
+    tell_gone(s->view.list, list, fx);
+    view_follow(&s->view, list, now_ms);
+    if (s->view.moves > moves)
+        early_hand_off(s, now_ms, fx);
     if (list && list->phase == PHASE_DISCOVERING)
         return;
     struct answer again = {.outcome = OUTCOME_RETRY};
@@ -60,20 +52,14 @@ void cache_set_members(struct cache *s, struct member_list *list, uint64_t now_m
 
 bool cache_is_alone(const struct cache *s)
 {
-    const struct member_list *list = s->member_list;
+    const struct member_list *list = s->view.list;
 
     return !list || list->candidates == (list->self >= 0 && list->members[list->self].candidate);
 }
 
-bool cache_keeps(struct cache *s, uint64_t channel_hash, bool is_set, const struct addr *who)
+bool acts_as_owner(const struct cache *s)
 {
-    unsigned at[RANKS_MAX];
-    unsigned count = member_list_rank(s->member_list, channel_hash, is_set ? 2 : 1, at);
+    const struct member_list *list = s->view.list;
 
-    for (unsigned i = 0; i < count; i++) {
-        const struct listed_member *m = &s->member_list->members[at[i]];
-        if (who ? addr_equal(&m->addr, who) : m->self)
-            return true;
-    }
-    return count == 0 && !who;
+    return list && list->self >= 0 && list->members[list->self].candidate;
 }

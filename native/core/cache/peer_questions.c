@@ -10,11 +10,9 @@
 
 /* Answers. */
 
-static uint32_t left_ms(uint64_t until_ms, uint64_t now_ms)
+static uint64_t left_ms(uint64_t until_ms, uint64_t now_ms)
 {
-    if (until_ms == NEVER_MS)
-        return UINT32_MAX;
-    return until_ms > now_ms ? (uint32_t)min_u64(until_ms - now_ms, UINT32_MAX - 1) : 0;
+    return until_ms == NEVER_MS ? NEVER_MS : until_ms - min_u64(now_ms, until_ms);
 }
 
 static uint8_t kind_of(enum outcome outcome)
@@ -36,8 +34,8 @@ void answer_kind(uint64_t conn_id, uint64_t request_id, uint8_t kind, struct eff
 static void set_times(struct message *m, uint64_t stored_ms, uint64_t expires_ms,
                       uint64_t stale_until_ms, uint64_t now_ms)
 {
-    m->ttl_ms = left_ms(expires_ms, now_ms);
-    m->stale_ms = left_ms(stale_until_ms, max_u64(expires_ms, now_ms));
+    m->ttl_ms = message_split_ttl(left_ms(expires_ms, now_ms), &m->ttl_more_s);
+    m->stale_ms = (uint32_t)min_u64(left_ms(stale_until_ms, max_u64(expires_ms, now_ms)), UINT32_MAX);
     m->age_ms = (uint32_t)min_u64(now_ms - min_u64(stored_ms, now_ms), UINT32_MAX);
 }
 
@@ -47,6 +45,8 @@ void describe_hit(struct message *m, const struct store_hit *hit, uint64_t now_m
 
     m->value_type = hit->value_type;
     m->flags |= hit->is_set ? MESSAGE_SET : 0;
+    m->flags |= cache_forbids_copy(hit, now_ms) ? MESSAGE_NO_COPY : 0;
+    m->delete_id = hit->version;
     set_times(m, hit->stored_ms, hit->expires_ms, hit->stale_until_ms, now_ms);
     message_set_tags(m, &tags);
 }
@@ -69,7 +69,7 @@ void answer_remote(const struct answer *a, uint64_t conn_id, uint64_t request_id
         .value_type = a->value_type,
         .delete_id = a->delete_id,
         .flags = (uint8_t)((a->stale ? MESSAGE_STALE : 0) | (a->is_set ? MESSAGE_SET : 0) |
-                           (further ? MESSAGE_MORE : 0)),
+                           (a->updated ? MESSAGE_NO_COPY : 0) | (further ? MESSAGE_MORE : 0)),
     };
 
     if (a->outcome == OUTCOME_VALUE) {
@@ -131,6 +131,7 @@ static struct waiter *remote_new(struct cache *s, uint64_t conn_id, const struct
     w->chain_count = m->chain_count;
     memcpy(w->chain, m->chain, m->chain_count * sizeof w->chain[0]);
     w->mark_id = cache_last_mark(s);
+    w->after_flight = flights_last_id(s->flights);
     w->until_ms = now_ms + m->budget_ms * 4 / 5;    /* time is left to hear "busy" */
     w->conn_id = conn_id;
     w->request_id = m->request_id;
@@ -139,22 +140,16 @@ static struct waiter *remote_new(struct cache *s, uint64_t conn_id, const struct
     return w;
 }
 
-/* Nodes that discover, join, drain or observe answer hits only. */
-static bool acts_as_owner(const struct cache *s)
-{
-    const struct member_list *list = s->member_list;
-    return list && list->self >= 0 && list->members[list->self].candidate;
-}
-
 static bool answer_hit(struct cache *s, uint64_t conn_id, const struct message *m, bool stale_too,
                        uint64_t now_ms, struct effects *fx)
 {
     struct store_hit hit;
     struct answer a;
 
-    if (!store_get(s->store, m->key, now_ms, stale_too, &hit))
+    if (m->kind == MESSAGE_PEEK ? !store_get(s->store, m->key, now_ms, stale_too, &hit)
+                                : !cache_find(s, m->key, now_ms, stale_too, &hit))
         return false;
-    fill_hit(s, &hit, m->key, message_channel(m), now_ms, &a);
+    fill_hit(&hit, now_ms, &a);
     if (a.outcome != OUTCOME_VALUE)
         return false;
     answer_remote(&a, conn_id, m->request_id, now_ms, fx);
@@ -174,12 +169,13 @@ static void request_ask(struct cache *s, uint64_t conn_id, const struct message 
         answer_kind(conn_id, m->request_id, MESSAGE_RECURSIVE, fx);
         return;
     }
-    if (!acts_as_owner(s)) {
+    /* A node that owns nothing loads nothing, but it knows where to look for a value. */
+    if (!acts_as_owner(s) && (fresh || !s->view.list || s->view.list->phase == PHASE_DISCOVERING)) {
         s->stats.served_not_me++;
         answer_kind(conn_id, m->request_id, MESSAGE_NOT_ME, fx);
         return;
     }
-    if (!fresh && !wants_permit && loader_find(s, m->loader) &&
+    if (!fresh && !wants_permit && acts_as_owner(s) && loader_find(s, m->loader) &&
         answer_hit(s, conn_id, m, true, now_ms, fx)) {
         refresh_behind(s, m, now_ms, fx);
         return;
@@ -187,6 +183,10 @@ static void request_ask(struct cache *s, uint64_t conn_id, const struct message 
     struct flight *f = to_join(s, m, false);
     if (f && !fresh && answer_hit(s, conn_id, m, true, now_ms, fx))
         return;
+    /* If the flight has yet to find a value that exists, the caller gets one of its own. */
+    bool apart = f && (!acts_as_owner(s) || (m->flags & MESSAGE_NO_WAIT && !is_loading(f)));
+    if (apart)
+        f = NULL;
     if (f && (m->flags & MESSAGE_NO_WAIT || nobody_can_load(s, m, f))) {
         s->stats.served_misses++;
         answer_kind(conn_id, m->request_id, MESSAGE_MISS, fx);
@@ -216,6 +216,8 @@ static void request_ask(struct cache *s, uint64_t conn_id, const struct message 
         forget_remote(s, w);
         return;
     }
+    if (apart)
+        flight_detach(s->flights, f);
     /* It waits before the flight begins, because it may be the one that loads. */
     w->flight = f;
     list_add_tail(&f->waiters, &w->link);
@@ -233,14 +235,16 @@ static void request_peek(struct cache *s, uint64_t conn_id, const struct message
         return;
     struct flight *f = flights_find(s->flights, m->key, FLIGHT_OWNS);
     struct waiter *w = NULL;
-    if (f && (is_loading(f) || owns(s, f->channel_hash)))
+    if (f && !(m->flags & MESSAGE_NO_WAIT) && (is_loading(f) || owns(s, f->channel_hash)))
         w = remote_new(s, conn_id, m, now_ms);
     if (w) {
         w->loads = false;
         join(s, f, w, now_ms, fx);
         break_circle_of(s, f, w, now_ms, fx);
     } else {
-        answer_kind(conn_id, m->request_id, MESSAGE_MISS, fx);
+        struct message miss = {.kind = MESSAGE_MISS, .request_id = m->request_id,
+                               .delete_id = cache_last_delete(s, m->key, message_channel(m), now_ms)};
+        effects_answer(fx, conn_id, &miss, NULL);
     }
 }
 
@@ -285,12 +289,6 @@ bool cache_frame(struct cache *s, uint64_t conn_id, const struct message *m, str
         if (w && w->flight && is_holder(w))
             permit_frame(s, w, m, value, now_ms, fx);
         return true;
-    case MESSAGE_PUSH:
-        take_entry(s, conn_id, m, value, now_ms, fx);
-        return true;
-    case MESSAGE_MARKS:
-        tell_marks(s, conn_id, m, fx);
-        return true;
     case MESSAGE_PING:
         tell_waits(s, m->key, now_ms, &done);
         effects_answer(fx, conn_id, &done, NULL);
@@ -311,12 +309,8 @@ void cache_closed(struct cache *s, uint64_t conn_id, uint64_t now_ms, struct eff
 void cache_reply(struct cache *s, uint64_t call_id, const struct message *m, struct blob *value,
                  uint64_t now_ms, struct effects *fx)
 {
-    if (call_id == CALL_MARKS)
-        marks_told(s, m, value, now_ms);
-    else if ((call_id & CALL_OFFER) == CALL_OFFER)
-        offer_answered(s, call_id, m, now_ms, fx);
-    else if (call_id & CALL_PING)
+    if (call_id & CALL_PING)
         pinged(s, call_id & ~CALL_PING, m, now_ms, fx);
     else if (!(call_id & CALL_PUSH))
-        former_owner_answered(s, call_id, m, value, now_ms, fx);
+        peek_answered(s, call_id, m, value, now_ms, fx);
 }

@@ -9,7 +9,7 @@
  * may not be in the list yet, so try again later. */
 static void locate_holder(const struct cache *s, struct flight *f)
 {
-    const struct member_list *list = s->member_list;
+    const struct member_list *list = s->view.list;
 
     for (unsigned i = 0; addr_is_zero(&f->holder_addr) && list && i < list->count; i++) {
         if (list->members[i].node_id == f->holder->node_id)

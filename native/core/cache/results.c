@@ -39,44 +39,37 @@ void end_with(struct cache *s, struct flight *f, const struct answer *a, uint64_
     end_flight(s, f, fx);
 }
 
+void cache_retry_latecomers(struct cache *s, struct flight *f, bool loaders, uint64_t now_ms,
+                            struct effects *fx)
+{
+    struct answer again = {.outcome = OUTCOME_RETRY};
+
+    FOREACH_WAITER(f, w) {
+        if (f->id <= w->after_flight && (loaders || !w->loads))
+            complete(s, w, &again, now_ms, fx);
+    }
+}
+
 /* Storing. */
 
 /* Deletes may not reach a node that is joining. So it stores nothing, also no value for which it
- * asked then and which comes later. If the tombstones are full, it stores only what a function made
- * for this flight: a delete has detached the flight meanwhile, remembered or not. */
-static bool may_store(struct cache *s, const struct flight *f, uint64_t now_ms)
+ * asked then and which comes later. */
+static bool may_store(struct cache *s, const struct flight *f)
 {
-    bool made = f->state == FLIGHT_RUNNING || f->state == FLIGHT_PERMITTED;
-
-    if (!f->joining && !is_joining(s) && (made || !tombstones_full(s->deletes, now_ms)))
+    if (!f->joining && !is_joining(s))
         return true;
     s->stats.stored_refused++;
     return false;
 }
 
-/* A node that joined after the delete has not heard of it. But a load from before the delete may
- * still bring an older value, so this node must remember it too. */
-bool learn_delete(struct cache *s, struct span key, uint64_t channel_hash, uint64_t delete_id,
-                  uint64_t stored_ms, uint64_t now_ms)
-{
-    uint64_t known_id = delete_id_by(s, key, channel_hash, now_ms);
-    uint64_t until_ms = stored_ms + deletes_remembered_ms(s);
-
-    if (delete_id <= known_id || until_ms <= now_ms)
-        return delete_id >= known_id;
-    return tombstones_put(s->deletes, key, delete_id, now_ms, until_ms);
-}
-
 bool may_keep(struct cache *s, struct span key, uint64_t channel_hash)
 {
-    return key_has_copies(key) || cache_keeps(s, channel_hash, true, NULL);
+    return key_has_copies(key) || view_keeps(&s->view, channel_hash, true);
 }
 
 int put_entry(struct cache *s, struct store_item *item, uint64_t now_ms)
 {
-    item->is_copy = !cache_keeps(s, item->channel_hash, item->is_set, NULL);
-    if (item->tags.mark_id > cache_last_mark(s))
-        lacks_mark(s, item->tags.mark_id, now_ms);
+    item->is_copy = !view_keeps(&s->view, item->channel_hash, item->is_set);
     return store_put(s->store, item, now_ms);
 }
 
@@ -85,31 +78,15 @@ static uint64_t after(uint64_t since_ms, uint32_t ms)
     return ms == UINT32_MAX ? NEVER_MS : since_ms + ms;
 }
 
-struct store_item store_item_of(const struct loaded *item, struct span key, uint64_t channel_hash,
-                                uint64_t since_ms)
-{
-    uint64_t expires_ms = after(since_ms, item->ttl_ms);
-
-    return (struct store_item){
-        .key = key,
-        .channel_hash = channel_hash,
-        .blob = item->blob,
-        .value_type = item->value_type,
-        .is_set = item->is_set,
-        .stored_ms = since_ms - min_u64(item->age_ms, since_ms),
-        .expires_ms = expires_ms,
-        .stale_until_ms = expires_ms == NEVER_MS ? NEVER_MS : after(expires_ms, item->stale_ms),
-        .tags = item->tags,
-    };
-}
-
-/* Store one entry. Sets the answer's value, and its times on this node's clock. */
+/* Store one entry under the answer's version. Sets the answer's value, and its times on this
+ * node's clock. */
 static void keep(struct cache *s, const struct flight *f, const struct loaded *item,
                  struct span key, uint64_t since_ms, bool stored, uint64_t now_ms,
                  struct answer *a)
 {
     struct store_item put = store_item_of(item, key, f->channel_hash, since_ms);
     put.alone = span_equal(key, f->channel);
+    put.version = a->delete_id;
     put.tags.mark_id = max_u64(put.tags.mark_id, f->mark_id);
 
     a->blob = item->blob;
@@ -127,12 +104,37 @@ static void keep(struct cache *s, const struct flight *f, const struct loaded *i
         return;
     }
     /* If no frame can hold the value, the owner does not keep it: it could never answer with it. */
-    int rc = s->member_list && !travels(item->blob) ? ERR_TOO_BIG : put_entry(s, &put, now_ms);
+    int rc = s->view.list && !travels(item->blob) ? ERR_TOO_BIG : put_entry(s, &put, now_ms);
     if (rc == 0)
         s->stats.stored++;
     else
         store_delete(s->store, key);
     s->stats.too_big += rc == ERR_TOO_BIG;
+}
+
+void send_loaded(struct cache *s, struct span key, uint64_t channel_hash, uint64_t now_ms,
+                 struct effects *fx)
+{
+    struct message m = {.kind = MESSAGE_PUSH, .key = key, .channel_hash = channel_hash};
+    unsigned at[RANKS_MAX];
+    unsigned count = member_list_rank(s->view.list, channel_hash, s->config.backup ? 2 : 1, at);
+    struct store_hit hit;
+
+    if (cache_is_alone(s) || !store_peek(s->store, key, now_ms, &hit) || hit.gone || hit.stale)
+        return;
+    struct blob *value = hit.blob ? blob_ref(hit.blob) : blob_copy(hit.bytes);
+    m.flags = bundled_has(s->store, channel_hash, now_ms) ? MESSAGE_BUNDLED : 0;
+    describe_hit(&m, &hit, now_ms);
+    early_describe(s, &m);
+    for (unsigned i = 0; value && i < count; i++) {
+        const struct listed_member *to = &s->view.list->members[at[i]];
+        bool stood_in = i == 0 && view_is_calm(&s->view, channel_hash);
+        if (to->self || stood_in)       /* a backup sends nothing to the silent owner */
+            continue;
+        s->stats.pushes_sent++;
+        effects_call(fx, CALL_PUSH, &to->addr, to->node_id, s->config.timeout_ms, &m, value);
+    }
+    blob_unref(value);
 }
 
 /* A value. */
@@ -160,11 +162,10 @@ static void answer_all(struct cache *s, struct flight *f, const struct answer *a
 
 /* Is this the newest value so far? While a refresh still runs at the owner, the load before it brings
  * the newest one. So readers get new values even if refreshes overlap all the time. */
-static bool is_newest(struct cache *s, const struct flight *f, uint64_t now_ms)
+static bool is_newest(struct cache *s, const struct flight *f)
 {
     return f->attached || (f->superseded && f->role == FLIGHT_OWNS &&
-                           flights_find(s->flights, f->key, FLIGHT_OWNS) &&
-                           !tombstones_full(s->deletes, now_ms));
+                           flights_find(s->flights, f->key, FLIGHT_OWNS));
 }
 
 /* A value has come, from a loader or from another node. Store it unless its key was deleted
@@ -173,28 +174,35 @@ void finish_flight(struct cache *s, struct flight *f, const struct loaded *items
                    uint64_t delete_id, enum tier tier, uint64_t since_ms, uint64_t now_ms,
                    struct effects *fx)
 {
-    uint64_t stored_ms = since_ms - min_u64(items[0].age_ms, since_ms);
-    bool current = is_newest(s, f, now_ms) &&
-                   learn_delete(s, f->key, f->channel_hash, delete_id, stored_ms, now_ms);
+    bool current = is_newest(s, f) &&
+                   delete_id >= store_last_write(s->store, f->key, f->channel_hash, now_ms).version;
     struct tags tags = items[0].tags;
     tags.mark_id = max_u64(tags.mark_id, f->mark_id);
-    uint64_t mark_id = marks_later(store_marks(s->store), f->key, &tags);
-    /* Of a key that is updated atomically, only owner and backup keep a copy (node/updates.h). */
-    bool shared = !items[0].updated && (f->role == FLIGHT_OWNS || delete_id % 2 == 0);
-    bool stored = current && shared && !mark_id && may_store(s, f, now_ms);
+    uint64_t mark_id = marks_later(store_marks(s->store), f->key, &tags, delete_id);
+    /* A replica gets what was written from core/replication alone. */
+    bool shared = !items[0].updated &&
+                  !(items[0].is_set && view_keeps(&s->view, f->channel_hash, true));
+    bool stored = current && shared && !mark_id && may_store(s, f);
     struct answer a = {.outcome = OUTCOME_VALUE, .tier = tier, .delete_id = delete_id,
-                       .load_id = f->id, .stale = items[0].stale};
+                       .load_id = f->id, .stale = items[0].stale, .is_set = items[0].is_set,
+                       .updated = items[0].updated};
     struct answer other;
 
     assert(count > 0);
+    bool from_others = f->state == FLIGHT_ASKING || f->state == FLIGHT_PEEKING ||
+                       (f->role == FLIGHT_ASKS && f->wants == TIER_WANT_NONE && !f->fresh);
+    if (from_others && items[0].ttl_ms && (items[0].updated || !key_has_copies(f->key)))
+        cache_retry_latecomers(s, f, true, now_ms, fx);
     keep(s, f, &items[0], f->key, since_ms, stored, now_ms, &a);
     if (stored && tier == TIER_LOAD)
         put_behind(s, f, &items[0], f->key, now_ms, fx);
     for (unsigned i = 1; i < count; i++) {
-        bool with_it = stored &&
-                       cache_last_delete(s, items[i].key, f->channel, now_ms) == delete_id;
+        struct last_write last = store_last_write(s->store, items[i].key, f->channel_hash, now_ms);
+        bool with_it = stored && (last.version <= delete_id ||
+                                  last.at_ms + deletes_remembered_ms(s) <= now_ms);
+        other.delete_id = last.version;
         if (with_it && f->role == FLIGHT_OWNS)
-            with_it = bundled_add(s, f->channel_hash, store_item_of(&items[i], items[i].key,
+            with_it = bundled_add(s->store, f->channel_hash, store_item_of(&items[i], items[i].key,
                                   f->channel_hash, since_ms).stale_until_ms, now_ms);
         keep(s, f, &items[i], items[i].key, since_ms, with_it, now_ms, &other);
         if (with_it && tier == TIER_LOAD)
@@ -251,6 +259,7 @@ static void prolong(struct cache *s, const struct flight *f, const struct answer
         .value_type = stale->value_type,
         .alone = span_equal(f->key, f->channel),
         .is_set = stale->is_set,
+        .version = stale->delete_id,
         .stored_ms = stale->stored_ms,
         .expires_ms = min_u64(after(now_ms, negative_ttl_ms), stale->stale_until_ms),
         .stale_until_ms = stale->stale_until_ms,
@@ -271,7 +280,7 @@ bool fail_flight(struct cache *s, struct flight *f, struct blob *error,
     struct answer a = {.outcome = OUTCOME_FAILED, .tier = TIER_LOAD, .blob = error,
                        .value_type = VALUE_ERROR, .delete_id = f->delete_id, .load_id = f->id};
     struct answer spare = {.outcome = OUTCOME_NOMEM};
-    struct answer kept;
+    struct answer kept = {.delete_id = f->delete_id};
 
     s->stats.loads_failed++;
     f->failed = true;
@@ -281,12 +290,12 @@ bool fail_flight(struct cache *s, struct flight *f, struct blob *error,
                      hit.value_type != VALUE_ERROR;
     if (has_value && hit.stale) {
         s->stats.hits_stale++;
-        fill_hit(s, &hit, f->key, f->channel, now_ms, &spare);
+        fill_hit(&hit, now_ms, &spare);
         if (negative_ttl_ms && spare.blob)
             prolong(s, f, &spare, negative_ttl_ms, now_ms);
     } else if (first && pass_on(s, f, now_ms, fx)) {
         return true;
-    } else if (negative_ttl_ms && !has_value && f->attached && may_store(s, f, now_ms)) {
+    } else if (negative_ttl_ms && !has_value && f->attached && may_store(s, f)) {
         struct loaded item = {.blob = error, .value_type = VALUE_ERROR,
                               .ttl_ms = negative_ttl_ms};
         keep(s, f, &item, f->key, now_ms, true, now_ms, &kept);
@@ -342,6 +351,8 @@ void cache_answered_miss(struct cache *s, uint64_t load_id, uint64_t now_ms, str
 
     if (!f)
         return;
+    if (!key_has_copies(f->key))
+        cache_retry_latecomers(s, f, false, now_ms, fx);
     /* Somebody with a loader may have joined a question that had none. */
     FOREACH_WAITER(f, w)
         complete(s, w, w->loads ? &again : &miss, now_ms, fx);

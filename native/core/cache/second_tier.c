@@ -1,7 +1,8 @@
 /* When the second tier (Redis) is asked.
  *
- * An owner never waits for it: it loads, and writes the value there afterwards. The tier is asked
- * first if no owner decides who loads: by a caller that no other node could help and by a node
+ * An owner's load never waits for it: the value is written there afterwards. A lookup that can't
+ * load asks it on a miss, unless the key was deleted. The tier is asked before a load
+ * if no owner decides who loads: by a caller that no other node could help and by a node
  * that is alone (for the value, or the lease to load it), and by a backup in place of a silent
  * owner (for the value). See second_tier.h for the rest.
  */
@@ -26,6 +27,7 @@ void cache_set_tier(struct cache *s, bool there, uint64_t now_ms, struct effects
 }
 
 bool cache_has_tier(const struct cache *s) { return s->tier; }
+const bool *cache_tier_flag(const struct cache *s) { return &s->tier; }
 
 bool can_load(const struct cache *s, const struct flight *f)
 {
@@ -42,7 +44,11 @@ bool tier_first(struct cache *s, struct flight *f, enum tier_want want, uint64_t
     bool lease = want == TIER_WANT_LEASE && can_load(s, f);
     uint32_t wait_ms = lease ? load_timeout_of(s, f) : s->config.timeout_ms / VALUE_PART;
 
-    if (!s->tier || want == TIER_WANT_NONE || f->tiered || f->fresh || !f->attached)
+    if (!s->tier || want == TIER_WANT_NONE || f->tiered || f->fresh ||
+        (!f->attached && can_load(s, f)))
+        return false;
+    if (!lease && !cache_is_alone(s) &&
+        store_last_write(s->store, f->key, f->channel_hash, now_ms).buried)
         return false;
     list_remove(&f->queue);
     f->state = FLIGHT_TIER;
@@ -99,7 +105,9 @@ void put_behind(struct cache *s, const struct flight *f, const struct loaded *it
     tags.mark_id = max_u64(tags.mark_id, f->mark_id);
     loaded_describe(item, &put.message);
     message_set_tags(&put.message, &tags);
-    delete_ids_of(s, key, f->channel, now_ms, put.delete_ids);
+    struct last_write last = store_last_write(s->store, key, f->channel_hash, now_ms);
+    put.delete_ids[0] = last.of_key;
+    put.delete_ids[1] = last.of_channel;
     effects_add(fx, &put);
 }
 

@@ -4,7 +4,6 @@
 #include "core/base/errors.h"
 #include "core/base/limits.h"
 #include "core/base/memory.h"
-#include "core/node/key_state.h"
 #include "core/node/node_state.h"
 
 #define ROUND_MS 1000u          /* from one round to the next, */
@@ -244,7 +243,7 @@ uint64_t node_counter_total(struct node *n, const struct counter_name *name, uin
 
 static void answer_waiter(struct waiter *w, uint64_t total, bool added, struct effects *fx)
 {
-    struct blob *result = receipt_write(&(struct receipt){.said = added ? UPDATE_YES : UPDATE_NO,
+    struct blob *result = report_encode(&(struct report){.said = added ? WRITE_YES : WRITE_NO,
                                                           .sum = (int64_t)total});
 
     effects_complete(fx, w, result ? OUTCOME_VALUE : OUTCOME_NOMEM, result);

@@ -17,8 +17,31 @@ static bool discover(struct node *n, const struct node_config *config, uint64_t 
         return false;
     effects_init(&none);
     cache_set_members(n->cache, list, now_ms, &none);
+    replication_members(n->replication, now_ms);
     effects_deinit(&none);
     return true;
+}
+
+static struct replication *make_replication(struct node *n, const struct node_config *config,
+                                            uint64_t now_ms)
+{
+    struct replication_config c = {
+        .store = cache_store(n->cache),
+        .view = cache_view(n->cache),
+        .flights = cache_flight_table(n->cache),
+        .due_ms = &n->due_ms,
+        .has_tier = cache_tier_flag(n->cache),
+        .hash_key = config->cache.hash_key,
+        .seed = prng_next(&n->prng),
+        .wall_ms = config->wall_ms,
+        .timeout_ms = config->cache.timeout_ms,
+        .patience_ms = config->cache.load_timeout_ms,
+        .horizon_ms = config->horizon_ms ? config->horizon_ms : HORIZON_MS,
+        .backs_up_loads = config->cache.backup,
+        .broken_rules = config->broken_rules,
+    };
+
+    return replication_new(&c, now_ms);
 }
 
 int node_new(struct node **out, const struct node_config *config, uint64_t now_ms)
@@ -27,23 +50,21 @@ int node_new(struct node **out, const struct node_config *config, uint64_t now_m
 
     if (!n)
         return ERR_NOMEM;
-    map_init(&n->changes);
     list_init(&n->stats_rounds);
     prng_seed(&n->prng, config->seed);
     n->due_ms = NEVER_MS;
     n->timeout_ms = config->cache.timeout_ms;
-    updates_init(&n->updates, config, prng_next(&n->prng));
+    n->ignores_zones = config->broken_rules & RULE_ZONES;
     uint64_t node_id = config->node_id;
     while (node_id == 0)
         node_id = prng_next(&n->prng);
     n->counters = counter_exchange_new(node_id, config->cache.hash_key);
     if (!n->counters)
         goto failed;
-    n->wall_ahead_ms = config->wall_ms - now_ms;
     struct cache_config cache = config->cache;
     cache.due_ms = &n->due_ms;
     n->cache = cache_new(&cache);
-    if (!n->cache)
+    if (!n->cache || !(n->replication = make_replication(n, config, now_ms)))
         goto failed;
     if (config->peers && !discover(n, config, now_ms))
         goto failed;
@@ -58,8 +79,7 @@ void node_free(struct node *n)
 {
     if (!n)
         return;
-    changes_free(n);
-    updates_free(n);
+    replication_free(n->replication);
     counter_exchange_free(n->counters);
     cache_free(n->cache);
     swim_free(n->swim);
@@ -68,6 +88,7 @@ void node_free(struct node *n)
 
 struct swim *node_swim(struct node *n) { return n->swim; }
 struct cache *node_cache(struct node *n) { return n->cache; }
+struct replication *node_replication(struct node *n) { return n->replication; }
 
 int node_join(struct node *n, const struct swim_config *config, uint64_t now_ms)
 {
@@ -129,6 +150,7 @@ struct member_list *node_member_list(struct node *n)
             add_member(n, list, m);
     }
     member_list_finish(list);
+    list->has_zones &= !n->ignores_zones;
     return list;
 }
 
@@ -146,8 +168,7 @@ void node_set_members(struct node *n, struct member_list *list, uint64_t now_ms,
                       struct effects *fx)
 {
     cache_set_members(n->cache, list, now_ms, fx);
-    change_members(n, fx);
-    updates_members(n, now_ms);
+    replication_members(n->replication, now_ms);
     counter_exchange_members(n, now_ms);
 }
 
@@ -247,35 +268,27 @@ static void stats_heard(struct node *n, uint64_t call_id, const struct message *
 void node_frame(struct node *n, uint64_t conn_id, const struct message *m, struct blob *value,
                 uint64_t now_ms, struct effects *fx)
 {
-    if (cache_frame(n->cache, conn_id, m, value, now_ms, fx) ||
-        update_frame(n, conn_id, m, value, now_ms, fx))
-        return;
-    if (m->kind == MESSAGE_DELETE)
-        change_request(n, conn_id, m, value, now_ms, fx);
-    else if (m->kind == MESSAGE_DROP)
-        change_drop(n, conn_id, m, value, now_ms, fx);
-    else
+    if (!cache_frame(n->cache, conn_id, m, value, now_ms, fx) &&
+        !replication_frame(n->replication, conn_id, m, value, now_ms, fx))
         effects_answer(fx, conn_id, &(struct message){.kind = MESSAGE_UNSUPPORTED,
                                                       .request_id = m->request_id}, NULL);
+    else if (m->kind == MESSAGE_PUSH)
+        cache_pushed(n->cache, m, now_ms);
 }
 
-/* Sets and deletes, updates that run here, and those that this node has asked for share one count of
- * numbers. */
-static void reply_to_change(struct node *n, uint64_t call_id, const struct message *m,
-                            struct blob *value, uint64_t now_ms, struct effects *fx)
+void node_change_leave(struct node *n, struct waiter *w)
 {
-    uint64_t number = (call_id & ~CALL_KIND_MASK) >> 24;
-
-    if (!change_reply(n, number, call_id & 0xffffff, m, value, now_ms, fx) &&
-        !update_reply(n, number, m, value, now_ms, fx))
-        update_call_reply(n, number, m, value, now_ms, fx);
+    replication_leave(n->replication, w);
+    counter_exchange_leave(n, w);
+    list_remove(&w->link);
+    answer_deinit(&w->answer);      /* it may have been completed a moment ago */
 }
 
 void node_reply(struct node *n, uint64_t call_id, const struct message *m, struct blob *value,
                 uint64_t now_ms, struct effects *fx)
 {
-    if ((call_id & CALL_KIND_MASK) == CALL_CHANGE)
-        reply_to_change(n, call_id, m, value, now_ms, fx);
+    if ((call_id & CALL_KIND_MASK) == CALL_REPLICATION)
+        replication_reply(n->replication, call_id, m, value, now_ms, fx);
     else if ((call_id & CALL_KIND_MASK) == CALL_STATS)
         stats_heard(n, call_id, m, value);
     else
@@ -284,7 +297,6 @@ void node_reply(struct node *n, uint64_t call_id, const struct message *m, struc
 
 void node_closed(struct node *n, uint64_t conn_id, uint64_t now_ms, struct effects *fx)
 {
-    change_conn_closed(n, conn_id);
     cache_closed(n->cache, conn_id, now_ms, fx);
 }
 
@@ -292,7 +304,7 @@ void node_tick(struct node *n, uint64_t now_ms, uint64_t wall_ms, struct effects
 {
     n->due_ms = NEVER_MS;
     cache_tick(n->cache, now_ms, fx);
-    updates_tick(n, now_ms, fx);
+    replication_tick(n->replication, now_ms, wall_ms, fx);
     counter_exchange_tick(n, now_ms, wall_ms, fx);
 }
 

@@ -1,11 +1,11 @@
-/* A whole node without its sockets: membership, cache and counters together.
+/* A whole node without its sockets: membership, cache, replication and counters together.
  *
  * Functions marked *loop* belong to the loop thread and take no lock: they use membership. Call all
  * others under the node's lock. The simulator calls both from one thread.
  *
  *   loop:  swim_tick, swim_receive ... -> struct swim_out; if the members changed,
  *          node_member_list() -> under the lock node_set_members()
- *   lock:  node_frame, node_reply, node_closed, node_change, node_tick ... -> struct effects
+ *   lock:  node_frame, node_reply, node_closed, node_tick ... -> struct effects
  */
 #ifndef PEERAGE_NODE_NODE_H
 #define PEERAGE_NODE_NODE_H
@@ -14,6 +14,7 @@
 #include "core/cache/effects.h"
 #include "core/membership/swim.h"
 #include "core/ownership/owners.h"
+#include "core/replication/replication.h"
 
 struct node_config {
     struct swim_config swim;
@@ -21,7 +22,9 @@ struct node_config {
     bool peers;                     /* false: the layer is off, there is no membership */
     uint64_t seed;                  /* for call, load and delete ids */
     uint64_t node_id;               /* swim's; 0: make one from `seed`, without membership */
-    uint64_t wall_ms;               /* the wall clock now, for delete ids */
+    uint64_t wall_ms;               /* the wall clock now, for versions */
+    uint32_t horizon_ms;            /* 0: HORIZON_MS */
+    unsigned broken_rules;          /* enum replication_rule, for the simulator */
 };
 
 struct node;
@@ -32,6 +35,7 @@ void node_free(struct node *);
 
 struct swim *node_swim(struct node *);      /* loop; NULL: no membership */
 struct cache *node_cache(struct node *);
+struct replication *node_replication(struct node *);
 
 /* Loop. */
 
@@ -73,24 +77,8 @@ void node_reply(struct node *, uint64_t call_id, const struct message *, struct 
                 uint64_t now_ms, struct effects *);
 void node_closed(struct node *, uint64_t conn_id, uint64_t now_ms, struct effects *);
 
-/* Set, or delete (item NULL). `waiter` (the caller's memory; set its client first)
- * completes through effects.completed with OUTCOME_VALUE and a blob for node_report_read. It may
- * leave by node_change_leave, and so may one of node_counter_take. */
-void node_change(struct node *, const struct message *name, bool by_channel,
-                 const struct loaded *item, struct waiter *, uint64_t now_ms, struct effects *);
+/* A waiter of replication_write or node_counter_take gives up. */
 void node_change_leave(struct node *, struct waiter *);
-/* A set or delete whose sender gave up before this node read it. Others have run it by now, and
- * perhaps newer ones. So this node does not run it and keeps no value, but drops its own
- * entries. */
-void node_late_change(struct node *, const struct message *, uint64_t now_ms);
-
-/* The first 256 members that acknowledged a change, and the first 256 that could not be reached. */
-struct node_report {
-    bool existed;               /* there was a value before */
-    unsigned acknowledged_count, unreached_count;
-    struct addr acknowledged[256], unreached[256];
-};
-bool node_report_read(struct span, struct node_report *out);    /* false: malformed */
 
 /* Statistics. Workers share a web port, so a scrape or a look at the dashboard meets any of them.
  * That worker asks the others and answers for all. A round belongs to the thread that waits for

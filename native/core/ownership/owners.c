@@ -130,6 +130,11 @@ static bool has_worker(const struct member_list *list)
     return false;
 }
 
+bool member_shares_zone(const struct listed_member *a, const struct listed_member *b)
+{
+    return a->zone == b->zone && (a->zone || addr_same_host(&a->addr, &b->addr));
+}
+
 void member_list_finish(struct member_list *list)
 {
     list->legacy = has_legacy_member(list);
@@ -143,6 +148,10 @@ void member_list_finish(struct member_list *list)
         if (m->candidate) {
             list->hashes[list->candidates] = m->hash;
             list->places[list->candidates++] = (uint16_t)i;
+            list->has_zones |= !list->legacy &&
+                               !member_shares_zone(m, &list->members[list->places[0]]);
+            uint64_t mixed = (m->node_id ^ m->zone ^ (uint64_t)list->legacy << 32) * m->hash;
+            list->placement += mixed ^ mixed >> 32;
         }
         if (m->self)
             list->self = (int)i;
@@ -166,7 +175,7 @@ const struct listed_member *member_list_coordinator(const struct member_list *li
 
 bool member_list_follow(struct member_list *list, const struct member_list *before)
 {
-    unsigned kept = 0, from = 0;
+    unsigned from = 0;
 
     list->had_peers = before->count > 1 || before->had_peers;
     for (unsigned i = 0; i < list->count; i++) {
@@ -177,9 +186,9 @@ bool member_list_follow(struct member_list *list, const struct member_list *befo
         if (from == before->count || was->node_id != m->node_id)
             continue;
         m->health = was->health;
-        kept += m->candidate && was->candidate;
+        m->standing = was->standing;
     }
-    return kept == before->candidates && kept == list->candidates;
+    return list->placement == before->placement;
 }
 
 static struct remembered_rank *find_rank(struct remembered_rank set[WAYS], uint64_t channel_hash)
@@ -189,6 +198,24 @@ static struct remembered_rank *find_rank(struct remembered_rank set[WAYS], uint6
             return &set[i];
     }
     return NULL;
+}
+
+/* Make the best candidate outside the owner's zone the second. */
+static void place_backup(const struct member_list *list, struct remembered_rank *r)
+{
+    const struct listed_member *owner = &list->members[r->at[0]];
+    uint64_t best = 0;
+
+    if (!member_shares_zone(owner, &list->members[r->at[1]]))
+        return;
+    r->at[2] = r->at[1];
+    for (unsigned i = list->candidates; i-- > 0;) {
+        uint64_t score = rendezvous_score(r->channel_hash, list->hashes[i]);
+        if (score >= best && !member_shares_zone(owner, &list->members[list->places[i]])) {
+            best = score;
+            r->at[1] = list->places[i];
+        }
+    }
 }
 
 unsigned member_list_rank(const struct member_list *list, uint64_t channel_hash, unsigned want,
@@ -206,6 +233,8 @@ unsigned member_list_rank(const struct member_list *list, uint64_t channel_hash,
                                              RANKS_MAX, out);
         for (unsigned i = 0; i < r->found; i++)
             r->at[i] = list->places[out[i]];
+        if (list->has_zones)
+            place_backup(list, r);
     }
     unsigned found = want < r->found ? want : r->found;
     for (unsigned i = 0; i < found; i++)
@@ -218,6 +247,17 @@ const struct listed_member *member_list_owner(const struct member_list *list, ui
     unsigned at[RANKS_MAX];
 
     return member_list_rank(list, channel_hash, 1, at) ? &list->members[at[0]] : NULL;
+}
+
+bool member_list_is_replica(const struct member_list *list, uint64_t channel_hash, uint64_t node_id)
+{
+    unsigned at[RANKS_MAX], count = member_list_rank(list, channel_hash, 2, at);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (list->members[at[i]].node_id == node_id)
+            return true;
+    }
+    return false;
 }
 
 int member_list_find(const struct member_list *list, const struct addr *addr)

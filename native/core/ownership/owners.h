@@ -1,11 +1,13 @@
 /* The owner of a channel, by rendezvous hashing (Thaler and Ravishankar, IEEE/ACM ToN 1998).
  *
- * Every member has a score for every channel. The highest score owns the channel, and the next is
- * its backup. docs/PROTOCOL.md has the formula, which never changes.
+ * Every member has a score for every channel. The highest score owns the channel, and the highest
+ * in another zone is its backup. A zone is PEER_ZONE, or else a host. With one zone, or while a member
+ * speaks protocol 1, the backup is the next. docs/PROTOCOL.md has the formula,
+ * which never changes.
  *
  * A member list holds the live members of the fleet at one moment, and which of them may own
  * channels (the candidates). A node makes a new list whenever membership reports a change.
- * Afterwards only the members' health changes in it.
+ * Afterwards only the members' health and standing change in it.
  */
 #ifndef PEERAGE_OWNERSHIP_OWNERS_H
 #define PEERAGE_OWNERSHIP_OWNERS_H
@@ -58,6 +60,12 @@ struct listed_member {
         uint64_t probe_until_ms;    /* one question tries it; the others keep away until then */
         uint64_t busy_until_ms;     /* it had no loader free */
     } health;
+    struct standing {           /* as replication found it (view.h) */
+        bool holds;             /* it may hold entries as a replica, or as a former one */
+        bool met;               /* its entries are not from beyond the horizon */
+        bool done;              /* it has handed this node everything, for the same placement */
+        bool unreachable;       /* a request failed, and it has not been heard since */
+    } standing;
 };
 
 struct member_list {
@@ -70,6 +78,9 @@ struct member_list {
     int first_candidate;        /* the candidate with the lowest address, -1: none. It tells new
                                    members all counts (counter_exchange.c) */
     unsigned candidates;
+    uint64_t ended_ms;          /* when another placement followed (view.h) */
+    bool has_zones;             /* backups go to another zone */
+    uint64_t placement;         /* a digest: equal if all keys have the same replicas */
     uint64_t *hashes;           /* the candidates', in the order of the members */
     uint16_t *places;           /* and their indices in `members` */
     struct remembered_rank *remembered;     /* of the channels that were asked for (owners.c) */
@@ -88,7 +99,7 @@ void member_list_finish(struct member_list *);
  * NULL: there is none, or no list. */
 const struct listed_member *member_list_coordinator(const struct member_list *);
 
-/* Copy the health of the members from the list before. True: the candidates are the same. */
+/* Copy health and standing of the members from the list before. True: the placement is the same. */
 bool member_list_follow(struct member_list *, const struct member_list *before);
 
 /* A NULL list has no members. */
@@ -99,6 +110,9 @@ unsigned member_list_rank(const struct member_list *, uint64_t channel_hash, uns
                           unsigned out[RANKS_MAX]);
 /* The first of them, NULL: none. */
 const struct listed_member *member_list_owner(const struct member_list *, uint64_t channel_hash);
+
+bool member_list_is_replica(const struct member_list *, uint64_t channel_hash, uint64_t node_id);
+bool member_shares_zone(const struct listed_member *, const struct listed_member *);
 
 /* Index of the member with this address, -1: none. */
 int member_list_find(const struct member_list *, const struct addr *);

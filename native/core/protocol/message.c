@@ -4,6 +4,7 @@
 #include "core/base/errors.h"
 
 #define FIXED_BYTES 44u         /* up to the channel's hash */
+#define TAIL_BYTES 20u          /* version 2, left out if it is all zero */
 
 int message_encode(const struct message *m, struct writer *w)
 {
@@ -39,6 +40,11 @@ int message_encode(const struct message *m, struct writer *w)
     put_span(w, m->key);
     put_span(w, m->channel);
     put_span(w, m->loader);
+    if (m->clock || m->placement || m->ttl_more_s) {
+        put_u64(w, m->clock);
+        put_u64(w, m->placement);
+        put_u32(w, m->ttl_more_s);
+    }
     return w->failed ? ERR_TOO_BIG : 0;
 }
 
@@ -74,5 +80,12 @@ bool message_decode(struct span fields, bool newer, struct message *out)
     out->key = take_span(&r, key_bytes);
     out->channel = take_span(&r, channel_bytes);
     out->loader = take_span(&r, loader_bytes);
+    out->clock = out->placement = out->ttl_more_s = 0;
+    if (reader_left(&r) >= TAIL_BYTES) {
+        out->clock = take_u64(&r);
+        out->placement = take_u64(&r);
+        out->ttl_more_s = take_u32(&r);
+        r.failed |= !newer && !out->clock && !out->placement && !out->ttl_more_s;
+    }
     return newer ? !r.failed : take_done(&r);
 }

@@ -55,7 +55,16 @@
     X(BATCH, 39)        /* both ways on a link: the value has records (bus/record.h) */ \
     X(WAKE, 40)         /* open a link to me; answered by DONE */                    \
     X(RELAY, 41)        /* client: this connection is a relay between two applications from now on; \
-                           then both ways: the value is a message of theirs */
+                           then both ways: the value is a message of theirs */                  \
+    /* Version 2 (core/replication). Between its nodes these replace DELETE, DROP, UPDATE, TAKE, \
+       COPY and MARKS. */                                                            \
+    X(WRITE, 42)        /* caller to owner: writes of one verb; answered by WRITTEN */ \
+    X(WRITTEN, 43)      /* answer: the value is the result */                        \
+    X(REPLICATE, 44)    /* owner to backup and others: what it wrote; answered by DONE */ \
+    X(COLLECT, 45)      /* owner to sources: what do you have? answered by COLLECT */ \
+    X(HANDOFF, 46)      /* a page of entries for their replica; answered by DONE */  \
+    X(SYNC, 47)         /* the state of a node's handoff, both ways */               \
+    X(LATE, 48)         /* answer: the request's time was over, so nothing was done */
 
 enum message_kind {
 #define X(name, number) MESSAGE_##name = number,
@@ -67,6 +76,10 @@ enum message_kind {
 enum message_flags {
     MESSAGE_MORE = 1,           /* another frame with the same request id follows */
     MESSAGE_LOADS = 2,          /* ASK: the caller has a loader, a permit is welcome */
+    MESSAGE_NO_COPY = 2,        /* VALUE: it is being updated atomically, so keep no copy */
+    MESSAGE_MISSES = 2,         /* FETCH: also say which keys are surely missing */
+    MESSAGE_ATOMIC = 2,         /* COLLECT, REPLICATE: for an atomic write */
+    MESSAGE_STAND_IN = 4,       /* WRITE, REPLICATE, HANDOFF: you stand in for a silent replica */
     MESSAGE_OWNER_SILENT = 4,   /* ASK: a higher rank did not answer */
     MESSAGE_BY_CHANNEL = 8,     /* DELETE, DROP: all keys of the channel */
     MESSAGE_WANTS_PERMIT = 8,   /* ASK: you were busy, so let the caller run its function */
@@ -101,7 +114,7 @@ struct message {
                                    0: answer with it, store nothing; UINT32_MAX: for ever */
     uint32_t stale_ms;          /* further time in which it may be served stale */
     uint32_t age_ms;            /* value: since its owner stored it */
-    uint64_t delete_id;         /* sender's id for the key, 0 for none; of a DROP, its own */
+    uint64_t delete_id;         /* the version of the value, or of the key's last write; 0: none */
     uint64_t channel_hash;      /* PUSH: the channel's, whose text is not kept with its entries */
     uint64_t chain[CHAIN_MAX];  /* question: hashes of the keys whose loads ask it. With a value:
                                    message_tags */
@@ -111,12 +124,30 @@ struct message {
     struct span channel;        /* empty: equals the key */
     struct span loader;         /* registered loader's name, empty: a closure, or none. PUSH: it
                                    loads the entry again before its end (cache/early_refresh.c) */
+    uint64_t clock;             /* replication: the sender's (replication/clock.c) */
+    uint64_t placement;         /* replication: member_list.placement of the sender */
+    uint32_t ttl_more_s;        /* added to ttl_ms, which ends at 49 days */
     uint32_t value_bytes;       /* of the value in the clear */
 };
 
 static inline struct span message_channel(const struct message *m)
 {
     return m->channel.bytes ? m->channel : m->key;
+}
+
+/* Must a reader keep no copy of this value? Protocol 1 says so by an odd version. */
+static inline bool message_forbids_copy(const struct message *m)
+{
+    return m->flags & MESSAGE_NO_COPY || m->delete_id % 2;
+}
+
+/* A ttl of any length as ttl_ms, which is returned, and ttl_more_s. NEVER_MS: for ever. */
+static inline uint32_t message_split_ttl(uint64_t ttl_ms, uint32_t *more_s)
+{
+    uint64_t more = ttl_ms < UINT32_MAX ? 0 : (ttl_ms - UINT32_MAX) / 1000 + 1;
+
+    *more_s = more > UINT32_MAX ? 0 : (uint32_t)more;
+    return more > UINT32_MAX ? UINT32_MAX : (uint32_t)(ttl_ms - more * 1000);
 }
 
 #define TAGS_MAX (CHAIN_MAX - 1)
@@ -176,7 +207,7 @@ int message_encode(const struct message *, struct writer *w);
  * or count out of range, bytes left over). */
 bool message_decode(struct span fields, bool newer, struct message *out);
 
-/* A delete or set: to be run by the owner, or told to a member. */
+/* A delete or set of protocol 1: to be run by the owner, or told to a member. */
 static inline bool message_is_change(const struct message *m)
 {
     return m->kind == MESSAGE_DELETE || m->kind == MESSAGE_DROP;

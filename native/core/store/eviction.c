@@ -17,9 +17,10 @@
  * they go first until they have only COPIES_PERCENT of it. SIEVE chooses among them, and the chosen
  * one goes only for a copy that was asked for more often.
  *
- * Values that were set, such as sessions, can't be loaded again. So they have a window and a main
- * queue of their own, and half of the memory: until they have more than that, entries that a
- * function can load again go first.
+ * Values that were set, such as sessions, can't be loaded again. So they have a queue of their own,
+ * and half of the memory: until they have more than that, entries that a function can load again go
+ * first. Among them the least recently used goes, because a new session has had no time to be asked for
+ * often.
  */
 #include "core/store/store_state.h"
 
@@ -165,10 +166,8 @@ void store_leave(struct store *s, struct entry *e)
 
 static void promote(struct store *s, struct entry *e)
 {
-    enum queue_name main = main_of(e->queue);
-
     store_leave(s, e);
-    store_enter(s, e, main, &s->queues[main].entries);
+    store_enter(s, e, MAIN, &s->queues[MAIN].entries);
     e->visited = 0;
     change(s);
 }
@@ -176,12 +175,6 @@ static void promote(struct store *s, struct entry *e)
 static uint64_t part(const struct store *s, unsigned percent)
 {
     return s->bytes_max / 100 * percent;
-}
-
-/* Of a window and its main queue. */
-static uint64_t owned_bytes(const struct store *s, enum queue_name window)
-{
-    return s->queues[window].bytes + s->queues[main_of(window)].bytes;
 }
 
 /* The oldest of a queue but `keep`, or NULL. */
@@ -218,17 +211,17 @@ static unsigned asked(const struct store *s, const struct entry *e)
     return sketch_estimate(&s->sketch, e->hash);
 }
 
-/* An entry of this window or its main queue, or NULL. *winner: the entry of the window that has
+/* An entry of the window or the main queue, or NULL. *winner: the entry of the window that has
  * earned the victim's place in main. */
-static struct entry *owned_to_evict(struct store *s, enum queue_name name, const struct entry *keep,
-                                    uint64_t incoming, uint64_t now_ms, struct entry **winner)
+static struct entry *loaded_to_evict(struct store *s, const struct entry *keep, uint64_t incoming,
+                                     uint64_t now_ms, struct entry **winner)
 {
-    struct eviction_queue *window = &s->queues[name];
+    struct eviction_queue *window = &s->queues[WINDOW];
     struct entry *newcomer = oldest(window, keep);
 
     if (newcomer && is_gone(newcomer, now_ms))
         return newcomer;
-    struct entry *settled = by_hand(s, &s->queues[main_of(name)], keep, now_ms);
+    struct entry *settled = by_hand(s, &s->queues[MAIN], keep, now_ms);
     if (!newcomer || !settled)
         return newcomer ? newcomer : settled;
     /* The last eighth of the window is for the tables to grow. Else main would lose an entry each
@@ -260,16 +253,17 @@ bool store_evict(struct store *s, const struct entry *keep, enum queue_name to, 
                  uint64_t now_ms)
 {
     uint64_t copies_bytes = s->queues[COPIES].bytes + (to == COPIES ? incoming : 0);
-    bool many_sets = owned_bytes(s, SET_WINDOW) > part(s, SET_PERCENT);
-    enum queue_name windows[] = {many_sets ? SET_WINDOW : WINDOW, many_sets ? WINDOW : SET_WINDOW};
     struct entry *victim = NULL, *winner = NULL;
 
     sketch_fit(&s->sketch, s->keys.items, 0);   /* smaller, if few are left */
     if (copies_bytes > part(s, COPIES_PERCENT))
         victim = by_hand(s, &s->queues[COPIES], keep, now_ms);
-    for (unsigned i = 0; i < ARRAY_COUNT(windows) && !victim; i++)
-        victim = owned_to_evict(s, windows[i], keep, to == windows[i] ? incoming : 0, now_ms,
-                                &winner);
+    if (!victim && s->queues[SETS].bytes > part(s, SET_PERCENT))
+        victim = oldest(&s->queues[SETS], keep);
+    if (!victim)
+        victim = loaded_to_evict(s, keep, to == WINDOW ? incoming : 0, now_ms, &winner);
+    if (!victim)
+        victim = oldest(&s->queues[SETS], keep);
     if (!victim)
         victim = by_hand(s, &s->queues[COPIES], keep, now_ms);
     if (!victim)
@@ -280,7 +274,8 @@ bool store_evict(struct store *s, const struct entry *keep, enum queue_name to, 
         s->evicted_copies++;
     else
         s->evicted++;
-    store_remove(s, victim);
+    s->evicted_sets += victim->queue == SETS && !is_gone(victim, now_ms);
+    store_retire(s, victim, now_ms);
     if (winner)
         promote(s, winner);
     return true;
@@ -299,23 +294,17 @@ void store_fit_sketch(struct store *s)
 }
 
 /* While main has less than its share, entries move there from a full window without competing. */
-static void settle(struct store *s, enum queue_name name, enum queue_name other)
+void store_settle(struct store *s)
 {
-    const struct eviction_queue *window = &s->queues[name], *main = &s->queues[main_of(name)];
+    const struct eviction_queue *window = &s->queues[WINDOW], *main = &s->queues[MAIN];
     uint64_t beside = part(s, WINDOW_PERCENT) + bytes_in_use(s) - s->entry_bytes +
                       min_u64(s->queues[COPIES].bytes, part(s, COPIES_PERCENT)) +
-                      min_u64(owned_bytes(s, other), part(s, SET_PERCENT));
+                      min_u64(s->queues[SETS].bytes, part(s, SET_PERCENT));
 
     for (unsigned n = 0; n < SETTLE_STEPS_MAX && window->bytes > part(s, WINDOW_PERCENT); n++) {
-        struct entry *e = oldest(&s->queues[name], NULL);
+        struct entry *e = oldest(&s->queues[WINDOW], NULL);
         if (main->bytes + entry_bytes(e) + beside > s->bytes_max)
             return;
         promote(s, e);
     }
-}
-
-void store_settle(struct store *s)
-{
-    settle(s, WINDOW, SET_WINDOW);
-    settle(s, SET_WINDOW, WINDOW);
 }

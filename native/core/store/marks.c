@@ -4,54 +4,93 @@
 #include "core/base/limits.h"
 #include "core/base/memory.h"
 
-struct mark {
+struct kept_mark {
     struct map_link link;
-    uint64_t id;
+    uint64_t id, cache;
 };
+
+#define kept_at(l) MAP_ELEMENT(l, struct kept_mark, link)
+
+/* A tag that every tagged entry of the cache has. */
+static uint64_t any_tag_of(uint64_t cache) { return ~cache; }
+
+static uint64_t digest_of(const struct kept_mark *k) { return (k->link.hash | 1) * k->id; }
 
 void marks_init(struct marks *m)
 {
-    memset(m, 0, sizeof *m);
+    *m = (struct marks){.tags_max = MARKS_MAX};
     map_init(&m->tags);
+    map_init(&m->others);
+}
+
+static void forget(struct marks *m, struct kept_mark *k)
+{
+    m->digest -= digest_of(k);
+    map_remove(k->cache ? &m->tags : &m->others, &k->link);
+    mem_free(k);
+}
+
+void marks_forget_before(struct marks *m, uint64_t id)
+{
+    struct map *both[] = {&m->tags, &m->others};
+
+    for (unsigned i = 0; i < 2; i++) {
+        LIST_FOREACH_SAFE(&both[i]->all, l) {
+            if (kept_at(l)->id <= id)
+                forget(m, kept_at(l));
+        }
+    }
 }
 
 void marks_deinit(struct marks *m)
 {
-    while (m->tags.count) {
-        struct mark *k = MAP_ELEMENT(m->tags.all.next, struct mark, link);
-        map_remove(&m->tags, &k->link);
-        mem_free(k);
-    }
+    marks_forget_before(m, UINT64_MAX);
     map_deinit(&m->tags);
+    map_deinit(&m->others);
 }
 
-static struct mark *find(const struct marks *m, uint64_t tag)
+static struct kept_mark *find(const struct marks *m, uint64_t tag)
 {
     struct map_link *l = map_find(&m->tags, tag);
 
-    return l ? CONTAINER_OF(l, struct mark, link) : NULL;
+    l = l ? l : map_find(&m->others, tag);
+    return l ? kept_at(&l->of) : NULL;
 }
 
-void marks_add(struct marks *m, uint64_t tag, uint64_t id)
+static void widen_oldest(struct marks *m, struct map *from)
 {
-    struct mark *k = find(m, tag);
+    struct kept_mark *k = kept_at(from->all.next);
+    struct mark wider = {.tag = k->cache ? any_tag_of(k->cache) : 0, .id = k->id};
 
-    m->last_id = max_u64(m->last_id, id);
-    if (id <= (k ? k->id : m->all_id))
+    forget(m, k);
+    marks_add(m, wider);
+}
+
+void marks_add(struct marks *m, struct mark mark)
+{
+    struct kept_mark *k = find(m, mark.tag);
+
+    m->last_id = max_u64(m->last_id, mark.id);
+    if (mark.id <= (k ? k->id : m->all_id) && !(k && mark.cache && !k->cache))
         return;
     m->changes++;
-    if (!k && tag && m->tags.count >= MARKS_MAX) {
-        k = MAP_ELEMENT(m->tags.all.next, struct mark, link);
-        m->all_id = max_u64(m->all_id, k->id);
+    if (k) {
+        mark.id = max_u64(mark.id, k->id);
+        mark.cache = mark.cache ? mark.cache : k->cache;
+        forget(m, k);
     }
-    if (k)
-        map_remove(&m->tags, &k->link);
-    else if (!tag || !(k = mem_zalloc(sizeof *k))) {
-        m->all_id = max_u64(m->all_id, id);     /* without memory too */
+    if (!mark.tag || !(k = mem_zalloc(sizeof *k))) {
+        m->all_id = max_u64(m->all_id, mark.id);    /* without memory too */
         return;
     }
-    k->id = id;
-    map_add(&m->tags, &k->link, tag);
+    k->id = mark.id;
+    k->cache = mark.cache;
+    map_add(mark.cache ? &m->tags : &m->others, &k->link, mark.tag);
+    m->digest += digest_of(k);
+    if (m->tags.count > m->tags_max)
+        widen_oldest(m, &m->tags);
+    if (m->others.count > 2 * MARKS_MAX)
+        widen_oldest(m, &m->others);
 }
 
 struct span marks_cache_of(struct span key)
@@ -65,36 +104,48 @@ struct span marks_cache_of(struct span key)
 
 static uint64_t id_of(const struct marks *m, uint64_t tag)
 {
-    const struct mark *k = find(m, tag);
+    const struct kept_mark *k = find(m, tag);
 
     return k ? k->id : 0;
 }
 
-uint64_t marks_later(const struct marks *m, struct span key, const struct tags *t)
+uint64_t marks_later(const struct marks *m, struct span key, const struct tags *t, uint64_t version)
 {
-    uint64_t id = m->all_id;
+    uint64_t known = m->by_version ? max_u64(t->mark_id, version) : t->mark_id;
 
-    if (t->mark_id >= m->last_id)
+    if (known >= m->last_id)
         return 0;
-    id = max_u64(id, id_of(m, rendezvous_channel(m->hash, marks_cache_of(key))));
+    uint64_t cache = rendezvous_channel(m->hash, marks_cache_of(key));
+    uint64_t id = max_u64(m->all_id, id_of(m, cache));
+    if (t->count)
+        id = max_u64(id, id_of(m, any_tag_of(cache)));
     for (unsigned i = 0; i < t->count; i++)
         id = max_u64(id, id_of(m, t->at[i]));
-    return id > t->mark_id ? id : 0;
+    return id > known ? id : 0;
 }
 
-struct blob *marks_write(const struct marks *m)
+static void write_one(struct writer *w, struct mark mark, bool with_cache)
 {
-    struct blob *b = blob_new(16 * (m->tags.count + 1));
+    put_u64(w, mark.tag);
+    put_u64(w, mark.id);
+    if (with_cache)
+        put_u64(w, mark.cache);
+}
+
+struct blob *marks_write(const struct marks *m, bool with_caches)
+{
+    const struct map *both[] = {&m->others, &m->tags};
+    struct blob *b = blob_new((with_caches ? 24 : 16) * (m->tags.count + m->others.count + 1));
 
     if (!b)
         return NULL;
     struct writer w = writer_of(blob_fill(b), b->bytes);
-    put_u64(&w, 0);
-    put_u64(&w, m->all_id);
-    LIST_FOREACH(&m->tags.all, l) {
-        const struct mark *k = MAP_ELEMENT(l, struct mark, link);
-        put_u64(&w, k->link.hash);
-        put_u64(&w, k->id);
+    write_one(&w, (struct mark){.id = m->all_id}, with_caches);
+    for (unsigned i = 0; i < 2; i++) {
+        LIST_FOREACH(&both[i]->all, l) {
+            const struct kept_mark *k = kept_at(l);
+            write_one(&w, (struct mark){k->link.hash, k->id, k->cache}, with_caches);
+        }
     }
     return b;
 }

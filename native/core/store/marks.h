@@ -8,7 +8,10 @@
  * when the load began. So it is too old if one of its tags has a later mark. The name of the cache
  * is a tag of every entry. It is read from the key.
  *
- * If the table is full, the oldest mark counts for all tags from then on.
+ * Among peers, ids are versions of one clock. So an entry that was written after a mark stays, also
+ * if its writer was cut off and did not know the mark.
+ *
+ * If there are too many tags, the oldest mark counts for all tagged entries of its cache from then on.
  *
  * Part of the store. Call these functions under the node's lock.
  */
@@ -21,11 +24,19 @@
 #include "core/protocol/message.h"
 
 /* A mark is a delete of this channel, which has no entries. The key is the tag's name. So one node
- * orders all marks, and a member that knows a later one says so (node/set_and_delete.c). */
+ * orders all marks (replication/write.c). */
 #define MARKS_CHANNEL span_of("\0marks", 6)      /* PEERAGE_MARKS in peerage.h */
 
+struct mark {
+    uint64_t tag, id;           /* tag 0: all entries */
+    uint64_t cache;             /* the hash of the tag's cache; 0: unknown, or it is no single tag */
+};
+
 struct marks {
-    struct map tags;            /* struct mark by the tag's hash, in the order of their coming */
+    struct map tags, others;    /* with and without a cache; by tag, in the order of their coming */
+    size_t tags_max;
+    uint64_t digest;            /* equal on nodes that have the same marks */
+    bool by_version;            /* compare them with the versions of entries too */
     uint64_t changes;           /* how many marks were new; 0: there are none */
     uint64_t last_id;
     uint64_t all_id;            /* a mark of every tag, or 0 */
@@ -36,15 +47,17 @@ void marks_init(struct marks *);
 void marks_deinit(struct marks *);
 
 /* Remember a mark. Of two marks of a tag, the later one stays. */
-void marks_add(struct marks *, uint64_t tag, uint64_t id);
+void marks_add(struct marks *, struct mark);
+/* No entry or load is older than this id any more. */
+void marks_forget_before(struct marks *, uint64_t id);
 
 /* The last mark of the entry's tags, if it is later than the entry's load; else 0. */
-uint64_t marks_later(const struct marks *, struct span key, const struct tags *);
+uint64_t marks_later(const struct marks *, struct span key, const struct tags *, uint64_t version);
 
 /* The name of the cache that a key belongs to: the key up to the first `:`, `=` or `/`. */
 struct span marks_cache_of(struct span key);
 
-/* All marks as bytes: tag 8, id 8, ... The tag 0 stands for all tags. NULL: out of memory. */
-struct blob *marks_write(const struct marks *);
+/* All marks as bytes: tag 8, id 8 and, if wanted, cache 8. NULL: out of memory. */
+struct blob *marks_write(const struct marks *, bool with_caches);
 
 #endif

@@ -13,6 +13,8 @@
 #include "core/base/errors.h"
 #include "core/base/limits.h"
 #include "core/base/memory.h"
+#include "core/ownership/view.h"
+#include "core/store/bundled.h"
 
 #define REMOVALS_MAX 4096u      /* for one put, because it holds the lock */
 #define SWEPT_BY_PUT 4u         /* then at most about every fifth entry has expired */
@@ -36,7 +38,7 @@ static uint32_t channel_hash_of(const void *context, const struct table_link *l)
     return hash_channel(context, entry_of_channel(l)->channel_hash);
 }
 
-static struct entry *find_key(const struct store *s, struct span key, uint32_t hash)
+struct entry *store_find(const struct store *s, struct span key, uint32_t hash)
 {
     TABLE_FOREACH(&s->keys, hash, l) {
         struct entry *e = entry_of_key(l);
@@ -48,7 +50,7 @@ static struct entry *find_key(const struct store *s, struct span key, uint32_t h
 
 static struct entry *find(const struct store *s, struct span key)
 {
-    return find_key(s, key, (uint32_t)siphash_span(&s->hash_key, key));
+    return store_find(s, key, (uint32_t)siphash_span(&s->hash_key, key));
 }
 
 static struct entry *find_leader(const struct store *s, uint64_t channel_hash)
@@ -75,6 +77,9 @@ struct store *store_new(size_t bytes_max, const uint8_t hash_key[16])
         s->queues[i].hand = &s->queues[i].entries;
     }
     marks_init(&s->marks);
+    map_init(&s->bundled);
+    tombstones_init(&s->lasting, HORIZON_MS, max_u64(bytes_max / TOMBSTONE_PART, TOMBSTONE_BYTES_MIN));
+    tombstones_init(&s->brief, HORIZON_MS, TOMBSTONE_BYTES_MIN);
     bool ok = table_init(&s->keys, key_hash_of, s);
     ok &= table_init(&s->channels, channel_hash_of, s);
     if (!ok) {
@@ -94,6 +99,9 @@ void store_free(struct store *s)
     table_deinit(&s->channels);
     sketch_deinit(&s->sketch);
     marks_deinit(&s->marks);
+    bundled_free(s);
+    tombstones_deinit(&s->lasting);
+    tombstones_deinit(&s->brief);
     mem_wipe(&s->hash_key, sizeof s->hash_key);
     mem_free(s);
 }
@@ -206,7 +214,7 @@ static bool is_marked(const struct store *s, struct entry *e)
     if (compared == s->marks.changes)
         return false;
     struct tags t = tags_at(words_of(e), e->tag_words);
-    if (marks_later(&s->marks, key_of(e), &t))
+    if (marks_later(&s->marks, key_of(e), &t, e->version))
         return true;
     if (e->tag_words)
         memcpy(words_of(e), &s->marks.changes, 8);
@@ -231,10 +239,14 @@ static struct entry *make(const struct store_item *item, struct span value, bool
         }
     }
     e->channel_hash = item->channel_hash;
-    e->stored_ms = item->stored_ms & (UINT64_MAX >> 8);
+    e->stored_ms = item->stored_ms & (UINT64_MAX >> 20);
+    e->version = item->version;
+    e->updated = item->updated;
     e->is_set = item->is_set;
     e->tag_words = words & 15;
-    e->ttl_ms = span_ms(item->stored_ms, item->expires_ms);
+    uint64_t ttl_ms = item->expires_ms - min_u64(item->stored_ms, item->expires_ms);
+    e->ttl_high = ttl_ms >> 32 & 0x7ff;
+    e->ttl_ms = ttl_ms > TTL_MS_MAX ? LASTS : (uint32_t)min_u64((uint32_t)ttl_ms, LASTS - 1);
     e->stale_ms = e->ttl_ms == LASTS ? 0 : span_ms(expires_of(e), item->stale_until_ms);
     e->key_bytes = (unsigned)item->key.bytes & 0x7ff;
     e->value_bytes = has_blob ? 0 : (unsigned)value.bytes & 0x7ff;
@@ -265,11 +277,9 @@ static struct entry *make(const struct store_item *item, struct span value, bool
  * unless it was a copy, or is one now. */
 static enum queue_name queue_for(const struct entry *old, bool is_copy, bool is_set)
 {
-    enum queue_name window = is_set ? SET_WINDOW : WINDOW;
-
-    if (is_copy)
-        return COPIES;
-    return !old || old->queue == window ? window : main_of(window);
+    if (is_copy || is_set)
+        return is_copy ? COPIES : SETS;
+    return !old || old->queue == WINDOW ? WINDOW : MAIN;
 }
 
 static void move(struct store *s, struct entry *e, enum queue_name to)
@@ -291,7 +301,7 @@ int store_put(struct store *s, const struct store_item *item, uint64_t now_ms)
         return ERR_TOO_BIG;
 
     uint32_t hash = (uint32_t)siphash_span(&s->hash_key, item->key);
-    struct entry *old = find_key(s, item->key, hash);
+    struct entry *old = store_find(s, item->key, hash);
     if (item->is_copy && !old && !fits(s, bytes) && !store_admits_copy(s, hash, bytes, now_ms)) {
         sketch_add(&s->sketch, hash);
         return ERR_FULL;
@@ -320,7 +330,7 @@ int store_put(struct store *s, const struct store_item *item, uint64_t now_ms)
         table_replace(&s->keys, hash, &old->of_key, &e->of_key);
         e->visited = old->visited;
         leave_channel(s, old);
-        store_enter(s, e, queue, old->link.next);
+        store_enter(s, e, queue, queue == SETS ? &s->queues[SETS].entries : old->link.next);
         store_leave(s, old);        /* if the hand was there, it is now at the new one */
         discard(s, old);
     } else {
@@ -349,6 +359,10 @@ static void fill(const struct entry *e, uint64_t now_ms, struct store_hit *out)
     out->was_hit = e->visited;
     out->is_copy = e->queue == COPIES;
     out->is_set = e->is_set;
+    out->updated = e->updated;
+    out->alone = e->alone;
+    out->gone = false;
+    out->version = e->version;
     out->tags = words_of(e);
     out->tag_words = e->tag_words;
 }
@@ -361,6 +375,10 @@ bool store_get(struct store *s, struct span key, uint64_t now_ms, bool stale_too
     if (!e || now_ms >= (stale_too ? stale_until_of(e) : expires_of(e)) || is_marked(s, e))
         return false;
     fill(e, now_ms, out);
+    if (e->queue == SETS) {
+        list_remove(&e->link);
+        list_add_tail(&s->queues[SETS].entries, &e->link);
+    }
     if (!e->visited) {          /* else don't write, so that the cache line stays clean */
         e->visited = 1;
         sketch_add(&s->sketch, e->hash);
@@ -368,13 +386,36 @@ bool store_get(struct store *s, struct span key, uint64_t now_ms, bool stale_too
     return true;
 }
 
+bool store_peek(struct store *s, struct span key, uint64_t now_ms, struct store_hit *out)
+{
+    struct entry *e = find(s, key);
+
+    if (e) {
+        fill(e, now_ms, out);
+        out->gone = is_gone(e, now_ms) || is_marked(s, e);
+    }
+    return e;
+}
+
 struct tags store_tags(const struct store_hit *hit) { return tags_at(hit->tags, hit->tag_words); }
 struct marks *store_marks(struct store *s) { return &s->marks; }
 
-void store_mark(struct store *s, uint64_t tag, uint64_t id)
+void store_mark(struct store *s, struct mark mark)
 {
-    marks_add(&s->marks, tag, id);
+    marks_add(&s->marks, mark);
     change(s);
+}
+
+void store_read_marks(struct store *s, struct span in, bool with_caches)
+{
+    struct reader r = reader_of(in);
+
+    while (reader_left(&r) >= (with_caches ? 24u : 16u)) {
+        struct mark mark = {.tag = take_u64(&r)};
+        mark.id = take_u64(&r);
+        mark.cache = with_caches ? take_u64(&r) : 0;
+        store_mark(s, mark);
+    }
 }
 
 uint64_t store_generation(const struct store *s)
@@ -424,13 +465,36 @@ bool store_delete(struct store *s, struct span key)
     return e;
 }
 
-void store_delete_channel(struct store *s, uint64_t channel_hash)
+void store_delete_channel(struct store *s, uint64_t channel_hash, uint64_t below_version)
 {
-    struct entry *e;
+    struct entry *leader = find_leader(s, channel_hash);
 
-    while ((e = find_leader(s, channel_hash)))
-        store_remove(s, e);
+    if (!leader)
+        return;
+    LIST_FOREACH_SAFE(&leader->ring, l) {
+        if (entry_of_ring(l)->version < below_version)
+            store_remove(s, entry_of_ring(l));
+    }
+    if (leader->version < below_version)
+        store_remove(s, leader);
+    if (!find_leader(s, channel_hash))
+        bundled_forget(s, channel_hash);
 }
+
+void store_drop_copies(struct store *s, const struct view *view)
+{
+    change(s);
+    s->copies_dropped++;
+    LIST_FOREACH_SAFE(&s->queues[COPIES].entries, l) {
+        struct entry *e = entry_of_link(l);
+        if (e->is_set || !view_keeps(view, e->channel_hash, true))
+            store_remove(s, e);
+        else
+            move(s, e, MAIN);
+    }
+}
+
+uint64_t store_copies_dropped(const struct store *s) { return s->copies_dropped; }
 
 void store_clear(struct store *s)
 {
@@ -454,40 +518,65 @@ void store_sweep(struct store *s, uint64_t now_ms, unsigned steps)
             if (!is_gone(e, now_ms) && !is_marked(s, e))
                 continue;
             s->expired++;
-            store_remove(s, e);
+            store_retire(s, e, now_ms);
         }
     }
 }
 
-/* A cursor is (bucket << 16 | how many of its entries are still to come) + 1, so that it is never
- * 0. They come from the last to the first, so that a removal does not hide one. */
-#define REST_MAX 0xffffu
+/* The walk goes by the keys' hashes, read from the lowest bit up. Each bucket is then one stretch of
+ * the way, however the table grows or shrinks. */
+static uint64_t reversed(uint64_t x)
+{
+    x = (x & UINT64_C(0x5555555555555555)) << 1 | (x >> 1 & UINT64_C(0x5555555555555555));
+    x = (x & UINT64_C(0x3333333333333333)) << 2 | (x >> 2 & UINT64_C(0x3333333333333333));
+    x = (x & UINT64_C(0x0f0f0f0f0f0f0f0f)) << 4 | (x >> 4 & UINT64_C(0x0f0f0f0f0f0f0f0f));
+    return __builtin_bswap64(x);
+}
+
+/* The first entry at or behind *place, which becomes its own. */
+static struct entry *first_from(const struct store *s, uint64_t *place)
+{
+    struct entry *first = NULL;
+    uint64_t from = *place;
+
+    do {
+        uint32_t hash = (uint32_t)reversed(from);
+        TABLE_FOREACH(&s->keys, hash, l) {
+            uint64_t at = reversed(siphash_span(&s->hash_key, key_of(entry_of_key(l))));
+            if (at >= from && (!first || at < *place)) {
+                first = entry_of_key(l);
+                *place = at;
+            }
+        }
+        from = (from | UINT64_MAX >> table_bits(&s->keys, hash)) + 1;
+    } while (!first && from);
+    return first;
+}
 
 uint64_t store_walk(struct store *s, uint64_t cursor, uint64_t now_ms, struct span *key,
                     uint64_t *channel_hash, struct store_hit *out)
 {
-    uint64_t index = cursor ? (cursor - 1) >> 16 : 0;
-    unsigned rest = cursor ? (unsigned)((cursor - 1) & REST_MAX) : REST_MAX;
+    struct entry *e = first_from(s, &cursor);
 
-    for (; index < s->keys.count; index++, rest = REST_MAX) {
-        unsigned have = table_length(&s->keys, (uint32_t)index);
-        for (rest = rest < have ? rest : have; rest > 0; rest--) {
-            struct entry *e = entry_of_key(table_nth(&s->keys, (uint32_t)index, rest - 1));
-            if (now_ms >= stale_until_of(e) || is_marked(s, e))
-                continue;
-            *key = key_of(e);
-            *channel_hash = e->channel_hash;
-            fill(e, now_ms, out);
-            return (index << 16 | (rest - 1)) + 1;
-        }
+    if (!e)
+        return 0;
+    if (is_gone(e, now_ms) || is_marked(s, e)) {
+        *out = (struct store_hit){.gone = true};
+        s->expired++;
+        store_retire(s, e, now_ms);
+    } else {
+        *key = key_of(e);
+        *channel_hash = e->channel_hash;
+        fill(e, now_ms, out);
     }
-    return 0;
+    return cursor + 1;
 }
 
 void store_stats(const struct store *s, struct store_stats *out)
 {
     *out = (struct store_stats){s->keys.items, bytes_in_use(s), s->bytes_max, s->evicted,
-                                s->evicted_copies, s->expired};
+                                s->evicted_copies, s->expired, s->queues[SETS].count,
+                                s->evicted_sets};
 }
 
 bool store_is_live(const struct store *s, struct entry *e, uint64_t now_ms)

@@ -18,6 +18,10 @@
 
 struct store;
 
+/* A key that begins with `(` has no copies: only its owner and its backup keep it. A write reaches
+ * these two, and not all nodes. */
+static inline bool key_has_copies(struct span key) { return !key.bytes || key.at[0] != '('; }
+
 /* An entry to put. The value is `blob`, or else `bytes`. The store copies the spans, and copies the
  * blob or takes a reference to it. */
 struct store_item {
@@ -30,6 +34,8 @@ struct store_item {
     uint8_t value_type;
     bool is_copy;               /* another node has it too: it goes first if memory is full */
     bool is_set;                /* by `set` or an update: no function can load it again */
+    bool updated;               /* by an atomic write. Further ones may reach the replicas alone */
+    uint64_t version;           /* of its write, or of the last write before its load; 0: none */
     uint64_t stored_ms;         /* when its owner stored it, on this node's clock */
     uint64_t expires_ms;        /* NEVER_MS: never */
     uint64_t stale_until_ms;    /* >= expires_ms; equal: not served stale */
@@ -44,7 +50,9 @@ struct store_hit {
     uint8_t value_type;
     bool stale;                 /* past expires_ms, within stale_until_ms */
     bool was_hit;               /* before this hit (store_was_hit) */
-    bool is_copy, is_set;
+    bool is_copy, is_set, updated, alone;
+    bool gone;                  /* store_peek, store_walk: it has expired, or a mark has dropped it */
+    uint64_t version;
     uint64_t stored_ms, expires_ms, stale_until_ms;
     const uint8_t *tags;        /* for store_tags */
     unsigned tag_words;
@@ -58,7 +66,7 @@ void store_free(struct store *);        /* needs no lock */
  *
  * ERR_TOO_BIG: it could never fit. ERR_NOMEM. ERR_FULL: too many others would have to go at once,
  * or it is a copy that was asked for less often than the one that would go for it.
- * After an error the old entry stays, because a failed write must not also be a delete. A ttl or
+ * After an error the old entry stays, because a failed write must not also be a delete. A
  * stale time above 49 days becomes 49 days, except for NEVER_MS. */
 int store_put(struct store *, const struct store_item *, uint64_t now_ms);
 
@@ -68,10 +76,14 @@ struct blob *store_take_dropped(struct store *);
 /* False: absent, expired, or dropped by a mark. `stale_too`: until stale_until_ms. */
 bool store_get(struct store *, struct span key, uint64_t now_ms, bool stale_too,
                struct store_hit *out);
+/* Any entry of the key, also one that is gone. It does not count as a hit. */
+bool store_peek(struct store *, struct span key, uint64_t now_ms, struct store_hit *out);
 struct tags store_tags(const struct store_hit *);
 
 /* Remember a mark (marks.h). */
-void store_mark(struct store *, uint64_t tag, uint64_t id);
+void store_mark(struct store *, struct mark);
+/* The same for those of marks_write. */
+void store_read_marks(struct store *, struct span, bool with_caches);
 struct marks *store_marks(struct store *);
 
 /* If this is the same as at a hit, another hit of that key would find the same blob until it
@@ -89,20 +101,26 @@ bool store_was_hit(struct store *, struct span key);
 bool store_swap(struct store *, struct span key, struct blob *old, struct blob *fresh);
 
 bool store_delete(struct store *, struct span key);    /* false: there was no such entry */
-void store_delete_channel(struct store *, uint64_t channel_hash);
+void store_delete_channel(struct store *, uint64_t channel_hash, uint64_t below_version);
+/* Writes may have missed this node. Backups of loaded values stay if `view` says that it is their
+ * replica, but no longer as copies. */
+struct view;
+void store_drop_copies(struct store *, const struct view *);
+/* How often that happened. A copy that was asked for before may be out of date. */
+uint64_t store_copies_dropped(const struct store *);
 void store_clear(struct store *);
 /* Check `steps` entries or a few more, and free those past their stale time. Each put does so
  * too. */
 void store_sweep(struct store *, uint64_t now_ms, unsigned steps);
 
 /* Walk through the store in no order. Start with cursor 0. Each call gives one entry, borrowed
- * under the lock, and the next cursor, or 0 if no entry was left. New entries may be missed; others
- * only if the store loses most of its entries meanwhile. */
+ * under the lock, and the next cursor, or 0 if no entry was left. New entries may be missed, others
+ * come once. An entry that is gone is freed, and the hit has no other field. */
 uint64_t store_walk(struct store *, uint64_t cursor, uint64_t now_ms, struct span *key,
                     uint64_t *channel_hash, struct store_hit *out);
 
 struct store_stats {
-    uint64_t entries, bytes, bytes_max, evicted, evicted_copies, expired;
+    uint64_t entries, bytes, bytes_max, evicted, evicted_copies, expired, sets, evicted_sets;
 };
 void store_stats(const struct store *, struct store_stats *out);
 

@@ -1,4 +1,4 @@
-/* Shared by store.c and eviction.c, and included by them alone. */
+/* Shared by the files of this folder, and included by them alone. */
 #ifndef PEERAGE_STORE_STORE_STATE_H
 #define PEERAGE_STORE_STORE_STATE_H
 
@@ -8,6 +8,7 @@
 #include "core/base/siphash.h"
 #include "core/store/store.h"
 #include "core/store/table.h"
+#include "core/store/tombstones.h"
 
 #define MALLOC_BYTES 8u         /* what the heap adds to a block, before rounding to 16 */
 
@@ -16,6 +17,7 @@ struct entry {
     struct list ring;           /* the channel's other entries, or itself */
     struct table_link of_channel;       /* in store.channels if it leads */
     uint64_t channel_hash;
+    uint64_t version;
     /* A hit reads only what follows, mostly one cache line. */
     struct table_link of_key;           /* in store.keys */
     uint32_t hash;              /* of the key */
@@ -24,7 +26,9 @@ struct entry {
     unsigned leads : 1;         /* it stands in `channels` for its ring */
     unsigned alone : 1;         /* its channel is not in `channels` */
     unsigned has_blob : 1;      /* the tail is {blob, key}, else {key, value} */
-    uint64_t stored_ms : 56;
+    uint64_t stored_ms : 44;
+    uint64_t ttl_high : 11;     /* the bits above those of ttl_ms */
+    uint64_t updated : 1;       /* store_item.updated */
     uint64_t is_set : 1;        /* store_item.is_set */
     uint64_t tag_words : 4;     /* behind the tail (store.c) */
     uint64_t queue : 3;         /* its queue_name */
@@ -36,6 +40,7 @@ _Static_assert(KEY_BYTES_MAX < 1u << 11 && STORE_INLINE_BYTES_MAX < 1u << 11, "1
 _Static_assert(VALUE_TYPE_COUNT <= 16, "4 bits");
 
 #define LASTS UINT32_MAX
+#define TTL_MS_MAX ((UINT64_C(1) << 43) - 1)    /* 278 years */
 
 struct sketch {                 /* eviction.c; all zero is an empty one */
     uint8_t (*lines)[64];       /* NULL: nothing is known of any key */
@@ -52,12 +57,7 @@ static inline uint64_t sketch_bytes(const struct sketch *k)
 /* The memory that the smallest sketch takes, the heap's share included. */
 #define SKETCH_BYTES_MIN (64u + 16u)
 
-enum queue_name { WINDOW, MAIN, SET_WINDOW, SET_MAIN, COPIES, QUEUES };     /* see eviction.c */
-
-static inline enum queue_name main_of(enum queue_name window)
-{
-    return window == SET_WINDOW ? SET_MAIN : MAIN;
-}
+enum queue_name { WINDOW, MAIN, SETS, COPIES, QUEUES };     /* see eviction.c */
 
 struct eviction_queue {
     struct list entries;        /* oldest first */
@@ -73,7 +73,11 @@ struct store {
     struct eviction_queue queues[QUEUES];
     struct blob *dropped;       /* for store_take_dropped */
     uint32_t sweep;             /* the next bucket of `keys` to sweep */
-    uint64_t entry_bytes, bytes_max, evicted, evicted_copies, expired;
+    uint64_t entry_bytes, bytes_max, evicted, evicted_copies, evicted_sets, expired;
+    struct tombstones lasting, brief;       /* versions.h */
+    uint64_t floors_since_ms, floors_until_ms;
+    struct map bundled;         /* bundled.h */
+    uint64_t copies_dropped;
     struct marks marks;
     /* store_generation: changes before an entry goes, is replaced, or forgets that it was hit.
      * Begins at random, so that two stores have different ones. */
@@ -133,14 +137,15 @@ static inline uint64_t entry_bytes(const struct entry *e)
 
 static inline uint64_t expires_of(const struct entry *e)
 {
-    return e->ttl_ms == LASTS ? NEVER_MS : e->stored_ms + e->ttl_ms;
+    return e->ttl_ms == LASTS ? NEVER_MS
+                              : (uint64_t)e->stored_ms + ((uint64_t)e->ttl_high << 32) + e->ttl_ms;
 }
 
 static inline uint64_t stale_until_of(const struct entry *e)
 {
     if (e->ttl_ms == LASTS || e->stale_ms == LASTS)
         return NEVER_MS;
-    return e->stored_ms + e->ttl_ms + e->stale_ms;
+    return expires_of(e) + e->stale_ms;
 }
 
 static inline uint64_t bytes_in_use(const struct store *s)
@@ -174,6 +179,10 @@ void store_settle(struct store *);
 
 /* store.c */
 bool store_is_live(const struct store *, struct entry *, uint64_t now_ms);  /* stale ones are */
+struct entry *store_find(const struct store *, struct span key, uint32_t hash);
 void store_remove(struct store *, struct entry *);
+
+/* versions.c: remove an entry that has expired or is evicted. */
+void store_retire(struct store *, struct entry *, uint64_t now_ms);
 
 #endif

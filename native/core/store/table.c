@@ -96,20 +96,9 @@ void table_replace(struct table *t, uint32_t hash, struct table_link *old, struc
     *place_of(t, hash, old) = fresh;
 }
 
-struct table_link *table_nth(const struct table *t, uint32_t bucket, unsigned n)
+unsigned table_bits(const struct table *t, uint32_t hash)
 {
-    struct table_link *l = t->buckets[bucket];
+    uint32_t half = (t->mask >> 1) + 1;
 
-    for (; l && n > 0; n--)
-        l = l->next;
-    return l;
-}
-
-unsigned table_length(const struct table *t, uint32_t bucket)
-{
-    unsigned n = 0;
-
-    for (const struct table_link *l = t->buckets[bucket]; l; l = l->next)
-        n++;
-    return n;
+    return (unsigned)__builtin_ctz(half) + (((hash & t->mask) | half) < t->count);
 }

@@ -41,9 +41,8 @@ void table_remove(struct table *, uint32_t hash, struct table_link *);
 /* `fresh` takes the place of `old`. */
 void table_replace(struct table *, uint32_t hash, struct table_link *old, struct table_link *fresh);
 
-/* A bucket's nth link, NULL if there are fewer. New ones come last. */
-struct table_link *table_nth(const struct table *, uint32_t bucket, unsigned n);
-unsigned table_length(const struct table *, uint32_t bucket);
+/* How many of the hash's lowest bits choose its bucket. */
+unsigned table_bits(const struct table *, uint32_t hash);
 
 static inline struct table_link **table_bucket(const struct table *t, uint32_t hash)
 {

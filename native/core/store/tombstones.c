@@ -1,112 +1,110 @@
-/* See tombstones.h. Names are kept as 64-bit keyed hashes. If two names ever had the same one, a
- * value would be loaded once more, and nothing worse. */
+/* See tombstones.h. */
 #include "core/store/tombstones.h"
 
 #include <limits.h>
 
-#include "core/base/limits.h"
-#include "core/base/map.h"
 #include "core/base/memory.h"
-#include "core/base/siphash.h"
 
 #define SWEEP_STEPS 4u          /* expired ones freed per put */
+#define OVERHEAD_BYTES 32u      /* of the heap and the map's buckets */
 
-struct tombstone {
-    struct map_link link;       /* by the name's hash, in the order of their last deletes */
-    uint64_t id, until_ms;
+struct kept_tombstone {
+    struct map_link link;
+    struct tombstone it;        /* its name follows */
 };
 
-struct tombstones {
-    struct siphash_key hash_key;
-    struct map all;
-    uint64_t last_until_ms;         /* after it all have expired, freed or not */
-    uint64_t full_until_ms;         /* a delete that found no place would be here until then */
-};
-
-struct tombstones *tombstones_new(const uint8_t hash_key[16])
+static uint64_t bytes_of(const struct tombstone *t)
 {
-    struct tombstones *d = mem_zalloc(sizeof *d);
-
-    if (!d)
-        return NULL;
-    map_init(&d->all);
-    d->hash_key = siphash_key_of(hash_key);
-    return d;
+    return sizeof(struct kept_tombstone) + t->name.bytes + OVERHEAD_BYTES;
 }
 
-void tombstones_free(struct tombstones *d)
+static const struct tombstone *at_link(struct list *l)
 {
-    if (!d)
-        return;
+    return &MAP_ELEMENT(l, struct kept_tombstone, link)->it;
+}
+
+void tombstones_init(struct tombstones *d, uint64_t kept_ms, uint64_t bytes_max)
+{
+    *d = (struct tombstones){.kept_ms = kept_ms, .bytes_max = bytes_max};
+    map_init(&d->all);
+    for (unsigned i = 0; i < TOMBSTONES_WALKS; i++)
+        d->visited[i] = &d->all.all;
+}
+
+void tombstones_deinit(struct tombstones *d)
+{
     tombstones_sweep(d, NEVER_MS, UINT_MAX);
     map_deinit(&d->all);
-    mem_free(d);
+}
+
+void tombstones_remove(struct tombstones *d, const struct tombstone *t)
+{
+    struct kept_tombstone *k = CONTAINER_OF(t, struct kept_tombstone, it);
+
+    for (unsigned i = 0; i < TOMBSTONES_WALKS; i++) {
+        if (d->visited[i] == &k->link.of)
+            d->visited[i] = k->link.of.prev;
+    }
+    d->bytes -= bytes_of(t);
+    d->channels -= t->of_channel;
+    map_remove(&d->all, &k->link);
+    mem_free(k);
 }
 
 void tombstones_sweep(struct tombstones *d, uint64_t now_ms, unsigned steps)
 {
     for (unsigned i = 0; i < steps && d->all.count; i++) {
-        struct tombstone *oldest = MAP_ELEMENT(d->all.all.next, struct tombstone, link);
-        if (now_ms < oldest->until_ms)
+        const struct tombstone *oldest = at_link(d->all.all.next);
+        if (now_ms < oldest->at_ms + d->kept_ms)
             return;
-        map_remove(&d->all, &oldest->link);
-        mem_free(oldest);
+        tombstones_remove(d, oldest);
     }
 }
 
-/* NULL: none that still counts. */
-static struct tombstone *find(const struct tombstones *d, uint64_t hash, uint64_t now_ms)
+const struct tombstone *tombstones_find(const struct tombstones *d, uint64_t hash, uint64_t now_ms)
 {
-    struct map_link *l = map_find(&d->all, hash);
-    struct tombstone *t = l ? CONTAINER_OF(l, struct tombstone, link) : NULL;
+    struct map_link *l = d->all.count ? map_find(&d->all, hash) : NULL;
 
-    return t && now_ms < t->until_ms ? t : NULL;
+    return l && now_ms < at_link(&l->of)->at_ms + d->kept_ms ? at_link(&l->of) : NULL;
 }
 
-bool tombstones_put(struct tombstones *d, struct span name, uint64_t id, uint64_t now_ms,
-                    uint64_t until_ms)
+void tombstones_put(struct tombstones *d, uint64_t hash, const struct tombstone *t, uint64_t now_ms)
 {
-    uint64_t hash = siphash_span(&d->hash_key, name);
-
-    assert(id != 0);
     tombstones_sweep(d, now_ms, SWEEP_STEPS);
-    struct tombstone *t = find(d, hash, now_ms);
-    if (t) {
-        id = max_u64(id, t->id);
-        map_remove(&d->all, &t->link);
-    } else if (d->all.count >= DELETES_REMEMBERED_MAX || !(t = mem_zalloc(sizeof *t))) {
-        d->full_until_ms = max_u64(d->full_until_ms, until_ms);
-        return false;
+    const struct tombstone *old = tombstones_find(d, hash, now_ms);
+    if ((old && old->version >= t->version) || now_ms >= t->at_ms + d->kept_ms)
+        return;
+    struct kept_tombstone *k = mem_alloc(sizeof *k + t->name.bytes);
+    if (!k) {
+        d->forgotten_ms = max_u64(d->forgotten_ms, t->at_ms);
+        return;
     }
-    t->id = id;
-    t->until_ms = until_ms;
-    map_add(&d->all, &t->link, hash);
-    d->last_until_ms = max_u64(d->last_until_ms, until_ms);
-    return true;
+    uint8_t *at = (uint8_t *)(k + 1);
+    *k = (struct kept_tombstone){.it = *t};
+    k->it.name = span_copy(t->name, &at);
+    if (old)
+        tombstones_remove(d, old);
+    d->bytes += bytes_of(t);
+    d->channels += t->of_channel;
+    while (d->bytes > d->bytes_max && d->all.count) {
+        const struct tombstone *oldest = at_link(d->all.all.next);
+        d->forgotten_ms = max_u64(d->forgotten_ms, oldest->at_ms);
+        tombstones_remove(d, oldest);
+    }
+    map_add(&d->all, &k->link, hash);
 }
 
-static struct tombstone of_name(const struct tombstones *d, struct span name, uint64_t now_ms)
+void tombstones_rewind(struct tombstones *d, enum tombstones_walk walk)
 {
-    /* Mostly there is none, or all have expired. Then nothing is hashed. */
-    const struct tombstone *t =
-        now_ms < d->last_until_ms ? find(d, siphash_span(&d->hash_key, name), now_ms) : NULL;
-
-    return t ? *t : (struct tombstone){.id = 0};
+    d->visited[walk] = &d->all.all;
 }
 
-uint64_t tombstones_get(const struct tombstones *d, struct span name, uint64_t now_ms)
+const struct tombstone *tombstones_next(struct tombstones *d, enum tombstones_walk walk)
 {
-    return of_name(d, name, now_ms).id;
-}
+    struct list *next = d->visited[walk]->next;
 
-uint64_t tombstones_until_ms(const struct tombstones *d, struct span name, uint64_t now_ms)
-{
-    return of_name(d, name, now_ms).until_ms;
+    if (next == &d->all.all)
+        return NULL;
+    d->visited[walk] = next;
+    return at_link(next);
 }
-
-bool tombstones_full(const struct tombstones *d, uint64_t now_ms)
-{
-    return now_ms < d->full_until_ms;
-}
-
-size_t tombstones_count(const struct tombstones *d) { return d->all.count; }

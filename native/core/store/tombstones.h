@@ -1,34 +1,50 @@
-/* Tombstones: the deletes that this node remembers.
+/* Tombstones: the versions of writes whose value this node does not have.
  *
- * A value may be on its way here while its key is deleted. If the node stored it, the old value
- * would come back. So the node remembers each delete until every load that began before it must
- * have ended, and stores a value only if its sender knew the same delete.
+ * An older value may be on its way here, or wait on a node that was cut off. A tombstone keeps it
+ * from coming back. It lets a value of its own version pass: that is the write's value, or the result
+ * of a load that began after the write.
  *
- * If the table is full, the node can't keep that promise. Then it stores nothing that comes from
- * other nodes, until the delete that found no place would have expired.
+ * A full table forgets its oldest tombstones, and says up to when it has.
  *
- * Call these functions under the node's lock.
+ * Part of the store. Call these functions under the node's lock.
  */
 #ifndef PEERAGE_STORE_TOMBSTONES_H
 #define PEERAGE_STORE_TOMBSTONES_H
 
-#include "core/base/base.h"
+#include "core/base/map.h"
 
-struct tombstones;
+struct tombstone {
+    struct span name;           /* the key, or the channel */
+    uint64_t channel_hash;
+    uint64_t version;
+    uint64_t at_ms;             /* when it was written, on this node's clock */
+    bool of_channel;
+};
 
-struct tombstones *tombstones_new(const uint8_t hash_key[16]);    /* NULL: out of memory */
-void tombstones_free(struct tombstones *);
+/* Walks that may go on at the same time. */
+enum tombstones_walk { TOMBSTONES_HANDOFF, TOMBSTONES_EXPORT, TOMBSTONES_WALKS };
 
-/* Remember the delete `id` (not 0) of `name`, a key or channel, until until_ms. If a later delete
- * (a greater id) is known already, that one stays. False: the table is full. */
-bool tombstones_put(struct tombstones *, struct span name, uint64_t id, uint64_t now_ms,
-                    uint64_t until_ms);
-/* The id of the last delete of `name`, and until when it is remembered. 0: none. */
-uint64_t tombstones_get(const struct tombstones *, struct span name, uint64_t now_ms);
-uint64_t tombstones_until_ms(const struct tombstones *, struct span name, uint64_t now_ms);
-bool tombstones_full(const struct tombstones *, uint64_t now_ms);
+struct tombstones {
+    struct map all;             /* in the order of their arrival */
+    struct list *visited[TOMBSTONES_WALKS];
+    size_t channels;            /* how many are of channels */
+    uint64_t kept_ms, bytes, bytes_max;
+    uint64_t forgotten_ms;      /* the time of the latest one that went early; 0: none did */
+};
+
+void tombstones_init(struct tombstones *, uint64_t kept_ms, uint64_t bytes_max);
+void tombstones_deinit(struct tombstones *);
+
+/* `hash` stands for the name, and must be keyed and 64 bits wide. Copies. The greater version stays. */
+void tombstones_put(struct tombstones *, uint64_t hash, const struct tombstone *, uint64_t now_ms);
+/* Borrowed until the table changes. NULL: none. */
+const struct tombstone *tombstones_find(const struct tombstones *, uint64_t hash, uint64_t now_ms);
+void tombstones_remove(struct tombstones *, const struct tombstone *);
 /* Free expired ones, the oldest first, up to `steps`. */
 void tombstones_sweep(struct tombstones *, uint64_t now_ms, unsigned steps);
-size_t tombstones_count(const struct tombstones *);
+
+void tombstones_rewind(struct tombstones *, enum tombstones_walk);
+/* NULL: none for now. The walk also meets those that arrive later. */
+const struct tombstone *tombstones_next(struct tombstones *, enum tombstones_walk);
 
 #endif

@@ -13,7 +13,6 @@
 #include "core/base/errors.h"
 #include "core/base/memory.h"
 #include "core/bus/bus.h"
-#include "core/node/updates.h"
 #include "shell/client/client.h"
 #include "shell/loop/loop.h"
 #include "shell/redis/redis.h"
@@ -245,8 +244,8 @@ static void drain(struct peerage *p, uint32_t drain_ms)
 
     loop_set_flag(p, SWIM_DRAINING, true);      /* out of memory, it leaves without draining */
     pthread_mutex_lock(&p->lock);
-    while ((cache_flights(node_cache(p->node)) > 0 || !cache_handed_off(node_cache(p->node)) ||
-            !node_updates_handed_off(p->node) || atomic_load(&p->state) != PEERAGE_DRAINING) &&
+    while ((cache_flights(node_cache(p->node)) > 0 || !replication_handed_off(node_replication(p->node)) ||
+            atomic_load(&p->state) != PEERAGE_DRAINING) &&
            wait_until(&p->changed, &p->lock, until_ms))
         ;
     pthread_mutex_unlock(&p->lock);

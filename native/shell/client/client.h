@@ -57,7 +57,8 @@ struct client_question {
     unsigned tries;
     bool gone;                  /* its caller has left */
     int kind;                   /* of its last event: ANSWER, or REPORT of a change */
-    bool gets_receipt;          /* REPORT: its answer is for node_update_result */
+    bool gets_receipt;          /* REPORT: of an atomic change or a counter */
+    struct list calls;          /* REPORT: own_calls.c */
     struct ready last;          /* its end, with this answer: a value, or a load for its caller */
     struct answer answer;
     /* While it leads, that is, asks other nodes for everybody who waits: */
@@ -138,6 +139,12 @@ void fetch_free(struct fetch *);        /* NULL is fine */
 
 /* changes.c: the result of a change, or its error. */
 int report_read(const struct client_question *, struct peerage_report *);
+
+/* own_calls.c: take the client's requests out of a section's effects, and send them after its end. */
+void own_calls_take(struct client_question *, struct locked *);
+void own_calls_send(struct client_question *);
+void own_calls_tick(struct client_question *, uint64_t now_ms);
+void own_calls_leave(struct client_question *);
 
 /* For client.c: the queue and the clock report to a question. */
 void question_completed(struct waiter *);

@@ -14,7 +14,7 @@ struct fetch {
     struct peerage_answer *answers;
     unsigned count;
     struct blob *keys;
-    unsigned clears;                /* cache_clears when it was asked */
+    uint64_t clears;                /* store_copies_dropped when it was asked */
 };
 
 void fetch_free(struct fetch *f)
@@ -34,6 +34,13 @@ static struct span channel_of(const struct peerage_ask *ask)
     return ask->channel_bytes ? span_of(ask->channel, ask->channel_bytes) : key_of(ask);
 }
 
+static void write_miss(struct cache *s, struct peerage_answer *out)
+{
+    memset(out, 0, offsetof(struct peerage_answer, inline_bytes));
+    out->kind = PEERAGE_MISS;
+    cache_count_miss(s);
+}
+
 /* One question. */
 
 void fetch_end(struct client_question *q)
@@ -50,15 +57,15 @@ static struct client_question *question_of(struct request *r)
 static bool send_keys(struct request *r, struct stream *stream)
 {
     struct client_question *q = question_of(r);
-    struct message m = {.kind = MESSAGE_FETCH, .request_id = r->id};
+    struct message m = {.kind = MESSAGE_FETCH, .flags = MESSAGE_MISSES, .request_id = r->id};
 
     q->asked_ms = clock_now_ms();
     count(&q->client->peerage->totals.requests_sent);
     return stream_queue(stream, &m, q->fetch->keys, clock_wall_ms()) == 0;
 }
 
-/* The answers point into the frame, so each has a reference to it. If this node has lost all its
- * entries meanwhile, a delete may have missed it, and it takes none. */
+/* The answers point into the frame, so each has a reference to it. If this node has dropped its
+ * copies meanwhile, a delete may have missed it, and it takes none. */
 static void read_entries(struct client_question *q, struct blob *frame)
 {
     struct cache *s = node_cache(q->client->peerage->node);
@@ -70,7 +77,9 @@ static void read_entries(struct client_question *q, struct blob *frame)
     struct locked t;
 
     client_locked_begin(q->client, &t);
-    while (f->clears == cache_clears(s) && reader_left(&r) && fetch_next_entry(&r, &at, &m, &value)) {
+    while (f->clears == store_copies_dropped(cache_store(s)) && reader_left(&r) && fetch_next_entry(&r, &at, &m, &value)) {
+        if (at < f->count && m.kind == MESSAGE_MISS && f->answers[at].kind == PEERAGE_PENDING)
+            write_miss(s, &f->answers[at]);
         if (at >= f->count || f->answers[at].kind != PEERAGE_PENDING ||
             !cache_accept_fetched(s, key_of(&f->asks[at]), channel_of(&f->asks[at]), &m, value,
                                   q->asked_ms, t.now_ms))
@@ -100,8 +109,8 @@ static const struct request_kind fetches = {send_keys, take_answer, NULL, lose_c
 /* All of them. */
 
 /* Answer what is in the local store. For all other keys, find the first node to ask, with the id 0
- * if that is this node. Returns cache_clears. */
-static unsigned look_here(struct client *c, const struct peerage_ask *asks,
+ * if that is this node. Returns store_copies_dropped. */
+static uint64_t look_here(struct client *c, const struct peerage_ask *asks,
                           struct peerage_answer *answers, unsigned count,
                           struct failover_rank *owners)
 {
@@ -111,7 +120,7 @@ static unsigned look_here(struct client *c, const struct peerage_ask *asks,
     struct locked t;
 
     client_locked_begin(c, &t);
-    bool able = cache_can_fetch(s, t.now_ms);
+    bool able = cache_can_fetch(s);
     for (unsigned i = 0; i < count; i++) {
         owners[i].node_id = 0;
         if (cache_get(s, key_of(&asks[i]), t.now_ms, &hit)) {
@@ -120,32 +129,31 @@ static unsigned look_here(struct client *c, const struct peerage_ask *asks,
         } else if (able && cache_ranks(s, channel_of(&asks[i]), false, t.now_ms, ranks) &&
                    !ranks[0].self) {
             owners[i] = ranks[0];
+        } else if (cache_surely_misses(s, key_of(&asks[i]), channel_of(&asks[i]), t.now_ms)) {
+            write_miss(s, &answers[i]);
         }
     }
-    unsigned clears = cache_clears(s);
+    uint64_t clears = store_copies_dropped(cache_store(s));
     client_locked_end(c, &t);
     return clears;
 }
 
 /* A question for all keys that have the same owner as the one at `first`. Their owners become 0, so
- * that no key is asked for twice. NULL: there is no other such key, or no memory. */
+ * that no key is asked for twice. NULL: no memory. */
 static struct fetch *take_keys(const struct peerage_ask *asks, struct peerage_answer *answers,
                                unsigned count, struct failover_rank *owners, unsigned first)
 {
     uint64_t node_id = owners[first].node_id;
     struct fetch *f = mem_zalloc(sizeof *f);
     size_t bytes = 0;
-    unsigned found = 0;
 
     for (unsigned i = first; i < count; i++) {
-        if (owners[i].node_id == node_id) {
+        if (owners[i].node_id == node_id)
             bytes += 5 + asks[i].key_bytes + asks[i].channel_bytes;
-            found++;
-        }
     }
     if (f)
         *f = (struct fetch){.asks = asks, .answers = answers, .count = count,
-                            .keys = found > 1 ? blob_new(bytes) : NULL};
+                            .keys = blob_new(bytes)};
     if (!f || !f->keys) {
         mem_free(f);
         f = NULL;
@@ -166,7 +174,7 @@ int peerage_client_fetch(struct client *c, const struct peerage_ask *asks,
 {
     struct peerage *p = c->peerage;
     struct failover_rank *owners = NULL;
-    unsigned clears = 0;
+    uint64_t clears = 0;
     int error, asked = 0;
 
     for (unsigned i = 0; i < count; i++)

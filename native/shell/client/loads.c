@@ -279,9 +279,9 @@ int item_read(struct peerage *p, const struct peerage_item *item, struct loaded 
     *out = (struct loaded){
         .key = span_of(item->key, item->key_bytes),
         .value_type = (uint8_t)item->value_type,
-        .ttl_ms = item->ttl_ms,
         .stale_ms = item->stale_ms,
     };
+    out->ttl_ms = message_split_ttl(item->ttl_ms == UINT32_MAX ? NEVER_MS : item->ttl_ms, &out->ttl_more_s);
     if (item->key_bytes > KEY_BYTES_MAX || item->value_type < 0 ||
         item->value_type >= VALUE_TYPE_COUNT || !read_tags(p, item, &out->tags)) {
         item_release(item->object);

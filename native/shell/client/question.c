@@ -72,6 +72,7 @@ struct client_question *question_new(struct client *c, const struct peerage_ask 
     q->last = (struct ready){.kind = kind, .token = token, .in = q};
     list_init(&q->request.of);
     list_init(&q->last.of);
+    list_init(&q->calls);
     list_init(&q->waiter.link);
     list_add_tail(&c->questions, &q->of);
     map_add(&c->tokens, &q->of_token, (uintptr_t)token);
@@ -129,7 +130,8 @@ void question_write_value(struct peerage_answer *out, const struct loaded *item,
     out->at = value.at;
     out->bytes = value.bytes;
     write_value(out, item->value_type, item->blob, asked_ms - min_u64(item->age_ms, asked_ms),
-                item->ttl_ms == UINT32_MAX ? NEVER_MS : asked_ms + item->ttl_ms, now_ms);
+                item->ttl_ms == UINT32_MAX ? NEVER_MS
+                : asked_ms + item->ttl_ms + 1000 * (uint64_t)item->ttl_more_s, now_ms);
 }
 
 /* Takes what the answer holds. A load's answer names the loads that its caller's own questions are
@@ -194,7 +196,7 @@ int peerage_get(peerage *p, const void *key, size_t key_bytes, struct peerage_an
             blob_ref(hit.blob);
         out->generation = store_generation(cache_store(node_cache(p->node)));
         /* Without copies, the next change of the members may end it. */
-        out->until_ms = key_has_copies(span_of(key, key_bytes)) ? hit.expires_ms : 0;
+        out->until_ms = key_has_copies(span_of(key, key_bytes)) && !hit.updated ? hit.expires_ms : 0;
     }
     pthread_mutex_unlock(&p->lock);
     return found;
@@ -270,7 +272,7 @@ static enum failover_step take_frame(struct client_question *q, const struct mes
         failover_progress(&q->failover, now_ms);
         return FAILOVER_WAIT;
     }
-    if (m->kind == MESSAGE_VALUE &&
+    if (m->kind == MESSAGE_VALUE && !item.updated &&
         failover_value_is_deleted(&q->failover, q->delete_id, bundle_at(q->got, 0)->age_ms, now_ms)) {
         forget_messages(q);
         return failover_deleted(&q->failover, now_ms);
@@ -282,6 +284,7 @@ static enum failover_step take_frame(struct client_question *q, const struct mes
 
 void question_free(struct client_question *q)
 {
+    own_calls_leave(q);
     request_leave(&q->request, false);
     forget_messages(q);
     list_remove(&q->of);
@@ -642,6 +645,7 @@ void question_tick(struct client_question *q, uint64_t now_ms)
 {
     if (has_ended(q))
         return;
+    own_calls_tick(q, now_ms);
     if (!q->gone && now_ms >= q->until_ms) {
         if (!q->fetch) {
             time_out(q, now_ms);

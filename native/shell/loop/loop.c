@@ -104,6 +104,7 @@ static void timer_fired(struct ev_loop *ev, ev_timer *timer, int events)
         server_sweep(loop, now_ms);
         pool_sweep(&p->pool, now_ms);
         relays_sweep(p, now_ms);
+        losses_log(p, &loop->losses, now_ms);
     }
     loop->due_ms = 0;           /* before_sleep() sets it again */
 }
@@ -122,8 +123,8 @@ static uint64_t next_due(struct loop *loop, uint64_t now_ms)
     pthread_mutex_lock(&p->lock);
     due = max_u64(min_u64(due, node_due_ms(p->node)), now_ms);    /* 0 means at once */
     p->loop_wakes_ms = due;
-    if (now_ms < p->away_ms)        /* else the next locked section empties the store */
-        p->away_ms = swim && !cache_is_alone(node_cache(p->node)) ? due + AWAY_MS : NEVER_MS;
+    if (now_ms < p->away_ms)        /* else the next locked section notices the stall */
+        p->away_ms = swim && !swim_is_alone(swim) ? due + AWAY_MS : NEVER_MS;
     pthread_mutex_unlock(&p->lock);
     return due;
 }

@@ -15,6 +15,7 @@
 #include "peerage.h"
 #include "shell/connection/busy_poll.h"
 #include "shell/loop/calls.h"
+#include "shell/loop/losses.h"
 #include "shell/loop/neighbours.h"
 #include "shell/loop/server.h"
 #include "shell/loop/udp.h"
@@ -52,6 +53,7 @@ struct loop {
     bool stopped;
     bool members_untold;        /* memory was short: tell the cache about members later */
     uint64_t sweep_ms;
+    struct losses losses;
     uint64_t said_hash;         /* of the last "Peers: ..." line */
     uint64_t said_coordinator;  /* its node id; 0: none */
 };

@@ -80,7 +80,7 @@ static void log_effect(struct loop *loop, const struct swim_effect *e)
         notice_log(n, LOG_INFO, "%s %s", a, changes[e->log]);
         break;
     case SWIM_LOG_SELF_DEAD:
-        notice_log(n, LOG_WARNING, "Peers had declared this node dead: its cache is emptied");
+        notice_log(n, LOG_WARNING, "Peers had declared this node dead: it fetches the writes that it missed");
         break;
     case SWIM_LOG_CONFLICT:
         notice_log(n, LOG_ERROR, "Another node (id %016llx, started later) has this node's address "
@@ -306,12 +306,12 @@ static void copy_stats(struct peerage *p)
 }
 
 /* Deletes may have been missed. */
-static void drop_all(struct loop *loop)
+static void doubt(struct loop *loop)
 {
     struct locked t;
 
     loop_locked_begin(loop, &t);
-    cache_drop_all(node_cache(loop->peerage->node));
+    replication_doubt(node_replication(loop->peerage->node), false, t.now_ms);
     loop_locked_end(loop, &t);
 }
 
@@ -352,7 +352,7 @@ void loop_carry_membership(struct loop *loop)
     if (loop->membership_ended)
         return;
     if (news & SWIM_NEWS_SELF_DEAD)
-        drop_all(loop);
+        doubt(loop);
     if (news & SWIM_NEWS_CONFLICT) {
         atomic_store(&p->state, PEERAGE_CONFLICT);
         loop_end_membership(loop);

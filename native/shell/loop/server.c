@@ -38,7 +38,6 @@ struct inbound {
     ev_io io;
     uint64_t id;
     uint64_t since_ms;              /* accepted */
-    unsigned absences;              /* peerage.absences when it was accepted */
     bool near;                      /* over the Unix socket */
     struct pace reading, writing;
     bool proven;
@@ -135,6 +134,8 @@ void server_answer(struct loop *loop, uint64_t conn_id, struct message *m, struc
 {
     struct inbound *i = find(&loop->server, conn_id);
 
+    if (m->kind == MESSAGE_LATE)
+        count(&loop->peerage->totals.changes_late);
     if (!i || i->dead)
         return;
     uint64_t wall_ms = loop->server.wall_ms;
@@ -163,18 +164,6 @@ static void welcome(struct inbound *i, uint64_t request_id)
         i->dead = true;
 }
 
-/* The sender of this change gave up and reset the connection (calls.c). */
-static void take_late_change(struct inbound *i, const struct message *m)
-{
-    struct peerage *p = i->loop->peerage;
-    struct locked t;
-
-    count(&p->totals.changes_late);
-    loop_locked_begin(i->loop, &t);
-    node_late_change(p->node, m, t.now_ms);
-    loop_locked_end(i->loop, &t);
-}
-
 /* If the node can't answer by itself, the application is asked (peerage_tell). */
 static void answer_stats(struct inbound *i, const struct message *asked, struct blob *argument)
 {
@@ -201,7 +190,8 @@ static void answer_fetch(struct inbound *i, const struct message *asked, struct 
 
     while (m.flags && !i->dead) {
         loop_locked_begin(i->loop, &t);
-        struct blob *part = cache_fetch(node_cache(i->loop->peerage->node), &keys, t.now_ms);
+        struct blob *part = cache_fetch(node_cache(i->loop->peerage->node), &keys, asked->flags,
+                                        t.now_ms);
         loop_locked_end(i->loop, &t);
         m.flags = part && !keys.failed && reader_left(&keys) ? MESSAGE_MORE : 0;
         server_answer(i->loop, i->id, &m, part);
@@ -219,8 +209,8 @@ static void take_frame(struct inbound *i, const struct message *m, struct blob *
         welcome(i, m->request_id);
     } else if (!i->proven) {
         i->dead = true;
-    } else if (message_is_change(m) && stream_is_closed_by_peer(i->c)) {
-        take_late_change(i, m);
+    } else if (m->kind == MESSAGE_DELETE && stream_is_closed_by_peer(i->c)) {
+        count(&p->totals.changes_late);     /* protocol 1 has no deadlines (calls.c) */
     } else if (m->kind == MESSAGE_STATS) {
         answer_stats(i, m, value);
     } else if (m->kind == MESSAGE_FETCH) {
@@ -242,11 +232,7 @@ static void take_frame(struct inbound *i, const struct message *m, struct blob *
     } else {
         loop->asked += i->near && m->kind == MESSAGE_ASK;
         loop_locked_begin(loop, &t);
-        /* This process stood still, and this copy may have waited in its socket meanwhile. Deletes
-         * from that time never reached this node. So drop the copy; its sender dials again. */
-        if (m->kind == MESSAGE_PUSH && i->absences != atomic_load(&p->absences))
-            i->dead = true;
-        else if (m->kind == MESSAGE_COUNTER)
+        if (m->kind == MESSAGE_COUNTER)
             node_counter_frame(p->node, i->id, m, value, clock_wall_ms(), &t.effects);
         else
             node_frame(p->node, i->id, m, value, t.now_ms, &t.effects);
@@ -437,7 +423,6 @@ static void admit(struct loop *loop, int fd, const struct addr *peer, bool near)
     i->c->intake = &p->intake;
     i->loop = loop;
     i->near = near;
-    i->absences = atomic_load(&p->absences);
     i->id = s->next_id++;
     i->since_ms = i->reading.since_ms = i->writing.since_ms = clock_now_ms();
     list_init(&i->of_dirty);

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "core/base/memory.h"
-#include "core/node/updates.h"
+#include "core/replication/verbs.h"
 #include "shell/redis/redis_state.h"
 #include "shell/runtime/locked.h"
 
@@ -75,7 +75,7 @@ static void was_read(struct redis *r, uint64_t token, const redisReply *got)
         return;
     }
     blob_unref(u->result);
-    u->result = node_update_item(m, u->asked.value, &item, &changed);
+    u->result = verb_run_in_tier(m, u->asked.value, &item, &changed);
     item.tags.mark_id = max_u64(item.tags.mark_id, strtoull(got->element[3]->str, NULL, 16));
     item.updated = true;
     if (u->result && !changed)

@@ -188,7 +188,7 @@ static void read_marks(struct redis *r, uint64_t token, const redisReply *got)
          * here, but later values must carry its id. */
         uint64_t tag = redis_read_id(got->element[i]);
         locked_begin(p, &t);
-        store_mark(cache_store(node_cache(p->node)), tag ? tag : UNUSED_TAG, id);
+        store_mark(cache_store(node_cache(p->node)), (struct mark){.tag = tag ? tag : UNUSED_TAG, .id = id});
         locked_end(p, &t);
     }
 }
@@ -350,7 +350,7 @@ struct loaded redis_item_of(const struct effect *e)
 
     return (struct loaded){.blob = e->value, .value_type = m->value_type, .stale_ms = m->stale_ms,
                            .ttl_ms = m->ttl_ms, .age_ms = m->age_ms,
-                           .updated = m->delete_id % 2, .tags = message_tags(m)};
+                           .updated = m->flags & MESSAGE_NO_COPY, .tags = message_tags(m)};
 }
 
 bool redis_ask_value(struct redis *r, redis_done *done, uint64_t token, struct span key,

@@ -18,16 +18,15 @@ static bool is_advanced(struct peerage *p)
 
 /* This process stood still for so long that the others may have declared it dead, and deleted keys
  * since. It may hear of that too late, or never: its refutation of a suspicion may overtake the
- * news of its death. So the cache is emptied before it answers anything, local hits included. */
-static void empty_after_absence(struct peerage *p)
+ * news of its death. So it doubts its entries before it answers anything, local hits included. */
+static void doubt_after_stall(struct peerage *p, uint64_t now_ms)
 {
-    cache_drop_all(node_cache(p->node));
-    atomic_fetch_add(&p->absences, 1);
+    replication_doubt(node_replication(p->node), true, now_ms);
     /* The loop thread sets it again. This comes last, because peerage_hit_again takes no lock: if
-     * it sees this change, it must see the emptied store as well. */
+     * it sees this change, it must see the dropped copies as well. */
     atomic_store_explicit(&p->away_ms, NEVER_MS, memory_order_release);
-    notice_log(&p->notices, LOG_WARNING, "This process stood still: peers may have declared it "
-               "dead, its cache is emptied");
+    notice_log(&p->notices, LOG_WARNING, "This process stalled: peers may have declared it "
+               "dead, it fetches the writes that it missed");
 }
 
 static void lock_node(struct peerage *p, struct locked *t, uint64_t now_ms)
@@ -40,7 +39,7 @@ static void lock_node(struct peerage *p, struct locked *t, uint64_t now_ms)
     t->now_ms = now_ms ? now_ms : clock_now_ms();
     pthread_mutex_lock(&p->lock);
     if (t->now_ms >= p->away_ms && !is_advanced(p))
-        empty_after_absence(p);
+        doubt_after_stall(p, t->now_ms);
     /* Without a loop thread, each section checks the deadlines. */
     if (p->loop_wakes_ms == NEVER_MS && node_due_ms(p->node) <= t->now_ms)
         node_tick(p->node, t->now_ms, clock_wall_ms(), &t->effects);

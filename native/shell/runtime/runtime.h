@@ -53,7 +53,6 @@ struct peerage {
     bool closed;                    /* no new questions */
     uint64_t loop_wakes_ms;         /* when the loop thread checks flights; NEVER_MS: never */
     atomic_uint_fast64_t hits_again;    /* of peerage_hit_again, which takes no lock */
-    atomic_uint absences;           /* how often this process stood still (locked.c) */
     atomic_uint_fast64_t away_ms;   /* if this passes, the process stood still (locked.c). NEVER_MS:
                                        it does not matter. Written under the lock */
     uint64_t advanced_ms;           /* the steps of the clock that were no standstill */

@@ -82,14 +82,26 @@ static void put_cache(struct sink *k, const struct cache_stats *s, uint64_t hits
     put(k, "peeks", s->peeks_asked);
     put(k, "peeks_hit", s->peeks_hit);
     put(k, "peeks_served", s->peeks_served);
-    put(k, "pushes", s->pushes_sent);
-    put(k, "pushes_taken", s->pushes_taken);
-    put(k, "stored", s->stored);
-    put(k, "stored_refused", s->stored_refused);
     put(k, "too_big", s->too_big);
     put(k, "asks_silent", s->asks_silent);
     put(k, "asks_busy", s->asks_busy);
-    put(k, "deletes_applied", s->deletes_applied);
+}
+
+static void put_replication(struct sink *k, const struct replication_stats *r, const struct cache_stats *s)
+{
+    put(k, "pushes", s->pushes_sent + r->handed_off);
+    put(k, "pushes_taken", r->taken);
+    put(k, "stored", s->stored + r->stored);
+    put(k, "stored_refused", s->stored_refused + r->pushes_refused);
+    put(k, "deletes_applied", r->writes_applied);
+    put(k, "writes_unconfirmed", r->writes_unconfirmed);
+    put(k, "repairs", r->repairs);
+    put(k, "entries_repaired", r->entries_repaired);
+    put(k, "sets_emptied", r->sets_emptied);
+    put(k, "replica_pairs_lost", r->replica_pairs_lost);
+    put(k, "under_replicated", r->under_replicated);
+    put(k, "tombstones", r->tombstones);
+    put(k, "horizon_seconds", r->horizon_ms / 1000);
 }
 
 static void put_counters(struct sink *k, const struct node_counter_stats *s)
@@ -148,6 +160,8 @@ int peerage_stats(peerage *p, struct peerage_stat *out, int room)
     const struct member_list *v = cache_members(node_cache(p->node));
     put_cache(&k, cache_stats(node_cache(p->node)), read_total(&p->hits_again));
     store_stats(cache_store(node_cache(p->node)), &store);
+    struct replication_stats replication = replication_stats(node_replication(p->node), clock_now_ms());
+    put_replication(&k, &replication, cache_stats(node_cache(p->node)));
     node_counter_stats(p->node, &counters);
     put_counters(&k, &counters);
     put(&k, "flights", cache_flights(node_cache(p->node)));
@@ -162,6 +176,7 @@ int peerage_stats(peerage *p, struct peerage_stat *out, int room)
     put(&k, "cache_bytes_max", store.bytes_max);
     put(&k, "evicted", store.evicted);
     put(&k, "evicted_copies", store.evicted_copies);
+    put(&k, "evicted_sets", store.evicted_sets + replication.sets_unstored);
     put(&k, "expired", store.expired);
     put(&k, "connections_idle", pool_count(&p->pool));
     return k.count;

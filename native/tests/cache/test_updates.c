@@ -24,11 +24,11 @@ static const struct fleet_config usual = {
 
 static int64_t now_at(struct fleet *f, unsigned i, const char *key)
 {
-    const struct fleet_change *u = fleet_update(f, i, key, UPDATE_INCR, 0, 0, TTL);
+    const struct fleet_change *u = fleet_update(f, i, key, WRITE_INCR, 0, 0, TTL);
 
     fleet_run(f, 12000);
     assert_true(u->done);
-    return u->said == UPDATE_YES ? u->sum : -1;
+    return u->said == WRITE_YES ? u->sum : -1;
 }
 
 static void test_every_verb(void **state)
@@ -37,19 +37,19 @@ static void test_every_verb(void **state)
     struct fleet *f = fleet_new(&usual);
     const struct fleet_change *u[6];
 
-    u[0] = fleet_update(f, 0, "k", UPDATE_TOUCH, 0, 0, TTL);
+    u[0] = fleet_update(f, 0, "k", WRITE_TOUCH, 0, 0, TTL);
     fleet_run(f, 50);
-    u[1] = fleet_update(f, 1, "k", UPDATE_INCR, 5, 0, TTL);
+    u[1] = fleet_update(f, 1, "k", WRITE_INCR, 5, 0, TTL);
     fleet_run(f, 50);
-    u[2] = fleet_update(f, 2, "k", UPDATE_ADD, 0, 7, TTL);
+    u[2] = fleet_update(f, 2, "k", WRITE_ADD, 0, 7, TTL);
     fleet_run(f, 50);
-    u[3] = fleet_update(f, 3, "k", UPDATE_ADD, 0, 8, TTL);
+    u[3] = fleet_update(f, 3, "k", WRITE_ADD, 0, 8, TTL);
     fleet_run(f, 50);
-    u[4] = fleet_update(f, 0, "k", UPDATE_INCR, -10, 0, TTL);
+    u[4] = fleet_update(f, 0, "k", WRITE_INCR, -10, 0, TTL);
     fleet_run(f, 50);
-    u[5] = fleet_update(f, 1, "k", UPDATE_TOUCH, 0, 0, 100);
+    u[5] = fleet_update(f, 1, "k", WRITE_TOUCH, 0, 0, 100);
     fleet_run(f, 50);
-    static const int said[] = {UPDATE_NO, UPDATE_NO, UPDATE_YES, UPDATE_NO, UPDATE_YES, UPDATE_YES};
+    static const int said[] = {WRITE_NO, WRITE_NO, WRITE_YES, WRITE_NO, WRITE_YES, WRITE_YES};
     for (unsigned i = 0; i < 6; i++) {
         assert_true(u[i]->done);
         assert_int_equal(u[i]->said, said[i]);
@@ -71,7 +71,7 @@ static void test_only_owner_and_backup_keep_what_is_updated(void **state)
         fleet_ask(f, i, "k", 0, TTL, 0);
     fleet_run(f, 50);
     for (unsigned round = 0; round < 3; round++) {
-        fleet_update(f, round, "k", UPDATE_INCR, 1, 1, TTL);
+        fleet_update(f, round, "k", WRITE_INCR, 1, 1, TTL);
         fleet_run(f, 50);
         for (unsigned i = 0; i < 4; i++)
             fleet_ask(f, i, "k", 0, TTL, 0);
@@ -92,7 +92,7 @@ static void test_a_node_that_stood_in_for_the_backup_drops_its_copy(void **state
 
     for (unsigned round = 0; round < 4; round++) {
         fleet_silence(f, backup, round == 1);
-        const struct fleet_change *u = fleet_update(f, owner, "k", UPDATE_INCR, 1, 1, TTL);
+        const struct fleet_change *u = fleet_update(f, owner, "k", WRITE_INCR, 1, 1, TTL);
         fleet_run(f, 1000);
         assert_true(u->done);
     }
@@ -267,11 +267,11 @@ static void run_seed(uint64_t seed)
         unsigned i = awake(r);
         r->node[r->count] = i;
         r->lives[r->count] = r->life[i];
-        r->calls[r->count++] = fleet_update(r->f, i, "k", UPDATE_INCR, 1, 1, TTL);
+        r->calls[r->count++] = fleet_update(r->f, i, "k", WRITE_INCR, 1, 1, TTL);
         if (r->count % ADD_EVERY == 0) {
             snprintf(key, sizeof key, "a%u", r->add_count);
             for (unsigned k = 0; k < 3; k++)
-                r->adds[r->add_count][k] = fleet_update(r->f, awake(r), key, UPDATE_ADD, 0, 1, TTL);
+                r->adds[r->add_count][k] = fleet_update(r->f, awake(r), key, WRITE_ADD, 0, 1, TTL);
             r->add_count++;
         }
         fleet_run(r->f, (uint32_t)prng_below(&r->prng, 20));
@@ -309,8 +309,8 @@ static void run_seed(uint64_t seed)
     for (unsigned n = 0; n < r->add_count; n++) {
         unsigned won = 0, lost = 0;
         for (unsigned k = 0; k < 3; k++) {
-            won += r->adds[n][k]->done && r->adds[n][k]->said == UPDATE_YES;
-            lost += r->adds[n][k]->done && r->adds[n][k]->said == UPDATE_NO;
+            won += r->adds[n][k]->done && r->adds[n][k]->said == WRITE_YES;
+            lost += r->adds[n][k]->done && r->adds[n][k]->said == WRITE_NO;
         }
         unsure_adds += won + lost < 3;
         if (won > 1 || lost == 3)
@@ -351,7 +351,7 @@ static void read_while_it_moves(unsigned seed, enum mover how)
 
     if (how == JOINS)
         fleet_set_all_members(f, others);
-    fleet_update(f, (mover + 1) % 4, key, UPDATE_ADD, 0, 7, TTL);
+    fleet_update(f, (mover + 1) % 4, key, WRITE_ADD, 0, 7, TTL);
     fleet_run(f, 200);
     if (how == LEAVES)
         fleet_drain(f, mover);
@@ -412,7 +412,7 @@ static void test_many_busy_keys_move_to_a_new_backup(void **state)
     fleet_silence(f, backup, true);
     for (unsigned i = 0; i < ARRAY_COUNT(calls); i++) {
         snprintf(key, sizeof key, "c/%u", i);
-        calls[i] = fleet_update(f, owner, key, UPDATE_ADD, 0, 7, TTL);
+        calls[i] = fleet_update(f, owner, key, WRITE_ADD, 0, 7, TTL);
     }
     fleet_run(f, 500);
     fleet_kill(f, backup);
@@ -424,7 +424,7 @@ static void test_many_busy_keys_move_to_a_new_backup(void **state)
     for (unsigned i = 0; i < ARRAY_COUNT(calls); i++) {
         snprintf(key, sizeof key, "c/%u", i);
         assert_true(calls[i]->done);
-        assert_int_equal(calls[i]->said, UPDATE_YES);
+        assert_int_equal(calls[i]->said, WRITE_YES);
         assert_true(fleet_holds(f, backup, key));
     }
     fleet_free(f);
@@ -443,7 +443,7 @@ static void test_a_reader_waits_only_so_long_for_a_key_that_moves(void **state)
         if (i != late)
             fleet_set_members(f, i, 15u, 0);
     }
-    fleet_update(f, fresh, "k", UPDATE_ADD, 0, 7, TTL);
+    fleet_update(f, fresh, "k", WRITE_ADD, 0, 7, TTL);
     fleet_run(f, 5);
     const struct fleet_ask *asked = fleet_ask(f, fresh, "k", 0, TTL, 0);
     fleet_run(f, usual.timeout_ms + 20);

@@ -1,0 +1,152 @@
+/* Peeks: before a node answers "missing" or loads, it asks the nodes that may have the value.
+ *
+ * These are the key's sources while entries move (ownership/view.h), and the owner if the caller came
+ * to the wrong node. The greatest version counts, also if it has no value. A flight that would load
+ * also asks the former owner, which lets it wait for a load that still runs there.
+ */
+#include "core/cache/cache_state.h"
+
+#define FORMER_MS DRAIN_MS_MAX  /* the former owner is asked for so long after a change */
+#define LOAD_PART 3u            /* a load waits this part of PEER_TIMEOUT for the answers, */
+#define LOOKUP_TIMEOUTS 2u      /* and a lookup so many: a false miss may log a user out */
+#define ROUNDS_MAX 3u           /* if the members change meanwhile, the entry may have moved on */
+
+/* The node whose load this flight should wait for; 0: none. */
+static uint64_t loading_node(const struct cache *s, const struct flight *f, uint64_t now_ms)
+{
+    const struct view *v = &s->view;
+    const struct listed_member *owner = member_list_owner(v->list, f->channel_hash);
+
+    if (!owner || !owner->self)
+        return owner ? owner->node_id : 0;
+    for (unsigned i = v->past_count; can_load(s, f) && now_ms < v->moved_ms + FORMER_MS && i-- > 0;) {
+        owner = member_list_owner(v->past[i], f->channel_hash);
+        if (owner && !owner->self && member_list_has(v->list, &owner->addr, owner->node_id))
+            return v->past[i]->ended_ms + FORMER_MS > now_ms ? owner->node_id : 0;
+    }
+    return 0;
+}
+
+static bool may_wait(const struct cache *s, const struct flight *f)
+{
+    FOREACH_WAITER(f, w) {
+        if (w->no_wait && !w->remote)
+            return false;
+    }
+    return !f->fresh && can_load(s, f);
+}
+
+void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t now_ms,
+                struct effects *fx)
+{
+    const struct member_list *list = s->view.list;
+    uint64_t loading = owner_silent || f->fresh ? 0 : loading_node(s, f, now_ms);
+    bool calm = view_is_calm(&s->view, f->channel_hash);
+    bool hurries = can_load(s, f) && key_has_copies(f->key);
+    uint32_t timeout_ms = s->config.timeout_ms;
+    struct message ask = {.kind = MESSAGE_PEEK, .key = f->key, .channel = f->channel,
+                          .budget_ms = timeout_ms / LOAD_PART, .chain_count = f->chain_count};
+
+    memcpy(ask.chain, f->chain, sizeof ask.chain);
+    f->state = FLIGHT_PEEKING;
+    for (unsigned i = 0; (loading || !calm) && i < list->count; i++) {
+        const struct listed_member *m = &list->members[i];
+        bool asked = m->node_id == loading || (!calm && view_is_source(&s->view, f->channel_hash, m));
+        if (!asked || m->standing.unreachable || (hurries && now_ms < m->health.silent_until_ms))
+            continue;
+        ask.flags = m->node_id == loading && may_wait(s, f) ? 0 : MESSAGE_NO_WAIT;
+        f->peeked.waiting++;
+        effects_call(fx, f->id, &m->addr, m->node_id, timeout_ms + load_timeout_of(s, f), &ask, NULL);
+    }
+    if (!f->peeked.waiting) {
+        peek_end(s, f, now_ms, fx);
+        return;
+    }
+    s->stats.peeks_asked++;
+    f->peeked.epoch = list->epoch;
+    f->until_ms = now_ms + (hurries ? ask.budget_ms : LOOKUP_TIMEOUTS * timeout_ms);
+    due_by(s, f->until_ms);
+}
+
+/* A node that owns nothing loads for its own callers alone. */
+static void refuse_loaders(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
+{
+    FOREACH_WAITER(f, w) {
+        if (w->remote && w->loads) {
+            s->stats.served_not_me++;
+            complete(s, w, &(struct answer){.outcome = OUTCOME_NOT_ME}, now_ms, fx);
+        }
+    }
+}
+
+void peek_end(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
+{
+    struct peeked got = f->peeked;
+    struct store_hit hit;
+    struct answer own;
+
+    f->peeked = (struct peeked){.waiting = 0};
+    f->delete_id = max_u64(got.version,
+                           store_last_write(s->store, f->key, f->channel_hash, now_ms).version);
+    if (!f->fresh && store_get(s->store, f->key, now_ms, false, &hit) && hit.version >= f->delete_id) {
+        if (got.epoch && (hit.updated || !key_has_copies(f->key)))
+            cache_retry_latecomers(s, f, true, now_ms, fx);
+        fill_hit(&hit, now_ms, &own);
+        end_with(s, f, &own, now_ms, fx);
+        answer_deinit(&own);
+    } else if (!f->fresh && got.item.blob && got.version == f->delete_id) {
+        s->stats.peeks_hit++;
+        /* Its ttl counts from the question on, or from the last WORKING. */
+        finish_flight(s, f, &got.item, 1, got.version, TIER_BACKUP, f->started_ms, now_ms, fx);
+    } else {
+        if (got.epoch)
+            cache_retry_latecomers(s, f, false, now_ms, fx);
+        if (!acts_as_owner(s))
+            refuse_loaders(s, f, now_ms, fx);
+        if (list_empty(&f->waiters))
+            end_flight(s, f, fx);
+        else
+            begin_load(s, f, now_ms, fx);
+    }
+    blob_unref(got.item.blob);
+}
+
+static void take_answer(struct peeked *got, const struct message *m, struct blob *value)
+{
+    bool has_value = m->kind == MESSAGE_VALUE && value && !(m->flags & MESSAGE_STALE) && m->ttl_ms;
+
+    if (m->delete_id < got->version || (m->delete_id == got->version && got->item.blob))
+        return;
+    blob_unref(got->item.blob);
+    got->version = m->delete_id;
+    got->item = loaded_of(m, has_value ? blob_ref(value) : NULL);
+    got->item.key = SPAN_NONE;
+}
+
+void peek_answered(struct cache *s, uint64_t flight_id, const struct message *m, struct blob *value,
+                   uint64_t now_ms, struct effects *fx)
+{
+    struct flight *f = flights_by_id(s->flights, flight_id);
+
+    if (!f || f->state != FLIGHT_PEEKING)
+        return;
+    if (m && (m->kind == MESSAGE_ACCEPTED || m->kind == MESSAGE_WORKING)) {
+        /* A load runs there, and everyone who waits here is told so. If that node falls silent, this
+         * one must notice before they lose patience. They wait one timeout longer. */
+        f->started_ms = now_ms;
+        f->until_ms = now_ms + min_u64(load_timeout_of(s, f), WORKING_SILENCE_MS);
+        due_by(s, f->until_ms);
+        told_waits(s, f, m, now_ms, fx);
+        accept_all(s, f, MESSAGE_ACCEPTED, now_ms, fx);
+        return;
+    }
+    if (m && !m->key.bytes)     /* with a key: a further entry of the load */
+        take_answer(&f->peeked, m, value);
+    if ((m && m->flags & MESSAGE_MORE) || --f->peeked.waiting)
+        return;
+    bool moved = s->view.list && s->view.list->epoch != f->peeked.epoch;
+    if (moved && ++f->peeked.rounds < ROUNDS_MAX)
+        peek_begin(s, f, true, now_ms, fx);
+    else
+        peek_end(s, f, now_ms, fx);
+}

@@ -1,0 +1,46 @@
+/* This node's view of the fleet: the members now, and whether their entries have followed the last
+ * changes.
+ *
+ * The view is *settled* when every member that may hold entries has finished its handoff for the
+ * same members. A replica's store is then authoritative. Until then it is so only for keys whose
+ * replicas have not changed. For any other key, reads and writes first ask the *sources*: the members
+ * that may hold a later version.
+ *
+ * core/replication keeps the view up to date. Call these functions under the node's lock.
+ */
+#ifndef PEERAGE_OWNERSHIP_VIEW_H
+#define PEERAGE_OWNERSHIP_VIEW_H
+
+#include "core/ownership/owners.h"
+
+#define VIEW_PAST_MAX 8u
+
+struct view {
+    struct member_list *list;       /* NULL: this node works alone */
+    struct member_list *past[VIEW_PAST_MAX];    /* earlier placements, the oldest first */
+    unsigned past_count;
+    unsigned moves;                 /* placements since the view was settled; may exceed past_count */
+    uint64_t moved_ms;              /* when the last one began */
+    bool settled;
+    bool doubts;                    /* this node may have missed writes of any key */
+};
+
+void view_deinit(struct view *);
+/* Takes the list, which may be NULL. */
+void view_follow(struct view *, struct member_list *, uint64_t now_ms);
+
+/* Is this node a replica of the channel? `is_set` false: its owner? Without candidates it is both. */
+bool view_keeps(const struct view *, uint64_t channel_hash, bool is_set);
+/* Have the channel's replicas changed since the view was settled? */
+bool view_has_moved(const struct view *, uint64_t channel_hash);
+/* In how many of the `moves` placements was this node a replica of the channel? */
+unsigned view_times_kept(const struct view *, uint64_t channel_hash, uint64_t node_id);
+
+/* Is no member a source for the channel, whatever its handoff? */
+bool view_is_calm(const struct view *, uint64_t channel_hash);
+/* For a channel that is not calm. */
+bool view_is_source(const struct view *, uint64_t channel_hash, const struct listed_member *);
+/* May this node answer for the channel from its store? It does not wait for unreachable sources. */
+bool view_is_sure(const struct view *, uint64_t channel_hash);
+
+#endif

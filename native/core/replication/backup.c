@@ -1,0 +1,127 @@
+/* The receiving end: of a write's owner, of a handoff, and of a loaded value. */
+#include "core/replication/replication_state.h"
+
+bool backup_agrees(const struct replication *r, uint64_t channel_hash, uint64_t sender_id)
+{
+    const struct listed_member *owner = partners_owner(r, channel_hash);
+
+    /* A node that joins may not know the owner yet, and runs no writes. */
+    return !r->calls_in_tier && ((owner && owner->node_id == sender_id) ||
+                                 (r->view->list && r->view->list->phase <= PHASE_JOINING));
+}
+
+/* Is the write part of this node's state, and its sender still the owner? */
+static bool confirms(struct replication *r, const struct replica *e, uint64_t sender_id)
+{
+    struct write_command latest = receipts_latest(e->receipts);
+    struct report unused;
+
+    return backup_agrees(r, e->item.channel_hash, sender_id) &&
+           receipts_find(receipts_of(r, e->item.key), &latest, &unused);
+}
+
+/* The owner may be cut off from the second tier, and end before it has written there. */
+static void echo_to_tier(struct replication *r, const struct replica *e, uint64_t owner_id)
+{
+    if (!*r->config.has_tier)
+        return;
+    struct effect echo = spread_tier_effect(r, e);
+    echo.node_id = owner_id;
+    effects_add(r->fx, &echo);
+}
+
+void backup_replicate(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
+{
+    struct reader in = reader_of(blob_span(value));
+    bool confirmed = true;
+    struct replica e;
+
+    while (replica_decode(&in, r->now_ms, 0, &e)) {
+        replica_merge(r, &e, FROM_WRITE);
+        r->stats.writes_applied++;
+        if (e.is_mark ? !view_keeps(r->view, e.item.channel_hash, true) : e.item.is_copy)
+            continue;
+        echo_to_tier(r, &e, m->sender_id);
+        confirmed &= !(m->flags & MESSAGE_ATOMIC) || confirms(r, &e, m->sender_id);
+        if (!view_keeps(r->view, e.item.channel_hash, true)) {
+            handoff_note_stray(r);
+            if (m->flags & MESSAGE_STAND_IN || m->placement != r->placement)
+                partners_owe_replicas(r, e.item.channel_hash);
+        }
+    }
+    requests_answer_kind(r, asker, in.failed ? MESSAGE_UNSUPPORTED : confirmed ? MESSAGE_DONE : MESSAGE_NOT_ME);
+}
+
+static void put_version(struct replication *r, struct page *page, const struct replica *here)
+{
+    uint8_t bytes[9];
+    struct writer w = writer_of(bytes, sizeof bytes);
+
+    put_u64(&w, here->item.version);
+    put_u8(&w, (uint8_t)(replica_exists(r, here) * COLLECTED_EXISTS +
+                         bundled_has(r->store, here->item.channel_hash, r->now_ms) * COLLECTED_BUNDLED));
+    page_put(page, span_of(bytes, sizeof bytes));
+}
+
+void backup_collect(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
+{
+    struct reader in = reader_of(blob_span(value));
+    struct page page = {.blob = NULL};
+    bool agrees = true;
+    struct replica name;
+
+    while (replica_decode(&in, r->now_ms, 0, &name)) {
+        struct replica here = replica_here(r, &name);
+        if (m->flags & MESSAGE_ATOMIC) {
+            agrees = backup_agrees(r, name.item.channel_hash, m->sender_id);
+            page_put_replica(&page, &here, r->now_ms);
+            break;
+        }
+        agrees &= m->flags & MESSAGE_STAND_IN || !partners_is_owner(r, name.item.channel_hash);
+        put_version(r, &page, &here);
+    }
+    if (agrees && page.blob)
+        requests_answer(r, asker, &(struct message){.kind = MESSAGE_COLLECT}, page_take(&page));
+    else
+        requests_answer_kind(r, asker, MESSAGE_NOT_ME);
+    blob_unref(page_take(&page));
+}
+
+/* An entry that belongs elsewhere stays with its sender, which tries again. Otherwise it could come to
+ * a node that has already said that it is done. */
+void backup_handoff(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
+{
+    const struct partner *p = partners_find(r, m->sender_id);
+    struct reader in = reader_of(blob_span(value));
+    bool takes = p && p->member->standing.met && r->view->list->phase == PHASE_READY, whole = takes;
+    struct replica e;
+
+    while (takes && replica_decode(&in, r->now_ms, 0, &e)) {
+        bool belongs = view_keeps(r->view, e.item.channel_hash, true);
+        if (!belongs && !(m->flags & MESSAGE_STAND_IN)) {
+            whole = false;
+            continue;
+        }
+        replica_merge(r, &e, FROM_PEER);
+        if (!belongs)
+            partners_owe_replicas(r, e.item.channel_hash);
+    }
+    requests_answer_kind(r, asker, whole && !in.failed ? MESSAGE_DONE : MESSAGE_NOT_ME);
+}
+
+void backup_push(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
+{
+    struct loaded item = loaded_of(m, value);
+    struct replica e = {.item = store_item_of(&item, m->key, m->channel_hash, r->now_ms),
+                        .has_value = true, .bundled = m->flags & MESSAGE_BUNDLED};
+
+    e.item.version = m->delete_id;
+    e.item.updated = item.is_set && message_forbids_copy(m);
+    bool belongs = view_keeps(r->view, m->channel_hash, true);
+    if (value && m->key.bytes && (belongs || item.is_set || key_has_copies(m->key))) {
+        r->stats.pushes_refused += !replica_merge(r, &e, FROM_PEER);
+        if (!belongs && item.is_set)
+            partners_owe_replicas(r, m->channel_hash);
+    }
+    requests_answer_kind(r, asker, MESSAGE_DONE);
+}

@@ -1,0 +1,79 @@
+/* Versions: a hybrid logical clock (Kulkarni et al., "Logical Physical Clocks", OPODIS 2014).
+ *
+ * A version is the wall time in ms, followed by 20 bits that are mostly random, so that two nodes
+ * hardly ever make the same one. Unlike in the paper, a node that hears a faster clock goes on from
+ * there at full speed. So all clocks agree within a round-trip time, and requests can have deadlines.
+ *
+ * Versions are even, because protocol 1 takes an odd one for a ballot.
+ */
+#include "core/replication/replication_state.h"
+
+#define STEP_MAX 512u
+#define LAG_MS 2u               /* without it, rounding would let two clocks drive each other on */
+#define AHEAD_MS_MAX (UINT64_C(1) << 38)    /* 8 years. The wall clock may have been set back */
+
+static uint64_t beyond(uint64_t version, uint64_t steps)
+{
+    return (version | 1) + 1 + 2 * steps;
+}
+
+uint64_t versions_now(const struct replication *r)
+{
+    return max_u64((r->ahead_ms + r->now_ms) << VERSION_TIME_SHIFT, r->last_version);
+}
+
+uint64_t versions_next(struct replication *r, uint64_t known)
+{
+    uint64_t random = prng_next(&r->prng), steps = random % STEP_MAX;
+    uint64_t by_time = (r->ahead_ms + r->now_ms) << VERSION_TIME_SHIFT | random >> 45 << 1;
+
+    r->last_version = max_u64(by_time, beyond(r->last_version, steps));
+    uint64_t version = max_u64(r->last_version, beyond(known, steps));
+    versions_hear(r, version);
+    return version;
+}
+
+/* A value that is derived from another must lose against any set or delete that replaced the other,
+ * or a touch would revive a session that was deleted elsewhere. So its version moves on a million times
+ * slower than the clock. Of two lines of increments, the one that went on longer still wins. */
+uint64_t versions_successor(struct replication *r, uint64_t found, uint64_t age_ms)
+{
+    if (has_legacy(r) || !keeps_rule(r, RULE_SUCCESSOR))
+        return versions_next(r, found);
+    versions_hear(r, beyond(found, age_ms));
+    return beyond(found, age_ms);
+}
+
+static void catch_up(struct replication *r, uint64_t time_ms)
+{
+    if (time_ms > r->ahead_ms + r->now_ms + LAG_MS)
+        r->ahead_ms = time_ms - r->now_ms - LAG_MS;
+}
+
+void versions_hear_clock(struct replication *r, uint64_t clock)
+{
+    uint64_t time_ms = clock >> VERSION_TIME_SHIFT;
+
+    if (time_ms > r->wall_ahead_ms + r->now_ms + AHEAD_MS_MAX || !keeps_rule(r, RULE_CLOCK))
+        return;
+    r->last_version = max_u64(r->last_version, clock);
+    catch_up(r, time_ms);
+}
+
+/* A version that is further ahead than any clock may be counts for its key alone. */
+void versions_hear(struct replication *r, uint64_t version)
+{
+    if (version >> VERSION_TIME_SHIFT < r->ahead_ms + r->now_ms + 2 * (uint64_t)CLOCK_SKEW_MS_MAX)
+        versions_hear_clock(r, version);
+}
+
+void versions_follow_wall(struct replication *r, uint64_t wall_ms)
+{
+    /* The caller reads the two clocks one after the other, and may stall in between. */
+    bool stepped = wall_ms > r->wall_ahead_ms + r->now_ms + CLOCK_SKEW_MS_MAX;
+
+    if (stepped) {
+        r->wall_ahead_ms = wall_ms - r->now_ms;
+        catch_up(r, wall_ms);
+    }
+}

@@ -1,0 +1,102 @@
+/* The store as pages, for a snapshot. A page is a byte for its kind, then marks or replicas. */
+#include "core/replication/replication_state.h"
+
+enum page_kind { PAGE_OF_MARKS = 1, PAGE_OF_REPLICAS = 2 };
+
+static void put_kind(struct page *page, uint8_t kind) { page_put(page, span_of(&kind, 1)); }
+
+static struct blob *export_marks(struct replication *r)
+{
+    struct blob *marks = marks_write(store_marks(r->store), true);
+    struct page page = {.failed = !marks};
+
+    put_kind(&page, PAGE_OF_MARKS);
+    page_put(&page, blob_span(marks));
+    blob_unref(marks);
+    return page_take(&page);
+}
+
+/* False: there was nothing left. */
+static bool export_next(struct replication *r, struct export_cursor *cursor, struct page *page)
+{
+    const struct tombstone *t = tombstones_next(store_tombstones(r->store, true), TOMBSTONES_EXPORT);
+    struct store_hit hit;
+    uint64_t channel_hash;
+    struct replica e;
+    struct span key;
+
+    if (t) {
+        e = replica_of_tombstone(r, t);
+    } else {
+        cursor->entries = store_walk(r->store, cursor->entries, r->now_ms, &key, &channel_hash, &hit);
+        if (!cursor->entries || hit.gone || hit.value_type == VALUE_ERROR || hit.bytes.bytes > VALUE_BYTES_MAX)
+            return cursor->entries;
+        e = replica_of_hit(r, key, &hit);
+    }
+    e.receipts = SPAN_NONE;
+    page_put_replica(page, &e, r->now_ms);
+    return true;
+}
+
+struct blob *replication_export(struct replication *r, struct export_cursor *cursor, uint64_t now_ms)
+{
+    struct page page = {.blob = NULL};
+    bool more = true;
+
+    r->now_ms = now_ms;
+    if (cursor->done)
+        return NULL;
+    if (!cursor->begun) {
+        cursor->begun = true;
+        tombstones_rewind(store_tombstones(r->store, true), TOMBSTONES_EXPORT);
+        return export_marks(r);
+    }
+    put_kind(&page, PAGE_OF_REPLICAS);
+    while (more && !page.failed && page.bytes < PAGE_BYTES)
+        more = export_next(r, cursor, &page);
+    cursor->done = !more && !page.failed;
+    return page_take(&page);
+}
+
+bool replication_import(struct replication *r, struct span page, uint64_t elapsed_ms, uint64_t now_ms)
+{
+    struct reader in = reader_of(page);
+    uint8_t kind = take_u8(&in);
+    struct replica e;
+
+    r->now_ms = now_ms;
+    partners_keep_tombstones(r);
+    partners_hold(r);
+    /* A fleet that has run beyond the horizon without these entries is the larger side. */
+    int64_t horizon_ms = sides_horizon_ms(r, now_ms);
+    bool is_outdated = r->side.workers && elapsed_ms > (uint64_t)horizon_ms &&
+                       (int64_t)now_ms - r->side.born_ms > horizon_ms;
+    if (!is_outdated)
+        sides_restored(r, elapsed_ms);
+    if (kind == PAGE_OF_MARKS)
+        store_read_marks(r->store, take_span(&in, reader_left(&in) / 24 * 24), true);
+    while (kind == PAGE_OF_REPLICAS && replica_decode(&in, now_ms, elapsed_ms, &e)) {
+        if (is_outdated)
+            r->stats.sets_emptied += e.has_value && e.item.is_set;
+        else
+            replica_merge(r, &e, FROM_SNAPSHOT);
+    }
+    r->has_writes = true;
+    FOREACH_PARTNER(r, p) {
+        partners_owe(r, p, (struct debt){true, 0});
+        partners_warn(r, p);
+    }
+    partners_doubt(r);
+    return (kind == PAGE_OF_MARKS || kind == PAGE_OF_REPLICAS) && take_done(&in);
+}
+
+void replication_set_journal(struct replication *r, bool on) { r->journals = on; }
+
+void export_journal(struct replication *r, const struct replica *e)
+{
+    if (!r->journal.bytes)
+        put_kind(&r->journal, PAGE_OF_REPLICAS);
+    page_put_replica(&r->journal, e, r->now_ms);
+}
+
+struct blob *replication_take_journal(struct replication *r) { return page_take(&r->journal); }

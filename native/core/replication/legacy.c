@@ -1,0 +1,289 @@
+/* Protocol 1, for a fleet that is being upgraded or rolled back. This file translates:
+ *
+ *     DELETE, UPDATE    WRITE, of one key
+ *     DROP, COPY        REPLICATE. Every member is told of every write
+ *     TAKE              COLLECT, for atomic writes only. Its receiver drops the value
+ *     PUSH              HANDOFF, of one entry. Without a ttl it is an offer
+ *     MARKS             SYNC. Such a node never says that it is done, so time decides
+ *
+ * Its nodes forget a version after some seconds, and then send 0. They order the atomic writes of a key
+ * by an odd ballot and a step. They repair nothing, so among them a node that has stalled empties itself.
+ */
+#include "core/replication/replication_state.h"
+
+#define QUIET_MS 1000u          /* without offers, after which a handoff has ended */
+
+static struct message message_of(const struct replication *r, uint8_t kind, const struct replica *e)
+{
+    struct message m = {.kind = kind, .key = e->item.key, .channel = e->channel, .delete_id = e->item.version,
+                        .flags = e->of_channel ? MESSAGE_BY_CHANNEL : 0};
+
+    if (e->has_value) {
+        struct loaded item = loaded_of_item(&e->item, r->now_ms);
+        loaded_describe(&item, &m);
+        m.flags |= kind != MESSAGE_PUSH || item.is_set ? MESSAGE_SET : 0;
+    }
+    return m;
+}
+
+static struct blob *value_of(const struct replica *e)
+{
+    if (!e->has_value)
+        return NULL;
+    return e->item.blob ? blob_ref(e->item.blob) : blob_copy(e->item.bytes);
+}
+
+static struct replica replica_of(const struct replication *r, const struct message *m, struct blob *value)
+{
+    struct loaded item = loaded_of(m, value);
+    struct replica e = {.item = store_item_of(&item, m->key, 0, r->now_ms), .channel = m->channel,
+                        .has_value = m->flags & MESSAGE_SET};
+
+    e.item.version = m->delete_id;
+    replica_name(r, &e, m->flags & MESSAGE_BY_CHANNEL ? WRITE_DELETE_CHANNEL : WRITE_SET);
+    return e;
+}
+
+/* The value of a COPY or TAKEN: ballot 8 | step 8 | count 2 | receipts | the key's value. */
+static struct blob *write_state(const struct replica *e)
+{
+    size_t count = e->receipts.bytes / RECEIPT_BYTES;
+    struct page page = {.blob = NULL};
+    uint8_t head[18];
+    struct writer w = writer_of(head, sizeof head);
+
+    put_u64(&w, e->item.version);
+    put_u64(&w, 0);
+    put_u16(&w, (uint16_t)count);
+    page_put(&page, span_of(head, sizeof head));
+    page_put(&page, span_of(e->receipts.at, count * RECEIPT_BYTES));
+    page_put(&page, e->has_value ? e->item.bytes : SPAN_NONE);
+    return page_take(&page);
+}
+
+static bool read_state(const struct replication *r, const struct message *m, struct blob *value,
+                       struct replica *out)
+{
+    struct reader in = reader_of(blob_span(value));
+    uint64_t ballot = take_u64(&in), step = take_u64(&in);
+
+    *out = replica_of(r, m, NULL);
+    out->item.version = ballot + ballot % 2 + 2 * step;
+    out->item.updated = true;
+    out->receipts = take_span(&in, RECEIPT_BYTES * (size_t)take_u16(&in));
+    out->item.bytes = take_span(&in, reader_left(&in));
+    return !in.failed && out->receipts.bytes <= UINT16_MAX;
+}
+
+/* Requests to such a node. */
+
+void legacy_ask(struct replication *r, struct request_sent *q, const struct listed_member *to,
+                const struct write_command *c, const struct replica *e)
+{
+    struct message m = message_of(r, MESSAGE_DELETE, e);
+    struct blob *value = verb_is_atomic(c->verb) ? verb_encode(c, e, r->now_ms, &m) : value_of(e);
+
+    m.budget_ms = OWNER_TIMEOUTS * r->config.timeout_ms + 2 * CALL_TRIPS * r->trip_ms_max;
+    requests_send(r, q, to, &m, value);
+}
+
+bool legacy_read_report(const struct message *m, struct span value, struct report *out)
+{
+    struct reader in = reader_of(value);
+    bool existed = take_u8(&in);
+
+    if (m->kind != MESSAGE_DELETED || !report_take_nodes(&in, out))
+        return false;
+    out->sum += existed;
+    return true;
+}
+
+static void taken(struct replication *r, const struct request_sent *q, const struct message *m,
+                  struct blob *value)
+{
+    struct run *w = q->owner;
+    struct message named = m ? *m : (struct message){.kind = 0};
+    struct replica e;
+
+    named.key = w->given.item.key;
+    named.channel = w->given.channel;
+    versions_hear(r, named.delete_id);
+    if (named.kind == MESSAGE_TAKEN && read_state(r, &named, value, &e)) {
+        w->took_from_legacy = true;
+        replica_merge(r, &e, FROM_PEER);
+    } else {
+        w->refused = true;
+    }
+    write_collected(r, w);
+}
+
+void legacy_collect(struct replication *r, struct run *w, const struct listed_member *from)
+{
+    struct request_sent *q = requests_open(r, &(struct request_sent){.done = taken, .owner = w}, &w->requests);
+    struct message m = {.kind = MESSAGE_TAKE, .key = w->given.item.key, .channel = w->given.channel,
+                        .delete_id = versions_next(r, 0) | 1};
+
+    w->refused |= !q;
+    if (q)
+        requests_send(r, q, from, &m, NULL);
+}
+
+void legacy_replicate(struct replication *r, struct request_sent *q, const struct listed_member *to,
+                      const struct replica *e)
+{
+    bool has_state = e->item.updated && !e->item.is_copy;
+    struct message m = message_of(r, has_state ? MESSAGE_COPY : MESSAGE_DROP, e);
+
+    requests_send(r, q, to, &m, has_state ? write_state(e) : value_of(e));
+}
+
+void legacy_push(struct replication *r, struct request_sent *q, const struct listed_member *to,
+                 const struct replica *e)
+{
+    struct message m = message_of(r, MESSAGE_PUSH, e);
+
+    m.channel_hash = e->item.channel_hash;
+    m.flags |= e->bundled ? MESSAGE_BUNDLED : 0;
+    requests_send(r, q, to, &m, value_of(e));
+}
+
+static void synced(struct replication *r, const struct request_sent *q, const struct message *m,
+                   struct blob *value)
+{
+    struct partner *p = q->owner;
+
+    sync_pause(r, p);
+    if (m && m->kind == MESSAGE_MARKS) {
+        store_read_marks(r->store, blob_span(value), false);
+        p->wants_marks = false;
+    }
+}
+
+void legacy_sync(struct replication *r, struct partner *p)
+{
+    struct message m = {.kind = p->wants_marks ? MESSAGE_MARKS : MESSAGE_PING};
+    struct request_sent how = {.done = synced, .owner = p}, *q;
+
+    p->missed_told = p->missed;
+    p->missed_since_ms = NEVER_MS;
+    p->has_news = false;
+    p->member->standing.done |= r->now_ms >= max_u64(r->view->moved_ms + DRAIN_MS_MAX, r->offered_ms + QUIET_MS);
+    sync_pause(r, p);
+    if ((p->wants_marks || p->member->standing.unreachable) && (q = requests_open(r, &how, &p->requests))) {
+        p->syncing = true;
+        requests_send(r, q, p->member, &m, NULL);
+    }
+}
+
+/* Requests of such a node. */
+
+void legacy_answer(struct replication *r, const struct run *w)
+{
+    struct message m = {.kind = MESSAGE_UPDATED, .delete_id = w->version};
+
+    if (verb_is_atomic(w->command.verb)) {
+        requests_answer(r, w->asker, &m, report_encode(&w->report));
+        return;
+    }
+    struct blob *b = blob_new(1 + report_nodes_bytes(&w->report));
+    if (b) {
+        struct writer out = writer_of(blob_fill(b), b->bytes);
+        put_u8(&out, w->report.sum > 0);
+        report_put_nodes(&out, &w->report);
+    }
+    m.kind = b ? MESSAGE_DELETED : MESSAGE_BUSY;
+    requests_answer(r, w->asker, &m, b);
+}
+
+static void run_write(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
+{
+    struct replica e = replica_of(r, m, value);
+    struct write_command c = {.verb = e.of_channel ? WRITE_DELETE_CHANNEL : WRITE_SET};
+
+    if (m->kind == MESSAGE_UPDATE && !verb_decode(m, blob_span(value), r->now_ms, &c, &e)) {
+        requests_answer_kind(r, asker, MESSAGE_UNSUPPORTED);
+        return;
+    }
+    replica_name(r, &e, c.verb);
+    struct blob *text = blob_new(e.item.key.bytes + e.channel.bytes + e.item.bytes.bytes);
+    struct run *w = text ? write_new(r, &c, asker, 1, text) : NULL;
+    if (w) {
+        uint8_t *at = blob_fill(text);
+        e.item.key = span_copy(e.item.key, &at);
+        e.channel = span_copy(e.channel, &at);
+        e.item.bytes = span_copy(e.item.bytes, &at);
+        w->for_legacy = true;
+        w->stands_in = m->kind == MESSAGE_DELETE;
+        write_add(w, &e);
+        write_begin(r, w);
+    }
+    blob_unref(text);
+}
+
+/* A DROP or COPY. The answer names a later version, and the sender then writes again beyond it. */
+static void apply_write(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
+{
+    struct replica e = replica_of(r, m, value), here = replica_here(r, &e);
+    struct message done = {.kind = MESSAGE_DONE, .flags = replica_exists(r, &here) ? MESSAGE_SET : 0,
+                           .delete_id = e.is_mark ? store_marks(r->store)->last_id : here.item.version};
+    bool belongs = view_keeps(r->view, e.item.channel_hash, true);
+
+    if (!m->delete_id || (m->kind == MESSAGE_COPY && !read_state(r, m, value, &e)))
+        return;
+    e.item.is_copy = !belongs && !e.has_value;
+    r->stats.writes_applied++;
+    if (!replica_merge(r, &e, FROM_WRITE) && m->kind == MESSAGE_COPY)
+        done.kind = MESSAGE_NOT_ME;
+    if (!belongs && e.has_value)
+        partners_owe_replicas(r, e.item.channel_hash);
+    requests_answer(r, asker, &done, NULL);
+}
+
+/* The writes that follow reach the backup alone. So any other node stops answering from its entry. */
+static void give_key(struct replication *r, struct asker asker, const struct message *m)
+{
+    struct replica name = replica_of(r, m, NULL), e = replica_here(r, &name);
+
+    if (e.item.version >= m->delete_id || !backup_agrees(r, e.item.channel_hash, m->sender_id)) {
+        requests_answer(r, asker, &(struct message){.kind = MESSAGE_NOT_ME, .delete_id = e.item.version}, NULL);
+        return;
+    }
+    e.has_value = replica_exists(r, &e);
+    struct message said = message_of(r, MESSAGE_TAKEN, &e);
+    said.key = said.channel = SPAN_NONE;
+    requests_answer(r, asker, &said, write_state(&e));
+    flights_outdate(r->config.flights, m->key, 0, m->delete_id);
+    if (!view_keeps(r->view, e.item.channel_hash, true))
+        store_forget(r->store, m->key);
+}
+
+static void answer_offer(struct replication *r, struct asker asker, const struct message *m)
+{
+    struct replica here = replica_here(r, &(struct replica){.item = {.key = m->key, .channel_hash = m->channel_hash}});
+    bool wanted = m->delete_id > here.item.version || (m->delete_id == here.item.version && !here.has_value);
+
+    r->offered_ms = r->now_ms;
+    requests_answer_kind(r, asker, wanted ? MESSAGE_MISS : MESSAGE_DONE);
+}
+
+bool legacy_frame(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
+{
+    if (m->kind == MESSAGE_MARKS) {
+        requests_answer(r, asker, &(struct message){.kind = MESSAGE_MARKS}, marks_write(store_marks(r->store), false));
+        return true;
+    }
+    if (!m->key.bytes)
+        return false;
+    versions_hear(r, m->delete_id);
+    if (m->kind == MESSAGE_DELETE || m->kind == MESSAGE_UPDATE)
+        run_write(r, asker, m, value);
+    else if (m->kind == MESSAGE_DROP || m->kind == MESSAGE_COPY)
+        apply_write(r, asker, m, value);
+    else if (m->kind == MESSAGE_TAKE)
+        give_key(r, asker, m);
+    else if (m->kind == MESSAGE_PUSH)
+        answer_offer(r, asker, m);
+    else
+        return false;
+    return true;
+}

@@ -1,0 +1,172 @@
+/* The one rule by which writes, handoff, repair, the second tier and snapshots change the store: the
+ * greater version wins.
+ *
+ * A load has the version that its key had when it began. So of equal versions a value wins against a
+ * tombstone, and the younger of two values wins.
+ */
+#include "core/replication/replication_state.h"
+
+static bool bury(struct replication *r, const struct replica *e, bool of_channel, bool lasting)
+{
+    struct tombstone t = {.name = of_channel ? replica_channel(e) : e->item.key,
+                          .channel_hash = e->item.channel_hash, .version = e->item.version,
+                          .at_ms = lasting && !e->has_value ? e->item.stored_ms : r->now_ms,
+                          .of_channel = of_channel};
+
+    return t.version && store_bury(r->store, &t, lasting, r->now_ms);
+}
+
+static bool wins_tie(const struct store_item *item, const struct store_hit *held)
+{
+    if (item->is_set && span_equal(item->bytes, held->bytes))
+        return !item->is_copy && (held->is_copy || !held->is_set);
+    if (item->is_set && held->is_set && item->version)      /* any order that all nodes share */
+        return verb_digest(item->bytes) > verb_digest(held->bytes);
+    return item->stored_ms >= held->stored_ms;
+}
+
+static void put_value(struct replication *r, const struct replica *e, enum merge_origin origin)
+{
+    struct store_item item = e->item;
+
+    if (!item.is_set && origin != FROM_SNAPSHOT)
+        item.is_copy = !view_keeps(r->view, item.channel_hash, false);
+    bool has_room = !e->bundled || bundled_add(r->store, item.channel_hash, item.stale_until_ms, r->now_ms);
+    if (has_room && store_put(r->store, &item, r->now_ms) == 0) {
+        r->stats.taken += origin == FROM_PEER;
+        r->stats.stored += origin == FROM_WRITE;
+        return;
+    }
+    r->stats.sets_unstored += item.is_set && !item.is_copy;
+    bury(r, e, false, !e->item.is_copy);
+}
+
+/* This node has served an old value, so others may have copies of it. */
+static void note_repair(struct replication *r, bool has_copies)
+{
+    r->stats.entries_repaired++;
+    FOREACH_PARTNER(r, p) {
+        if (has_copies)
+            partners_warn(r, p);
+    }
+}
+
+static bool merge_key(struct replication *r, const struct replica *e, enum merge_origin origin)
+{
+    const struct store_item *item = &e->item;
+    uint64_t known = store_last_write(r->store, item->key, item->channel_hash, r->now_ms).version;
+    struct store_hit held;
+    bool holds = store_peek(r->store, item->key, r->now_ms, &held) && !held.gone;
+
+    if (item->version < max_u64(known, holds ? held.version : 0) && keeps_rule(r, RULE_ORDER))
+        return false;
+    if (item->version > known)
+        flights_outdate(r->config.flights, item->key, 0, item->version);
+    if (!item->is_copy && (item->version > known || e->receipts.bytes))
+        receipts_keep(r, item->key, e->receipts, origin == FROM_WRITE && item->updated);
+    if (holds && held.version < item->version && origin != FROM_WRITE && (item->is_set || !e->has_value))
+        note_repair(r, key_has_copies(item->key) && !(held.updated && item->updated && !r->view->doubts));
+    if (!e->has_value || item->stale_until_ms <= r->now_ms) {
+        bury(r, e, false, !item->is_copy);
+        return true;
+    }
+    if (!holds || held.version != item->version || wins_tie(item, &held))
+        put_value(r, e, origin);
+    /* Those who were told of the write accept no load that has forgotten it. */
+    if (origin == FROM_WRITE && key_has_copies(item->key) && r->view->list)
+        bury(r, e, false, false);
+    return true;
+}
+
+bool replica_merge(struct replication *r, const struct replica *e, enum merge_origin origin)
+{
+    const struct store_item *item = &e->item;
+
+    if (item->version >= VERSION_MAX)
+        return false;
+    versions_hear(r, item->version);
+    r->has_writes |= item->version > 0;
+    if (origin == FROM_WRITE && r->journals && (!item->is_copy || e->is_mark))
+        export_journal(r, e);
+    if (e->is_mark) {
+        struct span cache = marks_cache_of(item->key);
+        store_mark(r->store, (struct mark){hash_name(r, item->key), item->version,
+                                           cache.bytes < item->key.bytes ? hash_name(r, cache) : 0});
+        handoff_note_mark(r);
+        return true;
+    }
+    if (e->of_channel) {
+        flights_outdate(r->config.flights, SPAN_NONE, item->channel_hash, item->version);
+        if (bury(r, e, true, !item->is_copy) && origin != FROM_WRITE)
+            note_repair(r, true);
+    }
+    return (e->of_channel && !e->has_value) || merge_key(r, e, origin);
+}
+
+struct replica replica_of_hit(struct replication *r, struct span key, const struct store_hit *hit)
+{
+    struct replica e = {.item = store_item_of_hit(key, hit), .has_value = true,
+                        .bundled = bundled_has(r->store, hit->channel_hash, r->now_ms),
+                        .receipts = receipts_of(r, key)};
+
+    if (e.receipts.bytes + hit->bytes.bytes > VALUE_BYTES_MAX)
+        e.receipts = SPAN_NONE;
+    return e;
+}
+
+struct replica replica_of_tombstone(struct replication *r, const struct tombstone *t)
+{
+    return (struct replica){
+        .item = {.key = t->name, .channel_hash = t->channel_hash, .version = t->version,
+                 .stored_ms = t->at_ms},
+        .of_channel = t->of_channel,
+        .receipts = receipts_of(r, t->name),
+    };
+}
+
+struct replica replica_here(struct replication *r, const struct replica *name)
+{
+    struct span key = name->item.key;
+    struct store_hit hit;
+    struct replica e;
+
+    if (store_peek(r->store, key, r->now_ms, &hit) && !hit.gone) {
+        e = replica_of_hit(r, key, &hit);
+    } else {
+        struct last_write last = store_last_write(r->store, key, name->item.channel_hash, r->now_ms);
+        e = replica_of_tombstone(r, &(struct tombstone){key, 0, last.version, r->now_ms, false});
+    }
+    e.channel = name->channel;
+    e.item.channel_hash = name->item.channel_hash;
+    e.item.alone = name->item.alone;
+    return e;
+}
+
+bool replica_exists(const struct replication *r, const struct replica *e)
+{
+    return e->has_value && r->now_ms < e->item.expires_ms && e->item.value_type != VALUE_ERROR &&
+           e->item.value_type != VALUE_PASS;
+}
+
+struct replica replica_notice(const struct replica *e)
+{
+    struct replica notice = *e;
+
+    notice.has_value = false;
+    notice.item.is_copy = true;
+    notice.receipts = SPAN_NONE;
+    return notice;
+}
+
+void replica_name(const struct replication *r, struct replica *e, enum write_verb verb)
+{
+    if (span_equal(e->channel, e->item.key))
+        e->channel = SPAN_NONE;
+    e->item.channel_hash = hash_name(r, replica_channel(e));
+    e->item.alone = !e->channel.bytes;
+    e->item.is_set = true;
+    e->is_mark = span_equal(e->channel, MARKS_CHANNEL);
+    e->of_channel = verb == WRITE_DELETE_CHANNEL;
+    if (e->item.expires_ms <= r->now_ms)
+        e->item.stale_until_ms = e->item.expires_ms;
+}

@@ -1,0 +1,344 @@
+/* What this node owes each of the other members, and when its view is settled (ownership/view.h). */
+#include "core/replication/replication_state.h"
+
+#define STRAY_MS 1000u          /* strays wait for more to come, unless their replica asks */
+#define SUSPICION_MS 60000u     /* a member may have been cut off for so long before it vanishes */
+
+struct partner *partners_find(const struct replication *r, uint64_t node_id)
+{
+    struct map_link *l = node_id ? map_find(&r->partners, node_id) : NULL;
+
+    return l ? CONTAINER_OF(l, struct partner, link) : NULL;
+}
+
+/* While all workers drain and none is ready, the first of them runs all writes. */
+const struct listed_member *partners_owner(const struct replication *r, uint64_t channel_hash)
+{
+    const struct member_list *list = r->view->list;
+
+    if (!list || list->candidates)
+        return member_list_owner(list, channel_hash);
+    for (unsigned i = 0; i < list->count; i++) {
+        const struct listed_member *m = &list->members[i];
+        if (m->draining && (m->self ? r->holds : m->standing.holds))
+            return m;
+    }
+    return NULL;
+}
+
+bool partners_is_owner(const struct replication *r, uint64_t channel_hash)
+{
+    const struct listed_member *owner = partners_owner(r, channel_hash);
+
+    if (owner)
+        return owner->self;
+    return !r->view->list || (r->view->list->phase != PHASE_DISCOVERING && !r->partners.count);
+}
+
+/* Another node may have older values until until_ms (store/versions.h). */
+static void keep_floors(struct replication *r, uint64_t until_ms)
+{
+    if (r->now_ms >= r->floors_until_ms)
+        r->floors_since_ms = r->now_ms - min_u64(SUSPICION_MS, r->now_ms);
+    r->floors_until_ms = until_ms;
+    if (keeps_rule(r, RULE_FLOORS))
+        store_keep_floors(r->store, r->floors_since_ms, until_ms);
+}
+
+void partners_keep_tombstones(struct replication *r)
+{
+    store_tombstones(r->store, true)->kept_ms =
+        r->config.horizon_ms + min_u64(r->config.horizon_ms, SUSPICION_MS);
+    store_marks(r->store)->by_version = true;
+}
+
+/* Debts. */
+
+void partners_owe(struct replication *r, struct partner *p, struct debt debt)
+{
+    if (!p->member->candidate || !r->holds)
+        return;
+    if (r->walk.kind == WALK_CLEANUP)
+        handoff_abort(r);
+    if (!debt_is_open(p->owed))
+        partners_due(r, max_u64(r->now_ms, p->handoff_ms));
+    p->owed.moved |= debt.moved;
+    p->owed.since_ms = min_u64(p->owed.since_ms, debt.since_ms);
+    keep_floors(r, NEVER_MS);
+}
+
+static void owe_all_moved(struct replication *r)
+{
+    FOREACH_PARTNER(r, p) {
+        p->handoff_ms = 0;
+        partners_owe(r, p, (struct debt){true, NEVER_MS});
+    }
+}
+
+void partners_owe_replicas(struct replication *r, uint64_t channel_hash)
+{
+    unsigned at[RANKS_MAX], count = member_list_rank(r->view->list, channel_hash, 2, at);
+
+    partners_hold(r);
+    handoff_note_stray(r);
+    for (unsigned i = 0; i < count; i++) {
+        struct partner *p = partners_find(r, r->view->list->members[at[i]].node_id);
+        if (p && !debt_is_open(p->owed) && r->view->list->phase == PHASE_READY)
+            p->handoff_ms = r->now_ms + STRAY_MS;
+        if (p)
+            partners_owe(r, p, (struct debt){true, NEVER_MS});
+    }
+}
+
+bool partners_are_paid(const struct replication *r)
+{
+    FOREACH_PARTNER(r, p) {
+        if (debt_is_open(p->owed) || debt_is_open(p->paying))
+            return false;
+    }
+    return true;
+}
+
+void partners_warn(struct replication *r, struct partner *p)
+{
+    if (p->missed++ == p->missed_told)
+        sync_soon(r, p);
+}
+
+void partners_missed(struct replication *r, struct partner *p, uint64_t since_ms, unsigned lacks)
+{
+    if (!keeps_rule(r, RULE_REPAIR))
+        return;
+    partners_warn(r, p);
+    if (!p->member->standing.holds)
+        return;
+    p->lacks += lacks;
+    p->missed_since_ms = min_u64(p->missed_since_ms, since_ms);
+    partners_owe(r, p, (struct debt){false, since_ms});
+    sync_spread_hearsay(r);
+}
+
+void partners_heard(struct replication *r, uint64_t node_id, bool answered)
+{
+    struct partner *p = partners_find(r, node_id);
+
+    if (!p || p->member->standing.unreachable != answered)
+        return;
+    p->member->standing.unreachable = !answered;
+    sync_soon(r, p);
+    if (!answered && p->member->candidate && r->view->list->phase == PHASE_DRAINING)
+        owe_all_moved(r);       /* others stand in for it */
+}
+
+/* Rounds. */
+
+static void unsettle(struct replication *r)
+{
+    r->view->settled = !r->view->list;
+    r->changes++;
+    if (r->walk.kind == WALK_CLEANUP)
+        handoff_abort(r);
+    if (r->view->list)
+        keep_floors(r, NEVER_MS);
+    partners_due(r, r->now_ms);
+}
+
+static void begin_round(struct replication *r)
+{
+    r->round++;
+    r->has_strays = true;
+    unsettle(r);
+    FOREACH_PARTNER(r, p) {
+        p->member->standing.done = false;
+        sync_soon(r, p);
+    }
+}
+
+void partners_doubt(struct replication *r)
+{
+    if (!r->view->list)
+        return;
+    r->doubts++;
+    r->view->doubts = r->holds;
+    if (keeps_rule(r, RULE_DROP_COPIES))
+        store_drop_copies(r->store, r->view);
+    flights_outdate_all(r->config.flights);
+    FOREACH_PARTNER(r, p)
+        p->wants_marks |= r->holds && p->member->standing.holds;
+    begin_round(r);
+}
+
+void partners_hold(struct replication *r)
+{
+    const struct member_list *list = r->view->list;
+
+    if (r->holds || (list && list->self >= 0 && list->members[list->self].observer))
+        return;
+    r->holds = true;
+    sides_reset(r);
+    FOREACH_PARTNER(r, p)
+        p->wants_marks = p->member->standing.holds;
+    begin_round(r);
+}
+
+void partners_settle(struct replication *r)
+{
+    struct view *v = r->view;
+
+    if (!v->list || !v->list->candidates || !r->holds || !partners_are_paid(r))
+        return;
+    FOREACH_PARTNER(r, p) {
+        if (p->member->standing.holds && !p->member->standing.done)
+            return;
+    }
+    if (!v->settled) {
+        v->settled = true;
+        v->moves = 0;
+        r->lost.node_id = 0;
+        sides_settled(r);
+    }
+    if (r->floors_until_ms != NEVER_MS)
+        return;
+    /* Loads that began at a former owner may still end, and lost members may return. */
+    uint64_t until_ms = r->now_ms + r->config.patience_ms;
+    for (unsigned i = 0; i < r->side.loss_count; i++) {
+        int64_t returns_ms = r->side.losses[i].at_ms + r->config.horizon_ms;
+        if (returns_ms > (int64_t)until_ms && !partners_find(r, r->side.losses[i].node_id))
+            until_ms = (uint64_t)returns_ms;
+    }
+    keep_floors(r, until_ms);
+}
+
+void partners_cleaned(struct replication *r)
+{
+    const struct member_list *list = r->view->list;
+
+    r->view->doubts = false;
+    if (list->self < 0 || !list->members[list->self].guest || list->members[list->self].candidate)
+        return;
+    r->holds = r->view->settled = false;
+    FOREACH_PARTNER(r, p) {
+        p->member->standing.met = p->known = false;
+        p->has_news = p->member->standing.holds;
+        sync_soon(r, p);
+    }
+}
+
+/* Members. */
+
+/* Only if it began before every worker that is here. */
+static bool guest_may_have_owned(const struct member_list *list, const struct listed_member *guest)
+{
+    for (unsigned i = 0; i < list->count; i++) {
+        const struct listed_member *m = &list->members[i];
+        if (!m->guest && !m->observer && m->started_ms + DRAIN_MS_MAX < guest->started_ms)
+            return false;
+    }
+    return !guest->joining;
+}
+
+static struct partner *add_partner(struct replication *r, struct listed_member *m)
+{
+    struct partner *p = mem_alloc(sizeof *p);
+
+    if (!p)
+        return NULL;
+    *p = (struct partner){.member = m, .missed_since_ms = NEVER_MS, .owed = NO_DEBT, .paying = NO_DEBT};
+    list_init(&p->requests);
+    map_add(&r->partners, &p->link, m->node_id);
+    m->standing = (struct standing){.met = is_legacy(m)};
+    /* It has served without this node, unless it is still joining. */
+    if (!m->joining && r->has_writes)
+        partners_warn(r, p);
+    if (m->guest && guest_may_have_owned(r->view->list, m))
+        partners_add_holder(r, p);
+    return p;
+}
+
+void partners_add_holder(struct replication *r, struct partner *p)
+{
+    if (p->member->standing.holds)
+        return;
+    p->member->standing.holds = true;
+    p->member->standing.done = false;
+    p->wants_marks = r->holds;
+    unsettle(r);
+    sync_soon(r, p);
+}
+
+static void free_partner(struct replication *r, struct partner *p)
+{
+    requests_cancel(r, &p->requests);
+    blob_unref(page_take(&p->page));
+    map_remove(&r->partners, &p->link);
+    mem_free(p);
+}
+
+/* It is no member any more. */
+static void remove_partner(struct replication *r, struct partner *p)
+{
+    bool vanished = !p->last.draining && r->view->list && r->view->list->phase == PHASE_READY;
+
+    if (!p->last.draining)
+        sides_lose(r, p);
+    if (vanished && p->last.candidate && r->holds) {
+        r->stats.replica_pairs_lost += r->lost.node_id && r->has_writes &&
+                                       !(r->lost_among_zones && member_shares_zone(&r->lost, &p->last));
+        r->lost_among_zones = r->lost.node_id ? r->lost_among_zones : r->spans_zones;
+        r->lost = p->last;
+    }
+    free_partner(r, p);
+}
+
+void partners_follow(struct replication *r)
+{
+    struct member_list *list = r->view->list;
+    uint64_t listed = ++r->last_id, placement = list ? list->placement : 0;
+    bool holds = false;
+
+    r->lacks_partners = false;
+    for (unsigned i = 0; list && i < list->count; i++) {
+        struct listed_member *m = &list->members[i];
+        struct partner *p = partners_find(r, m->node_id);
+        if (p) {
+            p->member = m;
+            p->listed = listed;
+        }
+    }
+    LIST_FOREACH_SAFE(&r->partners.all, l) {
+        if (MAP_ELEMENT(l, struct partner, link)->listed != listed)
+            remove_partner(r, MAP_ELEMENT(l, struct partner, link));
+    }
+    for (unsigned i = 0; list && i < list->count; i++) {
+        struct listed_member *m = &list->members[i];
+        struct partner *p = partners_find(r, m->node_id);
+        holds |= m->self && (m->candidate || !m->guest);
+        if (m->self || m->observer)
+            continue;
+        if (!p && !(p = add_partner(r, m))) {
+            r->lacks_partners = true;
+            continue;
+        }
+        if (m->candidate || !m->guest)
+            partners_add_holder(r, p);
+        p->last = *m;
+    }
+    if (list)
+        partners_keep_tombstones(r);
+    if (holds)
+        partners_hold(r);
+    if (placement != r->placement || !list) {
+        r->placement = r->lacks_partners ? 0 : placement;
+        r->spans_zones = list && list->has_zones;
+        handoff_abort(r);
+        begin_round(r);
+        owe_all_moved(r);
+    }
+    partners_due(r, r->now_ms);
+}
+
+void partners_free_all(struct replication *r)
+{
+    LIST_FOREACH_SAFE(&r->partners.all, l)
+        free_partner(r, MAP_ELEMENT(l, struct partner, link));
+}

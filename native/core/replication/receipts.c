@@ -1,0 +1,113 @@
+/* Receipts: the last result of each caller of a key's atomic writes, so that a retry counts once.
+ *
+ *     caller 8 | number 8 | said 1 | sum 8        the latest first
+ *
+ * They travel with the value and are replaced with it, because a result may only be given for a value
+ * that contains it. A caller has one write of a key under way at a time (caller.c, lanes).
+ */
+#include "core/replication/replication_state.h"
+
+#define RECEIPTS_MAX 2048u
+#define RECEIPTS_PER_MEMBER 32u /* twice its lanes. So those of former members drop out */
+
+struct kept_receipts {
+    struct map_link link;       /* by the key's hash, the oldest first */
+    uint64_t until_ms;
+    size_t bytes;
+    uint8_t at[];
+};
+
+static struct kept_receipts *find(const struct replication *r, struct span key)
+{
+    struct map_link *l = r->receipts.count ? map_find(&r->receipts, siphash_span(&r->hash_key, key)) : NULL;
+
+    return l ? CONTAINER_OF(l, struct kept_receipts, link) : NULL;
+}
+
+static void forget(struct replication *r, struct kept_receipts *k)
+{
+    if (k)
+        map_remove(&r->receipts, &k->link);
+    mem_free(k);
+}
+
+struct span receipts_of(const struct replication *r, struct span key)
+{
+    const struct kept_receipts *k = find(r, key);
+
+    return k ? span_of(k->at, k->bytes) : SPAN_NONE;
+}
+
+void receipts_sweep(struct replication *r, uint64_t now_ms)
+{
+    LIST_FOREACH_SAFE(&r->receipts.all, l) {
+        struct kept_receipts *k = MAP_ELEMENT(l, struct kept_receipts, link);
+        if (now_ms < k->until_ms && r->receipts.count <= UPDATED_KEYS_MAX) {
+            tick_by(r, k->until_ms + 1000);
+            return;
+        }
+        forget(r, k);
+    }
+}
+
+void receipts_keep(struct replication *r, struct span key, struct span receipts, bool in_use)
+{
+    struct kept_receipts *old = find(r, key), *k = NULL;
+
+    if (old && !in_use && span_equal(span_of(old->at, old->bytes), receipts))
+        return;
+    if (receipts.bytes && (k = mem_alloc(sizeof *k + receipts.bytes))) {
+        *k = (struct kept_receipts){.until_ms = r->now_ms + 2 * (uint64_t)r->config.patience_ms,
+                                    .bytes = receipts.bytes};
+        memcpy(k->at, receipts.at, receipts.bytes);
+        map_add(&r->receipts, &k->link, siphash_span(&r->hash_key, key));
+    }
+    forget(r, old);
+    if (k)
+        receipts_sweep(r, r->now_ms);
+}
+
+struct write_command receipts_latest(struct span receipts)
+{
+    struct reader in = reader_of(receipts);
+    struct write_command c = {.caller = take_u64(&in)};
+
+    c.number = take_u64(&in);
+    return c;
+}
+
+bool receipts_find(struct span receipts, const struct write_command *c, struct report *out)
+{
+    for (size_t at = 0; at + RECEIPT_BYTES <= receipts.bytes; at += RECEIPT_BYTES) {
+        struct reader in = reader_of(span_of(receipts.at + at, RECEIPT_BYTES));
+        if (take_u64(&in) != c->caller || take_u64(&in) < c->number)
+            continue;
+        out->said = take_u8(&in);
+        out->sum = (int64_t)take_u64(&in);
+        return true;
+    }
+    return false;
+}
+
+struct blob *receipts_with(const struct replication *r, struct span receipts, const struct write_command *c,
+                           const struct report *result)
+{
+    size_t most = min_size((r->partners.count + 4) * RECEIPTS_PER_MEMBER, RECEIPTS_MAX);
+    struct blob *b = blob_new(min_size(receipts.bytes + RECEIPT_BYTES, most * RECEIPT_BYTES));
+
+    if (!b)
+        return NULL;
+    struct writer w = writer_of(blob_fill(b), b->bytes);
+    put_u64(&w, c->caller);
+    put_u64(&w, c->number);
+    put_u8(&w, result->said);
+    put_u64(&w, (uint64_t)result->sum);
+    for (size_t at = 0; at + RECEIPT_BYTES <= receipts.bytes; at += RECEIPT_BYTES) {
+        struct span one = span_of(receipts.at + at, RECEIPT_BYTES);
+        struct write_command other = receipts_latest(one);
+        if (other.caller != c->caller || other.number > c->number)
+            put_span(&w, one);
+    }
+    b->bytes = writer_bytes(&w);
+    return b;
+}

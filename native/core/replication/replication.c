@@ -1,0 +1,212 @@
+/* The entry points (see replication.h). */
+#include "core/replication/replication_state.h"
+
+struct replication *replication_new(const struct replication_config *config, uint64_t now_ms)
+{
+    struct replication *r = mem_zalloc(sizeof *r);
+
+    if (!r)
+        return NULL;
+    r->config = *config;
+    r->store = config->store;
+    r->view = config->view;
+    r->now_ms = now_ms;
+    r->ahead_ms = r->wall_ahead_ms = config->wall_ms - now_ms;
+    r->partners_ms = NEVER_MS;
+    prng_seed(&r->prng, config->seed);
+    r->hash_key = siphash_key_of(config->hash_key);
+    r->caller_id = prng_next(&r->prng);
+    struct map *maps[] = {&r->requests, &r->calls, &r->lanes, &r->receipts, &r->partners};
+    for (size_t i = 0; i < ARRAY_COUNT(maps); i++)
+        map_init(maps[i]);
+    struct list *lists[] = {&r->answered, &r->pages, &r->runs, &r->first_updates};
+    for (size_t i = 0; i < ARRAY_COUNT(lists); i++)
+        list_init(lists[i]);
+    /* Without peers, only loads can bring an old value back. */
+    store_tombstones(r->store, true)->kept_ms = store_tombstones(r->store, false)->kept_ms;
+    return r;
+}
+
+void replication_free(struct replication *r)
+{
+    if (!r)
+        return;
+    caller_free_all(r);
+    write_free_all(r);
+    partners_free_all(r);
+    requests_cancel(r, &r->pages);
+    receipts_sweep(r, NEVER_MS);
+    blob_unref(page_take(&r->journal));
+    struct map *maps[] = {&r->requests, &r->calls, &r->lanes, &r->receipts, &r->partners};
+    for (size_t i = 0; i < ARRAY_COUNT(maps); i++)
+        map_deinit(maps[i]);
+    mem_free(r);
+}
+
+/* Threads read the clock before they get the lock, so now_ms may go back a little. */
+static void enter(struct replication *r, uint64_t now_ms, struct effects *fx)
+{
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    r->fx = fx;
+}
+
+static void leave(struct replication *r)
+{
+    requests_deliver(r);
+    r->fx = NULL;
+}
+
+void replication_write(struct replication *r, const struct write *write, struct waiter *w, uint64_t now_ms,
+                       struct effects *fx)
+{
+    enter(r, now_ms, fx);
+    caller_begin(r, write, w);
+    leave(r);
+}
+
+typedef void frame_handler(struct replication *, struct asker, const struct message *, struct blob *);
+
+static frame_handler *handler_of(uint8_t kind)
+{
+    switch (kind) {
+    case MESSAGE_WRITE:
+        return write_frame;
+    case MESSAGE_REPLICATE:
+        return backup_replicate;
+    case MESSAGE_COLLECT:
+        return backup_collect;
+    case MESSAGE_HANDOFF:
+        return backup_handoff;
+    case MESSAGE_SYNC:
+        return sync_frame;
+    default:
+        return NULL;
+    }
+}
+
+/* Its sender has given up, and the times in it are wrong. If only the sender's clock is slow, the
+ * answer sets it. */
+static bool is_late(const struct replication *r, const struct message *m)
+{
+    return keeps_rule(r, RULE_DEADLINE) && keeps_rule(r, RULE_CLOCK) &&
+           (m->clock >> VERSION_TIME_SHIFT) + m->budget_ms <= versions_now(r) >> VERSION_TIME_SHIFT;
+}
+
+static void refuse_late(struct replication *r, struct asker asker, const struct message *m)
+{
+    const struct partner *p = partners_find(r, m->sender_id);
+
+    /* This node has stalled, and others have written without it. */
+    if (p && !r->view->doubts && (m->kind == MESSAGE_REPLICATE || (m->kind == MESSAGE_WRITE && p->known)))
+        partners_doubt(r);
+    requests_answer_kind(r, asker, MESSAGE_LATE);
+}
+
+bool replication_frame(struct replication *r, uint64_t conn_id, const struct message *m, struct blob *value,
+                       uint64_t now_ms, struct effects *fx)
+{
+    frame_handler *handler = handler_of(m->kind);
+    struct asker asker = {conn_id, m->request_id};
+    bool known = true;
+
+    enter(r, now_ms, fx);
+    versions_hear_clock(r, m->clock);
+    if (handler && is_late(r, m))
+        refuse_late(r, asker, m);
+    else if (handler && (!r->view->list || r->has_left))
+        requests_answer_kind(r, asker, MESSAGE_BUSY);
+    else if (handler)
+        handler(r, asker, m, value);
+    else if (m->kind == MESSAGE_PUSH && m->ttl_ms)
+        backup_push(r, asker, m, value);
+    else
+        known = legacy_frame(r, asker, m, value);
+    leave(r);
+    return known;
+}
+
+void replication_reply(struct replication *r, uint64_t call_id, const struct message *m, struct blob *value,
+                       uint64_t now_ms, struct effects *fx)
+{
+    enter(r, now_ms, fx);
+    requests_end(r, call_id, m, value);
+    leave(r);
+}
+
+void replication_members(struct replication *r, uint64_t now_ms)
+{
+    enter(r, now_ms, NULL);
+    r->has_left = !r->view->list || r->view->list->phase == PHASE_LEFT;
+    partners_follow(r);
+}
+
+void replication_doubt(struct replication *r, bool stalled, uint64_t now_ms)
+{
+    enter(r, now_ms, NULL);
+    if (has_legacy(r)) {
+        sides_empty(r);
+        return;
+    }
+    r->side.stalled |= stalled;
+    if (stalled) {
+        handoff_abort(r);
+        FOREACH_PARTNER(r, p)
+            p->missed_since_ms = p->missed_since_ms == NEVER_MS ? NEVER_MS : r->now_ms;
+    }
+    partners_doubt(r);
+}
+
+void replication_tick(struct replication *r, uint64_t now_ms, uint64_t wall_ms, struct effects *fx)
+{
+    enter(r, now_ms, fx);
+    versions_follow_wall(r, wall_ms);
+    if (r->now_ms >= r->partners_ms) {
+        r->partners_ms = NEVER_MS;
+        if (r->lacks_partners)
+            partners_follow(r);
+        handoff_tick(r);
+        sync_tick(r);
+    }
+    tick_by(r, r->partners_ms);
+    requests_tick(r);
+    write_tick(r);
+    caller_tick(r);
+    receipts_sweep(r, r->now_ms);
+    leave(r);
+}
+
+bool replication_handed_off(const struct replication *r)
+{
+    const struct member_list *list = r->view->list;
+    struct store_stats held;
+    bool has_heir = false;
+
+    if (!list_empty(&r->runs) || r->calls.count)
+        return false;
+    store_stats(r->store, &held);
+    if (!list || !r->holds || !(held.entries || store_tombstones(r->store, true)->all.count))
+        return true;
+    FOREACH_PARTNER(r, p) {
+        if (p->member->standing.unreachable)
+            continue;
+        if (debt_is_open(p->owed) || debt_is_open(p->paying))
+            return false;
+        has_heir |= p->member->candidate;
+    }
+    return has_heir || list->phase != PHASE_DRAINING || (!list->had_peers && !r->partners.count);
+}
+
+struct replication_stats replication_stats(const struct replication *r, uint64_t now_ms)
+{
+    struct replication_stats stats = r->stats;
+    struct store_stats held;
+
+    store_stats(r->store, &held);
+    FOREACH_PARTNER(r, p)
+        stats.under_replicated += p->lacks;
+    if (r->view->list && (r->view->list->candidates < 2 || stats.under_replicated > held.sets))
+        stats.under_replicated = held.sets;
+    stats.tombstones = store_tombstones(r->store, true)->all.count;
+    stats.horizon_ms = sides_horizon_ms(r, now_ms);
+    return stats;
+}

@@ -1,0 +1,117 @@
+/* Replication: every write has a version and two replicas, and the greatest version wins.
+ *
+ *     caller -- WRITE --> owner -- REPLICATE --> backup     (and all members, if the key has copies)
+ *            <- WRITTEN -       <---- DONE -----
+ *
+ * Whatever a replica may lack is a debt of the node that has it: keys that moved, writes that were not
+ * acknowledged, entries that it kept as a stand-in. One handoff pays all debts, and SYNC tells when it
+ * has. Until then an owner collects a key from its sources before it writes (ownership/view.h).
+ *
+ * docs/GUARANTEES.md has the promises. Call these functions under the node's lock.
+ */
+#ifndef PEERAGE_REPLICATION_REPLICATION_H
+#define PEERAGE_REPLICATION_REPLICATION_H
+
+#include "core/cache/effects.h"
+#include "core/ownership/view.h"
+#include "core/replication/report.h"
+#include "core/replication/verbs.h"
+
+#define CALL_REPLICATION (UINT64_C(4) << 61)    /* the top three bits of its calls' ids */
+
+/* The simulator takes these out, one at a time, to show that each is needed. */
+enum replication_rule {
+    RULE_ORDER = 1,             /* an older version never replaces a later one */
+    RULE_TOMBSTONES = 2,        /* tombstones are handed off */
+    RULE_COLLECT = 4,           /* an owner asks the sources before it writes */
+    RULE_RECEIPTS = 8,          /* a retry gets the first result */
+    RULE_REPAIR = 16,           /* a missed write is a debt */
+    RULE_DROP_COPIES = 32,      /* a node that missed writes drops its copies */
+    RULE_DEADLINE = 64,         /* a late request does nothing */
+    RULE_FENCE = 128,           /* a superseded owner confirms no atomic write */
+    RULE_FLOORS = 256,          /* expiry leaves a floor while an older value may exist */
+    RULE_HORIZON = 512,         /* beyond it, the smaller side empties itself */
+    RULE_MARKS = 1024,          /* a node that missed writes fetches the marks */
+    RULE_SUCCESSOR = 2048,      /* incr and touch stay close to the version that they found */
+    RULE_CLOCK = 4096,          /* nodes follow the fastest clock */
+    RULE_ZONES = 8192,          /* the backup is in another zone */
+};
+
+struct replication_config {
+    struct store *store;        /* the pointers are borrowed */
+    struct view *view;
+    struct flights *flights;
+    uint64_t *due_ms;           /* lowered to the time of the next replication_tick */
+    const bool *has_tier;
+    const uint8_t *hash_key;    /* 16 random bytes */
+    uint64_t seed, wall_ms;
+    uint32_t timeout_ms, patience_ms, horizon_ms;
+    bool backs_up_loads;        /* PEER_BACKUP */
+    unsigned broken_rules;
+};
+
+struct replication;
+
+/* NULL: out of memory. */
+struct replication *replication_new(const struct replication_config *, uint64_t now_ms);
+void replication_free(struct replication *);
+
+struct write_item {
+    struct span key, channel;   /* no channel: the key itself */
+    struct loaded value;        /* blob NULL: none */
+};
+
+/* Only sets and deletes of keys may have several items. */
+struct write {
+    enum write_verb verb;
+    int64_t amount;
+    const struct write_item *items;
+    unsigned count;
+};
+
+/* Copies the write. `waiter` (the caller's memory; set its client first) completes with OUTCOME_VALUE
+ * and a blob for report_decode, or with OUTCOME_UNSURE after patience_ms. */
+void replication_write(struct replication *, const struct write *, struct waiter *, uint64_t now_ms,
+                       struct effects *);
+/* The caller gives up. What was sent takes effect, and is not sent again. */
+void replication_leave(struct replication *, const struct waiter *);
+
+/* False: its kind belongs to others. */
+bool replication_frame(struct replication *, uint64_t conn_id, const struct message *, struct blob *,
+                       uint64_t now_ms, struct effects *);
+/* NULL message: the call failed. */
+void replication_reply(struct replication *, uint64_t call_id, const struct message *, struct blob *,
+                       uint64_t now_ms, struct effects *);
+/* The view has a new list. */
+void replication_members(struct replication *, uint64_t now_ms);
+/* This process has stalled, or others had declared it dead. */
+void replication_doubt(struct replication *, bool stalled, uint64_t now_ms);
+void replication_tick(struct replication *, uint64_t now_ms, uint64_t wall_ms, struct effects *);
+/* Has every entry reached its replicas, and every write ended? */
+bool replication_handed_off(const struct replication *);
+
+/* Snapshots (export.c). */
+
+struct export_cursor {          /* all zero at first */
+    uint64_t entries;
+    bool begun, done;
+};
+
+/* The next page, with times that count from now_ms. NULL: `done`, or out of memory. */
+struct blob *replication_export(struct replication *, struct export_cursor *, uint64_t now_ms);
+/* Merge a page that was exported elapsed_ms ago. False: malformed. */
+bool replication_import(struct replication *, struct span page, uint64_t elapsed_ms, uint64_t now_ms);
+/* While it is on, each write that this node keeps as a replica is added to a page. */
+void replication_set_journal(struct replication *, bool on);
+struct blob *replication_take_journal(struct replication *);    /* NULL: nothing was added */
+
+struct replication_stats {
+    uint64_t writes_applied, writes_unconfirmed;
+    uint64_t stored, handed_off, taken, pushes_refused, repairs, entries_repaired;
+    uint64_t sets_unstored, sets_emptied, times_emptied, replica_pairs_lost;
+    uint64_t under_replicated, tombstones, horizon_ms;
+};
+
+struct replication_stats replication_stats(const struct replication *, uint64_t now_ms);
+
+#endif

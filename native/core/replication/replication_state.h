@@ -1,0 +1,352 @@
+/* Shared by the files of this folder, and included by them alone. */
+#ifndef PEERAGE_REPLICATION_REPLICATION_STATE_H
+#define PEERAGE_REPLICATION_REPLICATION_STATE_H
+
+#include "core/base/limits.h"
+#include "core/base/memory.h"
+#include "core/base/random.h"
+#include "core/base/siphash.h"
+#include "core/protocol/frame.h"
+#include "core/replication/replication.h"
+#include "core/store/bundled.h"
+
+#define PAGE_BYTES (128u << 10)     /* a page or batch ends before this, unless one value is larger */
+#define VALUE_BYTES_MAX (FRAME_BYTES_MAX - HEAD_BYTES_MAX)
+#define BATCH_ITEMS_MAX 1024u
+#define PEER_TIMEOUTS 2u            /* a node has so many PEER_TIMEOUTs to answer by itself, */
+#define OWNER_TIMEOUTS 3u           /* and an owner, which asks others first */
+#define RETRY_MS 4u                 /* the first pause before a request is repeated; it doubles */
+#define RETRY_MS_MAX 128u
+
+/* What a partner may lack. */
+struct debt {
+    bool moved;                 /* keys whose replicas have changed, or that this node should not hold */
+    uint64_t since_ms;          /* all that was written since then; NEVER_MS: nothing */
+};
+
+#define NO_DEBT ((struct debt){false, NEVER_MS})
+
+static inline bool debt_is_open(struct debt d) { return d.moved || d.since_ms != NEVER_MS; }
+
+/* Another live member. */
+struct partner {
+    struct map_link link;       /* by its node id */
+    struct listed_member *member;
+    struct listed_member last;  /* as the last list had it */
+    struct list requests;       /* for which no write waits */
+    uint64_t listed, told;      /* the last list that had it, and the last round that it was in */
+    bool known;                 /* it was met, so its disappearance is a loss */
+    /* sync.c */
+    bool syncing, wants_marks, has_news;
+    uint64_t missed, missed_told;       /* how often it has missed writes, and knows of it */
+    uint64_t missed_since_ms;   /* the first of this node's that it was not told of; or NEVER_MS */
+    uint64_t sync_ms, sync_round, placement;
+    uint32_t pause_ms;
+    uint8_t times_emptied;
+    /* handoff.c */
+    struct debt owed, paying;
+    struct page page;
+    uint64_t lacks;             /* set values */
+    uint64_t handoff_ms;        /* not before */
+};
+
+#define LOSSES_MAX 64u
+
+/* sides.c. Its times may lie before the clock's zero. */
+struct side {
+    int64_t born_ms;            /* its entries, or those that they replaced, go back so far */
+    uint64_t away_ms;           /* they come from a snapshot of this age */
+    uint32_t horizon_ms;
+    uint16_t workers;           /* when it was last settled, */
+    struct addr lowest;         /* and the lowest of their addresses */
+    bool stalled;               /* since then */
+    uint8_t loss_count;
+    struct loss {
+        uint64_t node_id, stamp;
+        int64_t at_ms;
+        bool beyond;            /* the horizon */
+    } losses[LOSSES_MAX];
+};
+
+struct walk {
+    enum { WALK_NONE, WALK_HANDOFF, WALK_CLEANUP } kind;
+    uint64_t cursor, begun_clock;
+    bool ended;
+    size_t bytes_out;           /* not acknowledged yet */
+    uint64_t flushed_ms;
+    bool has_stand_ins;
+};
+
+struct replication {
+    struct replication_config config;
+    struct store *store;
+    struct view *view;
+    uint64_t now_ms;            /* of the call from outside that runs now, */
+    struct effects *fx;         /* and its effects */
+    struct prng prng;
+    struct siphash_key hash_key;
+    uint64_t ahead_ms, wall_ahead_ms, last_version;     /* clock.c; ahead of now_ms, modulo 2^64 */
+    struct map requests;
+    struct list answered;       /* requests whose answer waits for requests_deliver */
+    struct list pages;          /* requests of the handoff */
+    struct map calls, lanes;    /* caller.c */
+    uint64_t caller_id, last_id;
+    unsigned calls_in_tier;
+    struct list runs, first_updates;        /* write.c, spread.c */
+    struct map receipts;
+    struct map partners;
+    bool holds;                 /* as standing.holds, of this node */
+    bool has_writes;            /* it has seen any */
+    bool has_strays;            /* entries that it should not hold */
+    bool has_left, has_hearsay;
+    bool lacks_partners;        /* memory ran out */
+    bool spans_zones, lost_among_zones;
+    uint32_t trip_ms_max;       /* to any partner */
+    uint64_t placement;
+    uint64_t round;             /* rises whenever the partners have to be done anew */
+    uint64_t changes;           /* rises with the round, and with each new holder */
+    uint64_t doubts;
+    uint64_t partners_ms;       /* sync and handoff have something to do then */
+    uint64_t hearsay_ms, cleaned_ms, offered_ms;
+    uint64_t floors_since_ms, floors_until_ms;
+    struct listed_member lost;  /* a candidate that vanished since the view was settled, or all zero */
+    struct side side;
+    uint64_t away_until_ms;
+    struct walk walk;
+    bool journals;
+    struct page journal;
+    struct replication_stats stats;
+};
+
+#define FOREACH_PARTNER(r, p)                                                          \
+    for (struct partner *p = MAP_ELEMENT((r)->partners.all.next, struct partner, link); \
+         &p->link.of != &(r)->partners.all; p = MAP_ELEMENT(p->link.of.next, struct partner, link))
+
+static inline bool keeps_rule(const struct replication *r, enum replication_rule rule)
+{
+    return !(r->config.broken_rules & rule);
+}
+
+static inline void tick_by(struct replication *r, uint64_t at_ms)
+{
+    *r->config.due_ms = min_u64(*r->config.due_ms, at_ms);
+}
+
+static inline void partners_due(struct replication *r, uint64_t at_ms)
+{
+    r->partners_ms = min_u64(r->partners_ms, at_ms);
+    tick_by(r, at_ms);
+}
+
+static inline uint32_t next_pause_ms(uint32_t pause_ms)
+{
+    return (uint32_t)min_u64(max_u64(2 * (uint64_t)pause_ms, RETRY_MS), RETRY_MS_MAX);
+}
+
+static inline uint64_t hash_name(const struct replication *r, struct span name)
+{
+    return rendezvous_channel(store_marks(r->store)->hash, name);
+}
+
+static inline bool is_legacy(const struct listed_member *m) { return m->speaks_max < FRAME_VERSION; }
+static inline bool has_legacy(const struct replication *r) { return r->view->list && r->view->list->legacy; }
+
+/* clock.c */
+#define VERSION_TIME_SHIFT 20u
+uint64_t versions_now(const struct replication *);
+uint64_t versions_next(struct replication *, uint64_t beyond);
+uint64_t versions_successor(struct replication *, uint64_t found, uint64_t age_ms);
+void versions_hear_clock(struct replication *, uint64_t clock);
+void versions_hear(struct replication *, uint64_t version);
+void versions_follow_wall(struct replication *, uint64_t wall_ms);
+
+/* requests.c */
+struct request_sent;
+/* NULL message: it failed. The request is freed afterwards. */
+typedef void request_done(struct replication *, const struct request_sent *, const struct message *,
+                          struct blob *);
+
+struct request_sent {
+    request_done *done;         /* the sender sets these four */
+    void *owner;
+    uint64_t tag;
+    void *client;               /* effect.client */
+    struct map_link link;
+    struct list of_owner, of_answered;
+    uint64_t node_id, sent_ms, due_ms;
+    struct addr addr;
+    struct {                    /* an answer of this node itself */
+        uint8_t kind;
+        uint64_t version;
+        struct blob *value;
+    } local;
+};
+
+/* Where an answer goes. conn_id 0: to a request of this node. */
+struct asker {
+    uint64_t conn_id, request_id;
+};
+
+/* A copy of `how`, in the owner's list. NULL: out of memory. */
+struct request_sent *requests_open(struct replication *, const struct request_sent *how, struct list *);
+static inline uint64_t request_call_id(const struct request_sent *q) { return CALL_REPLICATION | q->link.hash; }
+/* Takes the value. m->budget_ms 0: PEER_TIMEOUTS. */
+void requests_send(struct replication *, struct request_sent *, const struct listed_member *,
+                   struct message *m, struct blob *value);
+void requests_answer(struct replication *, struct asker, struct message *, struct blob *value);
+void requests_answer_kind(struct replication *, struct asker, uint8_t kind);
+void requests_end(struct replication *, uint64_t call_id, const struct message *, struct blob *);
+void requests_cancel(struct replication *, struct list *);
+void requests_deliver(struct replication *);
+void requests_tick(struct replication *);
+
+/* merge.c */
+enum merge_origin { FROM_WRITE, FROM_PEER, FROM_SNAPSHOT };
+/* False: this node has a later version. */
+bool replica_merge(struct replication *, const struct replica *, enum merge_origin);
+/* The state of the key of `name` here. These borrow from the store. */
+struct replica replica_here(struct replication *, const struct replica *name);
+struct replica replica_of_hit(struct replication *, struct span key, const struct store_hit *);
+struct replica replica_of_tombstone(struct replication *, const struct tombstone *);
+/* A value that `get` would return? */
+bool replica_exists(const struct replication *, const struct replica *);
+/* The same write for a node that is no replica. */
+struct replica replica_notice(const struct replica *);
+/* Set the fields that follow from key and channel, for a write. */
+void replica_name(const struct replication *, struct replica *, enum write_verb);
+
+/* receipts.c */
+#define RECEIPT_BYTES 25u
+struct span receipts_of(const struct replication *, struct span key);
+void receipts_keep(struct replication *, struct span key, struct span receipts, bool in_use);
+/* Has this command run, or a later one of its caller? Sets said and sum. */
+bool receipts_find(struct span receipts, const struct write_command *, struct report *out);
+/* The command of the first receipt. */
+struct write_command receipts_latest(struct span receipts);
+/* These receipts with that of the command in front. NULL: out of memory. */
+struct blob *receipts_with(const struct replication *, struct span receipts, const struct write_command *,
+                           const struct report *);
+void receipts_sweep(struct replication *, uint64_t now_ms);
+
+/* caller.c */
+void caller_begin(struct replication *, const struct write *, struct waiter *);
+bool caller_tier_decides(const struct replication *);
+void caller_tick(struct replication *);
+void caller_free_all(struct replication *);
+
+/* write.c, spread.c: a write at the node that runs it. */
+struct run {
+    struct list of, of_first, requests;
+    struct write_command command;
+    struct asker asker;
+    void *client;               /* of a caller in this process */
+    bool stands_in, for_legacy;
+    uint64_t deadline;          /* by the clock of versions */
+    uint64_t begun_ms, due_ms, changes, doubts;
+    uint32_t pause_ms;
+    unsigned rounds;
+    bool refused, asks_all, asked_tier, took_from_legacy;
+    bool broadcasts, repeats, backed_up, waits_for_first;
+    uint64_t version;
+    struct report report;
+    struct blob *text;          /* holds the spans of the items */
+    struct blob *receipts;      /* an atomic write has them once it is applied */
+    struct replica given;       /* of an atomic write; its item becomes the new state */
+    unsigned count;
+    struct run_item {
+        struct replica it;      /* with a reference to its blob */
+        uint64_t source_version;
+        bool existed, was_buried, is_latest;
+    } items[];
+};
+
+enum { COLLECTED_EXISTS = 1, COLLECTED_BUNDLED = 2 };
+
+/* With room for the items, and a reference to `text`. NULL: out of memory. */
+struct run *write_new(struct replication *, const struct write_command *, struct asker, unsigned room,
+                      struct blob *text);
+void write_add(struct run *, const struct replica *);
+void write_begin(struct replication *, struct run *);
+void write_frame(struct replication *, struct asker, const struct message *, struct blob *);
+void write_collected(struct replication *, struct run *);       /* a source has answered */
+void write_again(struct replication *, struct run *);
+void write_end(struct replication *, struct run *, uint8_t kind);
+void write_tick(struct replication *);
+void write_free_all(struct replication *);
+void spread_begin(struct replication *, struct run *);
+void spread_confirm(struct replication *, struct run *);
+/* The effect that writes the item to the second tier. Its value is the caller's to set. */
+struct effect spread_tier_effect(const struct replication *, const struct replica *);
+
+/* backup.c */
+void backup_replicate(struct replication *, struct asker, const struct message *, struct blob *);
+void backup_collect(struct replication *, struct asker, const struct message *, struct blob *);
+void backup_handoff(struct replication *, struct asker, const struct message *, struct blob *);
+void backup_push(struct replication *, struct asker, const struct message *, struct blob *);
+/* Does this node take the sender for the owner? */
+bool backup_agrees(const struct replication *, uint64_t channel_hash, uint64_t sender_id);
+
+/* partners.c */
+struct partner *partners_find(const struct replication *, uint64_t node_id);
+void partners_follow(struct replication *);
+void partners_free_all(struct replication *);
+/* The node that runs the channel's writes. NULL: none yet, or this node has no members. */
+const struct listed_member *partners_owner(const struct replication *, uint64_t channel_hash);
+bool partners_is_owner(const struct replication *, uint64_t channel_hash);     /* this node */
+void partners_heard(struct replication *, uint64_t node_id, bool answered);
+/* It was not told of a write from since_ms; `lacks` of them are set values that it should keep. */
+void partners_missed(struct replication *, struct partner *, uint64_t since_ms, unsigned lacks);
+void partners_warn(struct replication *, struct partner *);     /* its copies may be out of date */
+void partners_owe(struct replication *, struct partner *, struct debt);
+/* This node holds an entry of the channel, which its replicas may lack. */
+void partners_owe_replicas(struct replication *, uint64_t channel_hash);
+void partners_doubt(struct replication *);
+void partners_hold(struct replication *);       /* this node, from now on */
+void partners_add_holder(struct replication *, struct partner *);
+void partners_keep_tombstones(struct replication *);    /* for the horizon, from now on */
+bool partners_are_paid(const struct replication *);
+void partners_settle(struct replication *);
+void partners_cleaned(struct replication *);
+
+/* sync.c */
+void sync_soon(struct replication *, struct partner *);
+void sync_pause(struct replication *, struct partner *);
+void sync_spread_hearsay(struct replication *);
+void sync_frame(struct replication *, struct asker, const struct message *, struct blob *);
+void sync_tick(struct replication *);
+
+/* handoff.c */
+void handoff_abort(struct replication *);
+void handoff_note_stray(struct replication *);
+void handoff_note_mark(struct replication *);
+void handoff_tick(struct replication *);
+
+/* export.c */
+void export_journal(struct replication *, const struct replica *);
+
+/* sides.c */
+void sides_reset(struct replication *);
+void sides_settled(struct replication *);
+void sides_lose(struct replication *, struct partner *);
+void sides_restored(struct replication *, uint64_t away_ms);
+uint32_t sides_horizon_ms(const struct replication *, uint64_t now_ms);
+void sides_put(struct replication *, struct page *);
+bool sides_take(const struct replication *, struct reader *, struct side *out);
+/* May empty this node. False: the partner has to empty itself first. */
+bool sides_meet(struct replication *, struct partner *, const struct side *, bool first);
+void sides_empty(struct replication *);
+
+/* legacy.c */
+bool legacy_frame(struct replication *, struct asker, const struct message *, struct blob *);
+void legacy_ask(struct replication *, struct request_sent *, const struct listed_member *,
+                const struct write_command *, const struct replica *);
+bool legacy_read_report(const struct message *, struct span, struct report *out);
+void legacy_answer(struct replication *, const struct run *);
+void legacy_collect(struct replication *, struct run *, const struct listed_member *);
+void legacy_replicate(struct replication *, struct request_sent *, const struct listed_member *,
+                      const struct replica *);
+void legacy_push(struct replication *, struct request_sent *, const struct listed_member *,
+                 const struct replica *);
+void legacy_sync(struct replication *, struct partner *);
+
+#endif

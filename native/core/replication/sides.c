@@ -1,0 +1,243 @@
+/* Sides: what happens when nodes meet that were apart for longer than tombstones last.
+ *
+ * Their entries can't be merged, because deleted values would come back. So the smaller side empties
+ * itself. By then all workers of both sides may have been replaced, so nodes don't go by whom they know.
+ * They go by *losses*: members that vanished without a goodbye. Nodes that meet pool their losses. So
+ * if one has a loss from beyond the horizon that the other lacks, although the other's entries go back
+ * further, they have been apart since.
+ *
+ * Both nodes compute the verdict from the same two descriptions. A side's size is that of its last
+ * settled view, so it does not change while nodes go over one by one.
+ */
+#include "core/replication/replication_state.h"
+
+#define LOSS_BYTES 25u
+#define HEAD_BYTES 42u
+#define AGE_MS_MAX (UINT64_C(1) << 48)
+#define AWAY_MS 30000u          /* so long after its start, a restored node counts as returning */
+
+void sides_reset(struct replication *r) { r->side = (struct side){.born_ms = (int64_t)r->now_ms}; }
+
+void sides_restored(struct replication *r, uint64_t away_ms)
+{
+    if (!r->side.away_ms)
+        r->away_until_ms = r->now_ms + AWAY_MS;
+    r->side.away_ms = max_u64(r->side.away_ms, away_ms);
+}
+
+void sides_settled(struct replication *r)
+{
+    const struct member_list *list = r->view->list;
+
+    r->side.workers = 0;
+    r->side.stalled = false;
+    r->side.lowest = list->members[list->places[0]].addr;
+    for (unsigned i = 0; i < list->candidates; i++)
+        r->side.workers = (uint16_t)(r->side.workers + !list->members[list->places[i]].guest);
+}
+
+uint32_t sides_horizon_ms(const struct replication *r, uint64_t now_ms)
+{
+    uint64_t forgotten_ms = store_tombstones(r->store, true)->forgotten_ms;
+
+    return (uint32_t)min_u64(r->config.horizon_ms, forgotten_ms ? now_ms - min_u64(forgotten_ms, now_ms) : NEVER_MS);
+}
+
+/* Where a loss of this node goes: its last one, a free place, or the oldest of all. */
+static unsigned place_of(const struct side *s, uint64_t node_id)
+{
+    unsigned oldest = 0;
+
+    for (unsigned i = 0; i < s->loss_count; i++) {
+        if (s->losses[i].node_id == node_id)
+            return i;
+        oldest = s->losses[i].stamp < s->losses[oldest].stamp ? i : oldest;
+    }
+    return s->loss_count < LOSSES_MAX ? s->loss_count : oldest;
+}
+
+static bool knows(const struct side *s, const struct loss *loss)
+{
+    unsigned at = place_of(s, loss->node_id);
+
+    return at < s->loss_count && s->losses[at].stamp >= loss->stamp;
+}
+
+static void add_loss(struct side *s, const struct loss *loss)
+{
+    unsigned at = place_of(s, loss->node_id);
+
+    if (!knows(s, loss)) {
+        s->losses[at] = *loss;
+        s->loss_count = (uint8_t)max_u64(s->loss_count, at + 1);
+    } else if (s->losses[at].stamp == loss->stamp) {
+        s->losses[at].beyond |= loss->beyond;
+    }
+}
+
+void sides_lose(struct replication *r, struct partner *p)
+{
+    if (p->known)
+        add_loss(&r->side, &(struct loss){.node_id = p->link.hash, .stamp = versions_next(r, 0),
+                                          .at_ms = (int64_t)min_u64(p->missed_since_ms, r->now_ms)});
+    p->known = false;
+}
+
+static uint64_t age_ms(const struct replication *r, int64_t at_ms)
+{
+    return at_ms < (int64_t)r->now_ms ? (uint64_t)((int64_t)r->now_ms - at_ms) : 0;
+}
+
+static void bring_up_to_date(struct replication *r)
+{
+    struct side *s = &r->side;
+
+    s->horizon_ms = sides_horizon_ms(r, r->now_ms);
+    s->away_ms = r->now_ms < r->away_until_ms ? s->away_ms : 0;
+    for (unsigned i = 0; i < s->loss_count; i++)
+        s->losses[i].beyond |= age_ms(r, s->losses[i].at_ms) >= s->horizon_ms;
+}
+
+void sides_put(struct replication *r, struct page *page)
+{
+    uint8_t bytes[HEAD_BYTES + LOSSES_MAX * LOSS_BYTES];
+    struct writer w = writer_of(bytes, sizeof bytes);
+    const struct side *s = &r->side;
+
+    bring_up_to_date(r);
+    put_u64(&w, age_ms(r, s->born_ms));
+    put_u64(&w, s->away_ms);
+    put_u32(&w, s->horizon_ms);
+    put_u16(&w, s->workers);
+    put_addr(&w, &s->lowest);
+    put_u8(&w, s->stalled);
+    put_u8(&w, s->loss_count);
+    for (const struct loss *loss = s->losses; loss < s->losses + s->loss_count; loss++) {
+        put_u64(&w, loss->node_id);
+        put_u64(&w, loss->stamp);
+        put_u64(&w, age_ms(r, loss->at_ms));
+        put_u8(&w, loss->beyond);
+    }
+    assert(!w.failed);
+    page_put(page, span_of(bytes, writer_bytes(&w)));
+}
+
+static int64_t take_time(const struct replication *r, struct reader *in)
+{
+    return (int64_t)r->now_ms - (int64_t)min_u64(take_u64(in), AGE_MS_MAX);
+}
+
+bool sides_take(const struct replication *r, struct reader *in, struct side *out)
+{
+    out->born_ms = take_time(r, in);
+    out->away_ms = take_u64(in);
+    out->horizon_ms = take_u32(in);
+    out->workers = take_u16(in);
+    out->lowest = take_addr(in);
+    out->stalled = take_u8(in);
+    out->loss_count = take_u8(in);
+    if (out->loss_count > LOSSES_MAX)
+        return false;
+    for (struct loss *loss = out->losses; loss < out->losses + out->loss_count; loss++) {
+        loss->node_id = take_u64(in);
+        loss->stamp = take_u64(in);
+        loss->at_ms = take_time(r, in);
+        loss->beyond = take_u8(in);
+    }
+    return !in->failed;
+}
+
+/* The verdict. */
+
+struct party {
+    const struct side *side;
+    const struct listed_member *member;
+    unsigned news;              /* its losses that the other should know, and does not */
+    bool objects;               /* it has forgotten deletes that the other may have missed */
+};
+
+/* Between nodes that have met, a loss of a third one is only news. */
+static void examine(const struct replication *r, struct party *a, const struct party *b, bool first)
+{
+    const struct side *s = a->side;
+
+    for (const struct loss *loss = s->losses; loss < s->losses + s->loss_count; loss++) {
+        if (b->side->born_ms >= loss->at_ms || knows(b->side, loss))
+            continue;
+        a->news++;
+        a->objects |= loss->beyond && (first || loss->node_id == b->member->node_id);
+    }
+    a->objects |= first && s->workers && !s->away_ms &&
+                  min_u64(b->side->away_ms, age_ms(r, s->born_ms)) > s->horizon_ms;
+}
+
+/* A side that has not noticed the split still counts the other side's workers as its own. */
+static unsigned size_of(const struct party *a, const struct party *b)
+{
+    unsigned workers = a->side->workers;
+
+    if (a->objects || !b->news || !workers || (a->news && !a->side->stalled))
+        return workers;
+    return (unsigned)max_u64(1, min_u64(workers - min_u64(b->side->workers, workers), b->news));
+}
+
+static bool stays(const struct party *a, const struct party *b)
+{
+    int order = addr_compare(&a->side->lowest, &b->side->lowest);
+
+    if (size_of(a, b) != size_of(b, a))
+        return size_of(a, b) > size_of(b, a);
+    if (order == 0 && a->objects != b->objects)
+        return a->objects;
+    return (order ? order : addr_compare(&a->member->addr, &b->member->addr)) < 0;
+}
+
+void sides_empty(struct replication *r)
+{
+    struct store_stats held;
+
+    store_stats(r->store, &held);
+    r->stats.sets_emptied += held.sets;
+    r->stats.times_emptied++;
+    handoff_abort(r);
+    store_clear(r->store);
+    receipts_sweep(r, NEVER_MS);
+    sides_reset(r);
+    FOREACH_PARTNER(r, p) {
+        p->member->standing.met = is_legacy(p->member);
+        p->known = false;
+        p->missed_since_ms = NEVER_MS;
+        partners_warn(r, p);
+    }
+    partners_doubt(r);
+}
+
+bool sides_meet(struct replication *r, struct partner *p, const struct side *theirs, bool first)
+{
+    const struct member_list *list = r->view->list;
+    struct side *ours = &r->side;
+
+    if (list->self < 0)
+        return false;
+    struct party us = {.side = ours, .member = &list->members[list->self]};
+    struct party them = {.side = theirs, .member = p->member};
+    bring_up_to_date(r);
+    examine(r, &us, &them, first);
+    examine(r, &them, &us, first);
+    if ((us.objects || them.objects) && keeps_rule(r, RULE_HORIZON)) {
+        if (stays(&us, &them))
+            return false;
+        sides_empty(r);
+    }
+    ours->born_ms = theirs->born_ms < ours->born_ms ? theirs->born_ms : ours->born_ms;
+    for (unsigned i = 0; i < theirs->loss_count; i++)
+        add_loss(ours, &theirs->losses[i]);
+    if (theirs->away_ms && age_ms(r, ours->born_ms) < AWAY_MS)
+        sides_restored(r, theirs->away_ms);
+    if (!ours->workers) {
+        ours->workers = theirs->workers;
+        ours->lowest = theirs->lowest;
+        ours->stalled = theirs->stalled;
+    }
+    return true;
+}

@@ -1,0 +1,299 @@
+/* A write has its version. Store it, and tell everybody who must know before the caller does:
+ *
+ *   - the other replicas get the value, or a stand-in does if one is unreachable;
+ *   - so do former replicas that are not done, because they may still answer from their stores;
+ *   - other sources, and all members if the key has copies, get a notice without the value;
+ *   - the second tier.
+ *
+ * No write waits for a guest that owns nothing, or for a node that is known to be unreachable. Whoever
+ * does not acknowledge is repaired later (partners.c).
+ */
+#include "core/replication/replication_state.h"
+
+#define ROUNDS_MAX 3u           /* one more follows a failure, or a change of members */
+
+enum share { SHARE_NONE, SHARE_NOTICE, SHARE_FORMER, SHARE_REPLICA, SHARE_STAND_IN };
+
+static bool can_stand_in(const struct listed_member *m)
+{
+    return m->candidate && !m->self && !m->standing.unreachable;
+}
+
+/* NULL: none is needed, or there is none. */
+static const struct listed_member *stand_in_for(const struct replication *r, uint64_t channel_hash)
+{
+    const struct member_list *list = r->view->list;
+    unsigned at[RANKS_MAX], count = member_list_rank(list, channel_hash, RANKS_MAX, at);
+
+    if (count < RANKS_MAX || can_stand_in(&list->members[at[0]]) || can_stand_in(&list->members[at[1]]))
+        return NULL;
+    for (unsigned i = 0; i < list->count; i++) {
+        const struct listed_member *m = &list->members[(at[2] + i) % list->count];
+        if (can_stand_in(m))
+            return m;
+    }
+    return NULL;
+}
+
+static enum share share_of(const struct replication *r, const struct run *w, const struct replica *e,
+                           const struct listed_member *m)
+{
+    const struct view *v = r->view;
+    uint64_t hash = e->item.channel_hash;
+
+    if (e->is_mark)
+        return SHARE_NOTICE;
+    if (member_list_is_replica(v->list, hash, m->node_id))
+        return SHARE_REPLICA;
+    if (m == stand_in_for(r, hash))
+        return SHARE_STAND_IN;
+    if (is_legacy(m))
+        return SHARE_NOTICE;
+    if (!view_is_calm(v, hash) && view_is_source(v, hash, m))
+        return m->draining || m->guest || view_times_kept(v, hash, m->node_id) ? SHARE_FORMER : SHARE_NOTICE;
+    return w->broadcasts ? SHARE_NOTICE : SHARE_NONE;
+}
+
+/* A set or delete keeps the key's receipts: a caller may yet retry an atomic write from before it. */
+static struct replica with_receipts(const struct replication *r, const struct run *w, const struct replica *e)
+{
+    struct replica whole = *e;
+
+    if (!w->receipts)
+        whole.receipts = receipts_of(r, e->item.key);
+    if (whole.receipts.bytes + e->item.bytes.bytes > VALUE_BYTES_MAX / w->count)
+        whole.receipts = span_of(whole.receipts.at, min_size(whole.receipts.bytes, RECEIPT_BYTES));
+    return whole;
+}
+
+static void begin_round(struct replication *, struct run *);
+
+/* The first atomic write of a series is told to all. Those behind it must not overtake it, or their
+ * callers could still read an old copy. */
+static bool follows_first(const struct replication *r, const struct run *w)
+{
+    LIST_FOREACH(&r->first_updates, l) {
+        if (span_equal(CONTAINER_OF(l, struct run, of_first)->given.item.key, w->given.item.key))
+            return true;
+    }
+    return false;
+}
+
+void spread_confirm(struct replication *r, struct run *w)
+{
+    w->waits_for_first = w->receipts && follows_first(r, w);
+    if (w->waits_for_first)
+        return;
+    for (unsigned i = 0; !w->receipts && i < w->count; i++)
+        w->report.sum += w->items[i].existed;
+    write_end(r, w, MESSAGE_WRITTEN);
+}
+
+static void end_round(struct replication *r, struct run *w)
+{
+    if (!list_empty(&w->requests))
+        return;
+    bool superseded = w->receipts && (w->refused || w->doubts != r->doubts) && keeps_rule(r, RULE_FENCE);
+    if (!superseded && (w->repeats || w->changes != r->changes) && w->rounds < ROUNDS_MAX) {
+        begin_round(r, w);
+        return;
+    }
+    if (!list_empty(&w->of_first) && r->runs.next != r->runs.prev)
+        tick_by(r, r->now_ms);
+    list_remove(&w->of_first);
+    bool has_backup = r->view->list && r->view->list->candidates > 1;
+    if (superseded || (w->receipts && has_backup && !w->backed_up)) {
+        /* If the write is part of the state that wins, the next try finds its receipt. */
+        w->asks_all |= w->refused;
+        write_again(r, w);
+    } else {
+        spread_confirm(r, w);
+    }
+}
+
+static void note_missed(struct replication *r, struct run *w, struct partner *p, enum share share)
+{
+    unsigned lacks = 0;
+
+    for (unsigned i = 0; i < w->count; i++) {
+        const struct replica *e = &w->items[i].it;
+        lacks += e->has_value && share_of(r, w, e, p->member) == SHARE_REPLICA;
+    }
+    r->stats.writes_unconfirmed += share == SHARE_REPLICA;
+    partners_missed(r, p, w->begun_ms, lacks);
+    if (p->member->candidate || !p->member->guest)
+        report_note(&w->report, &p->member->addr, false);
+}
+
+static void member_answered(struct replication *r, const struct request_sent *q, const struct message *m,
+                            struct blob *value)
+{
+    struct partner *p = partners_find(r, q->node_id);
+    struct run *w = q->owner;
+    enum share share = (enum share)q->tag;
+
+    (void)value;
+    if (m && (m->kind == MESSAGE_DONE || m->kind == MESSAGE_NOT_ME)) {
+        versions_hear(r, m->delete_id);
+        report_note(&w->report, &q->addr, true);
+        w->backed_up |= share >= SHARE_REPLICA;
+        w->refused |= share >= SHARE_REPLICA && m->kind == MESSAGE_NOT_ME;
+        /* Protocol 1 is not collected from, and says here that it had a value. */
+        w->items[0].existed |= w->count == 1 && m->flags & MESSAGE_SET && !w->items[0].was_buried;
+    } else if (w->rounds < ROUNDS_MAX && (m || share >= SHARE_REPLICA)) {
+        w->repeats = true;
+        if (p && !m)
+            partners_missed(r, p, w->begun_ms, 0);
+    } else if (p) {
+        note_missed(r, w, p, share);
+    }
+    end_round(r, w);
+}
+
+static void guest_answered(struct replication *r, const struct request_sent *q, const struct message *m,
+                           struct blob *value)
+{
+    (void)value;
+    if (!m || m->kind != MESSAGE_DONE)
+        partners_warn(r, q->owner);
+}
+
+static struct request_sent *open_request(struct replication *r, struct run *w, struct partner *p,
+                                         enum share share)
+{
+    struct request_sent awaited = {.done = member_answered, .owner = w, .tag = share,
+                                   .client = w->broadcasts ? NULL : w->client};
+    struct request_sent *q =
+        p->member->guest && !p->member->candidate && share == SHARE_NOTICE
+            ? requests_open(r, &(struct request_sent){.done = guest_answered, .owner = p}, &p->requests)
+            : requests_open(r, &awaited, &w->requests);
+
+    if (!q)
+        note_missed(r, w, p, share);
+    return q;
+}
+
+static void tell_member(struct replication *r, struct run *w, const struct listed_member *to, uint64_t round)
+{
+    struct partner *p = to ? partners_find(r, to->node_id) : NULL;
+    struct page page = {.blob = NULL};
+    enum share most = SHARE_NONE;
+    struct request_sent *q;
+
+    if (!p || p->told == round)
+        return;
+    p->told = round;
+    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
+        enum share share = share_of(r, w, &one->it, to);
+        most = share > most ? share : most;
+        if (share == SHARE_NONE || to->standing.unreachable)
+            continue;
+        struct replica e = share == SHARE_NOTICE ? replica_notice(&one->it) : with_receipts(r, w, &one->it);
+        if (!is_legacy(to))
+            page_put_replica(&page, &e, r->now_ms);
+        else if (one->is_latest && (q = open_request(r, w, p, share)))
+            legacy_replicate(r, q, to, &e);
+    }
+    struct message m = {.kind = MESSAGE_REPLICATE,
+                        .flags = (w->receipts && most >= SHARE_REPLICA ? MESSAGE_ATOMIC : 0) |
+                                 (most == SHARE_STAND_IN ? MESSAGE_STAND_IN : 0)};
+    if (most && to->standing.unreachable)
+        note_missed(r, w, p, most);
+    else if (most && !is_legacy(to) && (q = open_request(r, w, p, most)))
+        requests_send(r, q, to, &m, page_take(&page));
+    blob_unref(page_take(&page));
+}
+
+static void begin_round(struct replication *r, struct run *w)
+{
+    const struct member_list *list = r->view->list;
+    uint64_t round = ++r->last_id;
+    unsigned at[RANKS_MAX];
+
+    w->rounds++;
+    w->repeats = false;
+    w->changes = r->changes;
+    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
+        /* In a later round this leaves a floor, if the value has expired meanwhile. */
+        struct replica e = with_receipts(r, w, &one->it);
+        one->is_latest = replica_merge(r, &e, FROM_WRITE);
+        if (!e.is_mark && !view_keeps(r->view, e.item.channel_hash, true))
+            partners_owe_replicas(r, e.item.channel_hash);
+    }
+    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
+        unsigned count = member_list_rank(list, one->it.item.channel_hash, 2, at);
+        for (unsigned i = 0; i < count; i++)
+            tell_member(r, w, &list->members[at[i]], round);
+        tell_member(r, w, stand_in_for(r, one->it.item.channel_hash), round);
+    }
+    if (w->broadcasts || !r->view->settled) {
+        FOREACH_PARTNER(r, p)
+            tell_member(r, w, p->member, round);
+    }
+    end_round(r, w);
+}
+
+/* The second tier. */
+
+static void tier_answered(struct replication *r, const struct request_sent *q, const struct message *m,
+                          struct blob *value)
+{
+    struct run *w = q->owner;
+    struct run_item *one = &w->items[q->tag];
+
+    (void)value;
+    if (m && caller_tier_decides(r))
+        one->existed = m->flags & MESSAGE_SET;      /* other processes may have deleted it */
+    else if (m && !one->was_buried)
+        one->existed |= (m->flags & MESSAGE_SET) != 0;
+    report_note(&w->report, &q->addr, m);
+    end_round(r, w);
+}
+
+struct effect spread_tier_effect(const struct replication *r, const struct replica *e)
+{
+    return (struct effect){
+        .kind = EFFECT_TIER_DELETE,
+        .timeout_ms = PEER_TIMEOUTS * r->config.timeout_ms,
+        .message = {.kind = MESSAGE_DROP, .key = e->item.key, .channel = replica_channel(e),
+                    .delete_id = e->item.version,
+                    .flags = (e->of_channel ? MESSAGE_BY_CHANNEL : 0) | (e->item.updated ? MESSAGE_NO_COPY : 0)},
+    };
+}
+
+/* An atomic write does not wait for it. */
+static void tell_tier(struct replication *r, struct run *w, unsigned index)
+{
+    const struct replica *e = &w->items[index].it;
+    struct request_sent how = {.done = tier_answered, .owner = w, .tag = index};
+    struct request_sent *q = w->receipts ? NULL : requests_open(r, &how, &w->requests);
+    struct effect effect = spread_tier_effect(r, e);
+
+    effect.call_id = q ? request_call_id(q) : 0;
+    if (e->has_value && !e->of_channel) {
+        struct loaded item = loaded_of_item(&e->item, r->now_ms);
+        loaded_describe(&item, &effect.message);
+        effect.message.flags |= MESSAGE_SET;
+        effect.value = item.blob ? blob_ref(item.blob) : blob_copy(e->item.bytes);
+    }
+    effects_add(r->fx, &effect);
+    blob_unref(effect.value);
+}
+
+void spread_begin(struct replication *r, struct run *w)
+{
+    const struct member_list *list = r->view->list;
+
+    w->rounds = 0;
+    w->refused = w->backed_up = false;
+    w->doubts = r->doubts;
+    w->broadcasts |= has_legacy(r);
+    r->stats.writes_applied += w->count;
+    if (w->receipts && w->broadcasts && !has_legacy(r))
+        list_add_tail(&r->first_updates, &w->of_first);
+    if (list && list->self >= 0)
+        report_note(&w->report, &list->members[list->self].addr, true);
+    for (unsigned i = 0; *r->config.has_tier && i < w->count; i++)
+        tell_tier(r, w, i);
+    begin_round(r, w);
+}

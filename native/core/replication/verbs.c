@@ -1,0 +1,159 @@
+/* See verbs.h. */
+#include "core/replication/verbs.h"
+
+#include "core/base/siphash.h"
+
+#define COMMAND_BYTES 25u
+
+void command_put(struct page *p, const struct write_command *c)
+{
+    uint8_t bytes[COMMAND_BYTES];
+    struct writer w = writer_of(bytes, sizeof bytes);
+
+    put_u64(&w, c->caller);
+    put_u64(&w, c->number);
+    put_u8(&w, (uint8_t)c->verb);
+    put_u64(&w, (uint64_t)c->amount);
+    page_put(p, span_of(bytes, sizeof bytes));
+}
+
+bool command_take(struct reader *r, struct write_command *out)
+{
+    out->caller = take_u64(r);
+    out->number = take_u64(r);
+    out->verb = take_u8(r);
+    out->amount = (int64_t)take_u64(r);
+    return !r->failed && out->verb <= WRITE_REPLACE;
+}
+
+int64_t verb_digest(struct span value)
+{
+    struct siphash_key key = siphash_key_of((const uint8_t *)"peerage  replace");
+
+    return (int64_t)(siphash_span(&key, value) | 1);
+}
+
+/* Whole numbers, as the Python package packs them (docs/PROTOCOL.md): a byte 4, then seven bits a
+ * byte, the lowest first, with the sign in the lowest of all. */
+#define NUMBER_TAG 4u
+
+static bool read_number(const struct store_item *item, int64_t *out)
+{
+    struct reader r = reader_of(item->bytes);
+    bool is_number = item->value_type == VALUE_PLAIN && take_u8(&r) == NUMBER_TAG;
+    uint64_t bits = 0;
+    uint8_t byte = 128;
+
+    for (unsigned shift = 0; is_number && byte & 128 && shift < 64; shift += 7) {
+        byte = take_u8(&r);
+        bits |= (uint64_t)(byte & 127) << shift;
+    }
+    *out = (int64_t)(bits >> 1) ^ -(int64_t)(bits & 1);
+    return is_number && take_done(&r);
+}
+
+static struct span write_sum(struct verb_result *result)
+{
+    uint64_t bits = (uint64_t)result->sum << 1 ^ (uint64_t)(result->sum >> 63);
+    struct writer w = writer_of(result->number, sizeof result->number);
+
+    put_u8(&w, NUMBER_TAG);
+    for (; bits >= 128; bits >>= 7)
+        put_u8(&w, (uint8_t)(bits | 128));
+    put_u8(&w, (uint8_t)bits);
+    return span_of(result->number, writer_bytes(&w));
+}
+
+/* The value changes, and its expiry and tags stay. */
+static uint8_t derive(const struct write_command *c, const struct replica *given, struct store_item *item,
+                      uint64_t now_ms, struct verb_result *out)
+{
+    int64_t number;
+
+    if (c->verb == WRITE_INCR) {
+        if (!read_number(item, &number) || __builtin_add_overflow(number, c->amount, &out->sum))
+            return WRITE_NO_NUMBER;
+        item->bytes = write_sum(out);
+    } else {
+        if (!given->has_value || c->amount != verb_digest(item->bytes))
+            return WRITE_NO;
+        item->bytes = given->item.bytes;
+        item->value_type = given->item.value_type;
+    }
+    item->blob = NULL;
+    item->stored_ms = now_ms;
+    return WRITE_YES;
+}
+
+void verb_apply(const struct write_command *c, const struct replica *given, struct replica *state,
+                uint64_t now_ms, struct verb_result *out)
+{
+    bool replaces = c->verb == WRITE_REPLACE;
+    bool stores = state->has_value ? replaces && !c->amount
+                                   : c->verb == WRITE_ADD || c->verb == WRITE_INCR;
+
+    *out = (struct verb_result){.said = WRITE_NO, .derived = state->has_value};
+    if (stores && given->has_value) {
+        *state = *given;
+        state->item.stored_ms = now_ms;
+        read_number(&state->item, &out->sum);
+        out->said = WRITE_YES;
+    } else if (state->has_value && c->verb == WRITE_TOUCH) {
+        state->item.expires_ms = given->item.expires_ms;
+        state->item.stale_until_ms = given->item.stale_until_ms;
+        out->said = WRITE_YES;
+    } else if (state->has_value && (c->verb == WRITE_INCR || replaces)) {
+        out->said = derive(c, given, &state->item, now_ms, out);
+    }
+}
+
+struct blob *verb_encode(const struct write_command *c, const struct replica *e, uint64_t now_ms,
+                         struct message *out)
+{
+    struct loaded item = loaded_of_item(&e->item, now_ms);
+    struct page page = {.blob = NULL};
+
+    *out = (struct message){.kind = MESSAGE_UPDATE, .key = e->item.key, .channel = e->channel,
+                            .flags = e->has_value ? MESSAGE_SET : 0};
+    loaded_describe(&item, out);
+    command_put(&page, c);
+    page_put(&page, e->item.bytes);
+    return page_take(&page);
+}
+
+bool verb_decode(const struct message *m, struct span in, uint64_t now_ms, struct write_command *c,
+                 struct replica *out)
+{
+    struct reader r = reader_of(in);
+    struct loaded item = loaded_of(m, NULL);
+
+    if (!command_take(&r, c) || !verb_is_atomic(c->verb))
+        return false;
+    *out = (struct replica){.item = store_item_of(&item, m->key, 0, now_ms), .channel = m->channel,
+                            .has_value = m->flags & MESSAGE_SET || c->verb == WRITE_TOUCH};
+    out->item.bytes = take_span(&r, reader_left(&r));
+    return true;
+}
+
+struct blob *verb_run_in_tier(const struct message *m, struct blob *value, struct loaded *item,
+                              bool *changed)
+{
+    const uint64_t now_ms = UINT32_MAX;     /* any time beyond all ages will do */
+    struct replica given, state = {.item = store_item_of(item, m->key, 0, now_ms),
+                                   .has_value = item->blob};
+    struct verb_result result;
+    struct write_command c;
+
+    if (!verb_decode(m, blob_span(value), now_ms, &c, &given))
+        return NULL;
+    verb_apply(&c, &given, &state, now_ms, &result);
+    *changed = result.said == WRITE_YES;
+    if (*changed) {
+        state.item.blob = blob_copy(state.item.bytes);
+        if (!state.item.blob)
+            return NULL;
+        blob_unref(item->blob);
+        *item = loaded_of_item(&state.item, now_ms);
+    }
+    return report_encode(&(struct report){.said = result.said, .sum = result.sum});
+}

@@ -1,0 +1,63 @@
+/* The kinds of write, and what the atomic ones do to a value. */
+#ifndef PEERAGE_REPLICATION_VERBS_H
+#define PEERAGE_REPLICATION_VERBS_H
+
+#include "core/cache/flight.h"
+#include "core/replication/replica.h"
+#include "core/replication/report.h"
+
+/* The numbers are on the wire and in peerage.h. */
+enum write_verb {
+    WRITE_KEEP,                 /* changes nothing: protocol 1 moves a key to its owner with it */
+    WRITE_ADD,                  /* store the item if there is no value */
+    WRITE_INCR,                 /* add `amount` to the number; without one, store the item, if any */
+    WRITE_TOUCH,                /* give the value the item's ttl and stale time */
+    WRITE_SET,
+    WRITE_DELETE,
+    WRITE_DELETE_CHANNEL,       /* of MARKS_CHANNEL: make a mark */
+    WRITE_REPLACE,              /* store the item if there is a value. With an `amount`, only if that
+                                   is the value's verb_digest; its expiry and tags then stay */
+};
+
+static inline bool verb_is_atomic(enum write_verb verb)
+{
+    return verb <= WRITE_TOUCH || verb == WRITE_REPLACE;
+}
+
+/* What all items of a write share. A retry has the same caller and number. */
+struct write_command {
+    uint64_t caller, number;
+    enum write_verb verb;
+    int64_t amount;
+};
+
+void command_put(struct page *, const struct write_command *);
+bool command_take(struct reader *, struct write_command *out);        /* false: malformed */
+
+int64_t verb_digest(struct span value);     /* never 0 */
+
+struct verb_result {
+    uint8_t said;               /* enum write_said */
+    int64_t sum;
+    bool derived;               /* the new state was made from the old value */
+    uint8_t number[11];         /* the bytes of a new sum */
+};
+
+/* Run an atomic command on *state, which afterwards borrows from `given` or *out. */
+void verb_apply(const struct write_command *, const struct replica *given, struct replica *state,
+                uint64_t now_ms, struct verb_result *out);
+
+/* A command with one item, as protocol 1 and EFFECT_TIER_UPDATE carry it: sets the message's fields,
+ * and returns its value. NULL: out of memory. */
+struct blob *verb_encode(const struct write_command *, const struct replica *, uint64_t now_ms,
+                         struct message *out);
+/* And back. Borrows, and leaves the channel's hash 0. False: malformed. */
+bool verb_decode(const struct message *, struct span, uint64_t now_ms, struct write_command *,
+                 struct replica *out);
+
+/* For the second tier, if it decides because there are no peers: run the command of an
+ * EFFECT_TIER_UPDATE on the value that is there. Returns the report, or NULL if memory ran out. */
+struct blob *verb_run_in_tier(const struct message *, struct blob *, struct loaded *item,
+                              bool *changed);
+
+#endif

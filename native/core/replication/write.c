@@ -1,0 +1,350 @@
+/* A write at the node that runs it, mostly the owner:
+ *
+ *     collect, unless the key is calm -> [second tier] -> apply -> spread.c -> answer
+ *
+ * Collecting brings the key's latest state and the sources' clocks. It also fences a former owner: a
+ * source answers only once it no longer runs the key's writes itself. An atomic write needs every
+ * source to answer. A set or delete goes on without those that don't.
+ */
+#include "core/replication/replication_state.h"
+
+static bool is_atomic(const struct run *w) { return verb_is_atomic(w->command.verb); }
+
+struct run *write_new(struct replication *r, const struct write_command *c, struct asker asker, unsigned room,
+                      struct blob *text)
+{
+    struct run *w = mem_alloc(sizeof *w + room * sizeof w->items[0]);
+    uint64_t budget_ms = (uint64_t)OWNER_TIMEOUTS * r->config.timeout_ms + (uint64_t)CALL_TRIPS * r->trip_ms_max;
+
+    if (!w) {
+        requests_answer_kind(r, asker, MESSAGE_BUSY);
+        return NULL;
+    }
+    *w = (struct run){.command = *c, .asker = asker, .text = blob_ref(text), .begun_ms = r->now_ms,
+                      .deadline = versions_now(r) + (budget_ms << VERSION_TIME_SHIFT), .due_ms = NEVER_MS};
+    list_init(&w->requests);
+    list_init(&w->of_first);
+    list_add_tail(&r->runs, &w->of);
+    return w;
+}
+
+void write_add(struct run *w, const struct replica *e)
+{
+    w->items[w->count++] = (struct run_item){.it = *e};
+    blob_ref(e->item.blob);
+}
+
+static void free_run(struct replication *r, struct run *w)
+{
+    requests_cancel(r, &w->requests);
+    list_remove(&w->of);
+    list_remove(&w->of_first);
+    for (unsigned i = 0; i < w->count; i++)
+        blob_unref(w->items[i].it.item.blob);
+    blob_unref(w->given.item.blob);
+    blob_unref(w->text);
+    blob_unref(w->receipts);
+    report_deinit(&w->report);
+    mem_free(w);
+}
+
+void write_end(struct replication *r, struct run *w, uint8_t kind)
+{
+    if (is_atomic(w))
+        w->report.count = 0;
+    if (kind == MESSAGE_WRITTEN && w->for_legacy)
+        legacy_answer(r, w);
+    else
+        requests_answer(r, w->asker, &(struct message){.kind = kind, .delete_id = w->version},
+                        kind == MESSAGE_WRITTEN ? report_encode(&w->report) : NULL);
+    free_run(r, w);
+}
+
+/* Applying. */
+
+static void apply_sets(struct replication *r, struct run *w)
+{
+    uint64_t last_mark = store_marks(r->store)->last_id;
+    uint64_t known = w->items[0].it.is_mark ? last_mark : 0;
+
+    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
+        struct replica here = replica_here(r, &one->it);
+        if (here.item.version >= one->source_version)
+            one->existed = replica_exists(r, &here) || (one->existed && here.item.version == one->source_version);
+        one->was_buried = !one->existed && (here.item.version || one->source_version);
+        known = max_u64(known, max_u64(here.item.version, one->source_version));
+    }
+    w->version = versions_next(r, known);
+    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
+        struct replica *e = &one->it;
+        e->item.version = w->version;
+        e->item.stored_ms = r->now_ms;
+        e->item.tags.mark_id = max_u64(e->item.tags.mark_id, last_mark);
+        e->of_channel |= bundled_has(r->store, e->item.channel_hash, r->now_ms);
+        w->broadcasts |= e->of_channel || e->is_mark || key_has_copies(e->item.key);
+    }
+    spread_begin(r, w);
+}
+
+static void collect(struct replication *, struct run *);
+
+static void tier_answered(struct replication *r, const struct request_sent *q, const struct message *m,
+                          struct blob *value)
+{
+    struct run *w = q->owner;
+    struct replica e = replica_here(r, &w->given);
+
+    if (m && m->kind == MESSAGE_VALUE && value && !e.has_value && e.item.version == q->tag) {
+        struct loaded item = loaded_of(m, value);
+        e.item = store_item_of(&item, e.item.key, e.item.channel_hash, q->sent_ms);
+        e.item.version = q->tag;
+        e.has_value = true;
+        e.receipts = SPAN_NONE;
+        replica_merge(r, &e, FROM_PEER);
+    }
+    collect(r, w);
+}
+
+/* The second tier may have a value that the fleet has lost, or never had. */
+static bool ask_tier(struct replication *r, struct run *w, const struct replica *here)
+{
+    struct request_sent how = {.done = tier_answered, .owner = w, .tag = here->item.version}, *q;
+
+    if (!*r->config.has_tier || w->asked_tier || here->has_value ||
+        store_last_write(r->store, here->item.key, here->item.channel_hash, r->now_ms).buried ||
+        !(q = requests_open(r, &how, &w->requests)))
+        return false;
+    w->asked_tier = true;
+    effects_add(r->fx, &(struct effect){.kind = EFFECT_TIER_UPDATE, .call_id = request_call_id(q),
+                                        .message = {.key = here->item.key, .channel = replica_channel(here)}});
+    return true;
+}
+
+/* Make the state the run's item. False: out of memory. */
+static bool hold_state(struct replication *r, struct run *w, struct replica *state, struct span receipts)
+{
+    blob_unref(w->receipts);
+    w->receipts = receipts_with(r, receipts, &w->command, &w->report);
+    state->receipts = blob_span(w->receipts);
+    state->item.blob = state->item.blob ? blob_ref(state->item.blob) : blob_copy(state->item.bytes);
+    state->item.bytes = blob_span(state->item.blob);
+    blob_unref(w->items[0].it.item.blob);
+    w->items[0].it = *state;
+    w->version = state->item.version;
+    return w->receipts && state->item.blob;
+}
+
+static void apply_atomic(struct replication *r, struct run *w)
+{
+    const struct replica found = replica_here(r, &w->given);
+    struct replica state = found;
+    struct verb_result result = {.said = WRITE_NO};
+    bool repeated = keeps_rule(r, RULE_RECEIPTS) && receipts_find(found.receipts, &w->command, &w->report);
+
+    if (!repeated) {
+        if (ask_tier(r, w, &found))
+            return;
+        state.has_value = replica_exists(r, &found);
+        verb_apply(&w->command, &w->given, &state, r->now_ms, &result);
+        w->report.said = result.said;
+        w->report.sum = result.sum;
+    }
+    if (result.said == WRITE_YES || w->took_from_legacy) {
+        uint64_t age_ms = state.item.stored_ms - min_u64(found.item.stored_ms, state.item.stored_ms);
+        bool follows = result.derived && found.item.is_set;
+        state.item.version = follows ? versions_successor(r, found.item.version, age_ms)
+                                     : versions_next(r, found.item.version);
+        state.item.is_set = state.item.updated = true;
+        if (!result.derived)
+            state.item.tags.mark_id = max_u64(state.item.tags.mark_id, store_marks(r->store)->last_id);
+    } else if (!repeated) {
+        write_end(r, w, MESSAGE_WRITTEN);
+        return;
+    }
+    /* Readers keep no copy for UPDATED_MS, so only the first of a series is told to all. */
+    bool in_series = found.has_value && found.item.updated && !repeated &&
+                     r->now_ms < found.item.stored_ms + UPDATED_MS / 2;
+    w->broadcasts = key_has_copies(state.item.key) && !in_series;
+    if (hold_state(r, w, &state, found.receipts))
+        spread_begin(r, w);
+    else
+        write_end(r, w, MESSAGE_BUSY);
+}
+
+/* Collecting. */
+
+/* After the deadline the caller has turned to another node, and later writes may have followed. */
+static bool may_run(struct replication *r, struct run *w)
+{
+    bool late = versions_now(r) >= w->deadline && keeps_rule(r, RULE_DEADLINE), owns = true;
+
+    for (unsigned i = 0; i < w->count && !w->stands_in; i++)
+        owns &= partners_is_owner(r, w->items[i].it.item.channel_hash);
+    if (late || !owns)
+        write_end(r, w, late ? MESSAGE_LATE : MESSAGE_NOT_ME);
+    return owns && !late;
+}
+
+void write_again(struct replication *r, struct run *w)
+{
+    w->pause_ms = next_pause_ms(w->pause_ms);
+    w->due_ms = r->now_ms + w->pause_ms;
+    /* Answer before the caller takes this node for unreachable. */
+    if (w->due_ms > w->begun_ms + (uint64_t)PEER_TIMEOUTS * r->config.timeout_ms && !w->took_from_legacy)
+        write_end(r, w, MESSAGE_BUSY);
+    else
+        tick_by(r, w->due_ms);
+}
+
+void write_collected(struct replication *r, struct run *w)
+{
+    if (!list_empty(&w->requests) || !may_run(r, w))
+        return;
+    bool insists = is_atomic(w) || r->now_ms < w->begun_ms + r->config.timeout_ms;
+    if (insists && (w->refused || w->changes != r->changes))
+        write_again(r, w);
+    else if (is_atomic(w))
+        apply_atomic(r, w);
+    else
+        apply_sets(r, w);
+}
+
+static void take_versions(struct run *w, struct reader *in)
+{
+    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
+        uint64_t version = take_u64(in);
+        unsigned state = take_u8(in);
+        one->it.of_channel |= (state & COLLECTED_BUNDLED) != 0;
+        if (version < one->source_version || version >= VERSION_MAX)
+            continue;
+        one->existed = state & COLLECTED_EXISTS || (one->existed && version == one->source_version);
+        one->source_version = version;
+    }
+}
+
+static void source_answered(struct replication *r, const struct request_sent *q, const struct message *m,
+                            struct blob *value)
+{
+    const struct partner *p = partners_find(r, q->node_id);
+    struct reader in = reader_of(blob_span(value));
+    struct run *w = q->owner;
+    struct replica e;
+
+    if (!m || m->kind != MESSAGE_COLLECT || !p || !p->member->standing.met)
+        w->refused |= m || is_atomic(w);
+    else if (!is_atomic(w))
+        take_versions(w, &in);
+    else if (replica_decode(&in, r->now_ms, r->now_ms - q->sent_ms, &e))
+        replica_merge(r, &e, FROM_PEER);
+    else
+        w->refused = true;
+    write_collected(r, w);
+}
+
+static void ask_source(struct replication *r, struct run *w, const struct listed_member *source)
+{
+    struct request_sent how = {.done = source_answered, .owner = w};
+    struct request_sent *q = requests_open(r, &how, &w->requests);
+    struct message m = {.kind = MESSAGE_COLLECT,
+                        .flags = (is_atomic(w) ? MESSAGE_ATOMIC : 0) | (w->stands_in ? MESSAGE_STAND_IN : 0)};
+    struct page page = {.blob = NULL};
+
+    w->refused |= !q;
+    if (!q)
+        return;
+    for (unsigned i = 0; i < w->count; i++) {
+        struct replica name = replica_notice(&w->items[i].it);
+        page_put_replica(&page, &name, r->now_ms);
+    }
+    requests_send(r, q, source, &m, page_take(&page));
+}
+
+static bool is_source(const struct replication *r, const struct run *w, const struct listed_member *m)
+{
+    for (unsigned i = 0; i < w->count; i++) {
+        uint64_t channel_hash = w->items[i].it.item.channel_hash;
+        if (!view_is_calm(r->view, channel_hash) && view_is_source(r->view, channel_hash, m))
+            return true;
+    }
+    return w->asks_all && m->standing.holds;
+}
+
+static void collect(struct replication *r, struct run *w)
+{
+    w->due_ms = NEVER_MS;
+    w->refused = false;
+    w->changes = r->changes;
+    if ((r->view->settled && !w->stands_in && !w->asks_all) || !keeps_rule(r, RULE_COLLECT)) {
+        write_collected(r, w);
+        return;
+    }
+    if (!may_run(r, w))
+        return;
+    FOREACH_PARTNER(r, p) {
+        const struct listed_member *m = p->member;
+        if (!is_source(r, w, m))
+            continue;
+        if (m->standing.unreachable)
+            w->refused |= is_atomic(w) && (m->candidate || !m->guest);
+        else if (!is_legacy(m))
+            ask_source(r, w, m);
+        else if (is_atomic(w))
+            legacy_collect(r, w, m);
+    }
+    write_collected(r, w);
+}
+
+void write_begin(struct replication *r, struct run *w)
+{
+    if (is_atomic(w)) {
+        w->given = w->items[0].it;
+        blob_ref(w->given.item.blob);
+    }
+    /* A mark must be later than the entries of all owners. */
+    w->asks_all |= w->items[0].it.is_mark;
+    collect(r, w);
+}
+
+void write_frame(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
+{
+    struct reader in = reader_of(blob_span(value));
+    struct write_command c;
+    struct replica e;
+    unsigned count = 0;
+    bool known = command_take(&in, &c);
+    struct reader items = in;
+
+    while (count <= BATCH_ITEMS_MAX && replica_decode(&in, r->now_ms, 0, &e))
+        count++;
+    if (!known || in.failed || !count || count > (verb_is_atomic(c.verb) ? 1 : BATCH_ITEMS_MAX)) {
+        requests_answer_kind(r, asker, MESSAGE_UNSUPPORTED);
+        return;
+    }
+    struct run *w = write_new(r, &c, asker, count, value);
+    if (!w)
+        return;
+    w->stands_in = m->flags & MESSAGE_STAND_IN && !is_atomic(w);
+    w->deadline = m->clock + ((uint64_t)m->budget_ms << VERSION_TIME_SHIFT);
+    while (replica_decode(&items, r->now_ms, 0, &e))
+        write_add(w, &e);
+    write_begin(r, w);
+}
+
+void write_tick(struct replication *r)
+{
+    LIST_FOREACH_SAFE(&r->runs, l) {
+        struct run *w = CONTAINER_OF(l, struct run, of);
+        if (w->waits_for_first)
+            spread_confirm(r, w);
+        else if (r->now_ms >= w->due_ms)
+            collect(r, w);
+        else
+            tick_by(r, w->due_ms);
+    }
+}
+
+void write_free_all(struct replication *r)
+{
+    LIST_FOREACH_SAFE(&r->runs, l)
+        free_run(r, CONTAINER_OF(l, struct run, of));
+}

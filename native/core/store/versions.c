@@ -1,0 +1,99 @@
+/* See versions.h. */
+#include "core/store/versions.h"
+
+#include "core/store/store_state.h"
+
+static uint64_t hash_of_channel(const struct store *s, uint64_t channel_hash)
+{
+    return ~siphash_span(&s->hash_key, span_of(&channel_hash, sizeof channel_hash));
+}
+
+static uint64_t consider(struct last_write *last, const struct tombstone *t, bool lasting)
+{
+    if (!t)
+        return 0;
+    if (t->version > last->version) {
+        last->version = t->version;
+        last->at_ms = t->at_ms;
+        last->buried = lasting;
+    }
+    return t->version;
+}
+
+static uint64_t consider_both(const struct store *s, struct last_write *last, uint64_t hash,
+                              uint64_t now_ms)
+{
+    uint64_t lasting = consider(last, tombstones_find(&s->lasting, hash, now_ms), true);
+
+    return max_u64(lasting, consider(last, tombstones_find(&s->brief, hash, now_ms), false));
+}
+
+struct last_write store_last_write(const struct store *s, struct span key, uint64_t channel_hash,
+                                   uint64_t now_ms)
+{
+    uint64_t hash = siphash_span(&s->hash_key, key);
+    const struct entry *e = store_find(s, key, (uint32_t)hash);
+    struct last_write last = {.version = 0};
+
+    last.of_key = consider_both(s, &last, hash, now_ms);
+    if (s->lasting.channels || s->brief.channels)
+        last.of_channel = consider_both(s, &last, hash_of_channel(s, channel_hash), now_ms);
+    if (e && e->queue != COPIES && e->version > last.version) {
+        last.version = last.of_key = e->version;
+        last.at_ms = e->is_set ? e->stored_ms : 0;
+        last.buried = false;
+    }
+    return last;
+}
+
+struct tombstones *store_tombstones(struct store *s, bool lasting)
+{
+    return lasting ? &s->lasting : &s->brief;
+}
+
+static void forget_lasting(struct store *s, uint64_t hash, uint64_t below_version)
+{
+    const struct tombstone *t = tombstones_find(&s->lasting, hash, 0);
+
+    if (t && t->version < below_version)
+        tombstones_remove(&s->lasting, t);
+}
+
+void store_forget(struct store *s, struct span key)
+{
+    store_delete(s, key);
+    forget_lasting(s, siphash_span(&s->hash_key, key), UINT64_MAX);
+}
+
+bool store_bury(struct store *s, const struct tombstone *t, bool lasting, uint64_t now_ms)
+{
+    uint64_t hash = siphash_span(&s->hash_key, t->name), before = s->keys.items;
+    struct entry *e = store_find(s, t->name, (uint32_t)hash);   /* of a channel: it may stand alone */
+
+    if (e && e->version < t->version)
+        store_remove(s, e);
+    if (t->of_channel) {
+        store_delete_channel(s, t->channel_hash, t->version);
+        hash = hash_of_channel(s, t->channel_hash);
+    }
+    if (!lasting)
+        forget_lasting(s, hash, t->version);
+    tombstones_put(store_tombstones(s, lasting), hash, t, now_ms);
+    return s->keys.items < before;
+}
+
+void store_keep_floors(struct store *s, uint64_t since_ms, uint64_t until_ms)
+{
+    s->floors_since_ms = since_ms;
+    s->floors_until_ms = until_ms;
+}
+
+void store_retire(struct store *s, struct entry *e, uint64_t now_ms)
+{
+    struct tombstone floor = {key_of(e), e->channel_hash, e->version, now_ms, false};
+
+    if (e->version && e->queue != COPIES && now_ms < s->floors_until_ms &&
+        (e->stored_ms >= s->floors_since_ms || e->updated))
+        tombstones_put(&s->lasting, siphash_span(&s->hash_key, floor.name), &floor, now_ms);
+    store_remove(s, e);
+}

@@ -1,0 +1,38 @@
+/* What the store knows of the last write of a key: from its entry, or from a tombstone.
+ *
+ * There are two tables of tombstones. A replica keeps *lasting* ones for the horizon, and hands them
+ * off like entries. Any node keeps *brief* ones for the writes that it is told of, until copies that
+ * were on their way must have arrived.
+ *
+ * An entry that expires or is evicted takes its version with it. That is safe while no other node can
+ * have an older value. Otherwise it leaves a lasting tombstone, a *floor*.
+ *
+ * Call these functions under the node's lock.
+ */
+#ifndef PEERAGE_STORE_VERSIONS_H
+#define PEERAGE_STORE_VERSIONS_H
+
+#include "core/store/store.h"
+#include "core/store/tombstones.h"
+
+struct last_write {
+    uint64_t version;           /* the greater of the next two; 0: none is known */
+    uint64_t of_key, of_channel;
+    uint64_t at_ms;
+    bool buried;                /* a lasting tombstone has this version */
+};
+
+/* Copies don't count: their owner may have forgotten the version, and loaded the key again. */
+struct last_write store_last_write(const struct store *, struct span key, uint64_t channel_hash,
+                                   uint64_t now_ms);
+
+/* Remove the older entries of the key or channel, and remember the tombstone. True: there were some. */
+bool store_bury(struct store *, const struct tombstone *, bool lasting, uint64_t now_ms);
+/* Remove the key's entry and its lasting tombstone. */
+void store_forget(struct store *, struct span key);
+struct tombstones *store_tombstones(struct store *, bool lasting);
+
+/* Until until_ms, entries that were written since since_ms leave a floor. */
+void store_keep_floors(struct store *, uint64_t since_ms, uint64_t until_ms);
+
+#endif

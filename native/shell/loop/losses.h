@@ -1,0 +1,19 @@
+/* Log lines for values that were set and are lost. Unlike results of functions, nobody can load them
+ * again.
+ */
+#ifndef PEERAGE_SHELL_LOOP_LOSSES_H
+#define PEERAGE_SHELL_LOOP_LOSSES_H
+
+#include <stdint.h>
+
+struct peerage;
+
+/* What has been logged. All zero at first. */
+struct losses {
+    uint64_t evicted, evicted_ms, emptied, times_emptied, pairs;
+};
+
+/* Takes the node's lock. */
+void losses_log(struct peerage *, struct losses *, uint64_t now_ms);
+
+#endif
