@@ -148,7 +148,7 @@ static void answered(struct replication *r, const struct request_sent *q, const 
                              : legacy_read_report(m, blob_span(value), &c->report));
 
     for (unsigned i = 0; i < c->count; i++) {
-        if (c->items[i].request != q->link.hash)
+        if (c->items[i].request != q->id)
             continue;
         c->items[i].request = written ? WRITTEN : UNSENT;
         c->open -= written;
@@ -200,7 +200,7 @@ static unsigned assign(struct write_call *c, unsigned first, const struct reques
             one->runner.exists = false;     /* it follows when this request is answered */
             continue;
         }
-        one->request = q->link.hash;
+        one->request = q->id;
         count++;
     }
     return count;
@@ -217,7 +217,7 @@ static void run_here(struct replication *r, struct write_call *c, unsigned first
     w->stands_in = c->items[first].runner.stands_in;
     w->client = q->client;
     for (unsigned i = first; i < c->count; i++) {
-        if (c->items[i].request == q->link.hash)
+        if (c->items[i].request == q->id)
             write_add(w, &c->items[i].it);
     }
     write_begin(r, w);
@@ -246,7 +246,7 @@ static void run_there(struct replication *r, struct write_call *c, unsigned firs
 
     command_put(&page, &c->command);
     for (unsigned i = first; i < c->count; i++) {
-        if (c->items[i].request == q->link.hash)
+        if (c->items[i].request == q->id)
             page_put_replica(&page, &c->items[i].it, r->now_ms);
     }
     requests_send(r, q, to.member, &m, page_take(&page));

@@ -173,7 +173,7 @@ struct request_sent {
     void *client;               /* effect.client */
     struct map_link link;
     struct list of_owner, of_answered;
-    uint64_t node_id, sent_ms, due_ms;
+    uint64_t id, node_id, sent_ms, due_ms;
     struct addr addr;
     struct {                    /* an answer of this node itself */
         uint8_t kind;
@@ -189,7 +189,7 @@ struct asker {
 
 /* A copy of `how`, in the owner's list. NULL: out of memory. */
 struct request_sent *requests_open(struct replication *, const struct request_sent *how, struct list *);
-static inline uint64_t request_call_id(const struct request_sent *q) { return CALL_REPLICATION | q->link.hash; }
+static inline uint64_t request_call_id(const struct request_sent *q) { return CALL_REPLICATION | q->id; }
 /* Takes the value. m->budget_ms 0: PEER_TIMEOUTS. */
 void requests_send(struct replication *, struct request_sent *, const struct listed_member *,
                    struct message *m, struct blob *value);

@@ -19,7 +19,8 @@ struct request_sent *requests_open(struct replication *r, const struct request_s
     tick_by(r, q->due_ms);
     list_init(&q->of_answered);
     list_add_tail(of_owner, &q->of_owner);
-    map_add(&r->requests, &q->link, ++r->last_id);
+    q->id = ++r->last_id;
+    map_add(&r->requests, &q->link, q->id);
     return q;
 }
 
