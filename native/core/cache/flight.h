@@ -180,6 +180,7 @@ struct flight {
     bool tiered;                /* has asked the second tier, which it does once */
     bool fresh;                 /* a refresh: what others have is not wanted */
     bool joining;               /* begun while this node was joining */
+    bool unaided;               /* no replica has answered, and this node is none */
     bool load_seen;             /* a function has begun, here or on a node that said so */
     struct peeked {             /* PEEKING */
         unsigned waiting, rounds;

@@ -49,6 +49,7 @@ void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t n
 
     memcpy(ask.chain, f->chain, sizeof ask.chain);
     f->state = FLIGHT_PEEKING;
+    f->unaided = !view_keeps(&s->view, f->channel_hash, true) && f->wants != TIER_WANT_NONE;
     for (unsigned i = 0; (loading || !calm) && i < list->count; i++) {
         const struct listed_member *m = &list->members[i];
         bool asked = m->node_id == loading || (!calm && view_is_source(&s->view, f->channel_hash, m));

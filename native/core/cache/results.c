@@ -103,6 +103,9 @@ static void keep(struct cache *s, const struct flight *f, const struct loaded *i
             store_delete(s->store, key);
         return;
     }
+    /* The replicas may have a value that was set. So ask them again soon. */
+    if (f->unaided && !item->is_set && put.expires_ms > now_ms + AVOID_MS)
+        put.expires_ms = put.stale_until_ms = now_ms + AVOID_MS;
     /* If no frame can hold the value, the owner does not keep it: it could never answer with it. */
     int rc = s->view.list && !travels(item->blob) ? ERR_TOO_BIG : put_entry(s, &put, now_ms);
     if (rc == 0)
@@ -168,6 +171,22 @@ static bool is_newest(struct cache *s, const struct flight *f)
                            flights_find(s->flights, f->key, FLIGHT_OWNS));
 }
 
+/* A value that was set wins against a load of the same version, which could not find it. A load that
+ * is meant to replace it gets the next version. False: the value stays. */
+static bool may_replace_set(struct cache *s, const struct flight *f, enum tier tier, uint64_t *version,
+                            uint64_t now_ms)
+{
+    struct store_hit held;
+
+    if (!store_peek(s->store, f->key, now_ms, &held) || !held.is_set || held.is_copy ||
+        held.version != *version)
+        return true;
+    bool replaces = held.gone || (tier == TIER_LOAD && (f->fresh || held.stale));
+    if (replaces && tier == TIER_LOAD && f->role == FLIGHT_OWNS && !cache_is_alone(s))
+        *version += 2;
+    return replaces || (held.stale && cache_is_alone(s));
+}
+
 /* A value has come, from a loader or from another node. Store it unless its key was deleted
  * meanwhile, and answer everyone. */
 void finish_flight(struct cache *s, struct flight *f, const struct loaded *items, unsigned count,
@@ -175,7 +194,8 @@ void finish_flight(struct cache *s, struct flight *f, const struct loaded *items
                    struct effects *fx)
 {
     bool current = is_newest(s, f) &&
-                   delete_id >= store_last_write(s->store, f->key, f->channel_hash, now_ms).version;
+                   delete_id >= store_last_write(s->store, f->key, f->channel_hash, now_ms).version &&
+                   may_replace_set(s, f, tier, &delete_id, now_ms);
     struct tags tags = items[0].tags;
     tags.mark_id = max_u64(tags.mark_id, f->mark_id);
     uint64_t mark_id = marks_later(store_marks(s->store), f->key, &tags, delete_id);
@@ -210,7 +230,7 @@ void finish_flight(struct cache *s, struct flight *f, const struct loaded *items
     }
     if (count > 1)
         a.also = bundle_new(items + 1, count - 1);
-    bool loaded = stored && f->role == FLIGHT_OWNS && tier == TIER_LOAD;
+    bool loaded = stored && f->role == FLIGHT_OWNS && tier == TIER_LOAD && !f->unaided;
     bool early = loaded && early_note(s, f, a.expires_ms, now_ms);
     for (unsigned i = 0; loaded && i < count; i++)
         send_loaded(s, i ? items[i].key : f->key, f->channel_hash, now_ms, fx);

@@ -138,9 +138,24 @@ static void ask_one_dead(struct swim *s)
 
 /* Phases. */
 
+/* Workers that start together admit each other before a running fleet on other hosts has answered.
+ * If they began to own at once, they would miss its values. */
+static uint64_t founding_ms(const struct swim *s)
+{
+    const struct members *t = &s->members;
+    for (uint32_t i = members_from(t, 1); i != MEMBER_NONE; i = members_from(t, i + 1)) {
+        if (member_is_live(members_at(t, i)) && !(members_at(t, i)->flags & SWIM_JOINING))
+            return 0;
+    }
+    return s->discovering_since_ms + s->p.discovering_ms / 4;
+}
+
 void swim_have_table(struct swim *s)
 {
     if (s->phase != SWIM_PHASE_DISCOVERING)
+        return;
+    s->founds = s->now_ms < founding_ms(s);
+    if (s->founds)
         return;
     /* By the wall clock, so that nodes which start together also begin to own together. A key
      * then moves once, and not with each of them. */
@@ -155,6 +170,8 @@ void swim_have_table(struct swim *s)
 
 static uint64_t discovering_end_ms(const struct swim *s)
 {
+    if (s->founds)
+        return founding_ms(s);
     return s->rounds < 2 ? NEVER_MS
         : s->discovering_since_ms
             + (uint64_t)s->p.discovering_ms * (s->answered ? ANSWERED_FACTOR : 1);

@@ -2,7 +2,8 @@
  * greater version wins.
  *
  * A load has the version that its key had when it began. So of equal versions a value wins against a
- * tombstone, and the younger of two values wins.
+ * tombstone. A value that was set wins against a load, which could not find it. Of two loads the
+ * younger wins.
  */
 #include "core/replication/replication_state.h"
 
@@ -22,6 +23,8 @@ static bool wins_tie(const struct store_item *item, const struct store_hit *held
         return !item->is_copy && (held->is_copy || !held->is_set);
     if (item->is_set && held->is_set && item->version)      /* any order that all nodes share */
         return verb_digest(item->bytes) > verb_digest(held->bytes);
+    if (item->is_set != held->is_set && item->version)
+        return item->is_set || held->stale;
     return item->stored_ms >= held->stored_ms;
 }
 
@@ -64,7 +67,8 @@ static bool merge_key(struct replication *r, const struct replica *e, enum merge
         flights_outdate(r->config.flights, item->key, 0, item->version);
     if (!item->is_copy && (item->version > known || e->receipts.bytes))
         receipts_keep(r, item->key, e->receipts, origin == FROM_WRITE && item->updated);
-    if (holds && held.version < item->version && origin != FROM_WRITE && (item->is_set || !e->has_value))
+    bool outdates = holds && (held.version < item->version || (e->has_value && !held.is_set));
+    if (outdates && origin != FROM_WRITE && (item->is_set || !e->has_value))
         note_repair(r, key_has_copies(item->key) && !(held.updated && item->updated && !r->view->doubts));
     if (!e->has_value || item->stale_until_ms <= r->now_ms) {
         bury(r, e, false, !item->is_copy);

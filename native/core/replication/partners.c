@@ -113,7 +113,7 @@ void partners_missed(struct replication *r, struct partner *p, uint64_t since_ms
     if (!p->member->standing.holds)
         return;
     p->lacks += lacks;
-    p->missed_since_ms = min_u64(p->missed_since_ms, since_ms);
+    p->missed_since_ms = min_u64(p->missed_since_ms, max_u64(since_ms, r->woke_ms));
     partners_owe(r, p, (struct debt){false, since_ms});
     sync_spread_hearsay(r);
 }

@@ -149,6 +149,7 @@ void replication_doubt(struct replication *r, bool stalled, uint64_t now_ms)
     }
     r->side.stalled |= stalled;
     if (stalled) {
+        r->woke_ms = r->now_ms;     /* its own stall is nobody else's absence */
         handoff_abort(r);
         FOREACH_PARTNER(r, p)
             p->missed_since_ms = p->missed_since_ms == NEVER_MS ? NEVER_MS : r->now_ms;

@@ -111,7 +111,12 @@ struct replication {
     uint64_t floors_since_ms, floors_until_ms;
     struct listed_member lost;  /* a candidate that vanished since the view was settled, or all zero */
     struct side side;
-    uint64_t away_until_ms;
+    uint64_t away_until_ms, verdict_until_ms, woke_ms;
+    struct growth {             /* of the side, which counts from at_ms on; workers 0: none */
+        uint16_t workers;
+        struct addr lowest;
+        uint64_t at_ms;
+    } growth;
     struct walk walk;
     bool journals;
     struct page journal;
@@ -334,6 +339,7 @@ void sides_put(struct replication *, struct page *);
 bool sides_take(const struct replication *, struct reader *, struct side *out);
 /* May empty this node. False: the partner has to empty itself first. */
 bool sides_meet(struct replication *, struct partner *, const struct side *, bool first);
+void sides_note_verdict(struct replication *);      /* some node has emptied itself */
 void sides_empty(struct replication *);
 
 /* legacy.c */

@@ -15,8 +15,15 @@
 #define HEAD_BYTES 42u
 #define AGE_MS_MAX (UINT64_C(1) << 48)
 #define AWAY_MS 30000u          /* so long after its start, a restored node counts as returning */
+#define GROWTH_MS 30000u        /* all sides of a healed partition have met by then */
 
-void sides_reset(struct replication *r) { r->side = (struct side){.born_ms = (int64_t)r->now_ms}; }
+static void bring_up_to_date(struct replication *);
+
+void sides_reset(struct replication *r)
+{
+    r->side = (struct side){.born_ms = (int64_t)r->now_ms};
+    r->growth.workers = 0;
+}
 
 void sides_restored(struct replication *r, uint64_t away_ms)
 {
@@ -25,15 +32,21 @@ void sides_restored(struct replication *r, uint64_t away_ms)
     r->side.away_ms = max_u64(r->side.away_ms, away_ms);
 }
 
+/* After a long partition, growth counts late. Two small sides that meet first must not outnumber the
+ * largest one. */
 void sides_settled(struct replication *r)
 {
     const struct member_list *list = r->view->list;
+    struct growth size = {.lowest = list->members[list->places[0]].addr};
 
-    r->side.workers = 0;
-    r->side.stalled = false;
-    r->side.lowest = list->members[list->places[0]].addr;
+    bring_up_to_date(r);
     for (unsigned i = 0; i < list->candidates; i++)
-        r->side.workers = (uint16_t)(r->side.workers + !list->members[list->places[i]].guest);
+        size.workers = (uint16_t)(size.workers + !list->members[list->places[i]].guest);
+    if (r->side.workers && size.workers > r->side.workers)
+        size.at_ms = r->verdict_until_ms;
+    r->growth = size;
+    r->side.stalled = false;
+    bring_up_to_date(r);
 }
 
 uint32_t sides_horizon_ms(const struct replication *r, uint64_t now_ms)
@@ -92,6 +105,10 @@ static void bring_up_to_date(struct replication *r)
 {
     struct side *s = &r->side;
 
+    if (r->growth.workers && r->now_ms >= r->growth.at_ms) {
+        s->workers = r->growth.workers;
+        s->lowest = r->growth.lowest;
+    }
     s->horizon_ms = sides_horizon_ms(r, r->now_ms);
     s->away_ms = r->now_ms < r->away_until_ms ? s->away_ms : 0;
     for (unsigned i = 0; i < s->loss_count; i++)
@@ -192,6 +209,8 @@ static bool stays(const struct party *a, const struct party *b)
     return (order ? order : addr_compare(&a->member->addr, &b->member->addr)) < 0;
 }
 
+void sides_note_verdict(struct replication *r) { r->verdict_until_ms = r->now_ms + GROWTH_MS; }
+
 void sides_empty(struct replication *r)
 {
     struct store_stats held;
@@ -201,6 +220,9 @@ void sides_empty(struct replication *r)
     r->stats.times_emptied++;
     handoff_abort(r);
     store_clear(r->store);
+    tombstones_sweep(store_tombstones(r->store, true), NEVER_MS, UINT32_MAX);
+    tombstones_sweep(store_tombstones(r->store, false), NEVER_MS, UINT32_MAX);
+    sides_note_verdict(r);
     receipts_sweep(r, NEVER_MS);
     sides_reset(r);
     FOREACH_PARTNER(r, p) {

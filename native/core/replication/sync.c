@@ -93,8 +93,10 @@ static void hear(struct replication *r, struct partner *p, const struct message 
         standing->met = sides_meet(r, p, &said->side, !standing->met || !(said->flags & SYNC_MET));
         p->known = standing->met;
     }
-    if (said->times_emptied != p->times_emptied)
+    if (said->times_emptied != p->times_emptied) {
         partners_owe(r, p, (struct debt){true, 0});
+        sides_note_verdict(r);
+    }
     p->times_emptied = said->times_emptied;
     while (reader_left(&hearsay)) {
         struct partner *other = partners_find(r, take_u64(&hearsay));
