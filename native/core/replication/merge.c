@@ -65,7 +65,7 @@ static bool merge_key(struct replication *r, const struct replica *e, enum merge
         return false;
     if (item->version > known)
         flights_outdate(r->config.flights, item->key, 0, item->version);
-    if (!item->is_copy && (item->version > known || e->receipts.bytes))
+    if (item->version > known || (e->receipts.bytes && (e->has_value || !holds)))
         receipts_keep(r, item->key, e->receipts, origin == FROM_WRITE && item->updated);
     bool outdates = holds && (held.version < item->version || (e->has_value && !held.is_set));
     if (outdates && origin != FROM_WRITE && (item->is_set || !e->has_value))
