@@ -35,7 +35,7 @@ TEXTS = {
                    "loop, or raise PEER_LOAD_THREADS",
     "permits_granted": "Callers in other workers that were told to run their function",
     "permits_returned": "Those of them that ended without a value",
-    "peeks": "Questions to the former owner of a key before a load",
+    "peeks": "Lookups at other workers before a miss or a load, while keys move",
     "peeks_hit": "Those that found the value",
     "peeks_served": "Such questions of others that were answered",
     "pushes": "Entries sent to the backup or to a new owner",
@@ -47,9 +47,20 @@ TEXTS = {
     "evicted": "Entries removed because memory was full. Above a tenth of stored, raise PEER_CACHE_BYTES",
     "evicted_copies": "Copies of other workers' entries removed because memory was full. Each costs a question, no load",
     "expired": "Entries removed because their time was over",
-    "deletes_applied": "Deletes applied here, with changes_late",
-    "changes_late": "Sets and deletes that their sender had given up before this process read them. If it rises, this "
-                    "process stands still for a while now and then",
+    "evicted_sets": "Values that were set and are lost because memory was full. Above 0, raise PEER_CACHE_BYTES",
+    "deletes_applied": "Writes of any kind applied here",
+    "writes_unconfirmed": "Writes that a replica did not acknowledge. It gets them when it answers again",
+    "repairs": "Times that another worker told this one that it may have missed writes",
+    "entries_repaired": "Entries that a repair replaced or deleted",
+    "under_replicated": "Values that were set and are not known to have their second replica. If it stays above 0, a "
+                        "worker is unreachable, or this one is alone",
+    "replica_pairs_lost": "Times that two workers vanished before repair, so that values may have lost both replicas",
+    "sets_emptied": "Values that were set and are dropped after an absence beyond the horizon",
+    "tombstones": "Deletes that this worker remembers now",
+    "horizon_seconds": "The longest stall or partition that can be repaired now. Below 900, tombstones have filled "
+                       "their memory: raise PEER_CACHE_BYTES",
+    "changes_late": "Requests that their sender had given up before this process read them. If it rises, this "
+                    "process stalls now and then",
     "entries": "Entries in the store now",
     "cache_bytes": "Memory that they take",
     "cache_bytes_max": "Memory that they may take (PEER_CACHE_BYTES)",

@@ -38,7 +38,8 @@ ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})       # in the v
 # Values that can also fall. All others are counters.
 GAUGES = frozenset({
     "cache_bytes", "cache_bytes_max", "connections_idle", "connections_in", "entries", "flights",
-    "members", "owned_share", "redis_state", "state", "counter_keys",
+    "members", "owned_share", "redis_state", "state", "counter_keys", "under_replicated", "tombstones",
+    "horizon_seconds",
 })  # fmt: skip
 
 

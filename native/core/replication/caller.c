@@ -155,6 +155,8 @@ static void answered(struct replication *r, const struct request_sent *q, const 
         if (written)
             learn_own_write(r, c, c->items[i].it, m->delete_id);
     }
+    if (request_timed_out(r, q, m) && !partners_find(r, q->node_id) && !c->lane)
+        report_note(&c->report, &q->addr, false);       /* no stand-in will name it */
     bool unsure = c->in_tier && (!m || m->kind == MESSAGE_LOST);
     r->calls_in_tier -= c->in_tier;
     c->in_tier = false;

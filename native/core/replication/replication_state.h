@@ -195,6 +195,12 @@ struct asker {
 /* A copy of `how`, in the owner's list. NULL: out of memory. */
 struct request_sent *requests_open(struct replication *, const struct request_sent *how, struct list *);
 static inline uint64_t request_call_id(const struct request_sent *q) { return CALL_REPLICATION | q->id; }
+/* Did it fail by silence, rather than because its node has ended? */
+static inline bool request_timed_out(const struct replication *r, const struct request_sent *q,
+                                     const struct message *m)
+{
+    return !m && r->now_ms >= q->sent_ms + r->config.timeout_ms;
+}
 /* Takes the value. m->budget_ms 0: PEER_TIMEOUTS. */
 void requests_send(struct replication *, struct request_sent *, const struct listed_member *,
                    struct message *m, struct blob *value);

@@ -133,6 +133,8 @@ static void member_answered(struct replication *r, const struct request_sent *q,
     enum share share = (enum share)q->tag;
 
     (void)value;
+    if (!p && request_timed_out(r, q, m))
+        report_note(&w->report, &q->addr, false);
     if (m && (m->kind == MESSAGE_DONE || m->kind == MESSAGE_NOT_ME)) {
         versions_hear(r, m->delete_id);
         report_note(&w->report, &q->addr, true);

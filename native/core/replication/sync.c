@@ -7,7 +7,7 @@
  * It also names the members that have missed writes and could not be told yet. The receiver warns them
  * too, because the sender may end first, or be the only one that can't reach them.
  *
- * A calm fleet sends none. docs/PROTOCOL.md has the bytes.
+ * A calm fleet sends none. docs/REPLICATION.md has the bytes.
  */
 #include "core/replication/replication_state.h"
 

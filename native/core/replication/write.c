@@ -94,6 +94,11 @@ static void tier_answered(struct replication *r, const struct request_sent *q, c
     struct run *w = q->owner;
     struct replica e = replica_here(r, &w->given);
 
+    if (m && m->kind == MESSAGE_BUSY && r->now_ms < w->begun_ms + r->config.timeout_ms) {
+        w->asked_tier = false;  /* it is still connecting */
+        write_again(r, w);
+        return;
+    }
     if (m && m->kind == MESSAGE_VALUE && value && !e.has_value && e.item.version == q->tag) {
         struct loaded item = loaded_of(m, value);
         e.item = store_item_of(&item, e.item.key, e.item.channel_hash, q->sent_ms);
