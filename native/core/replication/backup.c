@@ -94,9 +94,10 @@ void backup_handoff(struct replication *r, struct asker asker, const struct mess
     const struct partner *p = partners_find(r, m->sender_id);
     struct reader in = reader_of(blob_span(value));
     bool takes = p && p->member->standing.met && r->view->list->phase == PHASE_READY, whole = takes;
+    uint64_t transit_ms = (versions_now(r) - min_u64(m->clock, versions_now(r))) >> VERSION_TIME_SHIFT;
     struct replica e;
 
-    while (takes && replica_decode(&in, r->now_ms, 0, &e)) {
+    while (takes && replica_decode(&in, r->now_ms, transit_ms, &e)) {
         bool belongs = view_keeps(r->view, e.item.channel_hash, true);
         if (!belongs && !(m->flags & MESSAGE_STAND_IN)) {
             whole = false;
