@@ -179,7 +179,7 @@ def _question(
     if work is None:
         flags |= terms.lookup_flags
     return (
-        key, channel, work.loader if work is not None else b"", terms.ttl_ms, terms.stale_ms,
+        key, channel, work.loader if work is not None else b"", terms.asked_ttl_ms, terms.stale_ms,
         terms.load_timeout_ms, terms.timeout_ms, flags, terms.pickle,
         tracing.trace_here() if tracing.tracer is not None else b"",
     )  # fmt: skip

@@ -22,7 +22,7 @@ from .keys import MARKS, Key, Names, channel_name, deletion, place
 from .loads import Work
 from .node import Node
 from .options import STANDARD, Options, check
-from .terms import FOREVER_MS, Item, Terms, to_ms
+from .terms import FOREVER_MS, Item, Terms, to_ms, to_ttl_ms
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -229,7 +229,7 @@ class Cache:
 
     def _item(self, value: Any, ttl: Any, stale: Any, tags: Iterable[str] = ()) -> Item:
         item = self._terms.item(b"", value, self._terms.lifetime_ms(), self._terms.stale_ms, tags)
-        ttl_ms = item[3] if ttl is UNSET else to_ms(ttl, "ttl")
+        ttl_ms = item[3] if ttl is UNSET else to_ttl_ms(ttl)
         stale_ms = item[4] if stale is UNSET else 0 if stale is None else to_ms(stale, "stale")
         if ttl_ms == FOREVER_MS and stale_ms:
             if stale is not UNSET:

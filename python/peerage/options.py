@@ -13,7 +13,7 @@ class Options(TypedDict, total=False):
     """Options of a cache, or of one function. Every time is a number of seconds, a timedelta, or a text such as
     "250ms", "10m" or "1h30m".
 
-    - `ttl`: how long a value may be used. At most 49 days. None, the default: as long as there is room.
+    - `ttl`: how long a value may be used. At most 100 years. None, the default: as long as there is room.
     - `jitter`: a random time up to this is taken off each ttl.
     - `stale`: how long after its ttl a value may still be used, while a new one is made or if that fails.
     - `early`: how long before its end a value that is asked for is made anew. It needs `at_owner=True`.

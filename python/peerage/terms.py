@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Generic, TypeVar
 
 from . import checks
+from ._config.environment import warn_once
 from ._native import PASS_TYPE, VALUE_BYTES_MAX, Node, TooBigError, decode, encode
 from .checks import Seconds
 from .errors import log_unshared
@@ -20,6 +21,7 @@ from .usage import Usage
 
 FOREVER_MS = 2**32 - 1
 LONGEST_MS = FOREVER_MS - 1     # 49 days
+LONGEST_TTL_MS = 100 * 365 * 86_400_000
 PASS_MS = 60_000        # callers run a function themselves for so long, then its result is tried again
 
 ALSO_MAX = 255          # further entries of one result
@@ -27,13 +29,23 @@ ALSO_MAX = 255          # further entries of one result
 Item = tuple[bytes, int, bytes, int, int, bytes]        # key, type, bytes, ttl_ms, stale_ms, tags
 
 
-def to_ms(seconds: Seconds | None, what: str = "a time") -> int:
-    """None and infinity mean for ever. A longer time than 49 days is 49 days: a value may go early, but not late. A
-    time that is over already is 0: its value goes to those who wait and is stored nowhere."""
+def to_ttl_ms(seconds: Seconds | None, what: str = "ttl") -> int:
+    """None and infinity mean for ever. A time that is over already is 0: its value goes to those who wait and is stored
+    nowhere."""
     seconds = math.inf if seconds is None else checks.seconds(what, seconds)
     if seconds == math.inf:
         return FOREVER_MS
-    return max(round(min(seconds * 1000, LONGEST_MS)), 1) if seconds > 0 else 0
+    ms = max(round(min(seconds * 1000, LONGEST_TTL_MS)), 1) if seconds > 0 else 0
+    return LONGEST_MS if ms == FOREVER_MS else ms
+
+
+def to_ms(seconds: Seconds | None, what: str = "a time") -> int:
+    """The same for all other times, which have 32 bits."""
+    ms = to_ttl_ms(seconds, what)
+    if ms <= FOREVER_MS:
+        return ms
+    warn_once(f"{what} is shortened to 49 days: only a ttl can be longer")
+    return LONGEST_MS
 
 
 T = TypeVar("T")
@@ -60,7 +72,7 @@ class Loaded(Generic[T]):
             checks.mapping("also: keys and their values", also)
             if len(also) > ALSO_MAX:
                 raise ValueError(f"also: at most {ALSO_MAX} entries, not {len(also)}")
-        to_ms(ttl, "ttl")
+        to_ttl_ms(ttl)
         to_ms(stale, "stale")
         self.value = value
         self.also = also
@@ -77,7 +89,7 @@ class Terms:
     """The terms of one cache or function. `names`: how the cache names its entries."""
 
     __slots__ = (
-        "names", "ttl", "jitter", "negative_ms", "load_timeout_ms", "timeout_ms",
+        "names", "ttl", "asked_ttl_ms", "jitter", "negative_ms", "load_timeout_ms", "timeout_ms",
         "pickle", "ttl_ms", "stale_ms", "early_ms", "function_name", "classes", "usage", "lookup_flags",
     )  # fmt: skip
 
@@ -103,10 +115,11 @@ class Terms:
             raise TypeError(f"pickle: True or False, not {checks.kind(pickle)}")
         self.names = names
         self.ttl, self.jitter = ttl, jitter
-        self.ttl_ms, self.stale_ms, self.early_ms = to_ms(ttl), to_ms(stale), to_ms(early)
-        self.negative_ms = to_ms(negative_ttl)
-        self.load_timeout_ms = to_ms(load_timeout) if load_timeout is not None else 0
-        self.timeout_ms = to_ms(timeout) if timeout is not None else 0
+        self.ttl_ms, self.stale_ms, self.early_ms = to_ttl_ms(ttl), to_ms(stale, "stale"), to_ms(early, "early")
+        self.asked_ttl_ms = LONGEST_MS if self.ttl_ms > FOREVER_MS else self.ttl_ms     # a request has 32 bits for it
+        self.negative_ms = to_ms(negative_ttl, "negative_ttl")
+        self.load_timeout_ms = to_ms(load_timeout, "load_timeout") if load_timeout is not None else 0
+        self.timeout_ms = to_ms(timeout, "timeout") if timeout is not None else 0
         self.pickle = pickle
         self.lookup_flags = 0       # of every question without a loader
         self.usage = Usage(names)
@@ -125,13 +138,13 @@ class Terms:
         """The ttl, shortened at random by up to the jitter. Nothing gets older than its ttl."""
         if self.ttl is None or not self.jitter:
             return self.ttl_ms
-        return to_ms(self.ttl - random.random() * self.jitter)
+        return to_ttl_ms(self.ttl - random.random() * self.jitter)
 
     def items(self, node: Node, result: Any, tags: Iterable[str] = ()) -> list[Item]:
         """A function's result as the entries it makes, the value itself first. In place of a value that can't
         be shared, an entry tells each caller to run the function itself."""
         if isinstance(result, Loaded) and not result.shared:
-            return [(b"", PASS_TYPE, b"", PASS_MS if result.ttl is None else to_ms(result.ttl), 0, b"")]
+            return [(b"", PASS_TYPE, b"", PASS_MS if result.ttl is None else to_ttl_ms(result.ttl), 0, b"")]
         ttl_ms, stale_ms = _lifetimes(result, self.lifetime_ms(), self.stale_ms)
         if isinstance(result, Loaded):
             tags = (*tags, *result.tags)
@@ -181,6 +194,6 @@ class Terms:
 def _lifetimes(value: Any, ttl_ms: int, stale_ms: int) -> tuple[int, int]:
     """These, unless a Loaded says others."""
     if isinstance(value, Loaded):
-        ttl_ms = ttl_ms if value.ttl is None else to_ms(value.ttl)
-        stale_ms = stale_ms if value.stale is None else to_ms(value.stale)
+        ttl_ms = ttl_ms if value.ttl is None else to_ttl_ms(value.ttl)
+        stale_ms = stale_ms if value.stale is None else to_ms(value.stale, "stale")
     return ttl_ms, stale_ms

@@ -16,7 +16,7 @@ from .default import _made, configure
 from .functions import Definition
 from .loads import Work, loaded
 from .peers import Peers
-from .terms import to_ms
+from .terms import to_ttl_ms
 
 FIRST_PORT, PORTS_END = 10240, 32768    # Linux uses the higher ones for outgoing connections
 PORTS_OF_ONE = 32                       # and so many of a fleet's may be taken
@@ -36,7 +36,7 @@ def advance(by: Seconds) -> None:
     """Move the clock of this process forward, for all caches and counters: `advance("10m")`. There is no way
     back. Other processes and Redis keep their time, so use it without them."""
     # A hit reads a clock that may be some ms behind the one that its ttl was counted from.
-    _native.advance_clock(to_ms(checks.duration("by", by)) + 10)
+    _native.advance_clock(to_ttl_ms(checks.duration("by", by)) + 10)
 
 
 @contextmanager

@@ -37,9 +37,19 @@ def test_every_time_takes_them(peers):
     peers.close("100ms")
 
 
-def test_a_long_ttl_is_not_for_ever(cache):
-    """49 days are the most."""
-    cache.set("k", 1, ttl="60d", stale="1h")
-    assert 49 * 86400_000 < cache.lookup("k").ttl_ms < 50 * 86400_000
-    cache.set("k", 1, ttl=None)
-    assert cache.lookup("k").ttl_ms is None
+@pytest.mark.parametrize("days", [(2**32 - 1) / 86400_000, 60, 36500])
+def test_a_long_ttl_is_kept(peers, days):
+    cache = peers.cache("c", ttl=days * 86400, stale="1h")
+    cache.set("set", 1)
+    cache.incr("incr", initial=0)
+    cache.get_or_load("loaded", int)
+    cache.set("touched", 1, ttl=None)
+    assert cache.lookup("touched").ttl_ms is None
+    cache.touch("touched", days * 86400)
+    for key in "set", "incr", "loaded", "touched":
+        assert cache.lookup(key).ttl_ms / 86400_000 == pytest.approx(days, abs=0.01)
+
+
+def test_another_time_is_not_shortened_silently(peers, caplog):
+    peers.cache("c", negative_ttl="60d")
+    assert "negative_ttl is shortened to 49 days" in caplog.text

@@ -69,3 +69,13 @@ def test_four_workers_have_one_limit(spawn, ports, peer_env, application, kind, 
     assert len(passed) == 20
     assert len(set(passed)) > 1, "one worker answered everything"
     assert {status for status, _ in answers} == {200, 429}
+
+
+@pytest.mark.moves_clock
+def test_a_yearly_limit_lasts_a_year(storage):
+    limiter, twice = FixedWindowRateLimiter(storage), limits.parse("2/year")
+    assert limiter.hit(twice) and limiter.hit(twice)
+    testing.advance(twice.get_expiry() - 3600)
+    assert not limiter.hit(twice)
+    testing.advance("2h")
+    assert limiter.hit(twice)
