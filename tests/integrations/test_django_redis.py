@@ -1,5 +1,6 @@
 """What a user of django-redis relies on. Its own tests run by scripts/suites.sh."""
 
+import asyncio
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -62,6 +63,34 @@ def test_expiry(cache):
     assert cache.expire("k", timedelta(hours=1)) and cache.incr_version("k") == 2
     assert 3500 < cache.ttl("k", 2) <= 3600
     assert cache.persist("k", 2) and cache.pttl("k", 2) is None
+
+
+def test_conditional_sets(cache):
+    assert cache.set("k", 1, xx=True) is False and cache.set("k", 2, nx=True) is True
+    assert cache.set("k", 3, None, xx=True) is True and cache.set("k", 4, nx=True) is False
+    assert (cache.get("k"), cache.ttl("k"), cache.delete_many(["k", "none"])) == (3, None, 1)
+    assert cache.set("k", 1) and cache.set("k", 2, 0, xx=True) and "k" not in cache
+
+
+def test_floats_add_up_over_workers_and_keep_their_expiry(cache, base_port):
+    with peerage.testing.fleet(3, port=base_port, port_range=8, timeout=5) as nodes, ThreadPoolExecutor(3) as pool:
+        backends = [PeerageCache("", {}) for _ in nodes]
+        for backend, node in zip(backends, nodes, strict=True):
+            backend._cache = node.cache("django", copies=False, pickle=True)
+        backends[0].set("k", 0, 400 * 86400)
+        sums = pool.map(lambda backend: backend.incr("k", 0.5), backends * 50)
+        assert sorted(sums) == [number / 2 for number in range(1, 151)]
+        assert asyncio.run(backends[0].aincr("k")) == 76
+        assert [round(backend.ttl("k") / 86400) for backend in backends] == [400] * 3
+
+
+def test_incr_needs_a_number(cache):
+    with pytest.raises(ValueError, match="no key"):
+        cache.incr("k", 0.5)
+    assert cache.incr("k", 0.5, ignore_key_check=True) == 0.5
+    cache.set("k", "text")
+    with pytest.raises(TypeError, match="must be a number"):
+        cache.incr("k")
 
 
 def test_a_lock_excludes_threads_and_leaves_a_value_of_its_name(cache):

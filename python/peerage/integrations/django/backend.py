@@ -7,7 +7,7 @@ import functools
 import inspect
 import logging
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any
 
 from asgiref.sync import sync_to_async
@@ -18,10 +18,11 @@ from django.db.models import QuerySet
 
 from ... import default as of_process
 from ..._native import SKIP_LOADS, NumberError
+from ...asking import change_many
 from ...cache import Cache
 from ...errors import log_too_big
 from ...terms import Loaded
-from . import sessions
+from . import _atomic, sessions
 from ._django_redis import DjangoRedisMethods
 from ._location import cache_name
 from .results import results
@@ -53,16 +54,25 @@ class PeerageCache(DjangoRedisMethods):
     async def aget(self, key: Any, default: Any = None, version: int | None = None) -> Any:
         return await self._cache.aget(self.make_and_validate_key(key, version), default)
 
-    def set(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> None:
-        self._set(self.make_and_validate_key(key, version), value, self._ttl(timeout))
+    def set(  # type: ignore[override]
+        self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None, client: Any = None,
+        nx: bool = False, xx: bool = False,
+    ) -> bool:  # fmt: skip
+        if nx and xx:
+            raise ValueError("nx and xx exclude each other")
+        if nx:
+            return self.add(key, value, timeout, version)
+        return self._set(self.make_and_validate_key(key, version), value, self._ttl(timeout), xx)
 
     async def aset(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> None:
         await self._aset(self.make_and_validate_key(key, version), value, self._ttl(timeout))
 
     # A value that is too big is not stored, but its key must not keep the old one.
 
-    def _set(self, name: str, value: Any, ttl: float | None) -> bool:
+    def _set(self, name: str, value: Any, ttl: float | None, must_exist: bool = False) -> bool:
         with log_too_big(name):
+            if must_exist:
+                return _atomic.replace(self._cache, name, value, ttl)
             self._cache.set(name, value, ttl=ttl)
             return True
         self._cache.delete(name)
@@ -122,13 +132,18 @@ class PeerageCache(DjangoRedisMethods):
     async def atouch(self, key: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
         return await self._cache.atouch(self.make_and_validate_key(key, version), self._ttl(timeout))
 
-    def incr(self, key: Any, delta: int = 1, version: int | None = None) -> int:
+    def incr(
+        self, key: Any, delta: Any = 1, version: int | None = None, client: Any = None, ignore_key_check: bool = False
+    ) -> Any:
+        name = self.make_and_validate_key(key, version)
         with _errors_of_django():
-            return self._cache.incr(self.make_and_validate_key(key, version), delta)
+            return _atomic.increment(self._cache, name, delta, 0 if ignore_key_check else None)
 
-    async def aincr(self, key: Any, delta: int = 1, version: int | None = None) -> int:
-        with _errors_of_django():
-            return await self._cache.aincr(self.make_and_validate_key(key, version), delta)
+    async def aincr(self, key: Any, delta: Any = 1, version: int | None = None) -> Any:
+        if _atomic.is_native(delta):
+            with _errors_of_django(), suppress(NumberError):
+                return await self._cache.aincr(self.make_and_validate_key(key, version), delta)
+        return await sync_to_async(self.incr, thread_sensitive=False)(key, delta, version)
 
     def delete(self, key: Any, version: int | None = None) -> bool:
         return self._cache.delete(self.make_and_validate_key(key, version)).existed
@@ -162,8 +177,10 @@ class PeerageCache(DjangoRedisMethods):
         stored = await asyncio.gather(*(self._aset(name, data[key], ttl) for name, key in names.items()))
         return [key for key, is_stored in zip(names.values(), stored, strict=True) if not is_stored]
 
-    def delete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
-        self._cache.delete_many(self._names(keys, version))
+    def delete_many(self, keys: Iterable[Any], version: int | None = None) -> int:  # type: ignore[override]
+        """Returns how many had a value, as in django-redis."""
+        places = self._cache._names.places(list(self._names(keys, version)), None)
+        return change_many(self._cache._node, places, [])[1]
 
     async def adelete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
         await self._cache.adelete_many(self._names(keys, version))
@@ -193,10 +210,8 @@ def _open(name: str) -> Cache:
 
 @contextmanager
 def _errors_of_django() -> Iterator[None]:
-    """Django's `incr` raises a ValueError if there is no such key, and a TypeError if the value is no number."""
+    """Django's `incr` raises a ValueError if there is no such key."""
     try:
         yield
     except KeyError as error:
         raise ValueError(f"there is no key {error}") from None
-    except NumberError as error:
-        raise TypeError(str(error)) from None
