@@ -50,7 +50,7 @@ static uint64_t pick_ms(struct world *w)
 static struct message pick_message(struct world *w)
 {
     struct message m = {
-        .kind = (uint8_t)(MESSAGE_ASK + take_u8(&w->in) % (MESSAGE_COPY - MESSAGE_ASK + 2)),
+        .kind = (uint8_t)(MESSAGE_ASK + take_u8(&w->in) % (MESSAGE_LATE - MESSAGE_ASK + 2)),
         .flags = take_u8(&w->in),
     };
     uint8_t names = take_u8(&w->in), more = take_u8(&w->in);
@@ -71,10 +71,36 @@ static struct message pick_message(struct world *w)
         m.chain[i] = cache_channel_hash(node_cache(w->node), span_text(keys[(i + more) % 4]));
     memcpy(m.waits, m.chain, sizeof m.waits);
     m.channel_hash = cache_channel_hash(node_cache(w->node), message_channel(&m));
+    const struct member_list *members = cache_members(node_cache(w->node));
+    m.sender_id = 2 + more % PEERS;
+    m.placement = members && more < 0xc0 ? members->placement : 0;
+    m.clock = (WALL_MS + w->now_ms) << 20;
     return m;
 }
 
-/* A value of a few bytes, or of the input, or NULL if the kind may have none. For the other kinds,
+/* The message as a replica, because random bytes would hardly ever name a key that is in use. */
+static struct blob *pick_replica(struct world *w, const struct message *m)
+{
+    uint8_t how = take_u8(&w->in), more = take_u8(&w->in);
+    struct loaded item = loaded_of(m, NULL);
+    struct replica e = {.item = store_item_of(&item, m->key, m->channel_hash, w->now_ms),
+                        .channel = m->channel, .has_value = how & 1, .of_channel = how & 2,
+                        .is_mark = how & 4, .bundled = how & 8};
+    struct page page = {.blob = NULL};
+
+    e.item.updated = how & 16;
+    e.item.is_copy = how & 32;
+    e.item.alone = how & 64;
+    e.item.version = m->delete_id + (how & 128 ? m->clock : 0);
+    e.item.bytes = span_text("\4\2");
+    e.receipts = take_span(&w->in, min_size(more / 8, reader_left(&w->in)));
+    if (m->kind == MESSAGE_WRITE)
+        command_put(&page, &(struct write_command){m->sender_id, m->delete_id, more % 8, 1});
+    page_put_replica(&page, &e, w->now_ms);
+    return page_take(&page);
+}
+
+/* A value of a few bytes, a replica, a part of the input, or NULL if the kind may have none. For the other kinds,
  * the shell passes an empty blob. */
 static struct blob *pick_value(struct world *w, const struct message *m)
 {
@@ -87,7 +113,9 @@ static struct blob *pick_value(struct world *w, const struct message *m)
         bool carries = m->flags & MESSAGE_SET || memchr(carry, m->kind, sizeof carry);
         return carries ? blob_new(0) : NULL;
     }
-    struct span s = take_span(&w->in, min_size(n % 80, reader_left(&w->in)));
+    if (n / 64 == 1)
+        return pick_replica(w, m);
+    struct span s = take_span(&w->in, min_size(n % 128, reader_left(&w->in)));
     struct blob *b = blob_copy(n & 0x80 ? s : span_text("a value"));
     if (!b)
         abort();
@@ -121,13 +149,14 @@ static void check_answer(const struct effect *e)
 
 static void completed(struct waiter *waiter)
 {
-    static struct node_report report;
+    struct report report = {.nodes = NULL};
     struct caller *a = CONTAINER_OF(waiter, struct caller, waiter);
 
     if (!a->waits)
         abort();
     if (a->changes && waiter->answer.blob)  /* a peer's list of the nodes that acknowledged */
-        node_report_read(blob_span(waiter->answer.blob), &report);
+        report_decode(blob_span(waiter->answer.blob), &report);
+    report_deinit(&report);
     a->waits = false;
     list_remove(&waiter->link);
     answer_deinit(&waiter->answer);
@@ -220,9 +249,10 @@ static void see(struct world *w)
         if (i && !(members >> i & 1))
             continue;
         v->members[v->count] = (struct listed_member){
-            .addr = addr_of(i), .node_id = 1 + i + (members >> 4), .self = i == 0,
+            .addr = addr_of(i), .node_id = i ? 1 + i + PEERS * (members >> 6) : 1, .self = i == 0,
             .joining = states >> 2 & 1, .draining = i == 1 && states >> 3 & 1,
-            .observer = i == 2 && states >> 4 & 1,
+            .observer = i == 2 && states >> 4 & 1, .guest = i == (states >> 5 & 3) && members & 1,
+            .speaks_max = i == 1 && states >> 7 ? 1 : 2,
         };
         v->members[v->count].hash =
             cache_member_hash(node_cache(w->node), &v->members[v->count].addr);
@@ -350,12 +380,11 @@ static void change(struct world *w)
         a->changes = true;
         a->waits = true;
         a->waiter.client = w;
-        struct update u = {.verb = (enum write_verb)name.request_id, .amount = 1, .item = item};
-        if (name.flags & MESSAGE_MORE)
-            node_update(w->node, &name, &u, &a->waiter, w->now_ms, &w->fx);
-        else
-            node_change(w->node, &name, name.flags & MESSAGE_BY_CHANNEL, value ? &item : NULL,
-                        &a->waiter, w->now_ms, &w->fx);
+        struct write_item items[] = {{name.key, name.flags & 0x80 ? MARKS_CHANNEL : name.channel, item},
+                                     {span_text(keys[name.request_id]), SPAN_NONE, item}};
+        enum write_verb verb = name.flags & 0x80 ? WRITE_DELETE_CHANNEL : name.flags % (WRITE_REPLACE + 1);
+        struct write write = {verb, 1, items, verb == WRITE_SET || verb == WRITE_DELETE ? 2 : 1};
+        replication_write(node_replication(w->node), &write, &a->waiter, w->now_ms, &w->fx);
     }
     blob_unref(value);
 }
@@ -411,7 +440,7 @@ static void step(struct world *w)
         break;
     case 14:
         if (what == 0xfe)
-            cache_drop_all(node_cache(w->node));
+            replication_doubt(node_replication(w->node), take_u8(&w->in) & 1, w->now_ms);
         else if (what == 0xee)
             counter(w);
         else
@@ -430,6 +459,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)
         .cache = {.label = span_text("x"), .cache_bytes = 1u << 16, .timeout_ms = 250,
                   .load_timeout_ms = 10000, .backup = true},
         .seed = 1,
+        .wall_ms = WALL_MS + w.now_ms,
+        .horizon_ms = 20000,
     };
 
     if (node_new(&w.node, &config, w.now_ms) != 0)

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "core/protocol/frame.h"
 #include "core/base/memory.h"
+#include "core/protocol/frame.h"
 
 #define RETRANSMIT_MS 15000u    /* a frame that a partition delays for longer is lost */
 
@@ -141,7 +141,7 @@ static void set_members(struct fleet *f, unsigned i, uint32_t members, uint32_t 
         const struct station *scored = &f->stations[swapped && j < 2 ? 1 - j : j];
         if (members >> j & 1) {
             v->members[v->count++] = (struct listed_member){
-            .speaks_max = FRAME_VERSION,
+                .speaks_max = FRAME_VERSION,
                 .addr = f->stations[j].addr,
                 .node_id = f->stations[j].node_id,
                 .started_ms = f->stations[j].started_ms,
@@ -206,7 +206,8 @@ struct fleet *fleet_new(const struct fleet_config *config)
     }
     fleet_set_all_members(f, (1u << config->nodes) - 1);
     /* Nodes ask former owners only after a change of the members. */
-    f->now_ms += 10000000;
+    fleet_run(f, 10000);
+    f->now_ms += 9990000;
     return f;
 }
 

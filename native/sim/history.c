@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #define EXPIRY_SLACK_MS 500u    /* a ttl travels as a duration, so each hop shifts the expiry */
+#define RETRY_MS_MIN 200u       /* a shorter call has not waited for a timeout */
 #define CLOCK_GRAIN_MS 2u
 #define IN_FLIGHT_MS 5000u      /* a write so shortly before a heal may cross it */
 
@@ -104,10 +105,24 @@ static bool may_leave(const struct op *write, int64_t state, uint64_t by_ms)
     if (write->verb == OP_TOUCH)
         return false;
     if (write->verb == OP_INCR && write->result == RESULT_UNKNOWN)
-        return state > 0 && (state % HISTORY_VALUE_STEP || state == write->value);
+        return state > 0 && (state % HISTORY_VALUE_STEP || state == write->offered);
     if (state == NO_VALUE)      /* nobody promises to keep a loaded value */
         return write->value <= 0;
     return state == SOME_VALUE ? write->value != 0 : write->value == state;
+}
+
+/* An atomic change runs again if its first owner was superseded. Until repair, others may see the
+ * first attempt. If that was on another side of a partition, it may also win. */
+static bool attempt_may_leave(const struct op *write, int64_t state, const struct op *reader)
+{
+    const struct fault_period *p = write->period;
+    bool is_seen = p == reader->period && p->level > LEVEL_CALM &&
+                   (reader->verb == OP_GET || p->level == LEVEL_SPLIT);
+    bool may_win = p->level == LEVEL_SPLIT && write->end_ms >= write->begin_ms + RETRY_MS_MIN;
+    struct op attempt = *write;
+
+    attempt.result = RESULT_UNKNOWN;
+    return is_atomic(write) && (is_seen || may_win) && may_leave(&attempt, state, reader->end_ms);
 }
 
 /* The promises. */
@@ -147,7 +162,8 @@ static bool outranks(const struct timeline *t, const struct op *later, const str
     if (level == LEVEL_SPLIT && later->verb == OP_TOUCH)
         return false;
     if (level == LEVEL_SPLIT && later->verb == OP_INCR &&
-        later->value / HISTORY_VALUE_STEP != earlier->value / HISTORY_VALUE_STEP)
+        (later->period == earlier->period ||
+         later->value / HISTORY_VALUE_STEP != earlier->value / HISTORY_VALUE_STEP))
         return false;
     return earlier->end_ms + (level >= LEVEL_STALL ? t->skew_ms + CLOCK_GRAIN_MS : 0) <
            later->begin_ms;
@@ -244,7 +260,8 @@ static struct violation check_op(const struct inquiry *q)
     if (state == NOT_OBSERVED || (state == NO_VALUE && may_be_out_of_reach(q)))
         return (struct violation){0};
     for (struct op *op = q->first; op < q->end; op++) {
-        if (op == reader || !may_leave(op, state, reader->end_ms))
+        if (op == reader ||
+            !(may_leave(op, state, reader->end_ms) || attempt_may_leave(op, state, reader)))
             continue;
         struct violation against = objection(q, op, state);
         if (against.what)

@@ -56,6 +56,7 @@ struct op {
     uint64_t begin_ms, end_ms;  /* a load ends when its function begins; a call with an unknown
                                    result when it can have no more effect */
     int64_t value;              /* read or written; 0: none */
+    int64_t offered;            /* what an add or incr stores if there is no value */
     uint32_t ttl_ms;            /* 0: longer than the run */
     bool confirmed;             /* by two nodes, and none was unreached */
     const struct fault_period *period;      /* the checker's: the one that the call overlaps */

@@ -3,7 +3,7 @@
  *
  *     fault NAME level begin healed end loss apart side side
  *     key NAME
- *     call VERB result node begin end value ttl confirmed
+ *     call VERB result node begin end value ttl confirmed offered
  */
 #include "sim/history.h"
 
@@ -123,13 +123,13 @@ static bool read_op(const struct line *l, struct history *h)
 
     while (verb < OP_VERBS && strcmp(l->name, verbs[verb]) != 0)
         verb++;
-    if (strcmp(l->kind, "call") != 0 || l->count != 7 || verb == OP_VERBS || h->count == 0 ||
+    if (strcmp(l->kind, "call") != 0 || l->count != 8 || verb == OP_VERBS || h->count == 0 ||
         l->at[0] > RESULT_UNKNOWN || l->at[1] >= 32)
         return false;
     history_add(h, &(struct op){.verb = (enum op_verb)verb, .result = (enum op_result)l->at[0],
                                 .node = (unsigned)l->at[1], .begin_ms = l->at[2], .end_ms = l->at[3],
                                 .value = (int64_t)l->at[4], .ttl_ms = (uint32_t)l->at[5],
-                                .confirmed = l->at[6] != 0});
+                                .confirmed = l->at[6] != 0, .offered = (int64_t)l->at[7]});
     return true;
 }
 

@@ -42,7 +42,7 @@ static void write_key(struct write_run *r, struct client_call *call, unsigned ke
     struct op *op = &call->op;
 
     if (op->verb == OP_SET || op->verb == OP_ADD || (op->verb == OP_INCR && run_below(r, 2)))
-        op->value = (int64_t)r->calls_made * HISTORY_VALUE_STEP;
+        op->value = op->offered = (int64_t)r->calls_made * HISTORY_VALUE_STEP;
     if (key_use(key) == USE_EXPIRING && op->verb != OP_DELETE && run_below(r, 2))
         op->ttl_ms = 1000 + run_below(r, 4000);
     struct fleet_write w = {.verb = verbs[op->verb], .key = r->keys[key].key, .number = op->value,

@@ -95,7 +95,7 @@ class Clients:
         if verb == "load":
             call.value = -self.made
         elif verb in ("set", "add") or (verb == "incr" and self.random.random() < 0.5):
-            call.value = self.made * VALUE_STEP
+            call.value = call.offered = self.made * VALUE_STEP
         if key.use == "expiring" and verb in ("set", "add", "touch") and self.random.random() < 0.5:
             call.ttl_ms = self.random.randrange(1000, 5000)
         for other in KEYS if verb == "mark" else [key]:

@@ -49,6 +49,7 @@ class Call:
     value: int = 0
     ttl_ms: int = 0
     confirmed: bool = False
+    offered: int = 0
 
 
 def now_ms() -> int:

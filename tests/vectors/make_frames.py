@@ -10,6 +10,7 @@ draft-irtf-cfrg-xchacha-03; SHA-256, HMAC and BLAKE2b are hashlib's.
 import hashlib
 import hmac
 import ipaddress
+import itertools
 import json
 import struct
 import sys
@@ -135,7 +136,7 @@ def seal_head(case, fields, value, bound):
     wire_bytes = len(value) + (TAG[AEAD] if value and case["mode"] == AEAD else 0)
     fixed = struct.pack(
         ">2sBBBBHII8sQQ16sQQQ",
-        b"PG", 1, case["mode"], case["kind"], key["id"][0],
+        b"PG", case.get("version", 1), case["mode"], case["kind"], key["id"][0],
         80 + len(fields) + TAG[case["mode"]], wire_bytes, 0,
         label_hash(case["label"]), case["sender_id"], case["receiver_id"],
         bytes.fromhex(case["random"]), case["counter"], case["sent_ms"], case["request_id"],
@@ -155,7 +156,8 @@ def fields_of(m):
         m["delete_id"], m["channel_hash"],
     )  # fmt: skip
     out += b"".join(struct.pack(">Q", hash_) for hash_ in m["chain"] + m["waits"])
-    return out + key + channel + loader
+    tail = struct.pack(">QQI", m.get("clock", 0), m.get("placement", 0), m.get("ttl_more_s", 0))
+    return out + key + channel + loader + (tail if any(tail) else b"")
 
 
 def tcp(case):
@@ -172,7 +174,7 @@ def tcp(case):
 
 
 def challenge(case):
-    out = b"PGC\x01" + struct.pack(">Q", case["server_id"]) + bytes.fromhex(case["server_random"])
+    out = b"PGC" + bytes([case["version"]]) + struct.pack(">Q", case["server_id"]) + bytes.fromhex(case["server_random"])
     return case | {
         "challenge": (out + label_hash(case["label"]) + bytes([case["mode"], 0, 0, 0])).hex()
     }
@@ -217,7 +219,7 @@ def member(case):
 SECRETS = [hashlib.sha256(b"peerage vector secret %d" % n).hexdigest() for n in range(2)]
 KINDS = {
     "HELLO": 2, "WELCOME": 3, "ASK": 4, "VALUE": 6, "WORKING": 10, "PERMIT": 13, "PUSH": 17,
-    "DROP": 19,
+    "DROP": 19, "SYNC": 47,
 }  # fmt: skip
 EMPTY = {
     "flags": 0, "value_type": 0, "budget_ms": 0, "load_timeout_ms": 0, "ttl_ms": 0,
@@ -245,18 +247,23 @@ MESSAGES = [
      {"flags": 24, "key": "k", "channel": "c" * 255, "delete_id": 2**64 - 1}, b"\x00"),
     ("working", True, "WORKING", {"waits": [0x0102030405060708, 0xF1F2F3F4F5F6F7F8]}, b""),
 ]  # fmt: skip
+MESSAGES_2 = [
+    *MESSAGES[:5],
+    ("sync", False, "SYNC", {"clock": 0x3132333435363738, "placement": 0x4142434445464748}, b""),
+    ("value for years", True, "VALUE", {"ttl_ms": 0xFFFFFF00, "ttl_more_s": 0x05060708}, b"v"),
+]
 
 
 def vectors():
     out = {"challenges": [], "frames": [], "datagrams": [], "rest": [], "members": []}
-    for mode in (HMAC, AEAD):
-        common = {"mode": mode, "label": "vectors"}
+    for version, mode in itertools.product((1, 2), (HMAC, AEAD)):
+        common = {"version": version, "mode": mode, "label": "vectors"}
         randoms = {
             side: hashlib.md5(b"%s random %d" % (side.encode(), mode)).hexdigest()
             for side in ("client_random", "server_random")
         }
         out["challenges"].append(challenge(common | {"server_id": 0x0203040506070809, **randoms}))
-        for n, (name, from_server, kind, message, value) in enumerate(MESSAGES):
+        for n, (name, from_server, kind, message, value) in enumerate(MESSAGES if version == 1 else MESSAGES_2):
             ids = [0x0A0B0C0D0E0F1011, 0x0203040506070809]
             out["frames"].append(tcp({
                 "name": name, **common,

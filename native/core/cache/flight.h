@@ -184,6 +184,7 @@ struct flight {
     bool load_seen;             /* a function has begun, here or on a node that said so */
     struct peeked {             /* PEEKING */
         unsigned waiting, rounds;
+        bool crossed;           /* the owner has peeked here meanwhile, and loads now */
         uint64_t epoch;         /* of the member list when the round began */
         uint64_t version;       /* the greatest so far, */
         struct loaded item;     /* and its value, with a reference; blob NULL: none */

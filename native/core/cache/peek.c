@@ -2,7 +2,7 @@
  *
  * These are the key's sources while entries move (ownership/view.h), and the owner if the caller came
  * to the wrong node. The greatest version counts, also if it has no value. A flight that would load
- * also asks the former owner, which lets it wait for a load that still runs there.
+ * also asks the former owners, which let it wait for a load that still runs there.
  */
 #include "core/cache/cache_state.h"
 
@@ -11,20 +11,21 @@
 #define LOOKUP_TIMEOUTS 2u      /* and a lookup so many: a false miss may log a user out */
 #define ROUNDS_MAX 3u           /* if the members change meanwhile, the entry may have moved on */
 
-/* The node whose load this flight should wait for; 0: none. */
-static uint64_t loading_node(const struct cache *s, const struct flight *f, uint64_t now_ms)
+/* Should this flight wait for a load that runs at this member? */
+static bool may_be_loading(const struct cache *s, const struct flight *f,
+                           const struct listed_member *m, uint64_t now_ms)
 {
     const struct view *v = &s->view;
     const struct listed_member *owner = member_list_owner(v->list, f->channel_hash);
 
     if (!owner || !owner->self)
-        return owner ? owner->node_id : 0;
-    for (unsigned i = v->past_count; can_load(s, f) && now_ms < v->moved_ms + FORMER_MS && i-- > 0;) {
+        return owner == m;
+    for (unsigned i = v->past_count; !m->self && i-- > 0 && now_ms < v->past[i]->ended_ms + FORMER_MS;) {
         owner = member_list_owner(v->past[i], f->channel_hash);
-        if (owner && !owner->self && member_list_has(v->list, &owner->addr, owner->node_id))
-            return v->past[i]->ended_ms + FORMER_MS > now_ms ? owner->node_id : 0;
+        if (owner && owner->node_id == m->node_id)
+            return can_load(s, f);
     }
-    return 0;
+    return false;
 }
 
 static bool may_wait(const struct cache *s, const struct flight *f)
@@ -40,7 +41,8 @@ void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t n
                 struct effects *fx)
 {
     const struct member_list *list = s->view.list;
-    uint64_t loading = owner_silent || f->fresh ? 0 : loading_node(s, f, now_ms);
+    bool seeks_load = list && !owner_silent && !f->fresh &&
+                      (now_ms < s->view.moved_ms + FORMER_MS || !owns(s, f->channel_hash));
     bool calm = view_is_calm(&s->view, f->channel_hash);
     bool hurries = can_load(s, f) && key_has_copies(f->key);
     uint32_t timeout_ms = s->config.timeout_ms;
@@ -50,12 +52,13 @@ void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t n
     memcpy(ask.chain, f->chain, sizeof ask.chain);
     f->state = FLIGHT_PEEKING;
     f->unaided = !view_keeps(&s->view, f->channel_hash, true) && f->wants != TIER_WANT_NONE;
-    for (unsigned i = 0; (loading || !calm) && i < list->count; i++) {
+    for (unsigned i = 0; (seeks_load || !calm) && i < list->count; i++) {
         const struct listed_member *m = &list->members[i];
-        bool asked = m->node_id == loading || (!calm && view_is_source(&s->view, f->channel_hash, m));
+        bool loading = seeks_load && may_be_loading(s, f, m, now_ms);
+        bool asked = loading || (!calm && view_is_source(&s->view, f->channel_hash, m));
         if (!asked || m->standing.unreachable || (hurries && now_ms < m->health.silent_until_ms))
             continue;
-        ask.flags = m->node_id == loading && may_wait(s, f) ? 0 : MESSAGE_NO_WAIT;
+        ask.flags = loading && may_wait(s, f) ? 0 : MESSAGE_NO_WAIT;
         f->peeked.waiting++;
         effects_call(fx, f->id, &m->addr, m->node_id, timeout_ms + load_timeout_of(s, f), &ask, NULL);
     }
@@ -146,8 +149,10 @@ void peek_answered(struct cache *s, uint64_t flight_id, const struct message *m,
     if ((m && m->flags & MESSAGE_MORE) || --f->peeked.waiting)
         return;
     bool moved = s->view.list && s->view.list->epoch != f->peeked.epoch;
-    if (moved && ++f->peeked.rounds < ROUNDS_MAX)
-        peek_begin(s, f, true, now_ms, fx);
+    bool crossed = f->peeked.crossed && !f->peeked.item.blob;
+    f->peeked.crossed = false;
+    if ((moved || crossed) && ++f->peeked.rounds < ROUNDS_MAX)
+        peek_begin(s, f, !crossed, now_ms, fx);
     else
         peek_end(s, f, now_ms, fx);
 }

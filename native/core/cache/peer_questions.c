@@ -237,6 +237,8 @@ static void request_peek(struct cache *s, uint64_t conn_id, const struct message
     struct waiter *w = NULL;
     if (f && !(m->flags & MESSAGE_NO_WAIT) && (is_loading(f) || owns(s, f->channel_hash)))
         w = remote_new(s, conn_id, m, now_ms);
+    else if (f && !(m->flags & MESSAGE_NO_WAIT))
+        f->peeked.crossed = true;
     if (w) {
         w->loads = false;
         join(s, f, w, now_ms, fx);

@@ -65,7 +65,7 @@ static uint64_t sketch_fit(struct sketch *k, uint64_t entries, uint64_t bytes_fr
 
     while (lines * entries_per_line < entries && lines < UINT32_MAX / 2)
         lines *= 2;
-    if (have && lines <= have * 2 && have <= lines * 8)
+    if (have && lines <= have * 2 && have <= (entries > 1 ? lines * 8 : 1))
         return 0;
     uint64_t bytes = lines * sizeof *k->lines + 16, bytes_held = sketch_bytes(k);
     if (bytes > bytes_held + bytes_free)

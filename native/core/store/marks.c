@@ -57,6 +57,13 @@ static struct kept_mark *find(const struct marks *m, uint64_t tag)
     return l ? kept_at(&l->of) : NULL;
 }
 
+static uint64_t id_of(const struct marks *m, uint64_t tag)
+{
+    const struct kept_mark *k = find(m, tag);
+
+    return k ? k->id : 0;
+}
+
 static void widen_oldest(struct marks *m, struct map *from)
 {
     struct kept_mark *k = kept_at(from->all.next);
@@ -73,6 +80,8 @@ void marks_add(struct marks *m, struct mark mark)
     m->last_id = max_u64(m->last_id, mark.id);
     if (mark.id <= (k ? k->id : m->all_id) && !(k && mark.cache && !k->cache))
         return;
+    if (!k && mark.cache && mark.id <= id_of(m, any_tag_of(mark.cache)))
+        return;                 /* it was widened, and must not push out a later one */
     m->changes++;
     if (k) {
         mark.id = max_u64(mark.id, k->id);
@@ -100,13 +109,6 @@ struct span marks_cache_of(struct span key)
     while (bytes < key.bytes && !memchr(":=/", key.at[bytes], 3))
         bytes++;
     return span_of(key.at, bytes);
-}
-
-static uint64_t id_of(const struct marks *m, uint64_t tag)
-{
-    const struct kept_mark *k = find(m, tag);
-
-    return k ? k->id : 0;
 }
 
 uint64_t marks_later(const struct marks *m, struct span key, const struct tags *t, uint64_t version)

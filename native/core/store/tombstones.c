@@ -71,8 +71,9 @@ const struct tombstone *tombstones_find(const struct tombstones *d, uint64_t has
 void tombstones_put(struct tombstones *d, uint64_t hash, const struct tombstone *t, uint64_t now_ms)
 {
     tombstones_sweep(d, now_ms, SWEEP_STEPS);
-    const struct tombstone *old = tombstones_find(d, hash, now_ms);
-    if ((old && old->version >= t->version) || now_ms >= t->at_ms + d->kept_ms)
+    const struct tombstone *old = tombstones_find(d, hash, 0);     /* also an expired one */
+    if ((old && old->version >= t->version && now_ms < old->at_ms + d->kept_ms) ||
+        now_ms >= t->at_ms + d->kept_ms)
         return;
     struct kept_tombstone *k = mem_alloc(sizeof *k + t->name.bytes);
     if (!k) {

@@ -407,7 +407,7 @@ static void test_what_was_deleted_during_the_load_is_not_pushed(void **state)
     effects_init(&fx);
     cache_ask(s, &q, &w, now_ms, &out, ranks, &count, &fx);
     assert_int_equal(out.outcome, OUTCOME_LOAD);
-    cache_drop(s, span_text("c/b"), span_text("c"), false, 77, NULL, now_ms);
+    fleet_delete(f, fleet_rank(f, "c/a", 0), "c/b");
     cache_finish(s, out.load_id, items, 3, now_ms, &fx);
     for (size_t i = 0; i < fx.count; i++) {
         if (fx.at[i].kind != EFFECT_CALL)

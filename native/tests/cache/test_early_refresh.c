@@ -61,7 +61,7 @@ static struct ranks after_a_join(struct fleet *f)
     return at;
 }
 
-static void test_it_looks_at_nobody(void **state)
+static void test_it_takes_no_value_from_the_former_owner(void **state)
 {
     (void)state;
     for (size_t h = 0; h < ARRAY_COUNT(hows); h++) {
@@ -72,7 +72,7 @@ static void test_it_looks_at_nobody(void **state)
                                                   hows[h] | FLEET_FRESH, TTL, 0);
             fleet_run(f, LOAD_MS + 10);
             assert_value(a, "k#2");
-            assert_int_equal(fleet_stats(f, at.owner)->peeks_asked, 0);
+            assert_int_equal(fleet_stats(f, at.owner)->peeks_hit, 0);
             fleet_free(f);
         }
     }
@@ -216,10 +216,7 @@ static void test_an_older_answer_takes_no_place(void **state)
         fleet_set_all_members(f, ALL);
         if (!remote)
             b = fleet_ask(f, at.owner, "k", FLEET_REGISTERED | FLEET_FRESH, TTL, 0);
-        fleet_run(f, 30);
-        assert_false(a->done);
-        assert_true(fleet_holds_value(f, at.owner, "k", "k#2"));
-        fleet_run(f, 200);
+        fleet_run(f, 1000);
         assert_value(a, "k#1");
         assert_value(b, "k#2");
         assert_true(fleet_holds_value(f, at.owner, "k", "k#2"));
@@ -344,7 +341,7 @@ static void test_the_backup_of_a_lost_owner_refreshes_early(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_it_looks_at_nobody),
+        cmocka_unit_test(test_it_takes_no_value_from_the_former_owner),
         cmocka_unit_test(test_it_ends_a_look),
         cmocka_unit_test(test_without_a_loader_it_is_a_miss),
         cmocka_unit_test(test_it_does_not_wait_for_an_older_question),

@@ -13,8 +13,7 @@
 
 #define TTL 10000u
 #define ALL 0xfu
-/* Not more sets than a node remembers: without them it takes no copies. */
-#define KEYS (DELETES_REMEMBERED_MAX < 60u ? DELETES_REMEMBERED_MAX : 60u)
+#define KEYS 60u
 
 static const struct fleet_config usual = {
     .nodes = 4, .latency_ms = 1, .load_ms = 150, .timeout_ms = 250, .load_timeout_ms = 10000,
@@ -116,6 +115,11 @@ static void test_what_is_asked_for_is_handed_on_first(void **state)
     fleet_free(f);
 }
 
+static uint64_t handed_off(struct fleet *f, unsigned i)
+{
+    return replication_stats(node_replication(fleet_node(f, i)), fleet_now_ms(f)).handed_off;
+}
+
 /* Only where it lacks: with unchanged members the former backup has all, and is sent nothing. */
 static void test_nobody_is_sent_what_it_has(void **state)
 {
@@ -125,12 +129,12 @@ static void test_nobody_is_sent_what_it_has(void **state)
     struct fleet *f = fleet_new(&two);
     unsigned owner = fleet_rank(f, "k0", 0);
     load_keys(f, 50, TTL);
-    uint64_t before = fleet_stats(f, owner)->pushes_sent;
+    uint64_t before = handed_off(f, owner);
     fleet_drain(f, owner);
     fleet_set_all_members(f, 3);
     fleet_run(f, 1000);
     assert_true(fleet_handed_off(f, owner));
-    assert_int_equal(fleet_stats(f, owner)->pushes_sent, before);
+    assert_int_equal(handed_off(f, owner), before);
     fleet_free(f);
 }
 
@@ -318,7 +322,7 @@ static void test_a_silent_receiver(void **state)
     unsigned owner = fleet_rank(f, "k0", 0);
     fleet_silence(f, (owner + 1) % 4, true);
     drain(f, owner);
-    fleet_run(f, 250 + 100);
+    fleet_run(f, ANSWER_TIMEOUTS * usual.timeout_ms + 200);
     assert_true(fleet_handed_off(f, owner));
     fleet_free(f);
 }

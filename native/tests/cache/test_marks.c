@@ -249,27 +249,31 @@ static void nothing_from_before_an_acknowledged_mark_comes_back(void **state)
     assert_true(checked > 1000);
 }
 
-/* The oldest mark then counts for all tags. Values that are younger than it stay. */
+/* The oldest mark then counts for all tagged values of its cache. Younger values stay. */
 static void a_full_table_forgets_no_mark(void **state)
 {
     struct rendezvous hash;
     struct marks m;
-    struct tags from_1 = {.mark_id = 1}, from_2 = {.mark_id = 2, .count = 1, .at = {77}};
+    struct tags none = {.count = 0}, old = {.mark_id = 1, .count = 1, .at = {77}}, young = old;
 
     (void)state;
     rendezvous_init(&hash, span_text("label"));
+    uint64_t pages = rendezvous_channel(&hash, span_text("pages"));
     marks_init(&m);
     m.hash = &hash;
-    for (uint64_t id = 1; id <= MARKS_MAX; id++)
-        marks_add(&m, id, id);
-    assert_int_equal(marks_later(&m, span_text("k"), &(struct tags){.count = 0}), 0);
-    marks_add(&m, MARKS_MAX + 1, MARKS_MAX + 1);
-    marks_add(&m, MARKS_MAX + 2, MARKS_MAX + 2);
-    assert_int_equal(m.tags.count, MARKS_MAX);
-    assert_int_equal(marks_later(&m, span_text("k"), &from_1), 2);
-    assert_int_equal(marks_later(&m, span_text("k"), &from_2), MARKS_MAX >= 77 ? 77 : 0);
-    marks_add(&m, 1, 1);        /* an old one, from another node */
-    assert_int_equal(m.tags.count, MARKS_MAX);
+    m.tags_max = 16;
+    for (uint64_t id = 1; id <= 18; id++) {
+        assert_int_equal(marks_later(&m, span_text("pages=k"), &old, 0), 0);
+        marks_add(&m, (struct mark){id, id, pages});
+    }
+    young.mark_id = 2;
+    assert_int_equal(m.tags.count, 16);
+    assert_int_equal(marks_later(&m, span_text("pages=k"), &old, 0), 2);
+    assert_int_equal(marks_later(&m, span_text("pages=k"), &young, 0), 0);
+    assert_int_equal(marks_later(&m, span_text("pages=k"), &none, 0), 0);
+    assert_int_equal(marks_later(&m, span_text("other=k"), &old, 0), 0);
+    marks_add(&m, (struct mark){1, 1, pages});      /* an old one, from another node */
+    assert_int_equal(marks_later(&m, span_text("pages=k"), &young, 0), 0);
     marks_deinit(&m);
 }
 

@@ -451,7 +451,9 @@ static void test_deletes(void **state)
     ask(&d, "key");
     uint64_t id = find(&d, EFFECT_TIER_ASK)->load_id;
     cache_tier_load(d.cache, id, d.now_ms, &d.fx);
-    cache_drop(d.cache, span_text("key"), span_text("key"), false, 77, NULL, d.now_ms);
+    struct tombstone deleted = {.name = span_text("key"), .version = 77, .at_ms = d.now_ms};
+    store_bury(cache_store(d.cache), &deleted, false, d.now_ms);
+    flights_outdate(cache_flight_table(d.cache), deleted.name, 0, deleted.version);
     load_value(&d, id);
     assert_null(find(&d, EFFECT_TIER_PUT));
     assert_non_null(find(&d, EFFECT_TIER_END));

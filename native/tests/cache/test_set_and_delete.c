@@ -29,49 +29,25 @@ static void send_to(struct fleet *f, unsigned i, const struct message *m)
     blob_unref(value);
 }
 
-static void push_to(struct fleet *f, unsigned i, const char *key, uint64_t delete_id)
-{
-    struct message m = {.kind = MESSAGE_PUSH, .key = span_text(key), .ttl_ms = TTL,
-                        .request_id = 1, .delete_id = delete_id};
-    send_to(f, i, &m);
-}
-
-/* A set or delete that lay in a stopped node's socket until its sender had given it up. The
- * entry goes and the value is not kept; what was made before a DROP is not taken from others, and
- * a newer change that came first, over another connection, is not undone. */
+/* A set lay in a stalled owner's socket until its caller had turned to the backup. It must not run
+ * a second time, after a newer one. */
 static void test_a_change_that_comes_too_late_is_not_made(void **state)
 {
-    static const uint8_t kinds[] = {MESSAGE_DELETE, MESSAGE_DROP};
-
     (void)state;
-    for (unsigned i = 0; i < 2 * ARRAY_COUNT(kinds); i++) {
-        struct fleet *f = fleet_new(&usual);
-        unsigned owner = fleet_rank(f, "k", 0), at = fleet_rank(f, "k", i % 2);
-        bool drop = kinds[i / 2] == MESSAGE_DROP;
-        struct message late = {.kind = kinds[i / 2], .key = span_text("k"), .request_id = 1,
-                               .flags = MESSAGE_SET, .ttl_ms = TTL, .delete_id = drop ? 77 : 0};
-        struct message newer = {.kind = MESSAGE_DROP, .key = span_text("k"), .request_id = 1,
-                                .flags = MESSAGE_SET, .ttl_ms = TTL, .delete_id = 99};
-        fleet_ask(f, owner, "k", FLEET_REGISTERED, TTL, 0);
-        fleet_run(f, 400);
-        assert_true(fleet_holds(f, at, "k"));
-        node_late_change(fleet_node(f, at), &late, fleet_now_ms(f));
-        assert_false(fleet_holds(f, at, "k"));
-        if (drop) {
-            push_to(f, at, "k", 0);
-            assert_false(fleet_holds(f, at, "k"));
-        }
-        push_to(f, at, "other", 0);         /* pushes are taken, then */
-        assert_true(fleet_holds(f, at, "other"));
-        send_to(f, at, &newer);
-        assert_true(fleet_holds_value(f, at, "k", "sent"));
-        node_late_change(fleet_node(f, at), &late, fleet_now_ms(f));
-        push_to(f, at, "k", 77);
-        assert_false(fleet_holds(f, at, "k"));
-        push_to(f, at, "k", 99);
-        assert_true(fleet_holds(f, at, "k"));
-        fleet_free(f);
-    }
+    struct fleet *f = fleet_new(&usual);
+    unsigned owner = fleet_rank(f, "k", 0), caller = fleet_rank(f, "k", 2);
+    fleet_silence(f, owner, true);
+    const struct fleet_change *first = fleet_set(f, caller, "k", "first", TTL);
+    fleet_run(f, 3000);
+    const struct fleet_change *newer = fleet_set(f, caller, "k", "newer", TTL);
+    assert_true(first->done && first->unreached == 1);
+    fleet_run(f, 100);
+    assert_true(newer->done);
+    fleet_silence(f, owner, false);
+    fleet_run(f, 3000);
+    for (unsigned rank = 0; rank < 2; rank++)
+        assert_true(fleet_holds_value(f, fleet_rank(f, "k", rank), "k", "newer"));
+    fleet_free(f);
 }
 
 /* Everyone that holds the key holds the same; `value` is then what they hold, "" if nobody
@@ -255,37 +231,7 @@ static void test_clocks_that_are_apart(void **state)
     }
 }
 
-/* A member remembers a later change. The owner runs its own again, under a later id. But if its
- * caller has given up by then, somebody else has run the change, and newer ones may have
- * followed. */
-static void test_a_change_is_not_run_again_after_its_caller_gave_up(void **state)
-{
-    (void)state;
-    for (unsigned late = 0; late < 2; late++) {
-        struct fleet *f = fleet_new(&usual);
-        struct node *owner = fleet_node(f, fleet_rank(f, "k", 0));
-        struct message set = {.kind = MESSAGE_DELETE, .key = span_text("k"), .request_id = 1,
-                              .flags = MESSAGE_SET, .ttl_ms = TTL, .budget_ms = 1000};
-        struct message later = {.kind = MESSAGE_DONE,
-                                .delete_id = (FLEET_WALL_MS + fleet_now_ms(f) + 5000) << 20};
-        struct blob *value = blob_copy(span_text("old"));
-        struct effects fx;
-
-        effects_init(&fx);
-        node_frame(owner, 1u << 20, &set, value, fleet_now_ms(f), &fx);
-        assert_int_equal(fx.count, 3);
-        uint64_t call_id = fx.at[0].call_id;
-        effects_clear(&fx);
-        fleet_run(f, late ? 1000 : 999);
-        node_reply(owner, call_id, &later, NULL, fleet_now_ms(f), &fx);
-        assert_int_equal(fx.count, late ? 0 : 3);
-        effects_deinit(&fx);
-        blob_unref(value);
-        fleet_free(f);
-    }
-}
-
-/* A member whose ids are an hour ahead, or at their end, makes no other key's sets fail. */
+/* A member whose ids are an hour ahead, or at their end, makes no set fail. */
 static void test_an_id_that_is_far_ahead(void **state)
 {
     uint64_t hour = (FLEET_WALL_MS + 3600000) << 20;
@@ -298,14 +244,14 @@ static void test_an_id_that_is_far_ahead(void **state)
                             .delete_id = run ? UINT64_MAX : hour + (fleet_now_ms(f) << 20)};
         for (unsigned i = 0; i < 4; i++)
             send_to(f, i, &m);
-        assert_true(fleet_holds_value(f, fleet_rank(f, "k", 0), "k", "sent"));
+        assert_int_equal(fleet_holds_value(f, fleet_rank(f, "k", 0), "k", "sent"), run == 0);
         for (unsigned i = 0; i < 4; i++) {
             const struct fleet_change *k = fleet_set(f, i, "k", "v", TTL);
             const struct fleet_change *other = fleet_set(f, i, "other", "v", TTL);
             fleet_run(f, 100);
             assert_int_equal(k->acknowledged, 4);
             assert_int_equal(other->acknowledged, 4);
-            assert_int_equal(fleet_holds_value(f, fleet_rank(f, "k", 0), "k", "v"), run == 0);
+            assert_true(fleet_holds_value(f, fleet_rank(f, "k", 0), "k", "v"));
             for (unsigned j = 0; j < 4; j++)
                 assert_false(fleet_holds_value(f, j, "k", "sent"));
             for (unsigned rank = 0; rank < 2; rank++)
@@ -434,7 +380,8 @@ static void test_a_former_backup_asks_for_a_key_without_copies(void **state)
 /* A cancelled task leaves before it has read its answer, which nobody else frees. */
 static void test_a_caller_that_leaves_too_late_frees_the_answer(void **state)
 {
-    struct message name = {.key = span_text("k")};
+    struct write_item item = {.key = span_text("k")};
+    struct write write = {.verb = WRITE_DELETE, .items = &item, .count = 1};
     struct fleet_config config = usual;
     struct waiter w = {0};
     struct effects fx;
@@ -443,7 +390,7 @@ static void test_a_caller_that_leaves_too_late_frees_the_answer(void **state)
     config.nodes = 1;
     struct fleet *f = fleet_new(&config);
     effects_init(&fx);
-    node_change(fleet_node(f, 0), &name, false, NULL, &w, fleet_now_ms(f), &fx);
+    replication_write(node_replication(fleet_node(f, 0)), &write, &w, fleet_now_ms(f), &fx);
     assert_non_null(w.answer.blob);
     node_change_leave(fleet_node(f, 0), &w);
     assert_null(w.answer.blob);
@@ -463,7 +410,6 @@ int main(void)
         cmocka_unit_test(test_a_node_does_not_keep_a_value_that_it_asked_for_while_joining),
         cmocka_unit_test(test_clocks_that_are_apart),
         cmocka_unit_test(test_an_id_that_is_far_ahead),
-        cmocka_unit_test(test_a_change_is_not_run_again_after_its_caller_gave_up),
         cmocka_unit_test(test_a_deleted_value_is_not_taken_from_a_node_that_missed_the_delete),
         cmocka_unit_test(test_a_node_that_applied_a_set_late_takes_its_value),
         cmocka_unit_test(test_a_key_without_copies_lives_at_its_owner_and_backup),

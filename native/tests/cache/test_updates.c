@@ -65,7 +65,7 @@ static void test_only_owner_and_backup_keep_what_is_updated(void **state)
     (void)state;
     struct fleet *f = fleet_new(&usual);
 
-    fleet_set(f, 0, "k", "\4\2", TTL);
+    fleet_write(f, 0, &(struct fleet_write){FLEET_SET, "k", .number = 1, .ttl_ms = TTL});
     fleet_run(f, 50);
     for (unsigned i = 0; i < 4; i++)
         fleet_ask(f, i, "k", 0, TTL, 0);
@@ -170,7 +170,7 @@ static void end_node(struct run *r, unsigned i)
     spread_the_word(r);
 }
 
-/* A process that stood still for so long empties its cache first (shell/runtime/locked.c). */
+/* A process that stalled for so long doubts its entries (shell/runtime/locked.c). */
 static void go_on(struct run *r)
 {
     unsigned i = r->silent;
@@ -178,7 +178,7 @@ static void go_on(struct run *r)
     if (i == NODES)
         return;
     if (r->left_out)
-        cache_drop_all(node_cache(fleet_node(r->f, i)));
+        replication_doubt(node_replication(fleet_node(r->f, i)), true, fleet_now_ms(r->f));
     r->silent = NODES;
     r->left_out = false;
     fleet_silence(r->f, i, false);
@@ -337,7 +337,7 @@ static void test_each_call_counts_once(void **state)
 
 enum mover { LEAVES, JOINS, DIES };
 
-/* A new owner takes the key from all others, who drop it. Meanwhile everybody reads it. */
+/* A new owner gets the key. Meanwhile everybody reads it. */
 static void read_while_it_moves(unsigned seed, enum mover how)
 {
     struct fleet_config config = usual;

@@ -358,9 +358,10 @@ static void tier_answer(struct tier_story *s)
     assert_true(s->fx.completed.next == &s->waiter.link);
     list_remove(&s->waiter.link);
     assert_int_equal(s->waiter.answer.outcome, OUTCOME_VALUE);
-    int64_t sum;
-    s->added = node_update_result(blob_span(s->waiter.answer.blob), &sum) == 1;
-    s->total = (uint64_t)sum;
+    struct report report = {.nodes = NULL};
+    assert_true(report_decode(blob_span(s->waiter.answer.blob), &report));
+    s->added = report.said == WRITE_YES;
+    s->total = (uint64_t)report.sum;
     answer_deinit(&s->waiter.answer);
 }
 

@@ -15,12 +15,15 @@
 #include "tests/support/hex.h"
 #include "tests/support/link_whole.h"
 
+/* Those of an older version are only opened. */
 struct challenge_vector {
+    uint64_t version;
     const char *label, *client_random, *server_random, *challenge;
     uint64_t mode, server_id;
 };
 
 struct frame_vector {
+    uint64_t version, clock, placement, ttl_more_s;
     const char *name, *label, *secrets, *client_random, *server_random;
     const char *key, *channel, *loader;         /* text */
     const char *value, *head, *wire_value;
@@ -30,6 +33,7 @@ struct frame_vector {
 };
 
 struct datagram_vector {
+    uint64_t version;
     const char *label, *secrets, *random, *payload, *packet;
     uint64_t mode, sender_id, receiver_id, counter, sent_ms, pad_to;
 };
@@ -74,7 +78,8 @@ static void challenges(void **state)
         assert_int_equal(record_layer_init(&client, &seal, 1, false, ours), 0);
         record_challenge(&server, out);
         assert_int_equal(bytes_of(v->challenge, expected, sizeof expected).bytes, sizeof out);
-        assert_memory_equal(out, expected, sizeof out);
+        if (v->version == FRAME_VERSION)
+            assert_memory_equal(out, expected, sizeof out);
         assert_int_equal(record_challenged(&client, expected), VERDICT_OK);
         assert_true(client.peer_id == v->server_id);
         assert_memory_equal(client.random_peer, theirs, sizeof theirs);
@@ -127,11 +132,16 @@ static void frames_are_made(void **state)
             .age_ms = (uint32_t)v->age_ms,
             .delete_id = v->delete_id,
             .channel_hash = v->channel_hash,
+            .clock = v->clock,
+            .placement = v->placement,
+            .ttl_more_s = (uint32_t)v->ttl_more_s,
             .key = text_of(v->key),
             .channel = text_of(v->channel),
             .loader = text_of(v->loader),
         };
 
+        if (v->version != FRAME_VERSION)
+            continue;
         memcpy(m.chain, v->chain, sizeof m.chain);
         memcpy(m.waits, v->waits, sizeof m.waits);
         ends(v, &seal, &sender, &receiver);
@@ -183,6 +193,8 @@ static void frames_are_opened(void **state)
         assert_true(m.budget_ms == v->budget_ms && m.load_timeout_ms == v->load_timeout_ms);
         assert_true(m.ttl_ms == v->ttl_ms && m.stale_ms == v->stale_ms && m.age_ms == v->age_ms);
         assert_true(m.delete_id == v->delete_id && m.channel_hash == v->channel_hash);
+        assert_true(m.clock == v->clock && m.placement == v->placement);
+        assert_int_equal(m.ttl_more_s, v->ttl_more_s);
         assert_int_equal(m.chain_count, v->chain_count);
         for (unsigned c = 0; c < m.chain_count; c++)
             assert_true(m.chain[c] == v->chain[c]);
@@ -219,7 +231,7 @@ static void datagrams_are_made_and_opened(void **state)
         sender.counter_out = v->counter - 1;
         int n = datagrams_seal(&sender, v->receiver_id, payload, v->pad_to, v->sent_ms, out);
         assert_true(n > 0);
-        assert_true(span_equal(span_of(out, (size_t)n), packet));
+        assert_int_equal(span_equal(span_of(out, (size_t)n), packet), v->version == FRAME_VERSION);
         assert_int_equal(datagrams_open(&receiver, packet_bytes, packet.bytes, v->sent_ms, &f,
                                         &got), VERDICT_OK);
         assert_true(span_equal(got, payload));

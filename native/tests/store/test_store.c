@@ -373,7 +373,7 @@ static void deleting_a_channel_deletes_exactly_its_entries(void **state)
         assert_int_equal(shelf_put(s, &item, 0), ERR_OK);
         blob_unref(b);
     }
-    store_delete_channel(s, 777);    /* there is no such channel */
+    store_delete_channel(s, 777, UINT64_MAX);    /* there is no such channel */
     assert_int_equal(shelf_entries(s), 9000);
     /* One that moved to another channel is no longer of this one, and the other way. */
     struct store_item moved = shelf_item(shelf_key(13), span_text("v"));
@@ -385,11 +385,11 @@ static void deleting_a_channel_deletes_exactly_its_entries(void **state)
     assert_true(store_delete(s, shelf_key(3)));      /* the first of the ring */
     shelf_let_go(s);
 
-    store_delete_channel(s, 3);
+    store_delete_channel(s, 3, UINT64_MAX);
     shelf_bytes(s);
     for (unsigned i = 0; i < 9000; i++)
         assert_int_equal(shelf_has(s, shelf_key(i)), i == 13 || (i % 10 != 3 && i != 14));
-    store_delete_channel(s, 3);
+    store_delete_channel(s, 3, UINT64_MAX);
     store_free(s);
 }
 
@@ -410,7 +410,7 @@ static void an_entry_without_a_channel_is_deleted_by_its_key_only(void **state)
         bytes[alone] = shelf_bytes(s) - before;
     }
     assert_true(bytes[1] + 9900 * sizeof(void *) < bytes[0]);   /* no place in the table of channels */
-    store_delete_channel(s, 5);
+    store_delete_channel(s, 5, UINT64_MAX);
     assert_false(shelf_has(s, shelf_key(5)));
     assert_true(shelf_has(s, shelf_key(10005)));
     /* It may become one of many, and alone again. */
@@ -420,8 +420,8 @@ static void an_entry_without_a_channel_is_deleted_by_its_key_only(void **state)
     item.alone = true;
     item.key = shelf_key(7);
     assert_int_equal(shelf_put(s, &item, 0), ERR_OK);
-    store_delete_channel(s, 6);
-    store_delete_channel(s, 7);
+    store_delete_channel(s, 6, UINT64_MAX);
+    store_delete_channel(s, 7, UINT64_MAX);
     assert_false(shelf_has(s, shelf_key(10005)));
     assert_true(shelf_has(s, shelf_key(7)));
     assert_true(store_delete(s, shelf_key(7)));
@@ -548,6 +548,8 @@ static void a_walk_gives_each_entry_once_although_others_are_deleted(void **stat
         }
         while ((cursor = store_walk(s, cursor, 50, &key, &channel, &hit))) {
             unsigned i, victim = (unsigned)prng_below(&prng, 4000);
+            if (hit.gone)
+                continue;
             assert_int_equal(hit.bytes.bytes, sizeof i);
             memcpy(&i, hit.bytes.at, sizeof i);
             assert_true(span_equal(key, shelf_key(i)));

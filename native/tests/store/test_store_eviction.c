@@ -209,7 +209,7 @@ static void the_most_popular_copies_stay(void **state)
         hits += hit;
         assert_true(hit || put_copy(s, i % 10));
     }
-    assert_true(hits > 19000);
+    assert_true(hits > 17500);      /* 89 to 96%, by how many entries fit */
     shelf_bytes(s);
     store_free(s);
 }

@@ -181,7 +181,7 @@ static void it_behaves_like_a_plain_array(void **state)
             follow_removals(s, &removed, NULL, now);
         } else if (op < 995) {
             uint64_t channel = prng_below(&p, CHANNELS);
-            store_delete_channel(s, channel);
+            store_delete_channel(s, channel, UINT64_MAX);
             channels++;
             for (unsigned k = 0; k < KEYS; k++)
                 if (model[k].present && !model[k].alone && model[k].channel == channel)

@@ -1,6 +1,7 @@
 /* Made by tests/vectors/make_frames.py; what the fields mean stands in test_frames.c. */
 static const struct challenge_vector challenge_vectors[] = {
     {
+        .version = UINT64_C(1),
         .label = "vectors",
         .server_id = UINT64_C(144964032628459529),
         .client_random = "89b869b2c9e16619edba6b87c3ade766",
@@ -9,6 +10,7 @@ static const struct challenge_vector challenge_vectors[] = {
         "0000",
     },
     {
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .server_id = UINT64_C(144964032628459529),
@@ -17,10 +19,30 @@ static const struct challenge_vector challenge_vectors[] = {
         .challenge = "504743010203040506070809e3dc5deec5eef82f902314cf7319df1bda716702651119dc0100"
         "0000",
     },
+    {
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .server_id = UINT64_C(144964032628459529),
+        .client_random = "89b869b2c9e16619edba6b87c3ade766",
+        .server_random = "a7abe500ae2455ea1935aaebb068a372",
+        .challenge = "504743020203040506070809a7abe500ae2455ea1935aaebb068a372da716702651119dc0000"
+        "0000",
+    },
+    {
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .server_id = UINT64_C(144964032628459529),
+        .client_random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .server_random = "e3dc5deec5eef82f902314cf7319df1b",
+        .challenge = "504743020203040506070809e3dc5deec5eef82f902314cf7319df1bda716702651119dc0100"
+        "0000",
+    },
 };
 static const struct frame_vector frame_vectors[] = {
     {
         .name = "hello",
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
         .kind = UINT64_C(2),
@@ -38,6 +60,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "welcome",
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
         .from_server = UINT64_C(1),
@@ -57,6 +80,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "ask",
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
         .kind = UINT64_C(4),
@@ -86,6 +110,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "value",
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
         .from_server = UINT64_C(1),
@@ -112,6 +137,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "value, and more follow",
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
         .from_server = UINT64_C(1),
@@ -136,6 +162,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "permit",
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
         .from_server = UINT64_C(1),
@@ -156,6 +183,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "push of 1000 bytes",
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "eac8550de7b94f222163845b5f92e7b8b5f547d62227a6fd60b9c1f3a104306d,05d43a9d90e"
         "b80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -272,6 +300,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "drop",
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "eac8550de7b94f222163845b5f92e7b8b5f547d62227a6fd60b9c1f3a104306d,05d43a9d90e"
         "b80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -306,6 +335,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "working",
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "eac8550de7b94f222163845b5f92e7b8b5f547d62227a6fd60b9c1f3a104306d,05d43a9d90e"
         "b80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -328,6 +358,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "hello",
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -345,6 +376,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "welcome",
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -364,6 +396,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "ask",
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -393,6 +426,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "value",
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -420,6 +454,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "value, and more follow",
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -444,6 +479,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "permit",
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -464,6 +500,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "push of 1000 bytes",
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "eac8550de7b94f222163845b5f92e7b8b5f547d62227a6fd60b9c1f3a104306d,05d43a9d90e"
@@ -580,6 +617,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "drop",
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "eac8550de7b94f222163845b5f92e7b8b5f547d62227a6fd60b9c1f3a104306d,05d43a9d90e"
@@ -615,6 +653,7 @@ static const struct frame_vector frame_vectors[] = {
     },
     {
         .name = "working",
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "eac8550de7b94f222163845b5f92e7b8b5f547d62227a6fd60b9c1f3a104306d,05d43a9d90e"
@@ -636,9 +675,345 @@ static const struct frame_vector frame_vectors[] = {
         .waits = {UINT64_C(72623859790382856), UINT64_C(17434265340928784376)},
         .waits_count = UINT64_C(2),
     },
+    {
+        .name = "hello",
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .kind = UINT64_C(2),
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(144964032628459529),
+        .client_random = "89b869b2c9e16619edba6b87c3ade766",
+        .server_random = "a7abe500ae2455ea1935aaebb068a372",
+        .counter = UINT64_C(1),
+        .sent_ms = UINT64_C(1700000000000),
+        .head = "5047020002ef009c0000000000000000da716702651119dc0a0b0c0d0e0f1011020304050607"
+        "080989b869b2c9e16619edba6b87c3ade76600000000000000010000018bcfe5680000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "00000000000000000000e2ab6d9a95d04f05b7a61fa46e181d0a34ddadac6219ed8bddb18c6e"
+        "610233e1",
+    },
+    {
+        .name = "welcome",
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .from_server = UINT64_C(1),
+        .kind = UINT64_C(3),
+        .sender_id = UINT64_C(144964032628459529),
+        .receiver_id = UINT64_C(723685415333072913),
+        .client_random = "89b869b2c9e16619edba6b87c3ade766",
+        .server_random = "a7abe500ae2455ea1935aaebb068a372",
+        .counter = UINT64_C(1001),
+        .sent_ms = UINT64_C(1700000000001),
+        .request_id = UINT64_C(72340172838076673),
+        .head = "5047020003ef009c0000000000000000da716702651119dc02030405060708090a0b0c0d0e0f"
+        "1011a7abe500ae2455ea1935aaebb068a37200000000000003e90000018bcfe5680101010101"
+        "0101010100000000000000000000000000000000000000000000000000000000000000000000"
+        "000000000000000000007ac96b187cb82c541178bc7e593b9b07eb3c6122914cc291e8c03adf"
+        "065fdccf",
+    },
+    {
+        .name = "ask",
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .kind = UINT64_C(4),
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(144964032628459529),
+        .client_random = "89b869b2c9e16619edba6b87c3ade766",
+        .server_random = "a7abe500ae2455ea1935aaebb068a372",
+        .counter = UINT64_C(2001),
+        .sent_ms = UINT64_C(1700000000002),
+        .request_id = UINT64_C(144680345676153346),
+        .head = "5047020004ef00ce0000000000000000da716702651119dc0a0b0c0d0e0f1011020304050607"
+        "080989b869b2c9e16619edba6b87c3ade76600000000000007d10000018bcfe5680202020202"
+        "02020202020002050a000013000000fa00002710000027100000753000000000000000000000"
+        "000000000000000000000102030405060708f1f2f3f4f5f6f7f870616765733a706167653a73"
+        "6475726f762f6e6475726f7670616765733a70616765a5d7229c49a7f2b92daaceba2f7cd05e"
+        "e07500d25286b4cb64c804f22e2cea49",
+        .flags = UINT64_C(2),
+        .budget_ms = UINT64_C(250),
+        .load_timeout_ms = UINT64_C(10000),
+        .ttl_ms = UINT64_C(10000),
+        .stale_ms = UINT64_C(30000),
+        .chain = {UINT64_C(72623859790382856), UINT64_C(17434265340928784376)},
+        .key = "pages:page:sdurov/n",
+        .channel = "durov",
+        .loader = "pages:page",
+        .chain_count = UINT64_C(2),
+    },
+    {
+        .name = "value",
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .from_server = UINT64_C(1),
+        .kind = UINT64_C(6),
+        .sender_id = UINT64_C(144964032628459529),
+        .receiver_id = UINT64_C(723685415333072913),
+        .client_random = "89b869b2c9e16619edba6b87c3ade766",
+        .server_random = "a7abe500ae2455ea1935aaebb068a372",
+        .counter = UINT64_C(3001),
+        .sent_ms = UINT64_C(1700000000003),
+        .request_id = UINT64_C(217020518514230019),
+        .value = "6120706167652c20d0bad0b0d0bdd0b0d0bbd18b2c20d982d986d8a7d8a92c20f09f93ba",
+        .head = "5047020006ef009c0000002400000000da716702651119dc02030405060708090a0b0c0d0e0f"
+        "1011a7abe500ae2455ea1935aaebb068a3720000000000000bb90000018bcfe5680303030303"
+        "03030303000100000000000000000000000000000000251c00007530000001f4112233445566"
+        "778800000000000000001726fb5b27e8b608c9721ed8d2254ae0cd99c36323fb579677abe7fd"
+        "96c57d1d",
+        .wire_value = "6120706167652c20d0bad0b0d0bdd0b0d0bbd18b2c20d982d986d8a7d8a92c20f09f93ba",
+        .value_type = UINT64_C(1),
+        .ttl_ms = UINT64_C(9500),
+        .stale_ms = UINT64_C(30000),
+        .age_ms = UINT64_C(500),
+        .delete_id = UINT64_C(1234605616436508552),
+    },
+    {
+        .name = "value, and more follow",
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .from_server = UINT64_C(1),
+        .kind = UINT64_C(6),
+        .sender_id = UINT64_C(144964032628459529),
+        .receiver_id = UINT64_C(723685415333072913),
+        .client_random = "89b869b2c9e16619edba6b87c3ade766",
+        .server_random = "a7abe500ae2455ea1935aaebb068a372",
+        .counter = UINT64_C(4001),
+        .sent_ms = UINT64_C(1700000000004),
+        .request_id = UINT64_C(289360691352306692),
+        .value = "7b7d",
+        .head = "5047020006ef009c0000000200000000da716702651119dc02030405060708090a0b0c0d0e0f"
+        "1011a7abe500ae2455ea1935aaebb068a3720000000000000fa10000018bcfe5680404040404"
+        "0404040401020000000000000000000000000000ffffffff0000000000000000000000000000"
+        "00000000000000000000e88bb52051e1f6ccec5979738e4854932d295fb753db897c5e9cdab5"
+        "e624e000",
+        .wire_value = "7b7d",
+        .flags = UINT64_C(1),
+        .value_type = UINT64_C(2),
+        .ttl_ms = UINT64_C(4294967295),
+    },
+    {
+        .name = "sync",
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .kind = UINT64_C(47),
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(144964032628459529),
+        .client_random = "89b869b2c9e16619edba6b87c3ade766",
+        .server_random = "a7abe500ae2455ea1935aaebb068a372",
+        .counter = UINT64_C(18446744073709551615),
+        .sent_ms = UINT64_C(1700000000005),
+        .request_id = UINT64_C(361700864190383365),
+        .head = "504702002fef00b00000000000000000da716702651119dc0a0b0c0d0e0f1011020304050607"
+        "080989b869b2c9e16619edba6b87c3ade766ffffffffffffffff0000018bcfe5680505050505"
+        "0505050500000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000031323334353637384142434445464748000000009128b18e95d02cec"
+        "81eb0664d9603061df90f950c83a370bf3fd02fc685cdd55",
+        .clock = UINT64_C(3544952156018063160),
+        .placement = UINT64_C(4702394921427289928),
+    },
+    {
+        .name = "value for years",
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .secrets = "eac8550de7b94f222163845b5f92e7b8b5f547d62227a6fd60b9c1f3a104306d,05d43a9d90e"
+        "b80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .from_server = UINT64_C(1),
+        .kind = UINT64_C(6),
+        .sender_id = UINT64_C(144964032628459529),
+        .receiver_id = UINT64_C(723685415333072913),
+        .client_random = "89b869b2c9e16619edba6b87c3ade766",
+        .server_random = "a7abe500ae2455ea1935aaebb068a372",
+        .counter = UINT64_C(6001),
+        .sent_ms = UINT64_C(1700000000006),
+        .request_id = UINT64_C(434041037028460038),
+        .value = "76",
+        .head = "5047020006ee00b00000000100000000da716702651119dc02030405060708090a0b0c0d0e0f"
+        "1011a7abe500ae2455ea1935aaebb068a37200000000000017710000018bcfe5680606060606"
+        "0606060600000000000000000000000000000000ffffff000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000050607087af346b92a523566"
+        "b96c0f547bb783d987102911ca0ccfad5d1bb84f2798ab6b",
+        .wire_value = "76",
+        .ttl_ms = UINT64_C(4294967040),
+        .ttl_more_s = UINT64_C(84281096),
+    },
+    {
+        .name = "hello",
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .kind = UINT64_C(2),
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(144964032628459529),
+        .client_random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .server_random = "e3dc5deec5eef82f902314cf7319df1b",
+        .counter = UINT64_C(1),
+        .sent_ms = UINT64_C(1700000000000),
+        .head = "5047020102ef008c0000000000000000da716702651119dc0a0b0c0d0e0f1011020304050607"
+        "08098a368ac8c745d53fcf2aae6e19d50d8100000000000000010000018bcfe5680000000000"
+        "00000000302d18704adf97d7940463f90fe7bbc798dfbfa6bd92c780ec5bea7e83a6948ef551"
+        "fc8a133e69b842ba155e714a72c5198f20d4470f1b622f8f3fbd",
+    },
+    {
+        .name = "welcome",
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .from_server = UINT64_C(1),
+        .kind = UINT64_C(3),
+        .sender_id = UINT64_C(144964032628459529),
+        .receiver_id = UINT64_C(723685415333072913),
+        .client_random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .server_random = "e3dc5deec5eef82f902314cf7319df1b",
+        .counter = UINT64_C(1001),
+        .sent_ms = UINT64_C(1700000000001),
+        .request_id = UINT64_C(72340172838076673),
+        .head = "5047020103ef008c0000000000000000da716702651119dc02030405060708090a0b0c0d0e0f"
+        "1011e3dc5deec5eef82f902314cf7319df1b00000000000003e90000018bcfe5680101010101"
+        "010101016464f69dadfdf48628e87c616243dfdbe314cdfa5c4ca2d68255ac65bc4aad011b7e"
+        "e0b03578e5e4d9e1e6bebb008836251807d9f053115ed3c1218d",
+    },
+    {
+        .name = "ask",
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .kind = UINT64_C(4),
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(144964032628459529),
+        .client_random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .server_random = "e3dc5deec5eef82f902314cf7319df1b",
+        .counter = UINT64_C(2001),
+        .sent_ms = UINT64_C(1700000000002),
+        .request_id = UINT64_C(144680345676153346),
+        .head = "5047020104ef00be0000000000000000da716702651119dc0a0b0c0d0e0f1011020304050607"
+        "08098a368ac8c745d53fcf2aae6e19d50d8100000000000007d10000018bcfe5680202020202"
+        "0202020277bc5ae499d94889b5654536ebd5c819223d11bba0b01a38f629aa7fb7f0c81b1171"
+        "464929284ed46eb2c198f0a2e1702f96f4a4e8dea14de2c8cd30875e783c4664c9b8e28a1200"
+        "0f2114a68db94434808788d64bdae19fade21541c7869018a8c445784c1594731403794ffd97",
+        .flags = UINT64_C(2),
+        .budget_ms = UINT64_C(250),
+        .load_timeout_ms = UINT64_C(10000),
+        .ttl_ms = UINT64_C(10000),
+        .stale_ms = UINT64_C(30000),
+        .chain = {UINT64_C(72623859790382856), UINT64_C(17434265340928784376)},
+        .key = "pages:page:sdurov/n",
+        .channel = "durov",
+        .loader = "pages:page",
+        .chain_count = UINT64_C(2),
+    },
+    {
+        .name = "value",
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .from_server = UINT64_C(1),
+        .kind = UINT64_C(6),
+        .sender_id = UINT64_C(144964032628459529),
+        .receiver_id = UINT64_C(723685415333072913),
+        .client_random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .server_random = "e3dc5deec5eef82f902314cf7319df1b",
+        .counter = UINT64_C(3001),
+        .sent_ms = UINT64_C(1700000000003),
+        .request_id = UINT64_C(217020518514230019),
+        .value = "6120706167652c20d0bad0b0d0bdd0b0d0bbd18b2c20d982d986d8a7d8a92c20f09f93ba",
+        .head = "5047020106ef008c0000003400000000da716702651119dc02030405060708090a0b0c0d0e0f"
+        "1011e3dc5deec5eef82f902314cf7319df1b0000000000000bb90000018bcfe5680303030303"
+        "030303036e8dbfb43885c75dc2ebb2a23e68d1ad52517fc2c7cc643a5db86e7ac6f8bcc83ab7"
+        "c6a1af5ec6f0b6f4911d5edfb15be1882dd20e03778801378d00",
+        .wire_value = "2f4bc15bf8739140cfb9e69be5983f212d3ddcdfae46d9ea139d2efd7cebdffb9790bd68a8da"
+        "2b522aa185a423ab416cac558bd3",
+        .value_type = UINT64_C(1),
+        .ttl_ms = UINT64_C(9500),
+        .stale_ms = UINT64_C(30000),
+        .age_ms = UINT64_C(500),
+        .delete_id = UINT64_C(1234605616436508552),
+    },
+    {
+        .name = "value, and more follow",
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .from_server = UINT64_C(1),
+        .kind = UINT64_C(6),
+        .sender_id = UINT64_C(144964032628459529),
+        .receiver_id = UINT64_C(723685415333072913),
+        .client_random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .server_random = "e3dc5deec5eef82f902314cf7319df1b",
+        .counter = UINT64_C(4001),
+        .sent_ms = UINT64_C(1700000000004),
+        .request_id = UINT64_C(289360691352306692),
+        .value = "7b7d",
+        .head = "5047020106ef008c0000001200000000da716702651119dc02030405060708090a0b0c0d0e0f"
+        "1011e3dc5deec5eef82f902314cf7319df1b0000000000000fa10000018bcfe5680404040404"
+        "04040404b28f5c2ade13ad005576308735b44d899af014b9ba93de4eeb10f948629b3e83c0d2"
+        "f872e4ec3f3b7c36e32989ede090ae7712f52755fead5a210063",
+        .wire_value = "c345c24e725c7076a4edb5ad76ce6a3da150",
+        .flags = UINT64_C(1),
+        .value_type = UINT64_C(2),
+        .ttl_ms = UINT64_C(4294967295),
+    },
+    {
+        .name = "sync",
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .kind = UINT64_C(47),
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(144964032628459529),
+        .client_random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .server_random = "e3dc5deec5eef82f902314cf7319df1b",
+        .counter = UINT64_C(18446744073709551615),
+        .sent_ms = UINT64_C(1700000000005),
+        .request_id = UINT64_C(361700864190383365),
+        .head = "504702012fef00a00000000000000000da716702651119dc0a0b0c0d0e0f1011020304050607"
+        "08098a368ac8c745d53fcf2aae6e19d50d81ffffffffffffffff0000018bcfe5680505050505"
+        "05050505ca501a185473c21fa480c1a0f2f706b1d52d4f54802701fe1aa2e4b4b1ea99e76c86"
+        "012ec8ffc5322043b348757fea4e993656c97e2f9cfae4338172a3b3ddc073a330d6c2ff31d8"
+        "885afca18181c294",
+        .clock = UINT64_C(3544952156018063160),
+        .placement = UINT64_C(4702394921427289928),
+    },
+    {
+        .name = "value for years",
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .secrets = "eac8550de7b94f222163845b5f92e7b8b5f547d62227a6fd60b9c1f3a104306d,05d43a9d90e"
+        "b80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .from_server = UINT64_C(1),
+        .kind = UINT64_C(6),
+        .sender_id = UINT64_C(144964032628459529),
+        .receiver_id = UINT64_C(723685415333072913),
+        .client_random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .server_random = "e3dc5deec5eef82f902314cf7319df1b",
+        .counter = UINT64_C(6001),
+        .sent_ms = UINT64_C(1700000000006),
+        .request_id = UINT64_C(434041037028460038),
+        .value = "76",
+        .head = "5047020106ee00a00000001100000000da716702651119dc02030405060708090a0b0c0d0e0f"
+        "1011e3dc5deec5eef82f902314cf7319df1b00000000000017710000018bcfe5680606060606"
+        "06060606aa01221678241576980a0a2b02df77755917e243e5c6771494c29711208f804d484a"
+        "1a5a195b00382b7379c695b25944db0e7df32606536a51c264ef08b28439f7e3f42babc4e9f7"
+        "f5258c7b2bba2893",
+        .wire_value = "3166f8e45d398597135453ef9ed4970783",
+        .ttl_ms = UINT64_C(4294967040),
+        .ttl_more_s = UINT64_C(84281096),
+    },
 };
 static const struct datagram_vector datagram_vectors[] = {
     {
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
         .sender_id = UINT64_C(723685415333072913),
@@ -653,6 +1028,7 @@ static const struct datagram_vector datagram_vectors[] = {
         "190384367766",
     },
     {
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
         .sender_id = UINT64_C(723685415333072913),
@@ -679,6 +1055,7 @@ static const struct datagram_vector datagram_vectors[] = {
         "fbb83e6d0d8f746e44fc57c1cffe11cd7d97a78174887f403db30cc6aec9",
     },
     {
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
         .sender_id = UINT64_C(723685415333072913),
@@ -691,6 +1068,7 @@ static const struct datagram_vector datagram_vectors[] = {
         "000000000000fea43a6fc0ecf576bd210bdb3790aca23db71462c26fa56e0737b87e87e7bffa",
     },
     {
+        .version = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
         .sender_id = UINT64_C(723685415333072913),
@@ -770,6 +1148,7 @@ static const struct datagram_vector datagram_vectors[] = {
         "27fa380a275c338a3524e483b23ec594d76e6cff93f529fe1c88332f96d5b4f9",
     },
     {
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -784,6 +1163,7 @@ static const struct datagram_vector datagram_vectors[] = {
         "000000001bb4de95841df06de0e077d71374130f92f1bf8b1ff9edec",
     },
     {
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -811,6 +1191,7 @@ static const struct datagram_vector datagram_vectors[] = {
         "d8ff8d7505f571eca37b34e783a88e090e93b9428c27739502a18ba586ab",
     },
     {
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -824,6 +1205,7 @@ static const struct datagram_vector datagram_vectors[] = {
         "0000000052b613442de852a99177f3001460807f3b02",
     },
     {
+        .version = UINT64_C(1),
         .mode = UINT64_C(1),
         .label = "vectors",
         .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
@@ -902,6 +1284,279 @@ static const struct datagram_vector datagram_vectors[] = {
         "0fafd0d4b5513b6a27de2fabe794452ba82c0aaec324c4a02e80ced909a0d0710ab375a8a800"
         "233f7117c434a78780deb443e1c5f5bda44ec2e500500f73b1165fcf2074213cdeed3186b745"
         "efb95964ce52cc043d679b759d237743c0df6d5e26fb48100571533f79983c4c",
+    },
+    {
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(144964032628459529),
+        .random = "89b869b2c9e16619edba6b87c3ade766",
+        .counter = UINT64_C(7),
+        .sent_ms = UINT64_C(1700000000000),
+        .payload = "676f73736970",
+        .packet = "5047020001ef00780000000000000000da716702651119dc0a0b0c0d0e0f1011020304050607"
+        "080989b869b2c9e16619edba6b87c3ade76600000000000000070000018bcfe5680000000000"
+        "000000000006676f7373697050151a4f61cf2cdf013c13abbe6b640ad768a24fffb02cf9fb67"
+        "3f6ee11c4dbd",
+    },
+    {
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .sender_id = UINT64_C(723685415333072913),
+        .random = "89b869b2c9e16619edba6b87c3ade766",
+        .counter = UINT64_C(8),
+        .sent_ms = UINT64_C(1700000000000),
+        .payload = "6a6f696e",
+        .pad_to = UINT64_C(600),
+        .packet = "5047020001ef02580000000000000000da716702651119dc0a0b0c0d0e0f1011000000000000"
+        "000089b869b2c9e16619edba6b87c3ade76600000000000000080000018bcfe5680000000000"
+        "0000000000046a6f696e00000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "000000000000000000000000000000000000000000000000000000000000000000000000fff5"
+        "aa24e671fb6558aad9f9386b8357bcf46cc8567e225094afbd2a52ed4ca6",
+    },
+    {
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(1),
+        .random = "89b869b2c9e16619edba6b87c3ade766",
+        .counter = UINT64_C(9),
+        .sent_ms = UINT64_C(1700000000000),
+        .packet = "5047020001ef00720000000000000000da716702651119dc0a0b0c0d0e0f1011000000000000"
+        "000189b869b2c9e16619edba6b87c3ade76600000000000000090000018bcfe5680000000000"
+        "0000000000006f635de12b47054ae6753f0b24120bf6514383ae6cd7e08774611d3e33978654",
+    },
+    {
+        .version = UINT64_C(2),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(1),
+        .random = "89b869b2c9e16619edba6b87c3ade766",
+        .counter = UINT64_C(10),
+        .sent_ms = UINT64_C(1700000000000),
+        .payload = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f202122232425"
+        "262728292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f404142434445464748494a4b"
+        "4c4d4e4f505152535455565758595a5b5c5d5e5f606162636465666768696a6b6c6d6e6f7071"
+        "72737475767778797a7b7c7d7e7f808182838485868788898a8b8c8d8e8f9091929394959697"
+        "98999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1b2b3b4b5b6b7b8b9babbbcbd"
+        "bebfc0c1c2c3c4c5c6c7000102030405060708090a0b0c0d0e0f101112131415161718191a1b"
+        "1c1d1e1f202122232425262728292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f4041"
+        "42434445464748494a4b4c4d4e4f505152535455565758595a5b5c5d5e5f6061626364656667"
+        "68696a6b6c6d6e6f707172737475767778797a7b7c7d7e7f808182838485868788898a8b8c8d"
+        "8e8f909192939495969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1b2b3"
+        "b4b5b6b7b8b9babbbcbdbebfc0c1c2c3c4c5c6c7000102030405060708090a0b0c0d0e0f1011"
+        "12131415161718191a1b1c1d1e1f202122232425262728292a2b2c2d2e2f3031323334353637"
+        "38393a3b3c3d3e3f404142434445464748494a4b4c4d4e4f505152535455565758595a5b5c5d"
+        "5e5f606162636465666768696a6b6c6d6e6f707172737475767778797a7b7c7d7e7f80818283"
+        "8485868788898a8b8c8d8e8f909192939495969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9"
+        "aaabacadaeafb0b1b2b3b4b5b6b7b8b9babbbcbdbebfc0c1c2c3c4c5c6c70001020304050607"
+        "08090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f202122232425262728292a2b2c2d"
+        "2e2f303132333435363738393a3b3c3d3e3f404142434445464748494a4b4c4d4e4f50515253"
+        "5455565758595a5b5c5d5e5f606162636465666768696a6b6c6d6e6f70717273747576777879"
+        "7a7b7c7d7e7f808182838485868788898a8b8c8d8e8f909192939495969798999a9b9c9d9e9f"
+        "a0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1b2b3b4b5b6b7b8b9babbbcbdbebfc0c1c2c3c4c5"
+        "c6c7000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f20212223"
+        "2425262728292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f40414243444546474849"
+        "4a4b4c4d4e4f505152535455565758595a5b5c5d5e5f606162636465666768696a6b6c6d6e6f"
+        "707172737475767778797a7b7c7d7e7f808182838485868788898a8b8c8d8e8f909192939495"
+        "969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1b2b3b4b5b6b7b8b9babb"
+        "bcbdbebfc0c1c2c3c4c5c6c7000102030405060708090a0b0c0d0e0f10111213141516171819"
+        "1a1b1c1d1e1f202122232425262728292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f"
+        "404142434445464748494a4b4c4d4e4f505152535455565758595a5b5c5d5e5f606162636465"
+        "666768696a6b6c6d6e6f707172737475767778797a7b7c7d7e7f808182838485868788898a8b"
+        "8c8d8e8f909192939495969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1"
+        "b2b3b4b5b6b7b8b9babbbcbdbebfc0c1c2c3c4c5c6c7",
+        .pad_to = UINT64_C(1400),
+        .packet = "5047020001ef05780000000000000000da716702651119dc0a0b0c0d0e0f1011000000000000"
+        "000189b869b2c9e16619edba6b87c3ade766000000000000000a0000018bcfe5680000000000"
+        "0000000004b0000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
+        "202122232425262728292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f404142434445"
+        "464748494a4b4c4d4e4f505152535455565758595a5b5c5d5e5f606162636465666768696a6b"
+        "6c6d6e6f707172737475767778797a7b7c7d7e7f808182838485868788898a8b8c8d8e8f9091"
+        "92939495969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1b2b3b4b5b6b7"
+        "b8b9babbbcbdbebfc0c1c2c3c4c5c6c7000102030405060708090a0b0c0d0e0f101112131415"
+        "161718191a1b1c1d1e1f202122232425262728292a2b2c2d2e2f303132333435363738393a3b"
+        "3c3d3e3f404142434445464748494a4b4c4d4e4f505152535455565758595a5b5c5d5e5f6061"
+        "62636465666768696a6b6c6d6e6f707172737475767778797a7b7c7d7e7f8081828384858687"
+        "88898a8b8c8d8e8f909192939495969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacad"
+        "aeafb0b1b2b3b4b5b6b7b8b9babbbcbdbebfc0c1c2c3c4c5c6c7000102030405060708090a0b"
+        "0c0d0e0f101112131415161718191a1b1c1d1e1f202122232425262728292a2b2c2d2e2f3031"
+        "32333435363738393a3b3c3d3e3f404142434445464748494a4b4c4d4e4f5051525354555657"
+        "58595a5b5c5d5e5f606162636465666768696a6b6c6d6e6f707172737475767778797a7b7c7d"
+        "7e7f808182838485868788898a8b8c8d8e8f909192939495969798999a9b9c9d9e9fa0a1a2a3"
+        "a4a5a6a7a8a9aaabacadaeafb0b1b2b3b4b5b6b7b8b9babbbcbdbebfc0c1c2c3c4c5c6c70001"
+        "02030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f2021222324252627"
+        "28292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f404142434445464748494a4b4c4d"
+        "4e4f505152535455565758595a5b5c5d5e5f606162636465666768696a6b6c6d6e6f70717273"
+        "7475767778797a7b7c7d7e7f808182838485868788898a8b8c8d8e8f90919293949596979899"
+        "9a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1b2b3b4b5b6b7b8b9babbbcbdbebf"
+        "c0c1c2c3c4c5c6c7000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d"
+        "1e1f202122232425262728292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f40414243"
+        "4445464748494a4b4c4d4e4f505152535455565758595a5b5c5d5e5f60616263646566676869"
+        "6a6b6c6d6e6f707172737475767778797a7b7c7d7e7f808182838485868788898a8b8c8d8e8f"
+        "909192939495969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1b2b3b4b5"
+        "b6b7b8b9babbbcbdbebfc0c1c2c3c4c5c6c7000102030405060708090a0b0c0d0e0f10111213"
+        "1415161718191a1b1c1d1e1f202122232425262728292a2b2c2d2e2f30313233343536373839"
+        "3a3b3c3d3e3f404142434445464748494a4b4c4d4e4f505152535455565758595a5b5c5d5e5f"
+        "606162636465666768696a6b6c6d6e6f707172737475767778797a7b7c7d7e7f808182838485"
+        "868788898a8b8c8d8e8f909192939495969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaab"
+        "acadaeafb0b1b2b3b4b5b6b7b8b9babbbcbdbebfc0c1c2c3c4c5c6c700000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "0000000000000000000000000000000000000000000000000000000000000000000000000000"
+        "7d79a893fa655808a27ac643cd6c5590b0d4b280fa47256be68b01025ce27e4a",
+    },
+    {
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(144964032628459529),
+        .random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .counter = UINT64_C(7),
+        .sent_ms = UINT64_C(1700000000000),
+        .payload = "676f73736970",
+        .packet = "5047020101ef00680000000000000000da716702651119dc0a0b0c0d0e0f1011020304050607"
+        "08098a368ac8c745d53fcf2aae6e19d50d8100000000000000070000018bcfe5680000000000"
+        "000000001bb4de95841df06dc8a952d1bb228b81081aec7b6efb3234",
+    },
+    {
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .sender_id = UINT64_C(723685415333072913),
+        .random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .counter = UINT64_C(8),
+        .sent_ms = UINT64_C(1700000000000),
+        .payload = "6a6f696e",
+        .pad_to = UINT64_C(600),
+        .packet = "5047020101ef02580000000000000000da716702651119dc0a0b0c0d0e0f1011000000000000"
+        "00008a368ac8c745d53fcf2aae6e19d50d8100000000000000080000018bcfe5680000000000"
+        "0000000059aa41a9035d9cab36ac36770ebefbed1444f87f2e304d2609c303e0fe487785f538"
+        "18f8e0eb26382e610d12beb733daca9fc90c61fae9bf6fac7c375caa652640119aeb486f7743"
+        "86778df6e21491a8fd16e092b2b7bd8a8c840fc15393ed4f47179a10d387487601cf51f8b8d2"
+        "5cc3c86a148dd121a46638c0bb01af1ce1cc6e8dddf6b4ea1611ce9fca769cdc176914e994df"
+        "d28b55e573932170dc5ac2ec8dd78025ea5a4d6b53dc9e723c3f7b15452b608d2bd7754fd853"
+        "6077ab0ff37d6c286bb7468bbfff5d356f73f8359694257447d5019b127ba33fc030649d3f73"
+        "70ec23fa4cf3830f2adffca9c096844909de481c5e74de46637f8396297393b517deec03f8fc"
+        "9e387b39b806d24bb5433a7476edf9a53f3bba3d99d220c8488fa9e257f7947a4c9ad35fbcf4"
+        "42e31d34e68ff4f3eec3df234ad2b32a411cc9044ad35b75ea35ca259d9f8a0a82913e2be7ce"
+        "63ffb025a818c378d63cceb37954b14cc7cd788817a39dee470c47864fe22957ef670dc7c264"
+        "d2b13fc98c3fda27329b326bbedc9b22fb360f6d323b11948db37e001792ff0a42cdd0f7861b"
+        "75b7eae2254a3f808177940eae55ba901e36f091299b08af801b31b4a50a10cca0107832a99e"
+        "3745a5238b1ce8d51f5ba3f66c9da2884d27ccdb76bf2f9a963e6948adc7dac72d0a6513e1a2"
+        "d8ff8d7505f571eca37b34e783a8f9a6fb8e014aa765dd5bdd1b4cc9925c",
+    },
+    {
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(1),
+        .random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .counter = UINT64_C(9),
+        .sent_ms = UINT64_C(1700000000000),
+        .packet = "5047020101ef00620000000000000000da716702651119dc0a0b0c0d0e0f1011000000000000"
+        "00018a368ac8c745d53fcf2aae6e19d50d8100000000000000090000018bcfe5680000000000"
+        "0000000052b6dd61af18b385c11b1ee3277026c16d7e",
+    },
+    {
+        .version = UINT64_C(2),
+        .mode = UINT64_C(1),
+        .label = "vectors",
+        .secrets = "05d43a9d90eb80314fbb0b130e7216232a24b4cae03fb75fcc289c9451d6c863",
+        .sender_id = UINT64_C(723685415333072913),
+        .receiver_id = UINT64_C(1),
+        .random = "8a368ac8c745d53fcf2aae6e19d50d81",
+        .counter = UINT64_C(10),
+        .sent_ms = UINT64_C(1700000000000),
+        .payload = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f202122232425"
+        "262728292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f404142434445464748494a4b"
+        "4c4d4e4f505152535455565758595a5b5c5d5e5f606162636465666768696a6b6c6d6e6f7071"
+        "72737475767778797a7b7c7d7e7f808182838485868788898a8b8c8d8e8f9091929394959697"
+        "98999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1b2b3b4b5b6b7b8b9babbbcbd"
+        "bebfc0c1c2c3c4c5c6c7000102030405060708090a0b0c0d0e0f101112131415161718191a1b"
+        "1c1d1e1f202122232425262728292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f4041"
+        "42434445464748494a4b4c4d4e4f505152535455565758595a5b5c5d5e5f6061626364656667"
+        "68696a6b6c6d6e6f707172737475767778797a7b7c7d7e7f808182838485868788898a8b8c8d"
+        "8e8f909192939495969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1b2b3"
+        "b4b5b6b7b8b9babbbcbdbebfc0c1c2c3c4c5c6c7000102030405060708090a0b0c0d0e0f1011"
+        "12131415161718191a1b1c1d1e1f202122232425262728292a2b2c2d2e2f3031323334353637"
+        "38393a3b3c3d3e3f404142434445464748494a4b4c4d4e4f505152535455565758595a5b5c5d"
+        "5e5f606162636465666768696a6b6c6d6e6f707172737475767778797a7b7c7d7e7f80818283"
+        "8485868788898a8b8c8d8e8f909192939495969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9"
+        "aaabacadaeafb0b1b2b3b4b5b6b7b8b9babbbcbdbebfc0c1c2c3c4c5c6c70001020304050607"
+        "08090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f202122232425262728292a2b2c2d"
+        "2e2f303132333435363738393a3b3c3d3e3f404142434445464748494a4b4c4d4e4f50515253"
+        "5455565758595a5b5c5d5e5f606162636465666768696a6b6c6d6e6f70717273747576777879"
+        "7a7b7c7d7e7f808182838485868788898a8b8c8d8e8f909192939495969798999a9b9c9d9e9f"
+        "a0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1b2b3b4b5b6b7b8b9babbbcbdbebfc0c1c2c3c4c5"
+        "c6c7000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f20212223"
+        "2425262728292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f40414243444546474849"
+        "4a4b4c4d4e4f505152535455565758595a5b5c5d5e5f606162636465666768696a6b6c6d6e6f"
+        "707172737475767778797a7b7c7d7e7f808182838485868788898a8b8c8d8e8f909192939495"
+        "969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1b2b3b4b5b6b7b8b9babb"
+        "bcbdbebfc0c1c2c3c4c5c6c7000102030405060708090a0b0c0d0e0f10111213141516171819"
+        "1a1b1c1d1e1f202122232425262728292a2b2c2d2e2f303132333435363738393a3b3c3d3e3f"
+        "404142434445464748494a4b4c4d4e4f505152535455565758595a5b5c5d5e5f606162636465"
+        "666768696a6b6c6d6e6f707172737475767778797a7b7c7d7e7f808182838485868788898a8b"
+        "8c8d8e8f909192939495969798999a9b9c9d9e9fa0a1a2a3a4a5a6a7a8a9aaabacadaeafb0b1"
+        "b2b3b4b5b6b7b8b9babbbcbdbebfc0c1c2c3c4c5c6c7",
+        .pad_to = UINT64_C(1400),
+        .packet = "5047020101ef05780000000000000000da716702651119dc0a0b0c0d0e0f1011000000000000"
+        "00018a368ac8c745d53fcf2aae6e19d50d81000000000000000a0000018bcfe5680000000000"
+        "000000005af4684e64c77a0f9256a98eccf7735b0011f1128f115151f040790ddee15e785e9a"
+        "0372cd4bb43e76e0ae21ef1a1a5fd84cdb9a3a610f3a54309bb9b383d5138561cc60793922c1"
+        "e576c6fe1d5b0c866fc5701205caf4f1609e2235aee3df6b11d57627f3d7603000bab38b2e07"
+        "aff5bcc8425489f38f36f4c189af9830f9e2657cc1f977a50fe4d9f5159d4306e9cdce75cc9a"
+        "f8efc43eed95196432477388e3dbae24887ddbaa6a25bddd13160b8c4520318c7249b8acf0a2"
+        "6234215dc7b4f823b50a4e5d6bb7a1e423a919e4dcbe6ac3b3f2aa06bf2a05ce3d646d4eefdb"
+        "16c55d429e1270aaa14ab81434f98d9c165c5122c16312d091b3658f7d5f9135cb15841cf8ee"
+        "61d731a82b74335ef6c7d3c36bae74b444c29102aebf41438c404a39bd1b884e5e491414dc1c"
+        "2e7950353edf3fcbe22759bcc08ec84e403e634d19de377abcf9678bc7866d43d69de7d235a0"
+        "0c68539e4d262ae98738d67d653bb6ceaece2d6368bf568beefb42199cdeb7f0e3371eee14b5"
+        "8b0123cbb73cdaba67829fd50b2d911787d8f0bd16fd8b113038e9f2b79ea08bcdd627894ca5"
+        "a3ced1d8a31d138bc2ea9e78051f7f21a48d2d865a5c8306f076acc5bafe6f2318770f161be6"
+        "fa0908a3a8629d28b57d827d585d0a796e45ffbf3bc767ee4f78c54df22d0ddb01365a956f2c"
+        "51dc18aea8e93173f05aa25aba4164948878247bcdc4684a57eed025ee4b8ec8afa9413edb39"
+        "644fe19b63b94568afa50a88ceef23ddd8e38340c1511ae26eb6f42416d9c6aa331a4f682bbf"
+        "ed259ffbbb8e5760a0031cf607d3f60b229a1563d99733890b015718e5881f2de153aafac331"
+        "5f171bf85213771b288d831443d404df18a2c05b09bf0861f4fd462167bbb88327f8e491436d"
+        "99c3d4579769389f0f6e6007f7875ac3c96e5a3a26469abe6c3d7708c5011d4ff8e0367abc87"
+        "50216f397b5bd63bbcfb88cc8d8b16cbc5f101ce950704814cb7021e9236398d2408fee23617"
+        "1603800566384f74ad6c20eff3a49e0edf49ad2db5347295e2299959b8616f4ff12b79716bf5"
+        "85588500b8d5ef88617621da4bd6d397a5b863474fb68e75e7079a298e8299c2a15f89d84fe8"
+        "a5e76255c6ec01aa3aa5cc905f5a5a3f9dc1d1bdafeda755725bc76bac8d7382367fa2c81c35"
+        "413880d5b29a0c1212ac1a75dafce4cd6cfa8c045cfce59c1f4d5d404f2e454128166a87884e"
+        "0797b4a0b38c426e5152c541bd820e335e792c777e7668559fa4f11855c62a21d5eaa2a19980"
+        "9c655b99c863900ea7969d8b13f9570ce2fa3b15a19c6abd948f5f8716c6886f4f1b84c53b4b"
+        "a3855840108d90c023c9a374dddb07eef340cc3846c0c76122d1b52e4cff915feb450738b08e"
+        "f7ce4b8e77ac1778cdc903ff4e758e5c0e4d26527a2da9df3546e7827bbff45cf04d86e1648a"
+        "17ab51ea3f61e54cdd222ab10c533c861394b2f8bbab07559ba0d9e578d73d13c0357c30f8f0"
+        "dff9b475761532120c6fe521cc9cdba0a5c5c5c01e2129db2e9332cac86fc0d57ad9afa5958d"
+        "48cafaf6bfbd1058db6f7188a0357e1c41744d3664cedee7c94b87febb0a4f0b66b1cc726b6b"
+        "7bacc262a6245bcb5b2b31fac40e5e598004cebbd42ab5a1b02e141293d330b7f5d2adac45a5"
+        "7c5ef414a884f48b7ebc5ea968b7dec33a09e5f060f51ec2f7bff9b2cefa692430c78253ba8a"
+        "0fafd0d4b5513b6a27de2fabe794452ba82c0aaec324c4a02e80ced909a0d0710ab375a8a800"
+        "233f7117c434a78780deb443e1c5f5bda44ec2e500500f73b1165fcf2074213cdeed3186b745"
+        "efb95964ce52cc043d679b759d2377434c74c2f3b6fe3201183f3a0020e0a7cf",
     },
 };
 static const struct rest_vector rest_vectors[] = {

@@ -18,7 +18,7 @@
 
 #define ROOMY (64u << 20)
 /* The most memory that a small entry takes, with its share of the tables. */
-#define SMALL_ENTRY_BYTES 256u
+#define SMALL_ENTRY_BYTES 288u
 
 extern const uint8_t shelf_hash_key[16];
 
