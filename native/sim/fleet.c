@@ -7,6 +7,7 @@
 #include "core/base/memory.h"
 #include "core/protocol/frame.h"
 
+#define FIRST_EXTRA_ID 1000000u
 #define RETRANSMIT_MS 15000u    /* a frame that a partition delays for longer is lost */
 
 void *fleet_grow(void *at, size_t count, size_t size)
@@ -90,7 +91,7 @@ void fleet_make_node(struct fleet *f, unsigned i, const struct swim_config *swim
     struct station *at = &f->stations[i];
     struct node_config config = {
         .cache = {
-            .label = span_text("fleet"),
+            .label = span_text(FLEET_LABEL),
             .cache_bytes = 4u << 20,
             .timeout_ms = f->config.timeout_ms,
             .load_timeout_ms = f->config.load_timeout_ms,
@@ -111,6 +112,7 @@ void fleet_make_node(struct fleet *f, unsigned i, const struct swim_config *swim
                            .started_ms = f->now_ms};
     if (node_new(&at->node, &config, f->now_ms) != 0)
         abort();
+    cache_set_tier(node_cache(at->node), f->config.tier, f->now_ms, NULL);
     cache_register(node_cache(at->node), span_text("registered"), false);
 }
 
@@ -129,7 +131,7 @@ void fleet_tell_members(struct fleet *f, unsigned i, struct member_list *list)
 static void set_members(struct fleet *f, unsigned i, uint32_t members, uint32_t joining,
                       bool swapped)
 {
-    struct member_list *v = member_list_new(FLEET_NODES_MAX);
+    struct member_list *v = member_list_new(FLEET_NODES_MAX + f->config.extras);
 
     if (!v)
         abort();
@@ -151,6 +153,13 @@ static void set_members(struct fleet *f, unsigned i, uint32_t members, uint32_t 
                 .draining = f->draining >> j & 1,
             };
         }
+    }
+    for (unsigned j = 0; j < f->config.extras; j++) {
+        struct addr addr = f->stations[0].addr;
+        addr.port = (uint16_t)(addr.port + 1 + j);
+        v->members[v->count++] = (struct listed_member){
+            .speaks_max = FRAME_VERSION, .addr = addr, .node_id = FIRST_EXTRA_ID + j,
+            .hash = cache_member_hash(fleet_cache(f, i), &addr)};
     }
     member_list_finish(v);
     fleet_tell_members(f, i, v);
@@ -187,6 +196,7 @@ struct fleet *fleet_new_empty(const struct fleet_config *config)
     if (!f)
         abort();
     f->config = *config;
+    f->tier = config->tier ? fleet_tier_new() : NULL;
     f->now_ms = 1000000;
     prng_seed(&f->prng, config->seed);
     return f;
@@ -214,6 +224,7 @@ struct fleet *fleet_new(const struct fleet_config *config)
 void fleet_free(struct fleet *f)
 {
     fleet_gossip_free(f);
+    fleet_tier_free(f->tier);
     fleet_retransmit(f);
     while (f->event_count) {
         struct event e = pop(f);
@@ -313,13 +324,12 @@ static bool meets_partition(struct fleet *f, const struct event *e)
     return fleet_is_cut(f, e->kind == EVENT_REPLY ? c->to : c->from, e->node);
 }
 
-/* As TCP does, unless the sender has reset the connection. */
+/* As TCP does. */
 void fleet_retransmit(struct fleet *f)
 {
     for (size_t k = 0; k < f->delayed_count; k++) {
         struct event *e = &f->delayed[k];
-        const struct sim_connection *c = fleet_conn(f, e->conn);
-        if (f->now_ms - e->due_ms > RETRANSMIT_MS || (c->closed && c->changes))
+        if (f->now_ms - e->due_ms > RETRANSMIT_MS)
             drop_frame(&e->frame);
         else
             fleet_post(f, 0, e);
@@ -373,8 +383,11 @@ static void call(struct fleet *f, unsigned i, struct effect *e)
     struct event failed = {.conn = conn, .node = i, .node_id = f->stations[i].node_id};
 
     c->call_id = e->call_id;
-    c->changes = message_is_change(&e->message);
     e->message.request_id = 1;
+    if (f->config.extras && e->node_id >= FIRST_EXTRA_ID) {
+        transmit(f, EVENT_REPLY, conn, e);
+        return;
+    }
     if (fleet_refuses(f, c)) {
         failed.kind = EVENT_CLOSED;
         fleet_post(f, f->config.latency_ms, &failed);
@@ -428,7 +441,8 @@ void fleet_apply(struct fleet *f, unsigned i, struct effects *fx)
         case EFFECT_TIER_DELETE:
         case EFFECT_TIER_COUNTER:
         case EFFECT_TIER_UPDATE:
-            break;          /* these fleets have no second tier */
+            fleet_tier_carry(f, i, e);
+            break;
         }
     }
     while (!list_empty(&done))
@@ -468,33 +482,12 @@ static void reply(struct fleet *f, struct event *e, bool closed, struct effects 
         node_reply(n, c->call_id, m, e->frame.value, f->now_ms, fx);
 }
 
-/* A call's time is over. A node has one connection to another for all its calls. If it gives up a
- * change, it resets the connection, and the calls behind the change fail, too. */
-static void give_up(struct fleet *f, struct event *e, struct effects *fx)
-{
-    struct sim_connection late = *fleet_conn(f, e->conn);
-    size_t count = f->conn_count;
-
-    reply(f, e, true, fx);
-    if (late.closed || !late.changes)
-        return;
-    while (f->calls_ended < count &&
-           (f->conns[f->calls_ended].closed || !f->conns[f->calls_ended].call_id))
-        f->calls_ended++;
-    for (size_t id = f->calls_ended + 1; id <= count; id++) {
-        const struct sim_connection *c = fleet_conn(f, id);
-        struct event behind = {.conn = id};
-        if (c->from_id == late.from_id && c->to_id == late.to_id && c->call_id)
-            reply(f, &behind, true, fx);
-    }
-}
-
 static void deadline(struct fleet *f, struct event *e, struct effects *fx)
 {
     struct caller *a = e->caller;
 
     if (!a) {
-        give_up(f, e, fx);
+        reply(f, e, true, fx);
     } else if (!a->result.done && a->failover.due_ms <= f->now_ms) {
         hang_up(f, a);
         fleet_drive(f, a, failover_expired(&a->failover, f->now_ms), fx);
@@ -562,7 +555,6 @@ static void finish(struct fleet *f, struct event *e, struct effects *fx)
     blob_unref(value);
 }
 
-/* If the sender of a change has given it up, it comes as over a connection that was reset. */
 static void request(struct fleet *f, struct event *e, struct effects *fx)
 {
     struct node *n = f->stations[e->node].node;
@@ -605,6 +597,9 @@ static void happen(struct fleet *f, struct event *e)
         break;
     case EVENT_DEADLINE:
         deadline(f, e, &fx);
+        break;
+    case EVENT_TIER:
+        fleet_tier_answer(f, e, &fx);
         break;
     case EVENT_TAKE:
         take(f, e->node, &fx);

@@ -22,7 +22,9 @@ struct fleet_config {
     uint32_t spread_ms;         /* some ways between nodes take up to this longer */
     uint32_t skew_ms;           /* node i's wall clock is ahead by i times this */
     uint32_t timeout_ms, load_timeout_ms;
-    bool backup;
+    bool backup, tier;
+    unsigned extras;            /* further members, without a node. They answer a request with its
+                                   echo, which is enough for a view to settle */
     uint32_t horizon_ms, broken_rules;      /* as in node_config */
     uint64_t seed;
 };
@@ -71,6 +73,7 @@ void fleet_kill(struct fleet *, unsigned i);            /* its system refuses co
 void fleet_start(struct fleet *, unsigned i);           /* anew, another node id, empty */
 void fleet_silence(struct fleet *, unsigned i, bool);   /* takes and sends nothing (SIGSTOP) */
 void fleet_stick(struct fleet *, unsigned i, bool);     /* its Python starts no loads */
+void fleet_tier_fail(struct fleet *, bool);
 void fleet_fail_loads(struct fleet *, bool);
 /* The loader of `key` asks for `inner` first. With `no_load` it asks without a loader, and goes on
  * without a value. */
@@ -87,21 +90,22 @@ const struct fleet_ask *fleet_ask(struct fleet *, unsigned i, const char *key, u
 /* The caller gives up (as a cancelled task does). */
 void fleet_leave(struct fleet *, const struct fleet_ask *);
 
-enum fleet_verb { FLEET_SET, FLEET_DELETE, FLEET_ADD, FLEET_INCR, FLEET_TOUCH, FLEET_DELETE_CHANNEL,
-                  FLEET_MARK };
+#define FLEET_BATCH_MAX 64u
 
 struct fleet_write {
-    enum fleet_verb verb;
+    enum write_verb verb;
     const char *key;            /* or the channel, or the tag */
     const char *text;           /* the value, */
     int64_t number;             /* or else this one, unless it is 0 */
     int64_t amount;
     uint32_t ttl_ms;
+    bool is_mark;
+    const char *const *more;    /* further keys of a batch, up to a NULL */
 };
 
 struct fleet_change {
     bool done;
-    int said;                   /* enum update_said; of a delete, whether there was a value.
+    int said;                   /* enum write_said; of a delete, whether there was a value.
                                    -1: nobody knows whether it has run */
     int64_t sum;
     unsigned acknowledged, unreached;       /* nodes */

@@ -5,12 +5,15 @@
 #include "core/base/random.h"
 #include "fleet.h"
 
+#define FLEET_LABEL "fleet"
+
 enum event_kind {
     EVENT_REQUEST,      /* a frame reaches the server of a connection */
     EVENT_REPLY,        /* a frame reaches its client */
     EVENT_CLOSED,       /* the client learns that its connection is closed, or was refused */
     EVENT_HUNG_UP,      /* the server learns that its client has ended */
     EVENT_DEADLINE,     /* of a connection's call, or of a caller's question */
+    EVENT_TIER,         /* the second tier answers */
     EVENT_TAKE,         /* Python starts registered loads */
     EVENT_INNER,        /* a loader asks for another key */
     EVENT_FINISH,       /* a loader ends */
@@ -25,13 +28,14 @@ struct sim_connection {
     bool closed;
     bool requested, traced;
     uint64_t call_id;               /* a call of the node `from`, */
-    bool changes;                   /* which is a set or delete */
     struct caller *caller;            /* or a question of its caller */
 };
 
 struct event {
     uint64_t due_ms, order;
-    enum event_kind kind;
+    #define FLEET_LABEL "fleet"
+
+enum event_kind kind;
     unsigned node;
     uint64_t node_id, conn, load_id;
     struct caller *caller;
@@ -90,13 +94,13 @@ struct fleet {
     uint64_t now_ms, order;
     struct station stations[FLEET_NODES_MAX];
     struct fleet_gossip *gossip;    /* NULL: the test sets the member lists */
+    struct fleet_tier *tier;        /* NULL: none */
     struct event *delayed;          /* frames that wait for a partition to heal */
     size_t delayed_count;
     struct event **events;          /* a heap by (due_ms, order) */
     size_t event_count, event_room;
     struct sim_connection *conns;       /* id - 1 */
     size_t conn_count;
-    size_t calls_ended;             /* none of so many first connections has an open call */
     struct caller **callers;
     size_t caller_count;
     struct changer **changers;
@@ -135,6 +139,12 @@ bool fleet_is_cut(const struct fleet *, unsigned from, unsigned to);
 /* Do what is due now. Returns when there is more. */
 uint64_t fleet_gossip_tick(struct fleet *);
 void fleet_gossip_free(struct fleet *);
+
+/* fleet_tier.c */
+struct fleet_tier *fleet_tier_new(void);
+void fleet_tier_free(struct fleet_tier *);
+void fleet_tier_carry(struct fleet *, unsigned i, const struct effect *);
+void fleet_tier_answer(struct fleet *, const struct event *, struct effects *);
 
 /* fleet_trace.c */
 void fleet_trace_event(struct fleet *, const struct event *);

@@ -5,12 +5,6 @@
 
 #define PACKED_INT 4u           /* the Python package's tag; a zigzag varint follows */
 
-static const enum write_verb verbs[] = {
-    [FLEET_SET] = WRITE_SET, [FLEET_DELETE] = WRITE_DELETE, [FLEET_ADD] = WRITE_ADD,
-    [FLEET_INCR] = WRITE_INCR, [FLEET_TOUCH] = WRITE_TOUCH,
-    [FLEET_DELETE_CHANNEL] = WRITE_DELETE_CHANNEL, [FLEET_MARK] = WRITE_DELETE_CHANNEL,
-};
-
 static struct blob *pack_number(int64_t number)
 {
     uint8_t bytes[11] = {PACKED_INT};
@@ -33,50 +27,42 @@ int64_t fleet_number(struct span value)
     return (int64_t)(zigzag / 2);
 }
 
-static struct message name_of(const struct fleet_write *w)
+static struct write_item item_of(struct fleet *f, const struct fleet_write *w, const char *key)
 {
-    struct message name = {.key = span_text(w->key)};
-
-    if (w->verb == FLEET_MARK)
-        name.channel = MARKS_CHANNEL;
-    else if (strchr(w->key, '/'))
-        name.channel = fleet_channel(w->key);
-    return name;
-}
-
-static struct loaded item_of(struct fleet *f, const struct fleet_write *w)
-{
-    struct loaded item = {.key = span_text(w->key), .ttl_ms = w->ttl_ms,
-                          .tags = fleet_tags(f, w->key)};
+    struct loaded value = {.ttl_ms = w->ttl_ms, .tags = fleet_tags(f, key)};
 
     if (w->text) {
-        item.blob = blob_copy(span_text(w->text));
+        value.blob = blob_copy(span_text(w->text));
     } else if (w->number) {
-        item.blob = pack_number(w->number);
-        item.value_type = VALUE_PLAIN;
+        value.blob = pack_number(w->number);
+        value.value_type = VALUE_PLAIN;
     }
-    return item;
+    return (struct write_item){span_text(key), w->is_mark ? MARKS_CHANNEL : fleet_channel(key), value};
 }
 
 const struct fleet_change *fleet_write(struct fleet *f, unsigned i, const struct fleet_write *w)
 {
     struct changer *c = calloc(1, sizeof *c);
-    struct message name = name_of(w);
-    struct loaded item = item_of(f, w);
+    struct write_item items[FLEET_BATCH_MAX];
+    struct write write = {w->verb, w->amount, items, 1};
     struct effects fx;
 
     if (!c)
         abort();
     f->changers = fleet_grow(f->changers, f->changer_count, sizeof(struct changer *));
     f->changers[f->changer_count++] = c;
-    c->updates = w->verb >= FLEET_ADD && w->verb <= FLEET_TOUCH;
+    c->updates = verb_is_atomic(w->verb);
+    items[0] = item_of(f, w, w->key);
+    for (const char *const *key = w->more; key && *key; key++) {
+        assert(write.count < FLEET_BATCH_MAX);
+        items[write.count++] = item_of(f, w, *key);
+    }
     effects_init(&fx);
-    struct write_item one = {name.key, name.channel, item};
-    struct write write = {verbs[w->verb], w->amount, &one, 1};
     replication_write(node_replication(fleet_node(f, i)), &write, &c->waiter, f->now_ms, &fx);
     fleet_apply(f, i, &fx);
     effects_deinit(&fx);
-    blob_unref(item.blob);
+    for (unsigned k = 0; k < write.count; k++)
+        blob_unref(items[k].value.blob);
     return &c->result;
 }
 
@@ -91,37 +77,38 @@ void fleet_written(struct fleet *f, struct waiter *w)
     report_decode(blob_span(w->answer.blob), &report);
     c->result.said = c->updates ? report.said : report.sum > 0;
     c->result.sum = c->updates ? report.sum : 0;
-    for (unsigned k = 0; k < report.count; k++)
-        ++*(report.nodes[k].confirmed ? &c->result.acknowledged : &c->result.unreached);
+    for (unsigned k = 0; k < report.count; k++) {
+        bool is_node = !addr_is_zero(&report.nodes[k].addr);
+        c->result.acknowledged += is_node && report.nodes[k].confirmed;
+        c->result.unreached += is_node && !report.nodes[k].confirmed;
+    }
     report_deinit(&report);
 }
 
 const struct fleet_change *fleet_set(struct fleet *f, unsigned i, const char *key,
                                      const char *value, uint32_t ttl_ms)
 {
-    return fleet_write(f, i, &(struct fleet_write){FLEET_SET, key, value, .ttl_ms = ttl_ms});
+    return fleet_write(f, i, &(struct fleet_write){WRITE_SET, key, value, .ttl_ms = ttl_ms});
 }
 
 const struct fleet_change *fleet_delete(struct fleet *f, unsigned i, const char *key)
 {
-    return fleet_write(f, i, &(struct fleet_write){FLEET_DELETE, .key = key});
+    return fleet_write(f, i, &(struct fleet_write){WRITE_DELETE, .key = key});
 }
 
 const struct fleet_change *fleet_delete_channel(struct fleet *f, unsigned i, const char *channel)
 {
-    return fleet_write(f, i, &(struct fleet_write){FLEET_DELETE_CHANNEL, .key = channel});
+    return fleet_write(f, i, &(struct fleet_write){WRITE_DELETE_CHANNEL, .key = channel});
 }
 
 const struct fleet_change *fleet_mark(struct fleet *f, unsigned i, const char *tag)
 {
-    return fleet_write(f, i, &(struct fleet_write){FLEET_MARK, .key = tag});
+    return fleet_write(f, i, &(struct fleet_write){WRITE_DELETE_CHANNEL, tag, .is_mark = true});
 }
 
 const struct fleet_change *fleet_update(struct fleet *f, unsigned i, const char *key,
                                         enum write_verb verb, int64_t amount, int64_t first,
                                         uint32_t ttl_ms)
 {
-    enum fleet_verb same = (enum fleet_verb)(verb - WRITE_ADD + FLEET_ADD);
-
-    return fleet_write(f, i, &(struct fleet_write){same, key, NULL, first, amount, ttl_ms});
+    return fleet_write(f, i, &(struct fleet_write){verb, key, NULL, first, amount, .ttl_ms = ttl_ms});
 }

@@ -40,7 +40,7 @@ struct fault_period {
 
 enum op_verb {
     OP_GET, OP_LOAD, OP_SET, OP_DELETE, OP_ADD, OP_INCR, OP_TOUCH,
-    OP_MARK,            /* a clear or a tag invalidation that concerns the key */
+    OP_MARK,            /* a clear, a tag invalidation or a batch of deletes that concerns the key */
     OP_AGREED,          /* no call: all nodes read this value, so it must stay */
     OP_FORFEIT,         /* no call: no promise covers the value that the key had then */
     OP_VERBS

@@ -101,6 +101,7 @@ static void check_cost(struct write_run *r)
     enum op_verb verb = (enum op_verb)(OP_SET + run_below(r, OP_TOUCH - OP_SET + 1));
     unsigned node = run_pick(r, fleet_running(r->fleet));
 
+    r->busy_keys = 0;
     for (unsigned k = 0; k < 3; k++) {
         size_t before = fleet_requests(r->fleet);
         clients_call(r, node, key, verb);
@@ -125,6 +126,7 @@ static void choose_fleet(struct write_run *r, uint64_t seed, const struct write_
     c->spread_ms = run_below(r, 6);
     c->load_ms = 1 + run_below(r, 200);
     c->backup = run_below(r, 4);
+    c->tier = run_below(r, 4) == 0;
     c->skew_ms = r->timeline.skew_ms = skews_ms[run_below(r, ARRAY_COUNT(skews_ms))];
     r->host_count = 1 + run_below(r, 4);
     for (unsigned host = 0; host < r->host_count; host++) {
@@ -159,7 +161,14 @@ static void suffer(struct write_run *r, const struct fault_kind *kind)
     p->begin_ms = fleet_now_ms(r->fleet);
     r->busy_keys = run_below(r, ALL_KEYS);
     r->busy_keys |= run_below(r, ALL_KEYS);
+    bool outage = r->config.tier && run_below(r, 2);
+    if (outage) {
+        snprintf(p->name, sizeof p->name, "%s+outage", kind->name);
+        fleet_tier_fail(r->fleet, true);
+    }
     kind->inject(r, p);
+    if (outage)
+        fleet_tier_fail(r->fleet, false);
     fleet_heal(r->fleet);
     p->healed_ms = fleet_now_ms(r->fleet);
     r->busy_keys &= run_below(r, ALL_KEYS);
@@ -187,7 +196,8 @@ static void report(struct write_run *r, const struct write_options *options)
             op && op->end_ms < p->begin_ms ? "before" : when, p->name, h->key);
     if (!options->explains)
         return;
-    fprintf(options->out, "   skew up to %u ms, PEER_BACKUP=%d, hosts:", c->skew_ms, c->backup);
+    fprintf(options->out, "   skew up to %u ms, PEER_BACKUP=%d, %s Redis, hosts:", c->skew_ms,
+            c->backup, c->tier ? "with" : "no");
     for (unsigned i = 0; i < c->nodes; i++)
         fprintf(options->out, "%s n%u", i && r->hosts[i] != r->hosts[i - 1] ? " |" : "", i);
     fputc('\n', options->out);
@@ -252,7 +262,7 @@ bool write_chaos(uint64_t first_seed, uint64_t seeds, const struct write_options
             " calls\n", failed, seeds, first_seed, tally.calls);
     for (unsigned kind = 0; kind < fault_kind_count && seeds > 1; kind++) {
         if (tally.injected[kind])
-            fprintf(options->out, "  %-14s %" PRIu64 " of %" PRIu64 " failed\n",
+            fprintf(options->out, "  %-16s %" PRIu64 " of %" PRIu64 " failed\n",
                     fault_kinds[kind].name, tally.failed[kind], tally.injected[kind]);
     }
     return failed == 0;

@@ -7,6 +7,7 @@
 #define PAUSE_MS_MIN 60u
 
 static const char *const caches[] = {"pages", "(sessions"};    /* with copies, and without */
+static const char *const tags[] = {"+pages:t", "+(sessions:t"};
 
 static unsigned cache_of(unsigned key) { return key / KEY_USES % 2; }
 static bool is_tagged(unsigned key) { return key < 2 * KEY_USES; }
@@ -18,7 +19,7 @@ void clients_init(struct write_run *r)
     for (unsigned key = 0; key < RUN_KEYS; key++) {
         struct history *h = &r->keys[key];
         snprintf(h->key, sizeof h->key, "%s=%s%u.%u%s", caches[cache_of(key)], uses[key_use(key)],
-                 key, run_below(r, 1000), is_tagged(key) ? "+tag" : "");
+                 key, run_below(r, 1000), is_tagged(key) ? tags[cache_of(key)] : "");
         history_add(h, &(struct op){.verb = OP_AGREED, .confirmed = true});
     }
 }
@@ -27,17 +28,31 @@ void clients_init(struct write_run *r)
 static void mark(struct write_run *r, struct client_call *call, unsigned key)
 {
     for (unsigned other = 0; other < RUN_KEYS; other++) {
-        if (is_tagged(key) ? is_tagged(other) : cache_of(other) == cache_of(key))
+        if (cache_of(other) == cache_of(key) && (is_tagged(other) || !is_tagged(key)))
             call->keys |= 1u << other;
     }
-    call->write = fleet_mark(r->fleet, call->op.node, is_tagged(key) ? "tag" : caches[cache_of(key)]);
+    call->write = fleet_mark(r->fleet, call->op.node,
+                             is_tagged(key) ? tags[cache_of(key)] + 1 : caches[cache_of(key)]);
+}
+
+/* Make it a batch. Like a mark, that of deletes does not tell whether a key had a value. */
+static const char **widen(struct write_run *r, struct client_call *call, const char **names)
+{
+    for (unsigned k = 0; k < 3 && r->busy_keys & ~call->keys; k++) {
+        unsigned key = run_pick(r, r->busy_keys & ~call->keys);
+        call->keys |= 1u << key;
+        names[k] = r->keys[key].key;
+    }
+    if (call->op.verb == OP_DELETE)
+        call->op.verb = OP_MARK;
+    return names;
 }
 
 static void write_key(struct write_run *r, struct client_call *call, unsigned key)
 {
-    static const enum fleet_verb verbs[] = {
-        [OP_SET] = FLEET_SET, [OP_DELETE] = FLEET_DELETE, [OP_ADD] = FLEET_ADD,
-        [OP_INCR] = FLEET_INCR, [OP_TOUCH] = FLEET_TOUCH,
+    static const enum write_verb verbs[] = {
+        [OP_SET] = WRITE_SET, [OP_DELETE] = WRITE_DELETE, [OP_ADD] = WRITE_ADD,
+        [OP_INCR] = WRITE_INCR, [OP_TOUCH] = WRITE_TOUCH,
     };
     struct op *op = &call->op;
 
@@ -47,6 +62,9 @@ static void write_key(struct write_run *r, struct client_call *call, unsigned ke
         op->ttl_ms = 1000 + run_below(r, 4000);
     struct fleet_write w = {.verb = verbs[op->verb], .key = r->keys[key].key, .number = op->value,
                             .amount = 1, .ttl_ms = op->ttl_ms ? op->ttl_ms : RUN_LONG_TTL_MS};
+    const char *more[RUN_KEYS] = {NULL};
+    if (op->verb <= OP_DELETE && !op->ttl_ms && run_below(r, 12) == 0)
+        w.more = widen(r, call, more);
     call->write = fleet_write(r->fleet, op->node, &w);
 }
 
@@ -168,6 +186,13 @@ static enum op_verb choose_verb(struct write_run *r, unsigned key)
     if (!(r->busy_keys >> key & 1))
         return OP_GET;
     return run_below(r, 150) ? mixes[key_use(key)][run_below(r, 10)] : OP_MARK;
+}
+
+void clients_rush(struct write_run *r, uint32_t nodes)
+{
+    nodes &= fleet_serving(r->fleet);
+    for (unsigned key = USE_COUNT; nodes && key < RUN_KEYS && r->call_count < RUN_CALLS_MAX; key += KEY_USES)
+        clients_call(r, run_pick(r, nodes), key, OP_INCR);
 }
 
 void clients_work(struct write_run *r, uint32_t ms)

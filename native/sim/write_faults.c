@@ -7,6 +7,8 @@
 
 #define AGREE_MS_MAX 120000u
 #define POLL_MS 500u
+#define FEW_TAGS 4u
+#define FEW_TOMBSTONE_BYTES 8000u
 /* Nodes notice the start and the end of an absence late, so around the horizon both results count. */
 #define SHORT_MS_MAX (RUN_HORIZON_MS - 25000u)
 #define LONG_MS_MIN (RUN_HORIZON_MS + 45000u)
@@ -57,6 +59,7 @@ static void shut_down(struct write_run *r, uint32_t nodes)
 {
     clients_orphan(r, nodes);
     fleet_shut_down(r->fleet, nodes);
+    clients_rush(r, everybody(r));
     while (running(r) & nodes)
         clients_work(r, 50);
 }
@@ -97,6 +100,7 @@ static void lose(struct write_run *r, struct fault_period *p, uint32_t nodes, bo
     p->loss_ms = now_ms(r);
     clients_orphan(r, nodes);
     (with_host ? fleet_vanish : fleet_crash)(r->fleet, nodes);
+    clients_rush(r, everybody(r));
 }
 
 static void crash(struct write_run *r, struct fault_period *p)
@@ -138,7 +142,7 @@ static void pass_horizon(struct write_run *r, struct fault_period *p, uint32_t m
     clients_finish(r);
     p->begin_ms = now_ms(r);
     p->may_empty = everybody(r) & ~stays;
-    p->must_empty = ms >= LONG_MS_MIN;
+    p->must_empty = ms >= LONG_MS_MIN && !r->config.tier;       /* Redis keeps their writes */
     for (unsigned key = 0; key < RUN_KEYS; key++) {
         if (!(run_replicas(r, key, 0) & stays))
             history_add(&r->keys[key], &(struct op){.verb = OP_FORFEIT, .begin_ms = p->begin_ms,
@@ -148,8 +152,11 @@ static void pass_horizon(struct write_run *r, struct fault_period *p, uint32_t m
 
 static void stall_for(struct write_run *r, struct fault_period *p, uint32_t ms)
 {
+    clients_rush(r, everybody(r));
+    fleet_run(r->fleet, run_below(r, 8));
     fleet_stall(r->fleet, p->sides[0], ms);
     clients_work(r, ms);
+    clients_rush(r, everybody(r));
 }
 
 static void stall(struct write_run *r, struct fault_period *p)
@@ -289,6 +296,41 @@ static void split_crash(struct write_run *r, struct fault_period *p)
     clients_work(r, short_ms(r) / 2);
 }
 
+/* Full tables: during a partition, they overflow with the keys or tags of another cache. */
+
+static void overflow(struct write_run *r, struct fault_period *p, bool marks)
+{
+    char name[32];
+
+    cut_sides(r, p);
+    clients_work(r, short_ms(r) / 2);
+    FLEET_EACH(i, everybody(r)) {
+        struct store *store = cache_store(node_cache(fleet_node(r->fleet, i)));
+        store_marks(store)->tags_max = FEW_TAGS;
+        store_tombstones(store, true)->bytes_max = marks ? UINT64_MAX : FEW_TOMBSTONE_BYTES;
+        for (unsigned k = 0; k < (marks ? FEW_TAGS : FEW_TOMBSTONE_BYTES / 200); k++) {
+            snprintf(name, sizeof name, "(other=%u", run_below(r, UINT32_MAX));
+            (marks ? fleet_mark : fleet_delete)(r->fleet, i, name);
+        }
+    }
+    clients_work(r, short_ms(r) / 2);
+    FLEET_EACH(i, everybody(r))
+        store_tombstones(cache_store(node_cache(fleet_node(r->fleet, i))), true)->bytes_max = UINT64_MAX;
+}
+
+static void full_marks(struct write_run *r, struct fault_period *p)
+{
+    choose_sides(r, p, false);
+    overflow(r, p, true);
+}
+
+static void full_tombstones(struct write_run *r, struct fault_period *p)
+{
+    choose_sides(r, p, false);
+    pass_horizon(r, p, 0);
+    overflow(r, p, false);
+}
+
 const struct fault_kind fault_kinds[] = {
     {"none", LEVEL_CALM, nothing},
     {"recycle", LEVEL_CALM, recycle},
@@ -307,5 +349,7 @@ const struct fault_kind fault_kinds[] = {
     {"split-recycle", LEVEL_SPLIT, split_recycle},
     {"long-split", LEVEL_SPLIT, long_split},
     {"long-recycle", LEVEL_SPLIT, long_recycle},
+    {"full-marks", LEVEL_SPLIT, full_marks},
+    {"full-tombstones", LEVEL_SPLIT, full_tombstones},
 };
 const unsigned fault_kind_count = ARRAY_COUNT(fault_kinds);

@@ -58,6 +58,8 @@ void clients_init(struct write_run *);
 const struct client_call *clients_call(struct write_run *, unsigned node, unsigned key, enum op_verb);
 /* Let time pass, with calls at random: most of them near its start and its end. */
 void clients_work(struct write_run *, uint32_t ms);
+/* These nodes increment all counts at this moment. */
+void clients_rush(struct write_run *, uint32_t nodes);
 void clients_orphan(struct write_run *, uint32_t nodes);
 /* Wait for the calls under way, and put all into the histories. */
 void clients_finish(struct write_run *);

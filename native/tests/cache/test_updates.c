@@ -65,7 +65,7 @@ static void test_only_owner_and_backup_keep_what_is_updated(void **state)
     (void)state;
     struct fleet *f = fleet_new(&usual);
 
-    fleet_write(f, 0, &(struct fleet_write){FLEET_SET, "k", .number = 1, .ttl_ms = TTL});
+    fleet_write(f, 0, &(struct fleet_write){WRITE_SET, "k", .number = 1, .ttl_ms = TTL});
     fleet_run(f, 50);
     for (unsigned i = 0; i < 4; i++)
         fleet_ask(f, i, "k", 0, TTL, 0);
