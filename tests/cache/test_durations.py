@@ -1,8 +1,11 @@
 """A duration is a number of seconds, a timedelta or a text, wherever one is taken."""
 
+import contextlib
 import datetime
 
 import pytest
+from redis_server import RedisServer
+from workers import until
 
 import peerage
 from peerage import checks
@@ -53,3 +56,10 @@ def test_a_long_ttl_is_kept(peers, days):
 def test_another_time_is_not_shortened_silently(peers, caplog):
     peers.cache("c", negative_ttl="60d")
     assert "negative_ttl is shortened to 49 days" in caplog.text
+
+
+def test_the_limit_of_redis_is_logged_if_no_fleet_keeps_the_value(base_port, secret, tmp_path, caplog):
+    with contextlib.closing(RedisServer(base_port, tmp_path)) as redis:
+        with peerage.Peers(redis_url=redis.url, secret=secret, timeout=10) as peers:
+            assert peers.cache().incr("k", initial=0, ttl="1 week") == 1
+            until(lambda: "Redis keeps a value for a day" in caplog.text)

@@ -81,6 +81,7 @@ struct redis {
     struct map asks;                /* struct ask by its load id */
     char key_script_sha[41];        /* empty: this connection has not sent that script yet */
     size_t put_bytes;               /* on their way */
+    bool warned_of_ttl;
     uint64_t marks_id;              /* the last mark that was read from Redis */
     uint64_t marks_ms;              /* no earlier are they read again */
     uint64_t values_ms;             /* when redis_values_tick is due */

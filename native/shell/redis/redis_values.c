@@ -303,6 +303,17 @@ static void remember_key_script(struct redis *r)
         sodium_bin2hex(r->key_script_sha, sizeof r->key_script_sha, sha, sizeof sha);
 }
 
+/* In a fleet, the workers keep such a value for its whole ttl. */
+static void warn_of_ttl(struct redis *r, const struct redis_write *c)
+{
+    if (r->warned_of_ttl || r->settings->enabled || c->script == SCRIPT_PUT || !c->item ||
+        c->item->ttl_ms <= TIER_EVER_MS || (c->item->ttl_ms == UINT32_MAX && c->script != SCRIPT_SWAP))
+        return;
+    r->warned_of_ttl = true;
+    notice_log(&r->peerage->notices, LOG_WARNING, "Redis keeps a value for a day after its last write: "
+               "longer ttls and rate limits need ENABLE_PEERS");
+}
+
 bool redis_send_write(struct redis *r, const struct redis_write *c, redis_done *done, uint64_t token)
 {
     static const char *const scripts[] = {
@@ -315,6 +326,7 @@ bool redis_send_write(struct redis *r, const struct redis_write *c, redis_done *
     struct blob *sealed = NULL;
     bool indexed = !span_equal(c->channel, c->key);
 
+    warn_of_ttl(r, c);
     if (c->item && !(sealed = seal_value(r, c->key, c->item)))
         return false;
     if (c->script == SCRIPT_MARK) {
