@@ -1,15 +1,7 @@
 /* See listing.h. */
 #include "core/node/listing.h"
 
-#include "core/store/scan.h"
-
-enum { OWNED_ONLY = 1, ANY_CHANNEL = 2 };
-
-struct listing_walk {
-    struct cache *cache;
-    const struct listing *listing;
-    struct writer *page;
-};
+enum { OWNED_ONLY = 1, ANY_CHANNEL = 2, WHEN_SETTLED = 4 };
 
 bool listing_read(struct listing *out, struct span request)
 {
@@ -19,6 +11,7 @@ bool listing_read(struct listing *out, struct span request)
     uint8_t flags = take_u8(&r);
     out->owned_only = flags & OWNED_ONLY;
     out->any_channel = flags & ANY_CHANNEL;
+    out->when_settled = flags & WHEN_SETTLED;
     out->channel = take_span(&r, take_u8(&r));
     out->prefix = take_span(&r, reader_left(&r));
     return !r.failed;
@@ -30,30 +23,33 @@ void listing_put_key(struct writer *page, struct span key)
     put_span(page, key);
 }
 
-static bool is_owned_value(struct cache *cache, const struct scanned_entry *e)
+bool listing_must_wait(struct node *n, const struct listing *l)
 {
-    const struct listed_member *owner = member_list_owner(cache_members(cache), e->channel_hash);
+    const struct view *view = cache_view(node_cache(n));
 
-    return (!owner || owner->self) && !e->stale && e->value_type != VALUE_ERROR &&
-           e->value_type != VALUE_PASS;
+    return l->when_settled && view->list && !view->settled;
 }
 
-static void list_entry(void *context, const struct scanned_entry *e)
+static bool is_listed(struct cache *cache, const struct listing *l, struct span key,
+                      const struct store_hit *hit)
 {
-    const struct listing_walk *walk = context;
-    const struct listing *l = walk->listing;
-    struct span channel = l->channel.bytes ? l->channel : e->key;
+    struct span channel = l->channel.bytes ? l->channel : key;
+    bool is_value = !hit->stale && hit->value_type != VALUE_ERROR && hit->value_type != VALUE_PASS;
 
-    if (span_equal(l->prefix, span_of(e->key.at, min_size(e->key.bytes, l->prefix.bytes))) &&
-        (l->any_channel || e->channel_hash == cache_channel_hash(walk->cache, channel)) &&
-        (!l->owned_only || is_owned_value(walk->cache, e)))
-        listing_put_key(walk->page, e->key);
+    return span_equal(l->prefix, span_of(key.at, min_size(key.bytes, l->prefix.bytes))) &&
+           (l->any_channel || hit->channel_hash == cache_channel_hash(cache, channel)) &&
+           (!l->owned_only || (is_value && view_keeps(cache_view(cache), hit->channel_hash, false)));
 }
 
 bool listing_step(struct node *n, struct listing *l, uint64_t now_ms, struct writer *page)
 {
-    struct listing_walk walk = {node_cache(n), l, page};
+    struct cache *cache = node_cache(n);
+    struct store_hit hit;
+    struct span key;
+    uint64_t channel_hash = 0;
 
-    l->cursor = store_scan(cache_store(walk.cache), (uint32_t)l->cursor, now_ms, list_entry, &walk);
+    l->cursor = store_walk(cache_store(cache), l->cursor, now_ms, &key, &channel_hash, &hit);
+    if (l->cursor && !hit.gone && is_listed(cache, l, key, &hit))
+        listing_put_key(page, key);
     return l->cursor != 0;
 }

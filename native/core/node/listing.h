@@ -14,6 +14,7 @@ struct listing {
     bool owned_only;            /* false: also backups, copies, stale values and cached errors */
     struct span channel;        /* empty: keys that are their own channel */
     bool any_channel;
+    bool when_settled;          /* no page while keys are still on their way to this node */
     struct span prefix;
 };
 
@@ -21,7 +22,9 @@ struct listing {
 bool listing_read(struct listing *, struct span request);
 void listing_put_key(struct writer *page, struct span key);
 
-/* Under the node's lock: append the keys of one bucket, and move the cursor. False: the end. */
+/* Call these two under the node's lock. */
+bool listing_must_wait(struct node *, const struct listing *);
+/* Append the next entry's key if it is listed, and move the cursor. False: the end. */
 bool listing_step(struct node *, struct listing *, uint64_t now_ms, struct writer *page);
 
 #endif

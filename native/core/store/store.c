@@ -578,8 +578,3 @@ void store_stats(const struct store *s, struct store_stats *out)
                                 s->evicted_copies, s->expired, s->queues[SETS].count,
                                 s->evicted_sets};
 }
-
-bool store_is_live(const struct store *s, struct entry *e, uint64_t now_ms)
-{
-    return !is_gone(e, now_ms) && !is_marked(s, e);
-}

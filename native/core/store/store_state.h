@@ -178,7 +178,6 @@ void store_fit_sketch(struct store *);
 void store_settle(struct store *);
 
 /* store.c */
-bool store_is_live(const struct store *, struct entry *, uint64_t now_ms);  /* stale ones are */
 struct entry *store_find(const struct store *, struct span key, uint32_t hash);
 void store_remove(struct store *, struct entry *);
 

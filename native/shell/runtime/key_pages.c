@@ -2,24 +2,25 @@
 #include "shell/runtime/key_pages.h"
 
 #include "core/base/memory.h"
-#include "shell/system/clock.h"
+#include "shell/runtime/locked.h"
 
 /* The loop thread serves no peer during a page, and no thread reads during a turn. */
-#define BUCKETS_PER_TURN 32U
+#define ENTRIES_PER_TURN 32U
 #define TURNS_PER_PAGE 32U
 #define PAGE_FULL_BYTES 32768U
-#define PAGE_ROOM_BYTES 98304U  /* a bucket is never cut, and may have several long keys */
+#define PAGE_ROOM_BYTES (PAGE_FULL_BYTES + 2 + KEY_BYTES_MAX + 8)
 
 /* False: the page is complete. */
 static bool take_turn(struct peerage *p, struct listing *listing, struct writer *page)
 {
-    uint64_t now_ms = clock_now_ms();
-    bool more = true;
+    struct locked t;
 
-    pthread_mutex_lock(&p->lock);
-    for (unsigned i = 0; more && i < BUCKETS_PER_TURN; i++)
-        more = listing_step(p->node, listing, now_ms, page) && writer_bytes(page) < PAGE_FULL_BYTES;
-    pthread_mutex_unlock(&p->lock);
+    locked_begin(p, &t);
+    page->failed |= listing_must_wait(p->node, listing);
+    bool more = !page->failed;
+    for (unsigned i = 0; more && i < ENTRIES_PER_TURN; i++)
+        more = listing_step(p->node, listing, t.now_ms, page) && writer_bytes(page) < PAGE_FULL_BYTES;
+    locked_end(p, &t);
     return more;
 }
 

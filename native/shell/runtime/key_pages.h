@@ -5,7 +5,7 @@
 #include "core/node/listing.h"
 #include "shell/runtime/runtime.h"
 
-/* A new reference. NULL: a malformed request, or out of memory. Any thread, without the lock. */
+/* A new reference. NULL: not yet, a malformed request, or out of memory. It takes the lock. */
 struct blob *key_pages_reply(struct peerage *, struct span request);
 
 #endif

@@ -28,10 +28,12 @@ class Request(NamedTuple):
     prefix: bytes
     channel: bytes | None       # None: any; empty: keys that are their own channel
     owned_only: bool
+    settle_until: float = 0.0   # until this monotonic time, wait for keys that are on their way to the source
 
     def encode(self, cursor: bytes) -> bytes:
         channel = self.channel or b""
-        return cursor + bytes([self.owned_only | (self.channel is None) << 1, len(channel)]) + channel + self.prefix
+        flags = self.owned_only | (self.channel is None) << 1 | (time.monotonic() < self.settle_until) << 2
+        return cursor + bytes([flags, len(channel)]) + channel + self.prefix
 
 
 def members(node: Node) -> dict[Source, bool]:
@@ -49,7 +51,7 @@ def uses_redis(node: Node) -> bool:
 def read(node: Node, source: Source, request: Request) -> Iterator[list[bytes]]:
     """Full keys, page by page. It ends early if the source leaves the fleet."""
     cursor = bytes(CURSOR_BYTES)
-    while page := _fetch(node, source, request.encode(cursor)):
+    while page := _fetch(node, source, request, cursor):
         keys, at, end = [], 0, len(page) - CURSOR_BYTES
         while at < end:
             start = at + 2
@@ -61,9 +63,9 @@ def read(node: Node, source: Source, request: Request) -> Iterator[list[bytes]]:
             return
 
 
-def _fetch(node: Node, source: Source, request: bytes) -> bytes | None:
+def _fetch(node: Node, source: Source, request: Request, cursor: bytes) -> bytes | None:
     deadline = time.monotonic() + PATIENCE_S
-    while not (page := greenlets.run_blocking(node.native.list_keys, source.address, request)):
+    while not (page := greenlets.run_blocking(node.native.list_keys, source.address, request.encode(cursor))):
         node.check_open()
         if not (uses_redis(node) if source == REDIS else source in members(node)):
             return None

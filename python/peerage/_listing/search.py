@@ -10,11 +10,13 @@ import asyncio
 import contextlib
 import logging
 import re
+import time
 from collections.abc import AsyncIterator, Iterator
 from typing import TYPE_CHECKING, TypeVar
 
 from .. import checks
 from .._native import UnreachableError
+from ..asking import change_many
 from ..keys import KEY_BYTES_MAX, READABLE_BYTES, Key, channel_name
 from . import pages
 from .glob import Glob
@@ -25,6 +27,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("peerage")
 
 PASSES_MAX = 3      # in a fleet that keeps recycling workers, a long search would otherwise never end
+SETTLE_S = 5.0      # the longest wait for handoffs in one pass
 _HASHED = re.compile(rb".{%d}/=[0-9a-f]{64}" % READABLE_BYTES, re.DOTALL)
 T = TypeVar("T")
 
@@ -35,7 +38,7 @@ class Search:
         self._glob, self._as_text = Glob(checks.encoded("a pattern", pattern)), isinstance(pattern, str)
         self._channel = channel_name(channel) if channel else b""
         self._variant = self._names.vary() if self._names.vary else b""
-        self._has_warned = False
+        self._has_warned, self._settle_until = False, 0.0
 
     def find(self) -> Iterator[list[str | bytes]]:
         """The keys, page by page."""
@@ -61,14 +64,18 @@ class Search:
             yield from map(self._delete, self._pages(pages.REDIS, is_listing=False))
 
     def _delete(self, keys: list[str | bytes]) -> int:
-        self._cache.delete_many(keys, channel=self._channel)
+        if not self._variant:
+            return change_many(self._node, self._names.places(keys, self._channel), [])[1]
+        self._cache.delete_many(keys, channel=self._channel)        # nobody counts variants
         return len(keys)
 
     def _members(self) -> Iterator[pages.Source]:
         """Each member, and each again if owners have changed meanwhile: keys may have moved behind the cursor."""
         for _ in range(PASSES_MAX):
-            before = pages.members(self._node)
-            yield from before
+            before, deadline = pages.members(self._node), time.monotonic() + SETTLE_S
+            for source, owns in before.items():
+                self._settle_until = deadline if owns else 0.0
+                yield source
             if _owners(before) == _owners(pages.members(self._node)):
                 return
 
@@ -79,7 +86,7 @@ class Search:
         if not self._variant:
             prefixes.append((self._names.prefix + b"=" + self._glob.prefix)[:KEY_BYTES_MAX])
         for prefix in prefixes:
-            for page in pages.read(self._node, source, pages.Request(prefix, channel, is_listing)):
+            for page in pages.read(self._node, source, pages.Request(prefix, channel, is_listing, self._settle_until)):
                 yield list({key: None for full in page if (key := self._match(full, is_listing))})
 
     def _match(self, full: bytes, is_listing: bool) -> str | bytes | None:
