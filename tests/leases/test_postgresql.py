@@ -1,5 +1,6 @@
 """PostgreSQL as people run it: other defaults, fewer rights, and a server that stalls."""
 
+import contextlib
 import os
 import secrets
 import signal
@@ -95,3 +96,18 @@ def test_a_code_outlives_a_dropped_connection_and_a_stalled_server(database, sec
     finally:
         os.kill(backend, signal.SIGCONT)
     assert codes.take(code) == 7
+
+
+def test_a_server_that_is_slower_than_the_first_timeout_still_grants(database, label):
+    """So it is when many workers queue for their turn."""
+    url = database()
+    Asker(PostgresArbiter(url, "makes the tables", TTL)).turn("a")
+    with psycopg.connect(url) as admin:
+        admin.execute("create function slow() returns trigger language plpgsql as "
+                      "'begin perform pg_sleep(1.5); return new; end';"
+                      "create trigger slow before insert on peerage_lease execute function slow()")
+    with peerage.Peers(arbiter=url, label=label, lease_ttl=6) as peers:
+        granted = []
+        with contextlib.suppress(peerage.LeaseLost), peers.lease("a").hold(wait=30):
+            granted.append("a")
+        assert granted

@@ -300,7 +300,9 @@ class Keeper:
         while True:
             self._watch.wait(WATCH_S)
             now = boot_time()
-            if now - self._asked_at > self.arbiter.pace.renew:
+            # A second attempt gets all the time in which an answer counts. Otherwise workers that queue at a slow arbiter
+            # could each be interrupted just when their turn has come, for ever.
+            if now - self._asked_at > (self.arbiter.pace.work if self._away else self.arbiter.pace.renew):
                 self.arbiter.interrupt()
             with self._changes():
                 self._expire()
