@@ -300,7 +300,7 @@ async def achange(
 
 
 def _report(acknowledged: tuple[str, ...], unreached: tuple[str, ...], existed: int) -> Report:
-    return Report(acknowledged, unreached, existed > 0)
+    return tuple.__new__(Report, (acknowledged, unreached, existed > 0))
 
 
 CHANGES_AT_ONCE = 1024      # the node holds its lock for those that it owns
@@ -328,6 +328,8 @@ def _batches(places: list[Any], items: list[Item]) -> list[tuple[list[Any], list
 
 
 def _sum_up(results: list[Any]) -> tuple[Report, int]:
+    if len(results) == 1:
+        return _report(*results[0]), results[0][2]
     return Report.merged(_report(*one) for one in results), sum(one[2] for one in results)
 
 

@@ -11,18 +11,18 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar
 from . import _native, checks
 from ._listing.search import Search, in_thread
 from ._compat import arguments
-from ._native import MISS, ClosedError, Hit
+from ._native import MISS, ClosedError, Hit, encode
 from .asking import (
     Change, Report, Verb, achange, achange_many, aget_many, aload, alookup, aupdate, change, change_many, get_many,
     load, lookup, update,
 )  # fmt: skip
 from .checks import Seconds
 from .functions import BoundFunction, Definition, OfClass, cached_result
-from .keys import MARKS, Key, Names, channel_name, deletion, place
+from .keys import MARKS, Key, Names, channel_name, deletion
 from .loads import Work
 from .node import Node
 from .options import STANDARD, Options, check
-from .terms import FOREVER_MS, Item, Terms, to_ms, to_ttl_ms
+from .terms import FOREVER_MS, Item, Loaded, Terms, to_ms, to_ttl_ms
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -177,7 +177,7 @@ class Cache:
         if inspect.iscoroutinefunction(loader):
             loader = arguments.blocking(loader)
         work = self._work(loader, options)
-        return self._usage.count(load(self._node, *place(self.key(key), channel), work)).value
+        return self._usage.count(load(self._node, *self._names.place(key, channel), work)).value
 
     async def aget_or_load(
         self, key: str | bytes, loader: Callable[[], Any], *, channel: str | bytes | None = None,
@@ -185,7 +185,7 @@ class Cache:
     ) -> Any:  # fmt: skip
         """`get_or_load`, from an event loop. The loader may be async."""
         work = self._work(loader, options)
-        return self._usage.count(await aload(self._node, *place(self.key(key), channel), work)).value
+        return self._usage.count(await aload(self._node, *self._names.place(key, channel), work)).value
 
     def _work(self, loader: Callable[[], Any], options: Options) -> Work:
         checks.function("a loader is a function without arguments", loader)
@@ -197,19 +197,19 @@ class Cache:
 
     def lookup(self, key: str | bytes, *, channel: str | bytes | None = None) -> Hit | None:
         """As `get`, but a Hit: the value, where it came from, and its age. None if nobody has the key."""
-        answer = self._usage.count(lookup(self._node, self._terms, *place(self.key(key), channel)))
+        answer = self._usage.count(lookup(self._node, self._terms, *self._names.place(key, channel)))
         return None if answer is MISS else answer
 
     async def alookup(self, key: str | bytes, *, channel: str | bytes | None = None) -> Hit | None:
         """`lookup`, from an event loop."""
-        answer = self._usage.count(await alookup(self._node, self._terms, *place(self.key(key), channel)))
+        answer = self._usage.count(await alookup(self._node, self._terms, *self._names.place(key, channel)))
         return None if answer is MISS else answer
 
     def get(
         self, key: str | bytes, default: Any = None, *, channel: str | bytes | None = None
     ) -> Any:
         """The value of a key, or `default` if nobody has it."""
-        hit = lookup(self._node, self._terms, *place(self.key(key), channel))
+        hit = lookup(self._node, self._terms, *self._names.place(key, channel))
         if hit is MISS:
             self._usage.misses += 1
             return default
@@ -220,7 +220,7 @@ class Cache:
         self, key: str | bytes, default: Any = None, *, channel: str | bytes | None = None
     ) -> Any:
         """`get`, from an event loop."""
-        hit = await alookup(self._node, self._terms, *place(self.key(key), channel))
+        hit = await alookup(self._node, self._terms, *self._names.place(key, channel))
         if hit is MISS:
             self._usage.misses += 1
             return default
@@ -228,6 +228,10 @@ class Cache:
         return hit.value
 
     def _item(self, value: Any, ttl: Any, stale: Any, tags: Iterable[str] = ()) -> Item:
+        terms = self._terms
+        if stale is UNSET and tags == () and not terms.stale_ms and not isinstance(value, Loaded):      # the usual one
+            kind, content = encode(value, terms.pickle)
+            return b"", kind, content, terms.lifetime_ms() if ttl is UNSET else to_ttl_ms(ttl), 0, b""
         item = self._terms.item(b"", value, self._terms.lifetime_ms(), self._terms.stale_ms, tags)
         ttl_ms = item[3] if ttl is UNSET else to_ttl_ms(ttl)
         stale_ms = item[4] if stale is UNSET else 0 if stale is None else to_ms(stale, "stale")
@@ -245,7 +249,7 @@ class Cache:
         `invalidate_tag`. When it returns, no node has the old value any more, except for those that the Report
         names as unreached."""
         item = self._item(value, ttl, stale, tags)
-        return change(self._node, *place(self.key(key), channel), item)
+        return change(self._node, *self._names.place(key, channel), item)
 
     async def aset(
         self, key: str | bytes, value: Any, *, channel: str | bytes | None = None,
@@ -253,15 +257,19 @@ class Cache:
     ) -> Report:  # fmt: skip
         """`set`, from an event loop."""
         item = self._item(value, ttl, stale, tags)
-        return await achange(self._node, *place(self.key(key), channel), item)
+        return await achange(self._node, *self._names.place(key, channel), item)
 
     def delete(self, key: str | bytes, *, channel: str | bytes | None = None) -> Report:
         """Delete a key on every node. The Report says which of them confirmed it."""
-        return change(self._node, *deletion(self.key(key), channel))
+        return change(self._node, *self._deletion(key, channel))
 
     async def adelete(self, key: str | bytes, *, channel: str | bytes | None = None) -> Report:
         """`delete`, from an event loop."""
-        return await achange(self._node, *deletion(self.key(key), channel))
+        return await achange(self._node, *self._deletion(key, channel))
+
+    def _deletion(self, key: str | bytes, channel: str | bytes | None) -> tuple[bytes, bytes, None, bool]:
+        full, where = self._names.place(key, channel)
+        return deletion(full, channel) if isinstance(full, Key) else (full, where, None, False)
 
     # -- atomic changes ------------------------------------------------------------------------
 
@@ -281,7 +289,7 @@ class Cache:
         return (await aupdate(self._node, self._add(key, value, channel, ttl, stale, tags)))[0]
 
     def _add(self, key: Any, value: Any, channel: Any, ttl: Any, stale: Any, tags: Any) -> Change:
-        return *place(self.key(key), channel), Verb.ADD, 0, self._item(value, ttl, stale, tags)
+        return *self._names.place(key, channel), Verb.ADD, 0, self._item(value, ttl, stale, tags)
 
     def incr(
         self, key: str | bytes, amount: int = 1, *, initial: int | None = None,
@@ -309,7 +317,7 @@ class Cache:
         if initial is not None:
             sum = checks.whole("initial", initial, NUMBER_MAX, -NUMBER_MAX) + amount
             first = self._item(checks.whole("initial + amount", sum, NUMBER_MAX, -NUMBER_MAX), ttl, None)
-        return *place(self.key(key), channel), Verb.INCR, amount, first
+        return *self._names.place(key, channel), Verb.INCR, amount, first
 
     def decr(
         self, key: str | bytes, amount: int = 1, *, initial: int | None = None,
@@ -340,7 +348,7 @@ class Cache:
         return (await aupdate(self._node, self._touch(key, channel, ttl, stale)))[0]
 
     def _touch(self, key: Any, channel: Any, ttl: Any, stale: Any) -> Change:
-        return *place(self.key(key), channel), Verb.TOUCH, 0, self._item(b"", ttl, stale)
+        return *self._names.place(key, channel), Verb.TOUCH, 0, self._item(b"", ttl, stale)
 
     def get_or_set(
         self, key: str | bytes, default: Any, *, channel: str | bytes | None = None,

@@ -185,13 +185,22 @@ def log_unshared(function: str, error: Exception) -> None:
     log.warning("Every caller of %s runs it, because its result is not shared: %s", function, _text(error))
 
 
-@contextlib.contextmanager
-def log_too_big(key: str) -> Iterator[None]:
+class log_too_big:      # a generator would add a microsecond to each write
     """For caches of frameworks, which leave out a value that is too big, and raise no exception."""
-    try:
-        yield
-    except TooBigError:
-        log.warning("No worker keeps %s: its value has more than 8 MiB", checks.shown(key))
+
+    __slots__ = ("key",)
+
+    def __init__(self, key: str) -> None:
+        self.key = key
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, kind: object, error: object, traceback: object) -> bool:
+        if not isinstance(error, TooBigError):
+            return False
+        log.warning("No worker keeps %s: its value has more than 8 MiB", checks.shown(self.key))
+        return True
 
 
 def log_hidden(function: str, error: Exception) -> None:

@@ -82,6 +82,7 @@ class Names:
         for function in self.functions:
             checks.function("vary: functions without arguments", function)
         self.vary = self._vary if self.functions else None
+        self._start = b"" if self.vary else self.prefix + b"="      # of a usual key
 
     def _vary(self) -> bytes:
         """The end of each key."""
@@ -103,9 +104,15 @@ class Names:
             return Key.of(varied, shortened(whole, CHANNEL_BYTES_MAX), varies=True)
         return Key(whole if len(whole) <= KEY_BYTES_MAX else hashed(self.prefix + b"/" + raw))
 
+    def place(self, key: str | bytes, channel: str | bytes | None) -> tuple[bytes, bytes]:
+        """`place` for a raw key, with a shortcut for the usual ones."""
+        if channel is None and type(key) is str and self._start and 0 < len(key) < 512 and key.isascii():
+            return self._start + key.encode(), b""
+        return place(self.key(key), channel)
+
     def places(self, keys: list[str | bytes], channel: str | bytes | None) -> list[tuple[bytes, bytes]]:
         """The full key and the channel of each, as `place` gives them."""
-        start = b"" if self.vary or channel else self.prefix + b"="
+        start = b"" if channel else self._start
         return _native.places(start, keys, lambda key: place(self.key(key), channel))
 
     def tag(self, tag: str) -> bytes:

@@ -32,6 +32,8 @@ Item = tuple[bytes, int, bytes, int, int, bytes]        # key, type, bytes, ttl_
 def to_ttl_ms(seconds: Seconds | None, what: str = "ttl") -> int:
     """None and infinity mean for ever. A time that is over already is 0: its value goes to those who wait and is stored
     nowhere."""
+    if type(seconds) is int and 0 < seconds < 2**31:
+        return seconds * 1000
     seconds = math.inf if seconds is None else checks.seconds(what, seconds)
     if seconds == math.inf:
         return FOREVER_MS

@@ -102,7 +102,7 @@ struct blob *receipts_with(const struct replication *r, struct span receipts, co
     put_u64(&w, c->number);
     put_u8(&w, result->said);
     put_u64(&w, (uint64_t)result->sum);
-    for (size_t at = 0; at + RECEIPT_BYTES <= receipts.bytes; at += RECEIPT_BYTES) {
+    for (size_t at = 0; receipts.at && at + RECEIPT_BYTES <= receipts.bytes; at += RECEIPT_BYTES) {
         struct span one = span_of(receipts.at + at, RECEIPT_BYTES);
         struct write_command other = receipts_latest(one);
         if (other.caller != c->caller || other.number > c->number)

@@ -18,6 +18,7 @@ from cachelib import BaseCache
 
 from ..default import cache
 from ..errors import log_too_big
+from . import _sets
 
 # Seconds, and 0 for ever; None: the default_timeout.
 Timeout = int | timedelta | None
@@ -49,11 +50,11 @@ class PeerageCache(BaseCache):
         return self._cache.lookup(key) is not None
 
     def set(self, key: str, value: Any, timeout: Timeout = None) -> bool:
-        with log_too_big(key):
-            self._cache.set(key, value, ttl=self._ttl(timeout))
-            return True
-        self._cache.delete(key)
-        return False
+        return _sets.set_one(self._cache, key, value, self._ttl(timeout))
+
+    def set_many(self, mapping: dict[str, Any], timeout: Timeout = None) -> list[Any]:
+        too_big = _sets.set_many(self._cache, mapping, self._ttl(timeout))
+        return [key for key in mapping if key not in too_big]
 
     def add(self, key: str, value: Any, timeout: Timeout = None) -> bool:
         with log_too_big(key):
@@ -62,6 +63,10 @@ class PeerageCache(BaseCache):
 
     def delete(self, key: str) -> bool:
         return self._cache.delete(key).existed
+
+    def delete_many(self, *keys: str) -> list[Any]:
+        self._cache.delete_many(keys)
+        return list(keys)
 
     def clear(self) -> bool:
         self._cache.clear()

@@ -21,7 +21,7 @@ from dogpile.cache.api import NO_VALUE, BytesBackend, CacheMutex, SerializedRetu
 from .._native import UnreachableError
 from ..cache import Cache
 from ..default import cache
-from ..errors import log_too_big
+from . import _sets
 
 PAUSE_S, PAUSE_MAX_S = 0.002, 0.1
 
@@ -56,14 +56,10 @@ class PeerageBackend(BytesBackend):
         return [found.get(key, NO_VALUE) for key in keys]
 
     def set_serialized(self, key: str, value: bytes) -> None:
-        with log_too_big(key):
-            self._cache.set(key, value)
-            return
-        self._cache.delete(key)
+        _sets.set_one(self._cache, key, value)
 
     def set_serialized_multi(self, mapping: Mapping[str, bytes]) -> None:
-        for key, value in mapping.items():
-            self.set_serialized(key, value)
+        _sets.set_many(self._cache, mapping)
 
     def delete(self, key: str) -> None:
         self._cache.delete(key)

@@ -2,26 +2,25 @@
 
 from __future__ import annotations
 
-import asyncio
 import functools
 import inspect
 import logging
-from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from asgiref.sync import sync_to_async
 from django.conf import settings
-from django.core.cache.backends.base import DEFAULT_TIMEOUT
+from django.core.cache.backends.base import DEFAULT_TIMEOUT, MEMCACHE_MAX_KEY_LENGTH, default_key_func
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db.models import QuerySet
 
 from ... import default as of_process
-from ..._native import SKIP_LOADS, NumberError
+from ..._native import SKIP_LOADS, NumberError, TooBigError
 from ...asking import change_many
 from ...cache import Cache
 from ...errors import log_too_big
 from ...terms import Loaded
+from .. import _sets
 from . import _atomic, sessions
 from ._django_redis import DjangoRedisMethods
 from ._location import cache_name
@@ -42,6 +41,13 @@ class PeerageCache(DjangoRedisMethods):
         self._cache = _open(cache_name(location, params.get("OPTIONS", {})))
         of_pages = settings.CACHES.get(settings.CACHE_MIDDLEWARE_ALIAS, {})
         self._has_pages = of_pages.get("LOCATION", "") == location
+        self._has_usual_keys = all(
+            getattr(type(self), name) is getattr(PeerageCache, name)
+            for name in ("make_key", "validate_key", "make_and_validate_key"))
+
+    def validate_key(self, key: Any) -> None:
+        if type(key) is not str or not _suits_memcached(key, len(key)):
+            super().validate_key(key)
 
     def _ttl(self, timeout: float | None) -> float | None:
         return self.default_timeout if timeout is DEFAULT_TIMEOUT else timeout
@@ -136,13 +142,19 @@ class PeerageCache(DjangoRedisMethods):
         self, key: Any, delta: Any = 1, version: int | None = None, client: Any = None, ignore_key_check: bool = False
     ) -> Any:
         name = self.make_and_validate_key(key, version)
-        with _errors_of_django():
+        try:
             return _atomic.increment(self._cache, name, delta, 0 if ignore_key_check else None)
+        except KeyError as error:
+            raise _no_key(error) from None
 
     async def aincr(self, key: Any, delta: Any = 1, version: int | None = None) -> Any:
         if _atomic.is_native(delta):
-            with _errors_of_django(), suppress(NumberError):
+            try:
                 return await self._cache.aincr(self.make_and_validate_key(key, version), delta)
+            except KeyError as error:
+                raise _no_key(error) from None
+            except NumberError:
+                pass        # it may be a float
         return await sync_to_async(self.incr, thread_sensitive=False)(key, delta, version)
 
     def delete(self, key: Any, version: int | None = None) -> bool:
@@ -154,6 +166,13 @@ class PeerageCache(DjangoRedisMethods):
     # -- many keys -----------------------------------------------------------------------------
 
     def _names(self, keys: Iterable[Any], version: int | None) -> dict[str, Any]:
+        """Django takes longer to make and check each key than the fleet takes to find it."""
+        keys = list(keys)
+        if keys and self._has_usual_keys and self.key_func is default_key_func:
+            start = self.make_key("", version)
+            names = {f"{start}{key!s}": key for key in keys}
+            if _suits_memcached("".join(names), max(map(len, names))):
+                return names
         return {self.make_and_validate_key(key, version): key for key in keys}
 
     def get_many(self, keys: Iterable[Any], version: int | None = None) -> dict[Any, Any]:
@@ -167,15 +186,19 @@ class PeerageCache(DjangoRedisMethods):
     def set_many(
         self, data: Mapping[Any, Any], timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
     ) -> list[Any]:
-        names, ttl = self._names(data, version), self._ttl(timeout)
-        return [key for name, key in names.items() if not self._set(name, data[key], ttl)]
+        names = self._names(data, version)
+        values = {name: data[key] for name, key in names.items()}
+        return [names[name] for name in _sets.set_many(self._cache, values, self._ttl(timeout))]
 
     async def aset_many(
         self, data: Mapping[Any, Any], timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
     ) -> list[Any]:
-        names, ttl = self._names(data, version), self._ttl(timeout)
-        stored = await asyncio.gather(*(self._aset(name, data[key], ttl) for name, key in names.items()))
-        return [key for key, is_stored in zip(names.values(), stored, strict=True) if not is_stored]
+        values = {name: data[key] for name, key in self._names(data, version).items()}
+        try:
+            await self._cache.aset_many(values, ttl=self._ttl(timeout))
+        except (SynchronousOnlyOperation, TooBigError):
+            return await sync_to_async(self.set_many)(data, timeout, version)
+        return []
 
     def delete_many(self, keys: Iterable[Any], version: int | None = None) -> int:  # type: ignore[override]
         """Returns how many had a value, as in django-redis."""
@@ -208,10 +231,11 @@ def _open(name: str) -> Cache:
     return cache
 
 
-@contextmanager
-def _errors_of_django() -> Iterator[None]:
-    """Django's `incr` raises a ValueError if there is no such key."""
-    try:
-        yield
-    except KeyError as error:
-        raise ValueError(f"there is no key {error}") from None
+def _suits_memcached(text: str, longest: int) -> bool:
+    """True only if Django has no warning about these keys."""
+    return longest <= MEMCACHE_MAX_KEY_LENGTH and text.isprintable() and " " not in text
+
+
+def _no_key(error: KeyError) -> ValueError:
+    """What Django's `incr` raises."""
+    return ValueError(f"there is no key {error}")
