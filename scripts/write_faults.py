@@ -123,7 +123,8 @@ def parse_arguments() -> argparse.Namespace:
 
 
 def main() -> int:
-    arguments, checker, history = parse_arguments(), build_checker(), History()
+    arguments, checker = parse_arguments(), build_checker()
+    history = History(arguments.redis)
     clients, broken = Clients(history, arguments.seed), 0
     env = clean_environment() | {
         "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_TIMEOUT": arguments.timeout}  # fmt: skip

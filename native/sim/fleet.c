@@ -447,6 +447,7 @@ void fleet_apply(struct fleet *f, unsigned i, struct effects *fx)
     }
     while (!list_empty(&done))
         completed(f, CONTAINER_OF(done.next, struct waiter, link));
+    fleet_tier_follow(f, i);
     fleet_trace_store(f, i);
     blob_free_all(store_take_dropped(cache_store(fleet_cache(f, i))));
 }

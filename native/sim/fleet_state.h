@@ -143,6 +143,7 @@ void fleet_gossip_free(struct fleet *);
 /* fleet_tier.c */
 struct fleet_tier *fleet_tier_new(void);
 void fleet_tier_free(struct fleet_tier *);
+void fleet_tier_follow(struct fleet *, unsigned i);     /* after each step of the node */
 void fleet_tier_carry(struct fleet *, unsigned i, const struct effect *);
 void fleet_tier_answer(struct fleet *, const struct event *, struct effects *);
 

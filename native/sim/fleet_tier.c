@@ -1,6 +1,7 @@
 /* Redis for a fleet, as the core may expect it of shell/redis: the greatest version of a key stays,
- * and after a lost write no earlier value is read. Every node reaches it, also in a partition. It
- * knows no channels and no leases. scripts/write_faults.py tests the real one.
+ * and no earlier value is read after a lost write, or after a node has emptied itself. Every node
+ * reaches it, also in a partition. It knows no channels and no leases.
+ * scripts/write_faults.py tests the real one.
  */
 #include "fleet_state.h"
 
@@ -14,6 +15,7 @@
 struct fleet_tier {
     struct store *store;
     struct rendezvous hash;
+    uint64_t times_emptied[FLEET_NODES_MAX];
     bool down;
 };
 
@@ -39,6 +41,16 @@ void fleet_tier_free(struct fleet_tier *t)
 }
 
 void fleet_tier_fail(struct fleet *f, bool down) { f->tier->down = down; }
+
+void fleet_tier_follow(struct fleet *f, unsigned i)
+{
+    if (!f->tier)
+        return;
+    uint64_t times = replication_stats(node_replication(fleet_node(f, i)), f->now_ms).times_emptied;
+    if (times > f->tier->times_emptied[i])
+        store_clear(f->tier->store);
+    f->tier->times_emptied[i] = times;
+}
 
 /* Returns whether there was a value. */
 static bool write_key(struct fleet *f, const struct effect *e, uint64_t version)

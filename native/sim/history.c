@@ -260,8 +260,10 @@ static struct violation check_op(const struct inquiry *q)
     if (state == NOT_OBSERVED || (state == NO_VALUE && may_be_out_of_reach(q)))
         return (struct violation){0};
     for (struct op *op = q->first; op < q->end; op++) {
-        if (op == reader ||
-            !(may_leave(op, state, reader->end_ms) || attempt_may_leave(op, state, reader)))
+        /* Redis keeps no receipts, so there a call may find its own first attempt. */
+        if (op == reader && !(q->timeline->has_tier && op->end_ms >= op->begin_ms + RETRY_MS_MIN))
+            continue;
+        if (!(op != reader && may_leave(op, state, reader->end_ms)) && !attempt_may_leave(op, state, reader))
             continue;
         struct violation against = objection(q, op, state);
         if (against.what)

@@ -1,6 +1,7 @@
 /* Histories as text: for people, and from scripts/write_faults.py. A recorded history has these
  * lines, with the fields of history.h. Faults come first, and a key's calls follow its line.
  *
+ *     with redis
  *     fault NAME level begin healed end loss apart side side
  *     key NAME
  *     call VERB result node begin end value ttl confirmed offered
@@ -154,7 +155,9 @@ bool history_check_file(FILE *in, FILE *out)
 
     while (fgets(text, sizeof text, in)) {
         bool readable = split_line(text, &line);
-        if (readable && strcmp(line.kind, "key") == 0) {
+        if (strcmp(text, "with redis\n") == 0) {
+            timeline.has_tier = true;
+        } else if (readable && strcmp(line.kind, "key") == 0) {
             good &= holds(&h, &timeline, out);
             h.count = h.checked = 0;
             memcpy(h.key, line.name, sizeof h.key);

@@ -86,7 +86,7 @@ static void audit(struct write_run *r, unsigned key)
         if (other != value && (other > 0 || value > 0))
             run_fail(r, key, "nodes read different values");
     }
-    if (value > 0)
+    if (value > 0 && !(r->config.tier && r->has_emptied))     /* Redis may be the only one with it */
         check_replicas(r, key, value);
     uint64_t now_ms = fleet_now_ms(r->fleet);
     if (value > 0 || key_use(key) != USE_LOADED)
@@ -126,7 +126,7 @@ static void choose_fleet(struct write_run *r, uint64_t seed, const struct write_
     c->spread_ms = run_below(r, 6);
     c->load_ms = 1 + run_below(r, 200);
     c->backup = run_below(r, 4);
-    c->tier = run_below(r, 4) == 0;
+    c->tier = r->timeline.has_tier = run_below(r, 4) == 0;
     c->skew_ms = r->timeline.skew_ms = skews_ms[run_below(r, ARRAY_COUNT(skews_ms))];
     r->host_count = 1 + run_below(r, 4);
     for (unsigned host = 0; host < r->host_count; host++) {
@@ -170,6 +170,7 @@ static void suffer(struct write_run *r, const struct fault_kind *kind)
     if (outage)
         fleet_tier_fail(r->fleet, false);
     fleet_heal(r->fleet);
+    r->has_emptied |= p->may_empty != 0;
     p->healed_ms = fleet_now_ms(r->fleet);
     r->busy_keys &= run_below(r, ALL_KEYS);
     do {

@@ -70,6 +70,13 @@ static void nothing(struct write_run *r, struct fault_period *p)
     clients_work(r, 3000);
 }
 
+/* Until all tombstones are gone, which may have hidden an old value. */
+static void idle(struct write_run *r, struct fault_period *p)
+{
+    (void)p;
+    fleet_run(r->fleet, 2 * RUN_HORIZON_MS + 10000);
+}
+
 static void recycle(struct write_run *r, struct fault_period *p)
 {
     for (unsigned left = 1 + run_below(r, 4); left > 0; left--) {
@@ -142,7 +149,7 @@ static void pass_horizon(struct write_run *r, struct fault_period *p, uint32_t m
     clients_finish(r);
     p->begin_ms = now_ms(r);
     p->may_empty = everybody(r) & ~stays;
-    p->must_empty = ms >= LONG_MS_MIN && !r->config.tier;       /* Redis keeps their writes */
+    p->must_empty = ms >= LONG_MS_MIN;
     for (unsigned key = 0; key < RUN_KEYS; key++) {
         if (!(run_replicas(r, key, 0) & stays))
             history_add(&r->keys[key], &(struct op){.verb = OP_FORFEIT, .begin_ms = p->begin_ms,
@@ -226,6 +233,8 @@ static void partition_for(struct write_run *r, struct fault_period *p, uint32_t 
             fleet_agrees(r->fleet, third_side(r, p)))
             p->apart_ms = now_ms(r) + RUN_REPAIR_MS;
     }
+    if (r->config.tier)
+        p->apart_ms = 0;
     if (recycles && run_below(r, 3))
         recycle_side(r, p->sides[0], until_ms);
     if (recycles && run_below(r, 3))
@@ -296,19 +305,20 @@ static void split_crash(struct write_run *r, struct fault_period *p)
     clients_work(r, short_ms(r) / 2);
 }
 
-/* Full tables: during a partition, they overflow with the keys or tags of another cache. */
+/* Full tables: during a partition, they overflow with the keys or tags of another cache.
+ * Tombstones stay within their overdraft, beyond which nothing is promised. */
 
 static void overflow(struct write_run *r, struct fault_period *p, bool marks)
 {
     char name[32];
 
     cut_sides(r, p);
-    clients_work(r, short_ms(r) / 2);
+    clients_work(r, marks || run_below(r, 2) ? short_ms(r) / 2 : RUN_HORIZON_MS * 3 / 4);
     FLEET_EACH(i, everybody(r)) {
         struct store *store = cache_store(node_cache(fleet_node(r->fleet, i)));
         store_marks(store)->tags_max = FEW_TAGS;
         store_tombstones(store, true)->bytes_max = marks ? UINT64_MAX : FEW_TOMBSTONE_BYTES;
-        for (unsigned k = 0; k < (marks ? FEW_TAGS : FEW_TOMBSTONE_BYTES / 200); k++) {
+        for (unsigned k = 0; k < (marks ? FEW_TAGS : FEW_TOMBSTONE_BYTES / 300); k++) {
             snprintf(name, sizeof name, "(other=%u", run_below(r, UINT32_MAX));
             (marks ? fleet_mark : fleet_delete)(r->fleet, i, name);
         }
@@ -333,6 +343,7 @@ static void full_tombstones(struct write_run *r, struct fault_period *p)
 
 const struct fault_kind fault_kinds[] = {
     {"none", LEVEL_CALM, nothing},
+    {"idle", LEVEL_CALM, idle},
     {"recycle", LEVEL_CALM, recycle},
     {"reload", LEVEL_CALM, reload},
     {"crash", LEVEL_LOSS, crash},

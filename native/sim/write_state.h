@@ -35,6 +35,7 @@ struct write_run {
     unsigned call_count;
     uint32_t busy_keys;         /* the others rest, so that no new write hides a lost one */
     uint64_t calls_made;
+    bool has_emptied;           /* some side may have */
     struct violation violation;
     unsigned offending_key;
 };

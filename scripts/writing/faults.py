@@ -79,7 +79,7 @@ class Faults:
         period.first_side, period.second_side = bits(sides[0]), bits(sides[1])
         with self.cluster.isolated(*hosts):
             end = time.monotonic() + self._length_s()
-            while not period.apart_ms and time.monotonic() + 1 < end:
+            while not (self.redis or period.apart_ms) and time.monotonic() + 1 < end:
                 if self._agree_soon(*sides):
                     period.apart_ms = now_ms() + REPAIR_S * 1000
             time.sleep(max(0, end - time.monotonic()))

@@ -69,7 +69,8 @@ def _line(kind: str, record: Period | Call) -> str:
 
 
 class History:
-    def __init__(self) -> None:
+    def __init__(self, with_redis: bool = False) -> None:
+        self.with_redis = with_redis
         self.periods: list[Period] = []
         self.calls: dict[str, list[Call]] = defaultdict(list)
 
@@ -78,7 +79,8 @@ class History:
         self.calls[key].append(Call(verb, Result.YES, 0, now_ms(), now_ms(), value, confirmed=True))
 
     def text(self) -> str:
-        lines = [_line("fault", period) for period in self.periods]
+        lines = ["with redis\n"] if self.with_redis else []
+        lines += [_line("fault", period) for period in self.periods]
         for key, calls in self.calls.items():
             lines += [f"key {key}\n", *(_line("call", call) for call in calls)]
         return "".join(lines)

@@ -20,13 +20,12 @@ static bool confirms(struct replication *r, const struct replica *e, uint64_t se
            receipts_find(receipts_of(r, e->item.key), &latest, &unused);
 }
 
-/* The owner may be cut off from the second tier, and end before it has written there. */
-static void echo_to_tier(struct replication *r, const struct replica *e, uint64_t owner_id)
+void backup_echo(struct replication *r, const struct replica *e)
 {
-    if (!*r->config.has_tier)
+    if (!*r->config.has_tier || !r->fx)
         return;
     struct effect echo = spread_tier_effect(r, e);
-    echo.node_id = owner_id;
+    echo.node_id = r->caller_id;
     effects_add(r->fx, &echo);
 }
 
@@ -41,7 +40,7 @@ void backup_replicate(struct replication *r, struct asker asker, const struct me
         r->stats.writes_applied++;
         if (e.is_mark ? !view_keeps(r->view, e.item.channel_hash, true) : e.item.is_copy)
             continue;
-        echo_to_tier(r, &e, m->sender_id);
+        backup_echo(r, &e);     /* the owner may be cut off from the second tier, and end */
         confirmed &= !(m->flags & MESSAGE_ATOMIC) || confirms(r, &e, m->sender_id);
         if (!view_keeps(r->view, e.item.channel_hash, true)) {
             handoff_note_stray(r);

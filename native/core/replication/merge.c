@@ -54,6 +54,14 @@ static void note_repair(struct replication *r, bool has_copies)
     }
 }
 
+/* The losing side may have written to the second tier after that had forgotten the winning delete. */
+static void note_conflict(struct replication *r, const struct replica *e, uint64_t winner)
+{
+    struct replica won = {.item = {.key = e->item.key, .version = winner}, .channel = e->channel};
+
+    backup_echo(r, &won);
+}
+
 static bool merge_key(struct replication *r, const struct replica *e, enum merge_origin origin)
 {
     const struct store_item *item = &e->item;
@@ -61,6 +69,9 @@ static bool merge_key(struct replication *r, const struct replica *e, enum merge
     struct store_hit held;
     bool holds = store_peek(r->store, item->key, r->now_ms, &held) && !held.gone;
 
+    if (origin == FROM_PEER && (item->version < known ? e->has_value && item->is_set
+                                                      : holds && held.is_set && held.version < item->version))
+        note_conflict(r, e, max_u64(known, item->version));
     if (item->version < max_u64(known, holds ? held.version : 0) && keeps_rule(r, RULE_ORDER))
         return false;
     if (item->version > known)

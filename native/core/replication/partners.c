@@ -41,6 +41,9 @@ static void keep_floors(struct replication *r, uint64_t until_ms)
     if (r->now_ms >= r->floors_until_ms)
         r->floors_since_ms = r->now_ms - min_u64(SUSPICION_MS, r->now_ms);
     r->floors_until_ms = until_ms;
+    /* The horizon must not pass before all sides of a partition have settled, and know their size. */
+    store_tombstones(r->store, true)->overdraft_until_ms =
+        until_ms == NEVER_MS ? NEVER_MS : r->now_ms + min_u64(SUSPICION_MS, r->config.horizon_ms / 2);
     if (keeps_rule(r, RULE_FLOORS))
         store_keep_floors(r->store, r->floors_since_ms, until_ms);
 }

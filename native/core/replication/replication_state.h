@@ -296,6 +296,8 @@ void backup_handoff(struct replication *, struct asker, const struct message *, 
 void backup_push(struct replication *, struct asker, const struct message *, struct blob *);
 /* Does this node take the sender for the owner? */
 bool backup_agrees(const struct replication *, uint64_t channel_hash, uint64_t sender_id);
+/* Remove older values than this one from the second tier. */
+void backup_echo(struct replication *, const struct replica *);
 
 /* partners.c */
 struct partner *partners_find(const struct replication *, uint64_t node_id);

@@ -6,6 +6,7 @@
 #include "core/base/memory.h"
 
 #define SWEEP_STEPS 4u          /* expired ones freed per put */
+#define OVERDRAFT 4u
 #define OVERHEAD_BYTES 32u      /* of the heap and the map's buckets */
 
 struct kept_tombstone {
@@ -87,7 +88,7 @@ void tombstones_put(struct tombstones *d, uint64_t hash, const struct tombstone 
         tombstones_remove(d, old);
     d->bytes += bytes_of(t);
     d->channels += t->of_channel;
-    while (d->bytes > d->bytes_max && d->all.count) {
+    while (d->bytes / (now_ms < d->overdraft_until_ms ? OVERDRAFT : 1) > d->bytes_max && d->all.count) {
         const struct tombstone *oldest = at_link(d->all.all.next);
         d->forgotten_ms = max_u64(d->forgotten_ms, oldest->at_ms);
         tombstones_remove(d, oldest);

@@ -29,6 +29,7 @@ struct tombstones {
     struct list *visited[TOMBSTONES_WALKS];
     size_t channels;            /* how many are of channels */
     uint64_t kept_ms, bytes, bytes_max;
+    uint64_t overdraft_until_ms;    /* until then it is full only at several times bytes_max */
     uint64_t forgotten_ms;      /* the time of the latest one that went early; 0: none did */
 };
 
