@@ -28,7 +28,7 @@ SCRIPTS = Path(__file__).resolve().parent
 sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
-    application, bus, chart, django_application, first_request, fleet, holder, kept, leases, local, owner, patterns, relays, repair,
+    application, bus, chart, django_application, first_request, fleet, holder, kept, leases, local, owner, patterns, relays, repair, restarts,
     verbs,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
@@ -62,6 +62,8 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "memory_per_entry": fleet.memory_per_entry,
     "repair": repair.repair,
     "delete_pattern": patterns.delete_pattern,
+    "restart": restarts.restart,
+    "snapshot": restarts.snapshot,
     "idle": fleet.idle,
     "bus_remote": bus.bus_remote,
     "bus_host": bus.bus_host,

@@ -9,4 +9,11 @@ PyObject *process_set_guest(struct node_object *self, PyObject *is_guest);
 PyObject *process_flush_messages(struct node_object *self, PyObject *unused);
 PyObject *process_guard_forks(PyObject *type, PyObject *before);
 
+/* snapshots.c */
+PyObject *snapshots_drain(struct node_object *self, PyObject *args);
+PyObject *snapshots_save(struct node_object *self, PyObject *args);
+PyObject *snapshots_journal(struct node_object *self, PyObject *args);
+PyObject *snapshots_restore(struct node_object *self, PyObject *args);
+PyObject *snapshots_heir_epoch(struct node_object *self, PyObject *unused);
+
 #endif

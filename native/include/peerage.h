@@ -143,6 +143,25 @@ enum peerage_state {
 };
 PEERAGE_API int peerage_state(const peerage *);
 
+/* Snapshots (docs/RESTARTS.md). They need a secret. The descriptors stay the caller's. */
+
+/* The first part of peerage_close. 1: others have this node's entries. 0: nobody is there to take them,
+ * or the time was up: call peerage_close(p, 0), then peerage_save. */
+PEERAGE_API int peerage_drain(peerage *, uint32_t drain_ms);
+/* Write a snapshot. Blocks. 0, PEERAGE_E_NOMEM, PEERAGE_E_SETTING, or PEERAGE_E_SYSTEM with errno. */
+PEERAGE_API int peerage_save(peerage *, int fd);
+/* From now on, append each write that this node keeps to `fd` (O_APPEND). -1: no more. */
+PEERAGE_API int peerage_journal(peerage *, int fd);
+
+enum peerage_restore_flags { PEERAGE_IS_JOURNAL = 1, PEERAGE_VERIFY_ONLY = 2 };
+
+/* Merge a file, before or after the start. Blocks. Returns NULL, or a constant text such as "is cut
+ * short". A part may have been merged then, so verify first. */
+PEERAGE_API const char *peerage_restore(peerage *, int fd, unsigned flags);
+/* A number that changes with the members, so that there may be a new snapshot. 0 while this node must
+ * restore none: it does not run, or leaves, or is a guest beside a worker that owns keys. */
+PEERAGE_API uint64_t peerage_heir_epoch(peerage *);
+
 /* Asking. */
 
 enum peerage_value_type {

@@ -26,6 +26,7 @@ from .loads import Registry, run_apart
 from .loops import Loops, in_loop, weakly
 from .processes import _exits, _uwsgi
 from .processes._role import Role
+from .processes._warm_restart import WarmRestart
 from .terms import to_ms
 from .threads import Threads
 
@@ -42,7 +43,7 @@ class Node:
     def __init__(self, checked: Mapping[str, Any], observer: bool) -> None:
         greenlets.refuse()
         tracing.find_provider()
-        self._read(checked)
+        self._read(checked, observer)
         self.role = Role()
         self._on_notice: dict[int, list[Callable[[str], Any]]] = {}
         self._at_close: list[Callable[[float], None]] = []
@@ -58,9 +59,10 @@ class Node:
         _of_process.add(self)
         _uwsgi.guard_forks(suspend_all, start_all)
 
-    def _read(self, checked: Mapping[str, Any]) -> None:
+    def _read(self, checked: Mapping[str, Any], observer: bool) -> None:
         self.settings = dict(checked)
         self.enabled: bool = checked["enable_peers"]
+        self._may_own = self.enabled and not observer
         # A native thread runs: for the peers, or for Redis alone.
         self._has_thread = self.enabled or bool(settings.show(checked.get("redis_url")))
         self._loaders: int = checked["load_threads"]
@@ -71,7 +73,7 @@ class Node:
         if self._running:
             self.close(0.0)
         self.native.reopen(settings.native_options(checked, observer))
-        self._read(checked)
+        self._read(checked, observer)
         self._renewed()
 
     def _reset(self) -> None:
@@ -84,7 +86,8 @@ class Node:
         self._starting: weakref.WeakKeyDictionary[Any, Any] = weakref.WeakKeyDictionary()
         self._threads = Threads(
             self.native, self._loaders, weakly(self._tick), weakly(self._notice), weakly(self._run_load))
-        self._at_end = weakref.finalize(self, _end, self.native, self._threads)
+        self._restart = WarmRestart(self.native, self.settings, self.role, self._may_own)
+        self._at_end = weakref.finalize(self, _end, self.native, self._restart, self._threads)
 
     def _renewed(self) -> None:
         """The native node is a new one: in a fork's child, or opened again."""
@@ -117,7 +120,7 @@ class Node:
                 self._renewed()
                 self._lock = lock       # held by this call
             self._take_role()
-            greenlets.run_blocking(self.native.start, demanded)
+            greenlets.run_blocking(self._restart.start, demanded)
             self._running = True
             self._threads.start()
             tracing.find_provider()
@@ -174,6 +177,8 @@ class Node:
             self.check_open()
             if not self._running:
                 self.start(False)
+        if self.role.is_guest and self._restart.is_due():
+            greenlets.run_blocking(self._restart.catch_up)
         return self._through_hub() if self._in_greenlets else self.native
 
     def _through_hub(self) -> Any:
@@ -244,6 +249,8 @@ class Node:
             if starting is None or (starting.done() and not self._running):
                 starting = self._starting[loop] = loop.create_task(self.astart(False))
             await asyncio.shield(starting)
+        if self.role.is_guest and self._restart.is_due():
+            await loop.run_in_executor(None, self._restart.catch_up)
 
     def _check_fork(self) -> None:
         if self.native.inherited():
@@ -272,7 +279,7 @@ class Node:
         if self.native.inherited():
             return
         with self._lock:
-            greenlets.run_blocking(self.native.close, to_ms(drain))
+            greenlets.run_blocking(self._restart.close, to_ms(drain))
             self._running = False
             self.loops.forget_first()
         greenlets.run_blocking(self._threads.join)
@@ -304,6 +311,7 @@ class Node:
 
     def _tick(self) -> None:
         """Once a second, on the callback thread."""
+        self._restart.catch_up()
         self.figures.tick()
         tracing.find_provider()
         if self.role.has_changed() and not self._closed:
@@ -406,8 +414,8 @@ def _closing() -> list[Node]:
     return [node for node in _of_process if node.is_running and (node._has_thread or node._has_work)]
 
 
-def _end(native: _native.Node, threads: Threads) -> None:
+def _end(native: _native.Node, restart: WarmRestart, threads: Threads) -> None:
     """At exit, or when nobody uses the node any more."""
     if not native.inherited():
-        native.close(int(DRAIN_S * 1000))
+        restart.close(int(DRAIN_S * 1000))
         threads.join()

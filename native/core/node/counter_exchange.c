@@ -496,6 +496,8 @@ void node_counter_frame(struct node *n, uint64_t conn_id, const struct message *
     blob_unref(sums);
 }
 
+struct counter_table *node_counter_table(struct node *n) { return n->counters->table; }
+
 void node_counter_stats(const struct node *n, struct node_counter_stats *out)
 {
     *out = n->counters->stats;

@@ -54,6 +54,8 @@ bool node_call_is_counter(uint64_t call_id);
 void node_counter_reply(struct node *, uint64_t call_id, const struct message *, struct blob *value,
                         uint64_t now_ms, uint64_t wall_ms);
 
+struct counter_table *node_counter_table(struct node *);    /* for snapshots */
+
 struct node_counter_stats {
     struct counter_stats counter;
     uint64_t rounds, pages_sent, pages_lost, pages_taken, pages_malformed;

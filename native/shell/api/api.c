@@ -13,6 +13,7 @@
 #include "core/base/errors.h"
 #include "core/base/memory.h"
 #include "core/bus/bus.h"
+#include "shell/api/drain.h"
 #include "shell/client/client.h"
 #include "shell/loop/loop.h"
 #include "shell/redis/redis.h"
@@ -20,6 +21,7 @@
 #include "shell/runtime/locked.h"
 #include "shell/runtime/relays.h"
 #include "shell/runtime/runtime.h"
+#include "shell/runtime/snapshot_file.h"
 #include "shell/system/clock.h"
 #include "shell/system/condition.h"
 #include "shell/system/fork.h"
@@ -237,18 +239,14 @@ int peerage_set_guest(peerage *p, int guest)
     return told ? 0 : ERR_NOMEM;
 }
 
-/* Give up the owned keys, then wait until loads have ended and entries are handed off. */
-static void drain(struct peerage *p, uint32_t drain_ms)
+int peerage_drain(peerage *p, uint32_t drain_ms)
 {
-    uint64_t until_ms = clock_now_ms() + (drain_ms < DRAIN_MS_MAX ? drain_ms : DRAIN_MS_MAX);
-
-    loop_set_flag(p, SWIM_DRAINING, true);      /* out of memory, it leaves without draining */
-    pthread_mutex_lock(&p->lock);
-    while ((cache_flights(node_cache(p->node)) > 0 || !replication_handed_off(node_replication(p->node)) ||
-            atomic_load(&p->state) != PEERAGE_DRAINING) &&
-           wait_until(&p->changed, &p->lock, until_ms))
-        ;
-    pthread_mutex_unlock(&p->lock);
+    if (shell_is_foreign(p))
+        return ERR_FORKED;
+    pthread_mutex_lock(&p->life);
+    bool handed_off = drain_to_owners(p, drain_ms);
+    pthread_mutex_unlock(&p->life);
+    return handed_off;
 }
 
 /* No new questions; all that wait end. */
@@ -281,8 +279,8 @@ void peerage_close(peerage *p, uint32_t drain_ms)
         return;
     pthread_mutex_lock(&p->life);
     if (!p->closed) {
-        if (p->loop && p->settings.enabled && drain_ms && atomic_load(&p->state) != PEERAGE_CONFLICT)
-            drain(p, drain_ms);
+        if (drain_ms)
+            drain_to_anybody(p, drain_ms);
         end_questions(p);
         loop_stop(p);
         end_subscriptions(p);
@@ -302,6 +300,7 @@ void peerage_free(peerage *p)
     client_free_all(p);
     if (p->node)
         node_free(p->node);
+    snapshot_file_free(p->journal);
     bus_free(p->bus);
     effects_deinit(&p->outbox);
     pool_deinit(&p->pool);

@@ -60,7 +60,7 @@ static int bind_sockets(struct peerage *p, int *udp, int *tcp, uint16_t *port,
         rc = sockets_bind_pair(&s->listen, s->port, s->port_range, udp, tcp, port);
     if (rc == ERR_FULL) {
         rc = sockets_bind_pair(&s->listen, 0, EPHEMERAL_TRIES, udp, tcp, port);
-        if (rc == 0 && !s->observer)
+        if (rc == 0 && !s->observer && (!s->guest || s->seed_count || s->redis_given))
             notice_log(&p->notices, LOG_WARNING, "No port from %u to %u is free: this node takes "
                        "port %u. Raise PEER_PORT_RANGE, because a firewall may let only the range "
                        "through", s->port, s->port + s->port_range - 1, *port);
@@ -109,6 +109,9 @@ static int join(struct loop *loop)
     if (s->coordinate && !s->observer)
         c.flags |= SWIM_COORDINATES;
     swim_params_default(&c.params);
+    /* A snapshot says that no worker stayed on this host, and a reload waits: two rounds will do. */
+    if (atomic_load(&p->restored) && !s->seed_count && !s->redis_given)
+        c.params.discovering_ms = DISCOVERING_MS / 4;
     if (getentropy(&c.seed, sizeof c.seed) < 0)
         return ERR_SYSTEM;
     rc = node_join(p->node, &c, clock_now_ms());

@@ -62,6 +62,8 @@ static void say(struct loop *loop, struct log_limit *limit, const struct addr *f
 void udp_refused(struct loop *loop, const struct addr *from, enum verdict v, const char *what)
 {
     count(&loop->peerage->totals.verdicts[v]);
+    if (v == VERDICT_RECEIVER && loop->peerage->settings.guest)
+        return;         /* each job takes the port of the one before */
     say(loop, &loop->udp.refused[v], from, what, verdict_text(v));
 }
 

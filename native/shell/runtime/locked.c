@@ -2,6 +2,7 @@
 #include "shell/runtime/locked.h"
 
 #include "core/base/memory.h"
+#include "shell/runtime/snapshot_file.h"
 #include "shell/system/clock.h"
 
 /* `away_ms` has passed. Did a test move the clock? The loop thread then sets `away_ms` again. */
@@ -167,6 +168,8 @@ void locked_end(struct peerage *p, struct locked *t)
 {
     bool wake_loop = deliver(p, t);
 
+    if (p->journal)
+        snapshot_file_record(p->journal, replication_take_journal(node_replication(p->node)));
     pthread_cond_broadcast(&p->changed);
     wake_loop |= !t->on_loop && p->loop_wakes_ms != NEVER_MS &&
                  node_due_ms(p->node) < p->loop_wakes_ms;

@@ -50,6 +50,9 @@ struct peerage {
     unsigned takers_parked, takes_owed;
     pthread_cond_t changed;         /* a phase or a flight has ended: start and close wait for it */
     struct effects outbox;          /* what the loop thread has yet to send for others (locked.h) */
+    struct snapshot_file *journal;  /* of peerage_journal, or NULL. Written under the lock, so that no
+                                       write returns before it is there */
+    atomic_bool restored;           /* it has merged a snapshot */
     bool closed;                    /* no new questions */
     uint64_t loop_wakes_ms;         /* when the loop thread checks flights; NEVER_MS: never */
     atomic_uint_fast64_t hits_again;    /* of peerage_hit_again, which takes no lock */

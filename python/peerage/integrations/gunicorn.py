@@ -3,25 +3,21 @@
     from peerage.integrations.gunicorn import post_worker_init, when_ready, worker_exit
 
 A new worker then joins the others before it takes requests. If it is replaced (`max_requests`), reloaded or stopped,
-it leaves them in order after its last request. If all workers are replaced at the same time (HUP), the old ones wait
-up to 5 s for a new one that takes over their entries.
+it leaves them in order after its last request.
 """
 
 from __future__ import annotations
 
-import threading
 from typing import Any
 
-from ..node import close_all, start_all
+from ..node import close_all, start_all, suspend_all
 from .asgi import Application, Lifespan, Receive, Scope, Send
 
 
 def when_ready(server: Any) -> None:
     """If the application is loaded before the workers start (`preload_app`) and uses a cache then, gunicorn's main
-    process is a node too. It leaves after five seconds: the workers have joined by then, and take over its entries."""
-    leaving = threading.Timer(5.0, close_all)
-    leaving.daemon = True
-    leaving.start()
+    process is a node too. It leaves now, and the workers restore its entries from a snapshot."""
+    suspend_all()
 
 
 def post_worker_init(worker: Any) -> None:

@@ -1,0 +1,71 @@
+/* Snapshots, for python/peerage/processes/_warm_restart.py. */
+#include "process.h"
+
+#include <errno.h>
+
+/* Call a function of the node and one number, without the GIL. ERR_SYSTEM becomes an OSError. */
+static PyObject *call_blocking(struct node_object *self, int (*function)(peerage *, int),
+                               PyObject *args)
+{
+    int number, rc, why;
+    struct native_node *native = PyArg_ParseTuple(args, "i", &number) ? node_enter(self) : NULL;
+
+    if (!native)
+        return NULL;
+    Py_BEGIN_ALLOW_THREADS
+    rc = function(native->p, number);
+    why = errno;
+    Py_END_ALLOW_THREADS
+    node_leave(native);
+    errno = why;
+    if (rc == PEERAGE_E_SYSTEM)
+        return PyErr_SetFromErrno(PyExc_OSError);
+    return rc < 0 ? errors_raise(rc, NULL) : PyBool_FromLong(rc);
+}
+
+static int drain(peerage *p, int drain_ms) { return peerage_drain(p, (uint32_t)drain_ms); }
+
+/* drain(drain_ms) -> do others have its entries? */
+PyObject *snapshots_drain(struct node_object *self, PyObject *args)
+{
+    return call_blocking(self, drain, args);
+}
+
+/* save(fd) */
+PyObject *snapshots_save(struct node_object *self, PyObject *args)
+{
+    return call_blocking(self, peerage_save, args);
+}
+
+/* journal(fd or -1) */
+PyObject *snapshots_journal(struct node_object *self, PyObject *args)
+{
+    return call_blocking(self, peerage_journal, args);
+}
+
+/* restore(fd, is_journal, verify_only) -> what is wrong with the file, or None */
+PyObject *snapshots_restore(struct node_object *self, PyObject *args)
+{
+    int fd, is_journal, verify_only;
+    const char *problem;
+    struct native_node *native =
+        PyArg_ParseTuple(args, "ipp", &fd, &is_journal, &verify_only) ? node_enter(self) : NULL;
+
+    if (!native)
+        return NULL;
+    unsigned flags = (is_journal ? PEERAGE_IS_JOURNAL : 0) | (verify_only ? PEERAGE_VERIFY_ONLY : 0);
+    Py_BEGIN_ALLOW_THREADS
+    problem = peerage_restore(native->p, fd, flags);
+    Py_END_ALLOW_THREADS
+    node_leave(native);
+    return Py_BuildValue("z", problem);
+}
+
+/* heir_epoch() */
+PyObject *snapshots_heir_epoch(struct node_object *self, PyObject *unused)
+{
+    struct native_node *native = node_native(self);
+
+    (void)unused;
+    return native ? PyLong_FromUnsignedLongLong(peerage_heir_epoch(native->p)) : NULL;
+}

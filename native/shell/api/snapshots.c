@@ -1,0 +1,164 @@
+/* The public functions for snapshots: the node's pages to and from a file. The lock is held for one
+ * page at a time. */
+#include <errno.h>
+#include <unistd.h>
+
+#include "core/base/errors.h"
+#include "core/node/counter_exchange.h"
+#include "core/replication/replication.h"
+#include "shell/runtime/locked.h"
+#include "shell/runtime/snapshot_file.h"
+#include "shell/system/clock.h"
+
+/* Saving. */
+
+static int save_entries(struct peerage *p, struct snapshot_file *file)
+{
+    struct export_cursor cursor = {0};
+    int rc = 0;
+
+    while (rc == 0) {
+        pthread_mutex_lock(&p->lock);
+        struct blob *page = replication_export(node_replication(p->node), &cursor, clock_now_ms());
+        pthread_mutex_unlock(&p->lock);
+        if (!page)
+            return cursor.done ? 0 : ERR_NOMEM;
+        rc = snapshot_file_append(file, SNAPSHOT_ENTRIES, blob_span(page));
+        blob_unref(page);
+    }
+    return rc;
+}
+
+static int save_counts(struct peerage *p, struct snapshot_file *file)
+{
+    struct counter_page next = {.of_all = true};
+    struct blob *page = blob_new(COUNTER_PAGE_BYTES);
+    int rc = page ? 0 : ERR_NOMEM;
+
+    for (bool more = true; rc == 0 && more;) {
+        struct writer w = writer_of(blob_fill(page), COUNTER_PAGE_BYTES);
+        pthread_mutex_lock(&p->lock);
+        next.since = counter_encode(node_counter_table(p->node), &next, clock_wall_ms(), &w, &more);
+        pthread_mutex_unlock(&p->lock);
+        if (writer_bytes(&w))
+            rc = snapshot_file_append(file, SNAPSHOT_COUNTS, span_of(page->at, writer_bytes(&w)));
+    }
+    blob_unref(page);
+    return rc;
+}
+
+int peerage_save(peerage *p, int fd)
+{
+    if (shell_is_foreign(p))
+        return ERR_FORKED;
+    if (!p->settings.sealed)
+        return ERR_SETTING;
+    struct snapshot_file *file = snapshot_file_new(&p->settings.seal, fd);
+    int rc = file ? save_entries(p, file) : ERR_NOMEM;
+    if (rc == 0)
+        rc = save_counts(p, file);
+    if (rc == 0)
+        rc = snapshot_file_append(file, SNAPSHOT_END, SPAN_NONE);
+    snapshot_file_free(file);
+    return rc;
+}
+
+int peerage_journal(peerage *p, int fd)
+{
+    struct snapshot_file *file = NULL;
+
+    if (shell_is_foreign(p))
+        return ERR_FORKED;
+    if (!p->settings.sealed)
+        return ERR_SETTING;
+    if (fd >= 0 && !(file = snapshot_file_new(&p->settings.seal, fd)))
+        return ERR_NOMEM;
+    pthread_mutex_lock(&p->lock);
+    struct snapshot_file *former = p->journal;
+    p->journal = file;
+    replication_set_journal(node_replication(p->node), file != NULL);
+    pthread_mutex_unlock(&p->lock);
+    snapshot_file_free(former);
+    return 0;
+}
+
+/* Restoring. */
+
+struct restore {
+    struct peerage *peerage;
+    int fd;
+    off_t offset;
+    bool failed;
+};
+
+static size_t read_file(void *context, uint8_t *to, size_t bytes)
+{
+    struct restore *r = context;
+    size_t done = 0;
+
+    while (done < bytes) {
+        ssize_t got = pread(r->fd, to + done, bytes - done, r->offset);
+        if (got < 0 && errno == EINTR)
+            continue;
+        r->failed |= got < 0;
+        if (got <= 0)
+            break;
+        done += (size_t)got;
+        r->offset += got;
+    }
+    return done;
+}
+
+static bool merge_chunk(void *context, const struct snapshot_chunk *chunk)
+{
+    struct peerage *p = ((struct restore *)context)->peerage;
+    uint64_t wall_ms = clock_wall_ms(), elapsed_ms = wall_ms - min_u64(wall_ms, chunk->wall_ms);
+    struct locked t;
+
+    locked_begin(p, &t);
+    bool merged = chunk->kind == SNAPSHOT_COUNTS
+                      ? counter_merge(node_counter_table(p->node), chunk->page, wall_ms)
+                      : replication_import(node_replication(p->node), chunk->page, elapsed_ms, t.now_ms);
+    locked_end(p, &t);
+    atomic_store(&p->restored, true);
+    return merged;
+}
+
+const char *peerage_restore(peerage *p, int fd, unsigned flags)
+{
+    static const char *const problems[] = {
+        [SNAPSHOT_DAMAGED] = "is damaged, or from another PEER_SECRET",
+        [SNAPSHOT_TRUNCATED] = "is cut short",
+        [SNAPSHOT_OTHER_SECRET] = "was written under another PEER_SECRET",
+        [SNAPSHOT_OTHER_VERSION] = "has the format of a later release",
+        [SNAPSHOT_NO_MEMORY] = "does not fit into memory",
+    };
+    struct restore r = {.peerage = p, .fd = fd};
+    struct snapshot_source source = {
+        .read = read_file,
+        .take = flags & PEERAGE_VERIFY_ONLY ? NULL : merge_chunk,
+        .context = &r,
+        .is_journal = flags & PEERAGE_IS_JOURNAL,
+    };
+
+    if (shell_is_foreign(p))
+        return "belongs to the parent process";
+    enum snapshot_verdict verdict = snapshot_read(&p->settings.seal, &source);
+    return r.failed ? "can't be read" : problems[verdict];
+}
+
+uint64_t peerage_heir_epoch(peerage *p)
+{
+    if (shell_is_foreign(p))
+        return 0;
+    pthread_mutex_lock(&p->lock);
+    const struct member_list *list = cache_members(node_cache(p->node));
+    bool is_heir = list && list->self >= 0 && list->phase < PHASE_DRAINING;
+    if (is_heir && list->members[list->self].guest) {
+        for (unsigned i = 0; i < list->candidates; i++)
+            is_heir = is_heir && list->members[list->places[i]].guest;
+    }
+    uint64_t epoch = is_heir ? list->epoch : 0;
+    pthread_mutex_unlock(&p->lock);
+    return epoch;
+}

@@ -1,0 +1,116 @@
+#!/usr/bin/env python3
+"""Guests come, are suspended and are killed beside four workers that write all the while. Takes about a minute.
+
+    scripts/guests.py [--guests 200]
+
+Exit status: 0, or 1 if a value was lost, a key moved, a write waited for a guest, or a subscriber was told of a loss.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import multiprocessing
+import os
+import signal
+import sys
+import time
+from collections import Counter, deque
+from multiprocessing.connection import Connection
+from multiprocessing.process import BaseProcess
+from pathlib import Path
+from typing import Any
+
+SCRIPTS = Path(__file__).resolve().parent
+sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
+
+from ports import Ports  # noqa: E402
+from restarting.web_servers import fleet_settings  # noqa: E402
+
+import peerage  # noqa: E402
+
+WORKERS = 4
+KEYS = 5000             # of each worker
+SUSPENDED = 30          # at a time: the oldest have been declared dead when they are killed
+TIMEOUT_S = 2.0         # PEER_TIMEOUT: a write that waits for a suspended guest takes so long
+SETTLE_S = 8.0          # until the last death is known, and subscribers would have been told
+FORK = multiprocessing.get_context("fork")
+
+
+def owners(peers: peerage.Peers) -> list[int]:
+    return [member.node_id for member in peers.members() if member.owns]
+
+
+def work(env: dict[str, str], parent: Connection) -> None:
+    peers = peerage.Peers.from_env(env).start()
+    while len(first_owners := owners(peers)) < WORKERS:
+        time.sleep(0.05)
+    caches = peers.cache("pages", ttl="1h"), peers.cache("sessions", ttl="1h", copies=False)
+    name, losses = os.getpid(), list[str]()
+    for number in range(KEYS):
+        caches[number % 2].set(f"{name} {number}", number)
+    found = {"rounds of writes": 0, "writes that waited": 0, "moves of keys": 0}
+    with peers.bus("events").subscribe("all", print, lost=losses.append):
+        parent.send("ready")
+        while not parent.poll(0.02):
+            began = time.monotonic()
+            for cache in caches:
+                cache.set("hot", began)
+                cache.add(f"{name} {began}", 0)
+                cache.delete(f"{name} {began}")
+            found["rounds of writes"] += 1
+            found["writes that waited"] += time.monotonic() - began >= TIMEOUT_S
+            found["moves of keys"] += owners(peers) != first_owners
+    lost = sum(caches[number % 2].get(f"{name} {number}") != number for number in range(KEYS))
+    parent.send(found | {"values lost": lost, "subscribers told of a loss": len(losses)})
+    signal.pause()
+
+
+def visit(env: dict[str, str], parent: Connection) -> None:
+    cache = peerage.Peers.from_env(env).cache("pages", ttl="1h")
+    parent.send(cache.get("hot") is None)
+    signal.pause()
+
+
+def launch(stack: contextlib.ExitStack, target: Any, env: dict[str, str]) -> tuple[BaseProcess, Connection]:
+    ours, theirs = FORK.Pipe()
+    process = FORK.Process(target=target, args=(env, theirs))
+    process.start()
+    theirs.close()
+    stack.callback(process.kill)
+    return process, ours
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--guests", type=int, default=200)
+    guests = parser.parse_args().guests
+    total: Counter[str] = Counter()
+    with contextlib.closing(Ports()) as ports, contextlib.ExitStack() as stack:
+        env = fleet_settings(ports.base) | {"PEER_TIMEOUT": str(TIMEOUT_S)}
+        workers = [launch(stack, work, env)[1] for _ in range(WORKERS)]
+        for worker in workers:
+            worker.recv()
+        suspended: deque[BaseProcess] = deque()
+        for _ in range(guests):
+            time.sleep(0.2)
+            guest, pipe = launch(stack, visit, env)
+            total["reads of guests that missed"] += pipe.recv()
+            assert guest.pid
+            os.kill(guest.pid, signal.SIGSTOP)
+            suspended.append(guest)
+            if len(suspended) > SUSPENDED:
+                suspended.popleft().kill()
+        for guest in suspended:
+            guest.kill()
+        time.sleep(SETTLE_S)
+        for worker in workers:
+            worker.send("end")
+            total.update(worker.recv())
+    print(f"{guests} guests, {total.pop('rounds of writes')} rounds of writes")
+    print("\n".join(f"{what}: {count}" for what, count in total.items()))
+    return int(any(total.values()))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

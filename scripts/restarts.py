@@ -1,0 +1,130 @@
+#!/usr/bin/env python3
+"""Runs real web servers through reloads, recycling and restarts, with a filled cache and readers all the while.
+Prints the table of docs/RESTARTS.md, in about five minutes.
+
+    scripts/restarts.py [--only uWSGI] [--keys 22224]
+    scripts/restarts.py --uwsgi-starts 100      instead: start uWSGI so often on one core, with a lease at import
+
+It needs: pip install -e '.[test]'. Exit status: 0, or 1 if a value was lost or missed, or a deleted one came back.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import random
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+SCRIPTS = Path(__file__).resolve().parent
+sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
+
+from restarting.web_servers import KINDS, Kind, WebServer, serving  # noqa: E402
+
+READERS = 2
+READ_KEYS = 20      # in one request
+CLEAN, ABSENT = "0 / 0 / 0", "n/a"
+AT_IMPORT = "CACHES[0].get('at import')\nwith peerage.lease('migrate').hold(): pass"
+
+Event = Callable[[WebServer], tuple[int, int] | None]
+
+
+def read_until(done: threading.Event, server: WebServer, keys: int) -> list[list[int]]:
+    found = []
+    while not done.wait(0.01):
+        first = random.randrange(keys - READ_KEYS)
+        found.append(server.get(f"/check/{first}/{first + READ_KEYS}"))
+    return found
+
+
+def observe(server: WebServer, keys: int, event: Event) -> str:
+    """Values lost afterwards / reads that missed meanwhile / deleted values seen. An event may return what it found
+    of the first and the last."""
+    done = threading.Event()
+    with ThreadPoolExecutor(READERS) as pool:
+        readers = [pool.submit(read_until, done, server, keys) for _ in range(READERS)]
+        try:
+            time.sleep(0.5)
+            checks = [event(server) or (0, 0)]
+            time.sleep(2)       # the new workers take over their keys
+        finally:
+            done.set()
+        reads = [read for reader in readers for read in reader.result()]
+    checks.append(server.check(keys))
+    back = sum(back for _, back in checks) + sum(back for _, back in reads)
+    return f"{sum(lost for lost, _ in checks)} / {sum(missed for missed, _ in reads)} / {back}"
+
+
+def reload_beside_guests(server: WebServer) -> tuple[int, int]:
+    with subprocess.Popen([sys.executable, "-m", "restarting.jobs"], env=server.env, stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE) as jobs:  # fmt: skip
+        time.sleep(1)
+        server.reload()
+        time.sleep(1)
+        lost, back = map(int, jobs.communicate()[0].split())
+    return lost, back
+
+
+def recycle(server: WebServer) -> None:
+    for _ in range(2):
+        server.await_successors(set(server.pids))
+
+
+def restart(server: WebServer) -> None:
+    server.stop()
+    server.start()
+    server.get("/role")
+
+
+def cells(kind: Kind, keys: int) -> Iterator[str]:
+    with serving(kind.command, workers=3) as server:
+        server.fill(keys)
+        yield observe(server, keys, lambda server: None)
+        for event in (WebServer.reload, reload_beside_guests):
+            yield observe(server, keys, event) if kind.reloads else ABSENT
+    if kind.recycling:
+        with serving(f"{kind.command} {kind.recycling}", workers=1) as server:
+            server.fill(keys)
+            yield observe(server, keys, recycle)
+    else:
+        yield ABSENT
+    with serving(kind.command, workers=3, PEER_STATE_DIR="state") as server:
+        server.fill(keys)
+        yield observe(server, keys, restart)
+
+
+def start_uwsgi(times: int) -> None:
+    os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
+    for _ in range(times):
+        with serving(KINDS["uWSGI"].command, workers=1, AT_IMPORT=AT_IMPORT, PEER_ARBITER="host") as server:
+            server.get("/role")
+    print(f"all {times} starts answered")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--only", action="append", choices=KINDS)
+    parser.add_argument("--keys", type=int, default=22_224, help="a tenth of them is deleted, so 20,000 values stay")
+    parser.add_argument("--uwsgi-starts", type=int)
+    options = parser.parse_args()
+    if options.keys <= READ_KEYS:
+        parser.error(f"--keys takes more than {READ_KEYS}")
+    if options.uwsgi_starts:
+        start_uwsgi(options.uwsgi_starts)
+        return 0
+    print("| server | start | reload | reload beside guests | recycling | stop and start |\n|---|---|---|---|---|---|")
+    seen: set[str] = set()
+    for name in options.only or KINDS:
+        row = list(cells(KINDS[name], options.keys))
+        print("|", " | ".join([name, *row]), "|", flush=True)
+        seen.update(row)
+    return int(not seen <= {CLEAN, ABSENT})
+
+
+if __name__ == "__main__":
+    sys.exit(main())

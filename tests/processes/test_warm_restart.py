@@ -1,0 +1,143 @@
+"""The cache across a full stop, with PEER_STATE_DIR."""
+
+import functools
+import secrets
+import shutil
+import time
+from pathlib import Path
+
+import pytest
+from workers import until
+
+
+@pytest.fixture
+def state(tmp_path):
+    return tmp_path / "state"
+
+
+@pytest.fixture
+def command(shell, state):
+    return functools.partial(shell, PEER_STATE_DIR=state)
+
+
+@pytest.fixture
+def start(command):
+    return functools.partial(command, PEER_ROLE="worker")
+
+
+@pytest.fixture
+def snapshot(start, state):
+    worker = start()
+    worker("cache.set('kept', 'in the clear'); cache.set('tagged', 1, tags=['t']); sessions.set('login', 2)")
+    assert worker.exit() == []
+    (path,) = state.glob("*.snapshot")
+    return path
+
+
+def test_values_counts_and_expiry_outlive_a_stop_of_all_workers(start):
+    old = [start(), start()]
+    until(lambda: [one("me(); sum(member.owns for member in peers.members())") for one in old] == [2, 2])
+    old[0]("sessions.set_many({str(n): n for n in range(100)}); sessions.delete('7'); cache.set('brief', 1, ttl=1)")
+    old[1]("cache.set('tagged', 1, tags=['t']); cache.invalidate_tag('t')")
+    old[1]("peerage.counter('c', window='40d').add('k', 3)")
+    assert [one.exit() for one in old] == [[], []]
+    time.sleep(1)
+    new = start()
+    assert new("sessions.get_many(map(str, range(100)))") == {str(n): n for n in range(100) if n != 7}
+    assert new("cache.get('brief'), cache.get('tagged')") == (None, None)
+    assert new("peerage.counter('c', window='40d').total('k')") == 3
+
+
+def test_a_snapshot_is_private_and_opens_during_a_rotation(snapshot, start, secret):
+    assert snapshot.stat().st_mode & 0o777 == 0o600
+    assert b"in the clear" not in snapshot.read_bytes()
+    assert start(PEER_SECRET=f"{secrets.token_hex(32)},{secret}")("cache.get('kept')") == "in the clear"
+
+
+@pytest.mark.parametrize("end", ["exit", "kill"])
+def test_commands_between_stop_and_start_are_obeyed(snapshot, command, start, end):
+    for line in ("sessions.delete('login'); cache.add('n', 1)", "cache.invalidate_tag('t'); cache.incr('n')"):
+        guest = command()
+        assert guest(f"{line}; cache.get('kept')") == "in the clear"
+        getattr(guest, end)()
+    found = start()("sessions.get('login'), cache.get('tagged'), cache.get('n'), cache.get('kept')")
+    assert found == (None, None, 2, "in the clear")
+
+
+def test_a_guest_that_outlives_the_workers_sees_their_values_and_is_obeyed(command, start):
+    worker, guest = start(), command()
+    worker("sessions.set('a', 1); sessions.set('b', 2)")
+    assert guest("sessions.get('a')") == 1
+    worker.exit()
+    assert guest("sessions.delete('a'); sessions.get('b')") == 2
+    guest.kill()
+    assert start()("sessions.get('a'), sessions.get('b')") == (None, 2)
+
+
+def test_without_a_place_for_a_snapshot_guests_take_over(shell):
+    worker, guest = shell(PEER_ROLE="worker"), shell()
+    worker("sessions.set('a', 1)")
+    until(lambda: not guest("me().joining"))
+    worker.exit()
+    assert guest("sessions.get('a')") == 1
+
+
+def test_a_spent_code_stays_spent_after_a_crash(start):
+    first, second, third = start(), start(), start()
+    code = first("peerage.once('reset', ttl='1h').put('ada')")
+    take = f"peerage.once('reset', ttl='1h').take({code!r})"
+    first.exit()
+    assert second(take) == "ada"
+    second.kill()
+    assert third(take) is None
+
+
+@pytest.mark.parametrize("problem", ["is damaged", "is cut short", "PEER_SECRET"])
+def test_a_bad_snapshot_gives_one_line_and_a_clean_start(snapshot, start, problem, secret):
+    whole = snapshot.read_bytes()
+    spoilt = {"is damaged": whole[:-1] + bytes([whole[-1] ^ 1]), "is cut short": whole[:-58]}
+    snapshot.write_bytes(spoilt.get(problem, whole))
+    worker = start(PEER_SECRET=secret if problem in spoilt else secrets.token_hex(32))
+    assert worker("cache.set('new', 1); cache.get('kept')") is None
+    (line,) = worker.exit()
+    assert problem in line
+    assert not snapshot.exists()
+
+
+def test_a_command_with_the_wrong_secret_spoils_nothing(snapshot, command, start):
+    guest = command(PEER_SECRET=secrets.token_hex(32))
+    guest("cache.set('kept', 'other')")
+    assert len(guest.exit()) == 1
+    assert start()("cache.get('kept')") == "in the clear"
+
+
+FULL_DISK = "import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (4000, 4000))"
+
+
+def test_a_full_disk_gives_one_line_and_no_file(start, state):
+    worker = start()
+    worker(f"cache.set('big', bytes(10_000)); {FULL_DISK}")
+    (line,) = worker.exit()
+    assert "File too large" in line
+    assert not list(state.iterdir())
+
+
+def test_a_write_that_the_journal_cannot_take_is_not_undone(snapshot, command, start):
+    guest = command()
+    guest(f"{FULL_DISK}; cache.set('kept', bytes(10_000))")
+    guest.kill()
+    assert start()("cache.get('kept')") is None
+
+
+def test_a_start_that_fails_leaves_the_snapshot(snapshot, start, ports):
+    worker = start(PEER_REDIS_URL=f"redis://127.0.0.1:{ports.base + 30}")
+    with pytest.raises(AssertionError, match="UnreachableError"):
+        worker("peers.start()")
+    assert snapshot.exists()
+
+
+def test_files_of_format_1_open(start, state):
+    """Every later release must read them, so they are never made again."""
+    shutil.copytree(Path(__file__).with_name("format_1"), state)
+    worker = start(PEER_SECRET=bytes(range(32)).hex(), PEER_LABEL="x")
+    assert worker("cache.get_many(['kept', 'deleted', 'tagged', 'later', 'added'])") == {"kept": {"a": [1]}, "added": 2}

@@ -1,0 +1,49 @@
+"""Real servers without any hook. scripts/restarts.py does more of this, under load."""
+
+import pytest
+from environment import PATIENT_S
+from restarting.web_servers import KINDS, serving
+
+KEYS = 200
+SETTINGS = {"PEER_TIMEOUT": str(PATIENT_S), "PEER_ARBITER": "host"}
+# Its thread always wants the GIL, so that every unguarded fork would hang.
+BUSY_IMPORT = """
+import threading
+CACHES[0].set("2", 2)
+with peerage.lease("migrate").hold():
+    threading.Thread(target=lambda: any(False for _ in range(20_000_000)), daemon=True).start()
+"""
+
+
+@pytest.mark.parametrize("name", ["gunicorn -k gevent", "uvicorn", "uWSGI", "granian", "hypercorn"])
+def test_a_reload_keeps_the_cache(name):
+    with serving(KINDS[name].command, workers=2 if name == "uvicorn" else 1, **SETTINGS) as server:
+        assert server.get("/role") == "worker"
+        server.fill(KEYS)
+        server.reload()
+        assert server.check(KEYS) == (0, 0)
+
+
+def test_a_worker_that_is_replaced_after_each_request_keeps_the_cache_until_the_server_stops():
+    with serving(KINDS["gunicorn"].command + " --max-requests 1", workers=1, **SETTINGS) as server:
+        server.fill(KEYS)
+        assert server.get("/child") == "guest"
+        assert server.check(KEYS) == (0, 0)
+        assert len(server.pids) == 3
+        server.stop()
+        server.start()
+        assert server.check(KEYS) == (KEYS * 0.9, 0)
+
+
+def test_a_development_server_starts_empty():
+    with serving(KINDS["gunicorn"].command + " --reload", workers=1, PEER_STATE_DIR="state", **SETTINGS) as server:
+        server.fill(KEYS)
+        server.reload()
+        assert server.check(KEYS) == (KEYS * 0.9, 0)
+
+
+@pytest.mark.parametrize("name", ["uWSGI", "gunicorn --preload, hooks", "daphne"])
+def test_the_cache_and_a_lease_may_be_used_at_import(name):
+    with serving(KINDS[name].command, AT_IMPORT=BUSY_IMPORT, **SETTINGS) as server:
+        assert server.get("/role") == "worker"
+        assert server.get("/check/2/3") == [0, 0]
