@@ -227,7 +227,7 @@ def worker(peer_env, tmp_path):
     made = []
 
     def make(**changes):
-        made.append(Worker(peer_env(**changes), tmp_path / f"worker-{len(made)}.log"))
+        made.append(Worker(peer_env(**{"PEER_ROLE": "worker", **changes}), tmp_path / f"worker-{len(made)}.log"))
         return made[-1]
 
     yield make
