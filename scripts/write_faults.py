@@ -48,7 +48,7 @@ def audit(faults: Faults, key: Key) -> Iterator[str]:
         yield f"key {key.name}: workers read different values: {[read.value for read in reads]}"
         return
     clients.history.note(key.name, "agreed", reads[0].value)
-    if reads[0].value:
+    if reads[0].value >= faults.first_value:
         (replicas,) = faults.running[reads[0].node]("replicas", key.cache, [key.name])
         if len({address.rpartition(":")[0] for address in replicas}) < 2:
             yield f"key {key.name}: its replicas are not on two hosts: {replicas}"

@@ -46,6 +46,11 @@ static const struct fault_period *worst_period(const struct timeline *t, uint64_
 
 static bool is_on(const struct op *op, uint32_t nodes) { return nodes >> op->node & 1; }
 
+static bool may_be_retried(const struct op *op)
+{
+    return op->period->level > LEVEL_CALM && op->end_ms >= op->begin_ms + RETRY_MS_MIN;
+}
+
 static bool is_apart(const struct op *op)
 {
     const struct fault_period *p = op->period;
@@ -118,7 +123,7 @@ static bool attempt_may_leave(const struct op *write, int64_t state, const struc
     const struct fault_period *p = write->period;
     bool is_seen = p == reader->period && p->level > LEVEL_CALM &&
                    (reader->verb == OP_GET || p->level == LEVEL_SPLIT);
-    bool may_win = p->level == LEVEL_SPLIT && write->end_ms >= write->begin_ms + RETRY_MS_MIN;
+    bool may_win = p->level == LEVEL_SPLIT && may_be_retried(write);
     struct op attempt = *write;
 
     attempt.result = RESULT_UNKNOWN;
@@ -234,6 +239,9 @@ static struct violation consume(struct op *source, const struct op *reader)
     if (!consumes || !is_durable(reader) || source->verb == OP_LOAD || source->verb == OP_FORFEIT ||
         source->verb == OP_MARK || source->ttl_ms)
         return (struct violation){0};
+    /* A set or delete that is retried may take effect again, until it returns. */
+    if (!is_atomic(source) && may_be_retried(source) && reader->begin_ms <= source->end_ms)
+        return (struct violation){0};
     source->consumer = reader;
     return (struct violation){rival ? "two atomic changes found the same state" : NULL, reader, rival};
 }
@@ -261,7 +269,7 @@ static struct violation check_op(const struct inquiry *q)
         return (struct violation){0};
     for (struct op *op = q->first; op < q->end; op++) {
         /* Redis keeps no receipts, so there a call may find its own first attempt. */
-        if (op == reader && !(q->timeline->has_tier && op->end_ms >= op->begin_ms + RETRY_MS_MIN))
+        if (op == reader && !(q->timeline->has_tier && may_be_retried(op)))
             continue;
         if (!(op != reader && may_leave(op, state, reader->end_ms)) && !attempt_may_leave(op, state, reader))
             continue;

@@ -11,7 +11,7 @@ from redis_server import RedisServer
 from workers import Worker, until
 
 from .clients import KEYS, Clients
-from .history import Level, Period, now_ms
+from .history import VALUE_STEP, Level, Period, now_ms
 
 HOSTS, WORKERS_PER_HOST = 3, 2
 NODES = range(HOSTS * WORKERS_PER_HOST)
@@ -31,6 +31,7 @@ class Faults:
         self.cluster, self.clients, self.redis, self.longest_s = cluster, clients, redis, longest_s
         self.random = random.Random(clients.random.random())
         self.running: dict[int, Worker] = {}
+        self.first_value = 1        # lower ones were written by an earlier fleet, and may be in Redis alone
 
     def start_missing(self) -> None:
         nodes = [node for node in NODES if node not in self.running]
@@ -153,6 +154,7 @@ class Faults:
         until(lambda: all(worker("stats")["redis_state"] == 2 for worker in workers))
         time.sleep(REPAIR_S)
         self.cluster.kill(workers)
+        self.first_value = (self.clients.made + 1) * VALUE_STEP
         for key in KEYS:
             self.clients.history.note(key.name, "forfeit")
         self.start_missing()

@@ -13,8 +13,10 @@ static bool bury(struct replication *r, const struct replica *e, bool of_channel
                           .channel_hash = e->item.channel_hash, .version = e->item.version,
                           .at_ms = lasting && !e->has_value ? e->item.stored_ms : r->now_ms,
                           .of_channel = of_channel};
+    bool removed = t.version && store_bury(r->store, &t, lasting, r->now_ms);
 
-    return t.version && store_bury(r->store, &t, lasting, r->now_ms);
+    sides_watch_horizon(r);
+    return removed;
 }
 
 static bool wins_tie(const struct store_item *item, const struct store_hit *held)

@@ -343,6 +343,8 @@ void sides_settled(struct replication *);
 void sides_lose(struct replication *, struct partner *);
 void sides_restored(struct replication *, uint64_t away_ms);
 uint32_t sides_horizon_ms(const struct replication *, uint64_t now_ms);
+void sides_watch_horizon(struct replication *);     /* after a new tombstone */
+void sides_shrink(struct replication *);            /* a member stays unreachable */
 void sides_put(struct replication *, struct page *);
 bool sides_take(const struct replication *, struct reader *, struct side *out);
 /* May empty this node. False: the partner has to empty itself first. */

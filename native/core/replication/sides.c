@@ -6,8 +6,8 @@
  * if one has a loss from beyond the horizon that the other lacks, although the other's entries go back
  * further, they have been apart since.
  *
- * Both nodes compute the verdict from the same two descriptions. A side's size is that of its last
- * settled view, so it does not change while nodes go over one by one.
+ * Both nodes compute the verdict from the same two descriptions. A side's size grows only when its
+ * view has settled, so it does not change while nodes go over one by one.
  */
 #include "core/replication/replication_state.h"
 
@@ -32,16 +32,39 @@ void sides_restored(struct replication *r, uint64_t away_ms)
     r->side.away_ms = max_u64(r->side.away_ms, away_ms);
 }
 
+/* The workers that this node reaches. */
+static struct growth measure(const struct member_list *list)
+{
+    struct growth size = {.workers = 0};
+
+    for (unsigned i = list ? list->candidates : 0; i-- > 0;) {
+        const struct listed_member *m = &list->members[list->places[i]];
+        if (!m->standing.unreachable) {
+            size.workers = (uint16_t)(size.workers + !m->guest);
+            size.lowest = m->addr;
+        }
+    }
+    return size;
+}
+
+/* A small side may take a minute to declare all others dead. The horizon may be shorter. */
+void sides_shrink(struct replication *r)
+{
+    struct growth size = measure(r->view->list);
+
+    if (size.workers && size.workers < r->side.workers && !r->side.stalled && !r->view->settled) {
+        r->growth = size;
+        bring_up_to_date(r);
+    }
+}
+
 /* After a long partition, growth counts late. Two small sides that meet first must not outnumber the
  * largest one. */
 void sides_settled(struct replication *r)
 {
-    const struct member_list *list = r->view->list;
-    struct growth size = {.lowest = list->members[list->places[0]].addr};
+    struct growth size = measure(r->view->list);
 
     bring_up_to_date(r);
-    for (unsigned i = 0; i < list->candidates; i++)
-        size.workers = (uint16_t)(size.workers + !list->members[list->places[i]].guest);
     if (r->side.workers && size.workers > r->side.workers)
         size.at_ms = r->verdict_until_ms;
     r->growth = size;
@@ -113,6 +136,17 @@ static void bring_up_to_date(struct replication *r)
     s->away_ms = r->now_ms < r->away_until_ms ? s->away_ms : 0;
     for (unsigned i = 0; i < s->loss_count; i++)
         s->losses[i].beyond |= age_ms(r, s->losses[i].at_ms) >= s->horizon_ms;
+}
+
+/* Tombstones fill node by node, but a side must come to one verdict. So the others are told. */
+void sides_watch_horizon(struct replication *r)
+{
+    uint32_t horizon_ms = sides_horizon_ms(r, r->now_ms);
+
+    for (unsigned i = 0; horizon_ms < r->config.horizon_ms && i < r->side.loss_count; i++) {
+        if (!r->side.losses[i].beyond && age_ms(r, r->side.losses[i].at_ms) >= horizon_ms)
+            sync_spread_hearsay(r);
+    }
 }
 
 void sides_put(struct replication *r, struct page *page)
