@@ -1,7 +1,9 @@
 """Redis never brings back a deleted value: outages, failovers, late writes, and servers of the wrong kind."""
 
 import contextlib
+import functools
 import itertools
+import signal
 import subprocess
 import sys
 import time
@@ -10,7 +12,7 @@ import pytest
 import releases
 from redis_sentinel import Sentinel, SentinelGroup
 from redis_server import PROGRAM, RedisServer
-from workers import joined, until
+from workers import Worker, joined, stop, until
 
 import peerage
 from peerage.health import health
@@ -225,6 +227,108 @@ def test_too_many_marks_in_redis_leave_the_stores_alone(redis, process, stored, 
     cache.set("ours", 2)
     in_release("assert c.get('ours') == 2; c.set('theirs', 3)")
     assert stored(redis, "untagged", "tagged", "ours", "theirs") == [None, None, 2, 3]
+
+
+def test_the_tags_that_others_invalidate_never_cost_an_untagged_entry(redis, process, label):
+    (_, cache), (_, other) = process(redis.url), process(redis.url)
+    cache.set("untagged", 1)
+    copy = """for _, name in ipairs(KEYS) do local mark = redis.call('HVALS', name)[1]
+        for i = 1, 50000 do redis.call('HSET', name, string.format('%016x', i + ARGV[1] * 50000), mark) end end"""
+    names = [f"peerage:v1:{kind}:{label}" for kind in ("marks", "tags")]
+    for overflow in range(3):
+        cache.set("tagged", 1, tags=["x"])
+        redis("DEL", *names)
+        time.sleep(0.01)  # versions are milliseconds
+        other.invalidate_tag("x")
+        redis("EVAL", copy, 2, *names, overflow)
+        until(lambda: cache.get("absent") is cache.get("tagged") is None)
+        until(lambda: cache.delete("absent").acknowledged)  # it is answered after all marks
+    assert cache.lookup("untagged").tier == "local"
+
+
+# -- with the replicas -----------------------------------------------------------------------------
+
+
+@pytest.fixture
+def sessions(stack, redis, peer_env, tmp_path):
+    """sessions(*urls) -> a fleet with a worker for each. `worker.call` calls a method of a cache without copies."""
+    numbers = itertools.count()
+    command = [sys.executable, "-c", "import release_worker; release_worker.main()"]
+
+    def make(*urls, **env):
+        workers = []
+        for url in urls:
+            settings = peer_env(REDIS_URL=url, PYTHONPATH=releases.ROOT / "tests/support", **env)
+            workers.append(one := Worker(settings, tmp_path / f"sessions-{next(numbers)}.log", command))
+            one.call = functools.partial(one, "call", "sessions")
+            stack.callback(one.end)
+            stack.callback(one.process.kill)
+        for started in [one.ask("start") for one in workers]:
+            started.result(60)
+        return joined(workers)
+
+    return make
+
+
+def kill(*workers):
+    for one in workers:
+        one.process.kill()
+        one.process.wait()
+
+
+def test_get_and_add_of_a_new_fleet_find_what_redis_has(redis, sessions):
+    old = sessions(redis.url, redis.url)
+    values = {f"key{n}": n for n in range(3000)}
+    old[0].call("set", "cleared", 1)
+    old[0].call("clear")
+    old[1].call("set_many", values)
+    until(lambda: len(redis.keys("*:value:*key*")) == len(values))
+    kill(*old)
+    new, _ = sessions(redis.url, redis.url)
+    assert [new.call("get", f"key{n}") for n in range(20)] == list(range(20))
+    assert not any(new.call("add", f"key{n}", "new") for n in range(10, 30))
+    assert new.call("get_many", ["cleared", *list(values)[:200]]) == dict(list(values.items())[:200])
+
+
+def test_deletes_during_a_restart_of_redis_count_for_the_next_fleet(redis, sessions):
+    old = sessions(redis.url, redis.url)
+    keys = [f"key{n}" for n in range(50)]
+    old[0].call("set_many", dict.fromkeys([*keys, "kept"], 1))
+    redis("SAVE")
+    redis.kill()
+    old[0].call("delete_many", keys)
+    old[0].call("set_many", {f"other{n}": 1 for n in range(3000)})
+    redis.start()
+    until(lambda: "redis" in old[0].call("delete", "absent")[0])
+    assert old[1].call("get", "kept") == 1
+    kill(*old)
+    new, _ = sessions(redis.url, redis.url)
+    assert not any(new.call("touch", key) or new.call("get", key) for key in keys)
+
+
+def test_the_backup_deletes_for_an_owner_that_is_cut_off_and_killed(redis, sessions):
+    far, near = sessions(admit(redis), redis.url)
+    keys = [f"key{n}" for n in range(50)]
+    near.call("set_many", dict.fromkeys([*keys, "kept"], 1))
+    until(lambda: len(redis.keys("*:value:*")) == 51)
+    cut_off(redis)
+    near.call("delete_many", keys)
+    kill(far)
+    until(lambda: not redis.keys("*:value:*key*"))
+    assert redis.keys("*:value:*kept")
+
+
+def test_a_worker_that_returns_from_beyond_the_horizon_raises_the_epoch(redis, sessions):
+    absent, *others = sessions(*[redis.url] * 3, PEER_CACHE_BYTES="16MiB")
+    absent.call("set", "old", 1)
+    stop(absent)
+    joined(others)
+    for part in range(8):  # the tombstones overflow
+        others[0].call("delete_many", [f"{part}-{n}".ljust(900, "x") for n in range(1000)])
+    assert redis.keys("*:value:*old")
+    absent.process.send_signal(signal.SIGCONT)
+    until(lambda: not redis.keys("*:value:*old"))
+    assert others[0].call("get", "old") == 1
 
 
 # -- finding the primary ---------------------------------------------------------------------------

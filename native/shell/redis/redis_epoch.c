@@ -6,6 +6,8 @@
  *   - the server is another process than the one that writers used last: a replica or a file may
  *     lack writes that were acknowledged;
  *   - the members changed during an outage: one may have ended with writes in its queue;
+ *   - this node has emptied its store after a long partition: its side may have written values
+ *     that the other one had deleted;
  *   - nobody reached Redis during an outage, and this node can't know who ended meanwhile, because
  *     it has no peer layer or has just started.
  *
@@ -91,6 +93,22 @@ static uint64_t members_version(struct peerage *p)
     return version;
 }
 
+void redis_epoch_check_store(struct redis *r)
+{
+    struct peerage *p = r->peerage;
+    uint64_t now_ms = clock_now_ms(), before = r->epoch.times_emptied;
+
+    pthread_mutex_lock(&p->lock);
+    const struct member_list *list = cache_members(node_cache(p->node));
+    bool legacy = list && list->legacy;     /* then every stall empties the store */
+    r->epoch.times_emptied = replication_stats(node_replication(p->node), now_ms).times_emptied;
+    pthread_mutex_unlock(&p->lock);
+    if (r->epoch.times_emptied == before || legacy || r->left || r->settings->observer)
+        return;
+    redis_epoch_lose(r, now_ms);
+    redis_drop(r, "this node reconnects after a long absence");
+}
+
 static void heartbeat_answered(struct redis *r, uint64_t sent_ms, const redisReply *a)
 {
     struct redis_epoch *e = &r->epoch;
@@ -111,6 +129,7 @@ static void heartbeat_answered(struct redis *r, uint64_t sent_ms, const redisRep
     redis_ready(r);
     if (a->element[2]->integer)
         sweep(r);
+    redis_epoch_check_store(r);
 }
 
 /* Rounded down. -1: never. */

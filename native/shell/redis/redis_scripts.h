@@ -12,13 +12,13 @@
 #include "shell/redis/redis_state.h"
 
 /* The names for one key and its channel, and how a script takes them. */
-#define NAMES " 9 %s:value:%s:%b %s:lease:%s:%b %s:gone:%s:%b %s:gone-channel:%s:%b " \
-    "%s:channel:%s:%b %s:version:%s:%b %s:marks:%s " EPOCH_NAMES
+#define NAMES " 10 %s:value:%s:%b %s:lease:%s:%b %s:gone:%s:%b %s:gone-channel:%s:%b " \
+    "%s:channel:%s:%b %s:version:%s:%b %s:marks:%s %s:tags:%s " EPOCH_NAMES
 #define NAME_OF(r, of) FLEET_OF(r), (of).at, (of).bytes
 #define NAMES_OF(r, key, channel) NAME_OF(r, key), NAME_OF(r, key), NAME_OF(r, key), \
-    NAME_OF(r, channel), NAME_OF(r, channel), NAME_OF(r, key), FLEET_OF(r), EPOCH_NAMES_OF(r)
+    NAME_OF(r, channel), NAME_OF(r, channel), NAME_OF(r, key), FLEET_OF(r), FLEET_OF(r), EPOCH_NAMES_OF(r)
 #define TAKE_NAMES \
-    "local value, lease, gone, gone_channel, channel, version, marks, epoch, written = unpack(KEYS) "
+    "local value, lease, gone, gone_channel, channel, version, marks, tag_marks, epoch, written = unpack(KEYS) "
 
 #define TOKEN HEX "-%" PRIu64       /* node id, load id */
 
@@ -104,15 +104,19 @@ static const char swap_script[] = TAKE_NAMES TAKE_NOW LATEST
     "if (v and redis.sha1hex(v):sub(1, 16) or '" MARK_OF_ALL "') ~= ARGV[5] then return 0 end "
     WRITE_VALUE "local id = latest(gone, version) redis.call('SET', gone, id, 'PX', ARGV[6]) "
     "redis.call('SET', version, id, 'PX', ARGV[2]) return 1";
-/* ARGV[1] is a tag, and ARGV[2] how long any value is kept. If there are too many tags, the epoch
- * takes their place. The first write removes something, so that a full server allows the rest. */
+/* ARGV[1] is a tag, ARGV[2] how long any value is kept, and ARGV[5] the tag's cache (0: a clear). If
+ * there are too many tags, the epoch takes their place. The first write removes something, so that
+ * a full server allows the rest. */
 static const char mark_script[] = TAKE_NAMES TAKE_NOW
     "local names, outcome = {ARGV[1], 'last'}, 0 "
     "local ids = redis.call('HMGET', marks, unpack(names)) redis.call('HDEL', marks, 'last') "
     "if redis.call('HLEN', marks) >= 65535 then "
-    "redis.call('UNLINK', marks) " RAISE_EPOCH("now") "outcome = 3 end "
+    "redis.call('UNLINK', marks, tag_marks) " RAISE_EPOCH("now") "outcome = 3 end "
     "for i, id in ipairs(ids) do "
     "redis.call('HSET', marks, names[i], id and id > ARGV[4] and id or ARGV[4]) end "
+    "if ARGV[5] ~= '" MARK_OF_ALL "' then "
+    "redis.call('HSET', tag_marks, ARGV[1], redis.call('HGET', marks, ARGV[1]) .. ' ' .. ARGV[5]) end "
+    "redis.call('PEXPIRE', tag_marks, ARGV[2]) "
     "redis.call('PEXPIRE', marks, ARGV[2]) return {outcome, 0, ARGV[4]}";
 
 #endif

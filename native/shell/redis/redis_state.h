@@ -43,6 +43,7 @@ struct redis_epoch {
     uint64_t heartbeat_ms;          /* the next one */
     uint64_t members_version;       /* at the last one */
     uint64_t wrote_ms;              /* the last write was sent */
+    uint64_t times_emptied;         /* of the store, when last looked at */
     bool sweeping;
     /* Since the last heartbeat, or 0: */
     uint64_t lost_ms;               /* the latest write that may be lost */
@@ -136,6 +137,7 @@ void redis_sentinel_tick(struct redis *, uint64_t now_ms);
 
 /* redis_epoch.c */
 void redis_heartbeat(struct redis *);
+void redis_epoch_check_store(struct redis *);   /* before a read; may end the connection */
 void redis_epoch_meet(struct redis *, const char run_id[RUN_ID_BYTES]);     /* a new connection */
 /* `is_outage`: more than a connection that was closed. */
 void redis_epoch_disconnected(struct redis *, bool is_outage);
@@ -167,7 +169,8 @@ struct redis_write {
     enum { SCRIPT_KEY, SCRIPT_CHANNEL, SCRIPT_MARK, SCRIPT_PUT, SCRIPT_SWAP } script;
     struct span key, channel;
     const struct loaded *item;  /* NULL: no value */
-    uint64_t delete_ids[2];     /* of key and channel; of SCRIPT_SWAP the second is a digest */
+    uint64_t delete_ids[2];     /* of key and channel; of SCRIPT_SWAP the second is a digest, of
+                                   SCRIPT_MARK the tag's cache */
     uint64_t tag;               /* of SCRIPT_MARK */
     uint64_t issued_ms;         /* the value was current then */
 };

@@ -7,6 +7,7 @@
  *   <prefix>:gone-channel:<label>:<channel>    began before it must have ended
  *   <prefix>:channel:<label>:<channel>         the names of the channel's values
  *   <prefix>:marks:<label>                     each marked tag with its mark's id, and the last id
+ *   <prefix>:tags:<label>                      the same without clears, and with each tag's cache
  */
 #include <openssl/evp.h>
 #include <sodium.h>
@@ -187,8 +188,11 @@ static void read_marks(struct redis *r, uint64_t token, const redisReply *got)
         /* Older releases mark all tags when the marks in Redis overflow. That concerns no entry
          * here, but later values must carry its id. */
         uint64_t tag = redis_read_id(got->element[i]);
+        const redisReply *ids = got->element[i + 1];
+        struct mark mark = {.tag = tag ? tag : UNUSED_TAG, .id = id,
+                            .cache = ids->len > 16 ? strtoull(ids->str + 16, NULL, 16) : 0};
         locked_begin(p, &t);
-        store_mark(cache_store(node_cache(p->node)), (struct mark){.tag = tag ? tag : UNUSED_TAG, .id = id});
+        store_mark(cache_store(node_cache(p->node)), mark);
         locked_end(p, &t);
     }
 }
@@ -202,8 +206,9 @@ static void ask_marks(struct redis *r, uint64_t last_id)
     if (last_id <= r->marks_id || now_ms < r->marks_ms)
         return;
     r->marks_ms = now_ms + MARKS_EVERY_MS;
-    redis_send(r, read_marks, 0, "HGETALL %s:marks:%s", r->settings->redis_prefix,
-               r->settings->label);
+    /* First with their caches: if marks without one overflow the store's table, all entries go. */
+    redis_send(r, read_marks, 0, "HGETALL %s:tags:%s", FLEET_OF(r));
+    redis_send(r, read_marks, 0, "HGETALL %s:marks:%s", FLEET_OF(r));
 }
 
 /* Fills *item if it is TIER_VALUE. */
@@ -419,6 +424,8 @@ void redis_carry(struct redis *r, struct effect *e)
 {
     if (!r)
         return;
+    if (e->kind == EFFECT_TIER_ASK || e->kind == EFFECT_TIER_UPDATE)
+        redis_epoch_check_store(r);
     if (e->kind == EFFECT_TIER_ASK)
         take_ask(r, e);
     else if (e->kind == EFFECT_TIER_PUT)

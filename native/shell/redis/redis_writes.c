@@ -136,7 +136,10 @@ static struct redis_write write_of(const struct redis *r, const struct message *
                                 .delete_ids = {m->delete_id}};
 
     if (span_equal(m->channel, MARKS_CHANNEL)) {
+        struct span cache = marks_cache_of(m->key);
         write.script = SCRIPT_MARK;
+        if (cache.bytes < m->key.bytes)
+            write.delete_ids[1] = cache_channel_hash(node_cache(r->peerage->node), cache);
         write.tag = cache_channel_hash(node_cache(r->peerage->node), m->key);
     } else if (m->flags & MESSAGE_BY_CHANNEL) {
         write.script = SCRIPT_CHANNEL;
