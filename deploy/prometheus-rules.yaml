@@ -118,6 +118,44 @@ groups:
           summary: "{{ $labels.instance }} (port {{ $labels.port }}) evicts more than a tenth of what it stores"
           action: "Raise PEER_CACHE_BYTES, or shorten TTLs"
 
+      - alert: PeerageUnderReplicated
+        expr: peerage_under_replicated > 0 and peerage_owned_share < 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} (port {{ $labels.port }}) holds values without a second replica"
+          action: "A worker is unreachable: peerage status shows which"
+
+      - alert: PeerageSetValuesEvicted
+        expr: increase(peerage_evicted_sets_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} (port {{ $labels.port }}) has evicted values that were set, such as sessions"
+          action: "Raise PEER_CACHE_BYTES, or shorten their TTLs"
+
+      - alert: PeerageSetValuesLost
+        expr: increase(peerage_sets_emptied_total[15m]) + increase(peerage_replica_pairs_lost_total[15m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} (port {{ $labels.port }}) reports that values that were set may be lost"
+          action: "Its log says whether it was absent beyond the horizon, or several workers were down at once"
+
+      - alert: PeerageHorizonShort
+        expr: peerage_horizon_seconds < 300 and peerage_owned_share < 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} (port {{ $labels.port }}) remembers deletes for less than five minutes"
+          action: "A longer partition would empty its smaller side: raise PEER_CACHE_BYTES"
+
+      - alert: PeerageRepairsFrequent
+        expr: rate(peerage_repairs_total[5m]) > 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} (port {{ $labels.port }}) keeps missing writes"
+          action: "Packets are lost, or the process stalls for longer than PEER_TIMEOUT"
+
       - alert: PeerageValuesTooBig
         expr: increase(peerage_too_big_total[1h]) > 0
         labels: {severity: info}

@@ -34,7 +34,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from . import _native, explain as explaining, settings
+from . import _native, _replica_health, explain as explaining, metrics, settings
 from ._compat import redis_values
 from ._config import env_file
 from ._listing import commands as patterns
@@ -236,6 +236,8 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         own = observer.address
         coordinator = getattr(observer.coordinator(), "address", None)
         schedules = _schedule_status.merge(_schedule_status.ask(observer._node))
+        answers = observer._node.native.inquire("counters", b"", True)
+        replication = _replica_health.total([metrics.read(said)[1] for _, said in answers if said])
     finally:
         observer.close(0)
     told = [describe(address, tables, differences) | {"role": roles[address]} for address in members]
@@ -244,11 +246,14 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     told = [one | {"coordinator": one["address"] == coordinator} for one in told + others_there]
     if options.json:
         print_json({"observer": own, "release": _native.VERSION, "coordinator": coordinator, "agree": well, "members": told,
-                    "schedules": schedules})
+                    "schedules": schedules, "replication": replication})
     else:
         print_table(("MEMBER", "STATE", "UP", "PROTOCOL", "SEES", "ROLE", "DIFFERS"), [row(t) for t in told])
         print(f"{len(members)} members, {'all see the same members' if well else 'SOME SEE OTHER MEMBERS'}; "
               f"coordinator: {coordinator or 'none'}; asked from {own}")
+        workers = list(roles.values()).count("worker")
+        for line in filter(None, (_replica_health.loss(replication), _replica_health.risk(replication, workers))):
+            print(line)
         if schedules:
             print()
             print_table(_schedule_status.HEADS, [_schedule_status.cells(one) for one in schedules])

@@ -10,7 +10,7 @@ import time
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from . import greenlets
+from . import _replica_health, greenlets
 from .figures import EVENTS, FIELDS, FRESH_STEPS, RATES, STEP_S, STEPS, added
 from .leases import _schedule_status
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 GONE_S = 60         # how long a worker that has died or left stays in the list
 SAME_S = 30         # workers notice an event at different moments
 ENDS = {"is down": "dead", "left": "left"}      # the log lines about a member that has gone
-OF_ITSELF = ("This process", "Peers had declared this node", "Another node")      # log lines about the worker that has them
+OF_ITSELF = ("This process", "This node", "Peers had declared this node", "Another node")      # of the worker that logs it
 DEBUG = 10
 IDLE = [0.0] * len(FIELDS)
 LONG_S = 10         # a run that takes longer is worth a line
@@ -151,13 +151,14 @@ def _describe(address: str, member: Member | None, state: str, said: Mapping[str
     if said:
         found |= {name: said[name] for name in ("pid", "host", "release")}
         found["names"] = said.get("names", 0)       # older releases don't say it
+        found["losses"] = said.get("losses", {})    # of the last five minutes
         found |= {**said["stats"], **dict(zip(RATES, said["rates"]))}
     return found
 
 
-def _total(members: Iterable[Mapping[str, Any]]) -> dict[str, float]:
+def _total(members: list[dict[str, Any]]) -> dict[str, float]:
     names = ("requests", "hits", "runs", "failed", "evicted", "cache_bytes", "cache_bytes_max", "entries")
-    return {name: sum(member.get(name, 0) for member in members) for name in names}
+    return {name: sum(member.get(name, 0) for member in members) for name in names} | _replica_health.total(members)
 
 
 def _merge_caches(said: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
@@ -230,6 +231,8 @@ def _judge(
     long = next((f for f in functions if f["oldest"] > LONG_S), None)
     if silent:
         return "bad", f"{silent} of {len(states)} workers {'does' if silent == 1 else 'do'} not answer"
+    if loss := _replica_health.loss(_replica_health.total([one.get("losses", {}) for one in present])):
+        return "bad", loss
     if dead:
         return "bad", f"{dead} {'worker' if dead == 1 else 'workers'} died in the last minute"
     if failing is not None:
@@ -238,6 +241,8 @@ def _judge(
         return trouble
     if busy:
         return "care", f"{busy} of {len(states)} workers {'is' if busy == 1 else 'are'} too busy to answer"
+    if risk := _replica_health.risk(total, states.count("ready")):
+        return "care", risk
     if long is not None:
         return "care", f"A run of {long['name']} takes longer than {LONG_S} s"
     if total["evicted"] > max(1.0, total["requests"] / 10):

@@ -60,3 +60,29 @@ tests:
         exp_samples:
           - {labels: '{alertname="PeerageScheduleOverdue", schedule="mail"}', value: 1}
           - {labels: '{alertname="PeerageScheduleFailed", schedule="bills"}', value: 1}
+
+  - name: values that were set are at risk, or lost; a single worker and one repair are fine
+    interval: 30s
+    input_series:
+      - {series: 'peerage_owned_share{job="web", instance="a", port="7946"}', values: 0.5x40}
+      - {series: 'peerage_under_replicated{job="web", instance="a", port="7946"}', values: 0x4 7x36}
+      - {series: 'peerage_horizon_seconds{job="web", instance="a", port="7946"}', values: 900x4 120x36}
+      - {series: 'peerage_repairs_total{job="web", instance="a", port="7946"}', values: 0+1x40}
+      - {series: 'peerage_evicted_sets_total{job="web", instance="a", port="7946"}', values: 0x30 5x10}
+      - {series: 'peerage_sets_emptied_total{job="web", instance="a", port="7946"}', values: 0x30 9x10}
+      - {series: 'peerage_replica_pairs_lost_total{job="web", instance="a", port="7946"}', values: 0x40}
+      - {series: 'peerage_sets_emptied_total{job="web", instance="b", port="7946"}', values: 0x40}
+      - {series: 'peerage_replica_pairs_lost_total{job="web", instance="b", port="7946"}', values: 0x30 1x10}
+      - {series: 'peerage_owned_share{job="web", instance="single", port="7946"}', values: 1x40}
+      - {series: 'peerage_under_replicated{job="web", instance="single", port="7946"}', values: 7x40}
+      - {series: 'peerage_repairs_total{job="web", instance="single", port="7946"}', values: 0x30 1x10}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="PeerageUnderReplicated", instance="a"}', value: 1}
+          - {labels: '{alertname="PeerageSetValuesEvicted", instance="a"}', value: 1}
+          - {labels: '{alertname="PeerageSetValuesLost", instance="a"}', value: 1}
+          - {labels: '{alertname="PeerageHorizonShort", instance="a"}', value: 1}
+          - {labels: '{alertname="PeerageRepairsFrequent", instance="a"}', value: 1}
+          - {labels: '{alertname="PeerageSetValuesLost", instance="b"}', value: 1}

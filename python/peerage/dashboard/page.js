@@ -105,6 +105,11 @@ const workers = new Table(find("#workers"), {
       now.host && `process ${now.pid} on ${now.host}`,
       now.entries !== undefined && `${count(now.entries)} entries in ${text(bytes(now.cache_bytes))} of ${text(bytes(now.cache_bytes_max))}`,
       now.evicted > 0 && `drops ${text(rate(now.evicted))} entries a second, because its memory is full`,
+      now.under_replicated > 0 && `${count(now.under_replicated)} without a second replica`,
+      now.evicted_sets > 0 && `${count(now.evicted_sets)} set values evicted`,
+      now.sets_emptied > 0 && `${count(now.sets_emptied)} set values dropped after an absence`,
+      now.repairs > 0 && `${count(now.repairs)} repairs, of ${count(now.entries_repaired)} entries`,
+      now.horizon_seconds !== undefined && `horizon ${text(duration(now.horizon_seconds))}`,
       now.release && `peerage ${now.release}`,
     ].filter(Boolean).join(" · ")),
 });
