@@ -116,6 +116,11 @@ void fleet_stall(struct fleet *f, uint32_t nodes, uint32_t ms)
     }
 }
 
+void fleet_stall_gossip(struct fleet *f, unsigned node, uint32_t ms)
+{
+    sim_stall(&f->gossip->sim, node, ms);
+}
+
 void fleet_cut(struct fleet *f, uint32_t from, uint32_t to)
 {
     FLEET_EACH(i, from) {

@@ -19,6 +19,7 @@ void fleet_shut_down(struct fleet *, uint32_t nodes);   /* they drain, then leav
 void fleet_crash(struct fleet *, uint32_t nodes);
 void fleet_vanish(struct fleet *, uint32_t nodes);      /* with their host: nothing is refused */
 void fleet_stall(struct fleet *, uint32_t nodes, uint32_t ms);
+void fleet_stall_gossip(struct fleet *, unsigned node, uint32_t ms);    /* all else goes on */
 void fleet_cut(struct fleet *, uint32_t from, uint32_t to);     /* one way */
 void fleet_heal(struct fleet *);
 

@@ -96,7 +96,7 @@ static void reload(struct write_run *r, struct fault_period *p)
     shut_down(r, p->sides[0]);
     clients_work(r, run_below(r, 3000));
     fleet_boot(r->fleet, p->sides[0]);
-    clients_work(r, run_below(r, 2500));
+    clients_work(r, run_below(r, 2) ? run_below(r, 2500) : 0);
     shut_down(r, p->sides[1]);
 }
 
@@ -170,6 +170,26 @@ static void stall(struct write_run *r, struct fault_period *p)
 {
     p->sides[0] = run_below(r, 3) ? one_of(r, running(r)) : host_among(r, running(r));
     stall_for(r, p, short_ms(r));
+}
+
+/* The others declare a node dead, and it does not hear of that. It goes on as an owner, and still
+ * reaches its backups. No increment may be lost. */
+static void superseded(struct write_run *r, struct fault_period *p)
+{
+    const uint32_t ms = 12000, step_ms = 500;
+    unsigned node = run_pick(r, running(r));
+
+    r->busy_keys = 0;
+    clients_finish(r);
+    for (unsigned key = USE_COUNT; key < RUN_KEYS; key += KEY_USES)
+        clients_call(r, node, key, OP_SET);
+    clients_finish(r);
+    p->sides[0] = 1u << node;
+    fleet_stall_gossip(r->fleet, node, ms);
+    for (uint32_t spent_ms = 0; spent_ms < ms; spent_ms += step_ms) {
+        clients_rush(r, run_below(r, 3) ? everybody(r) : p->sides[0]);
+        fleet_run(r->fleet, step_ms);
+    }
 }
 
 /* Both replicas of a key may be among them, so this is as bad as a partition. */
@@ -349,6 +369,7 @@ const struct fault_kind fault_kinds[] = {
     {"crash", LEVEL_LOSS, crash},
     {"host-loss", LEVEL_LOSS, host_loss},
     {"stall", LEVEL_STALL, stall},
+    {"superseded", LEVEL_STALL, superseded},
     {"stall-all", LEVEL_STALL, stall_all},
     {"stall-many", LEVEL_SPLIT, stall_many},
     {"long-stall", LEVEL_SPLIT, long_stall},

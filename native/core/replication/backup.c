@@ -29,6 +29,14 @@ void backup_echo(struct replication *r, const struct replica *e)
     effects_add(r->fx, &echo);
 }
 
+/* Its sender was declared dead, and does not know. Merged, the write could replace those that the new
+ * owner has confirmed. */
+static bool is_fenced(const struct replication *r, const struct replica *e, uint64_t sender_id)
+{
+    return e->item.updated && !partners_find(r, sender_id) && r->view->list->phase == PHASE_READY &&
+           (!e->item.is_copy || view_keeps(r->view, e->item.channel_hash, true)) && keeps_rule(r, RULE_FENCE);
+}
+
 void backup_replicate(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
 {
     struct reader in = reader_of(blob_span(value));
@@ -36,6 +44,10 @@ void backup_replicate(struct replication *r, struct asker asker, const struct me
     struct replica e;
 
     while (replica_decode(&in, r->now_ms, 0, &e)) {
+        if (is_fenced(r, &e, m->sender_id)) {
+            requests_answer_kind(r, asker, MESSAGE_LOST);
+            return;
+        }
         replica_merge(r, &e, FROM_WRITE);
         r->stats.writes_applied++;
         if (e.is_mark ? !view_keeps(r->view, e.item.channel_hash, true) : e.item.is_copy)

@@ -125,6 +125,18 @@ static void note_missed(struct replication *r, struct run *w, struct partner *p,
         report_note(&w->report, &p->member->addr, false);
 }
 
+/* The backup has declared this node dead. It has all that was confirmed, and the state here must not
+ * win against that at the repair. */
+static void retract(struct replication *r, struct run *w)
+{
+    struct span key = w->given.item.key;
+
+    w->refused = true;
+    store_forget(r->store, key);
+    receipts_keep(r, key, SPAN_NONE, true);
+    partners_doubt(r);
+}
+
 static void member_answered(struct replication *r, const struct request_sent *q, const struct message *m,
                             struct blob *value)
 {
@@ -135,7 +147,9 @@ static void member_answered(struct replication *r, const struct request_sent *q,
     (void)value;
     if (!p && request_timed_out(r, q, m))
         report_note(&w->report, &q->addr, false);
-    if (m && (m->kind == MESSAGE_DONE || m->kind == MESSAGE_NOT_ME)) {
+    if (m && m->kind == MESSAGE_LOST && w->receipts && share == SHARE_REPLICA) {
+        retract(r, w);
+    } else if (m && (m->kind == MESSAGE_DONE || m->kind == MESSAGE_NOT_ME)) {
         versions_hear(r, m->delete_id);
         report_note(&w->report, &q->addr, true);
         w->backed_up |= share >= SHARE_REPLICA;

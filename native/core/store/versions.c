@@ -61,8 +61,14 @@ static void forget_lasting(struct store *s, uint64_t hash, uint64_t below_versio
 
 void store_forget(struct store *s, struct span key)
 {
+    uint64_t hash = siphash_span(&s->hash_key, key);
+    const struct tombstone *brief = tombstones_find(&s->brief, hash, 0);
+    struct entry *e = store_find(s, key, (uint32_t)hash);
+
+    if (brief && e && brief->version == e->version && e->queue != COPIES)
+        tombstones_remove(&s->brief, brief);
     store_delete(s, key);
-    forget_lasting(s, siphash_span(&s->hash_key, key), UINT64_MAX);
+    forget_lasting(s, hash, UINT64_MAX);
 }
 
 bool store_bury(struct store *s, const struct tombstone *t, bool lasting, uint64_t now_ms)

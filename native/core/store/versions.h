@@ -28,7 +28,7 @@ struct last_write store_last_write(const struct store *, struct span key, uint64
 
 /* Remove the older entries of the key or channel, and remember the tombstone. True: there were some. */
 bool store_bury(struct store *, const struct tombstone *, bool lasting, uint64_t now_ms);
-/* Remove the key's entry and its lasting tombstone. */
+/* Remove the key's entry, all trace of that entry's version, and its lasting tombstone. */
 void store_forget(struct store *, struct span key);
 struct tombstones *store_tombstones(struct store *, bool lasting);
 
