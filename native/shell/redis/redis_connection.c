@@ -10,6 +10,7 @@
  */
 #include "shell/redis/redis.h"
 
+#include <ev.h>
 #include <stdio.h>
 #include <sys/random.h>
 #include <unistd.h>
@@ -80,8 +81,13 @@ static uint64_t oldest_due_ms(const struct redis *r, uint64_t wait_ms)
 {
     if (r->phase != PHASE_UP || list_empty(&r->commands))
         return NEVER_MS;
-    uint64_t sent_ms = CONTAINER_OF(r->commands.next, struct command, of)->sent_ms;
-    return max_u64(sent_ms, r->answered_ms) + wait_ms;
+    return r->silent_ms + wait_ms;
+}
+
+static void restart_silence(struct redis *r)
+{
+    r->silent_ms = clock_now_ms();
+    r->silent_turn = ev_iteration(r->ev);
 }
 
 static void answered(redisAsyncContext *context, void *reply, void *token)
@@ -92,8 +98,8 @@ static void answered(redisAsyncContext *context, void *reply, void *token)
 
     list_remove(&c->of);
     if (a) {
-        r->answered_ms = clock_now_ms();
-        r->trip_ms = r->answered_ms - c->sent_ms;
+        restart_silence(r);
+        r->trip_ms = r->silent_ms - c->sent_ms;
     }
     if (a && a->type == REDIS_REPLY_ERROR && r->phase == PHASE_UP) {
         count(&r->totals->errors);
@@ -116,6 +122,9 @@ static bool send_command(struct redis *r, redis_done *done, uint64_t token, cons
         return false;
     *c = (struct command){.sent_ms = clock_now_ms(), .done = done, .token = token};
     bool sent = redisvAsyncCommand(r->dial.context, answered, c, format, arguments) == REDIS_OK;
+    /* Nothing leaves before the loop's next turn, so composing a burst is not the server's time. */
+    if (list_empty(&r->commands) || r->silent_turn == ev_iteration(r->ev))
+        restart_silence(r);
     if (sent)
         list_add_tail(&r->commands, &c->of);
     else

@@ -70,7 +70,8 @@ struct redis {
     char where[REDIS_WHERE_BYTES];  /* the server, for the log */
     struct list commands;           /* struct command, the oldest first */
     uint64_t trip_ms;               /* the last round trip */
-    uint64_t answered_ms;
+    uint64_t silent_ms;             /* since then an answer could have come, */
+    unsigned silent_turn;           /* and the loop's iteration then */
     bool was_up;
     bool late;                      /* UP, but an answer is late: it gets no questions until then */
     bool leaving, left;
