@@ -51,9 +51,10 @@ static const char ask_script[] = TAKE_NAMES IS_MARKED
     "return {1, redis.call('GET', gone), redis.call('GET', gone_channel), last} end "
     "return {2, last}";
 
-/* ARGV: token, ms. PEXPIRE deletes a name that has 0 ms left. */
+/* ARGV: token, ms (0: let it go). */
 static const char lease_script[] = TAKE_NAMES
-    "if redis.call('GET', lease) == ARGV[1] then redis.call('PEXPIRE', lease, ARGV[2]) end";
+    "if redis.call('GET', lease) ~= ARGV[1] then return end "
+    "if ARGV[2] == '0' then redis.call('DEL', lease) else redis.call('PEXPIRE', lease, ARGV[2]) end";
 
 /* The scripts that write. ARGV: value, its ms (0: no value), 1 if the channel is not the key
  * itself, the last delete ids of key and channel, ms to keep them, when the write was issued. */
