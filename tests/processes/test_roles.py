@@ -90,6 +90,26 @@ def test_uwsgi_without_threads_is_told_which_option_to_set(monkeypatch, peers):
         peers.start()
 
 
+OWNER = """
+import asyncio, peerage
+rooms = peerage.owned("rooms", list("abcdef"))
+@rooms.run
+async def run(name):
+    print("runs", flush=True)
+    await asyncio.Event().wait()
+async def main():
+    await peerage.cache().aget("starts the node")
+    await asyncio.Event().wait()
+asyncio.run(main())
+"""
+
+
+def test_a_guest_gives_all_owned_names_to_a_worker(spawn, peer_env):
+    for role in ("guest", "worker"):
+        log = spawn([sys.executable, "-c", OWNER], env=peer_env(PEER_ROLE=role, PEER_ARBITER="host")).log
+        until(lambda log=log: log.read_text().count("runs") >= 6)
+
+
 RELOADED = """
 import os, flask, peerage
 @peerage.every(1)

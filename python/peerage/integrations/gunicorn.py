@@ -8,6 +8,7 @@ it leaves them in order after its last request.
 
 from __future__ import annotations
 
+import os
 from typing import Any
 
 from ..node import close_all, start_all, suspend_all
@@ -17,7 +18,8 @@ from .asgi import Application, Lifespan, Receive, Scope, Send
 def when_ready(server: Any) -> None:
     """If the application is loaded before the workers start (`preload_app`) and uses a cache then, gunicorn's main
     process is a node too. It leaves now, and the workers restore its entries from a snapshot."""
-    suspend_all()
+    if server.cfg.uid == os.geteuid():      # with --user they could not read it, so it stays as a guest
+        suspend_all()
 
 
 def post_worker_init(worker: Any) -> None:

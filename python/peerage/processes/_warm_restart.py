@@ -97,7 +97,11 @@ class WarmRestart:
             self._borrowed = set(opened)
             self._verify(files, new)
             if self._journal is None:
-                self._journal = files.open_journal(next(iter(new)))
+                try:
+                    self._journal = files.open_journal(next(iter(new)))
+                except OSError:
+                    files.reject()      # they would undo this guest's writes
+                    raise
                 self._native.journal(self._journal)
             self._merge(new)
 
