@@ -9,13 +9,11 @@ alone, and the reader runs the function itself.
 
 from __future__ import annotations
 
-import contextlib
 import logging
 import re
 import sys
 import time
 import traceback
-from collections.abc import Iterator
 from types import GetSetDescriptorType, MemberDescriptorType
 from typing import Any
 from urllib.parse import unquote_to_bytes

@@ -14,7 +14,7 @@ from attacker import (
     JOIN, KEY_MAX, LOST, MISS, PEEK, PERMIT, PUSH, TABLE, TAG, UNSUPPORTED, VALUE, WELCOME, Client,
     Rogue, fields_of, gossip, random_id, update,
 )  # fmt: skip
-from workers import Failed, until
+from workers import a_key_of, Failed, until
 
 
 @pytest.fixture(scope="module", params=["clear", "encrypted"])
@@ -355,7 +355,7 @@ def test_malformed_fields_of_a_member_are_refused(fleet, what):
         assert c.ends(c.frame(PEEK, fields=FIELDS[what]())) == b""
 
 
-LAST_KIND = 41          # of native/core/protocol/message.h
+LAST_KIND = 48          # of native/core/protocol/message.h
 
 
 def test_every_kind_of_frame_leaves_the_node_healthy(fleet):
@@ -397,21 +397,14 @@ def test_a_malformed_request_for_the_member_table_does_no_harm(fleet):
             assert c.receive().request_id == 10 + n
 
 
-def test_deletes_with_invented_ids_are_remembered_for_a_bounded_time(tmp_path):
-    """Any member may delete. Copies from before the delete are refused for PEER_LOAD_TIMEOUT and twice PEER_TIMEOUT,
-    however great its id is."""
-    with Attacked(tmp_path, PEER_LOAD_TIMEOUT="1", PEER_TIMEOUT="1") as fleet, fleet.client() as c:
-        def takes_a_copy():
-            c.send(PUSH, {"key": "gone", "ttl_ms": 60000}, b"a copy", request_id=3)
-            c.receive()
-            return c.ask(PEEK, {"key": "gone"}).kind == VALUE
-
-        c.hello()
-        assert takes_a_copy()
-        began = time.monotonic()
-        assert c.ask(DROP, {"key": "gone", "delete_id": 2**62}).kind == DONE
-        until(takes_a_copy, what="the delete is remembered for ever")
-        assert time.monotonic() - began > 2.9, "the delete was forgotten too early"
+@pytest.mark.parametrize("invented", [2**62, 2**64 - 2])
+def test_a_delete_with_an_invented_id_blocks_no_later_set(fleet, invented):
+    fleet.wait_for_owners()
+    key = a_key_of(fleet.victim, f"gone-{invented}")
+    with fleet.client() as c:
+        assert c.hello().ask(DROP, {"key": fleet.victim("raw_key_of", key), "delete_id": invented}).kind == DONE
+    fleet.honest("put", key, "back")
+    assert [worker("get_many", "thread", [key]) for worker in fleet.workers] == [{key: 4}] * 2
 
 
 def test_many_deletes_take_bounded_memory(fleet):

@@ -58,12 +58,12 @@ def keeps_serving(fleet, seconds):
 
 @pytest.mark.parametrize("state", ["suspect", "dead", "left"])
 def test_a_member_that_is_falsely_called_dead_comes_back(fleet, liar, state):
-    """The others believe the lie until the victim hears of it and contradicts. A node that was declared dead
-    empties its cache."""
+    """The others believe the lie until the victim hears of it and contradicts. The liar speaks protocol 1, which
+    has no repair, so a node that was declared dead empties its cache."""
     me = member(fleet, fleet.victim)
     lie, first = {"suspect": (SUSPECT, 100), "dead": (DEAD, 1000), "left": (LEFT, 2000)}[state]
     accusers = ["127.0.0.1"] if state == "suspect" else []
-    emptied = "declared this node dead: its cache is emptied"
+    emptied = "may have missed deletes: its cache is emptied"
     before = fleet.victim.log.read_text().count(emptied)
     for version in range(first, first + 30, 10):
         tell(fleet, liar, update("127.0.0.1", fleet.port, me["node_id"], me["started_ms"], version,

@@ -51,7 +51,7 @@ class Identity:
         """A sealed header. `wrong` can set each field to a wrong value. The tag is still right."""
         key = keys(self.secret)
         f = {
-            "magic": b"PG", "version": 1, "mode": self.mode, "kind": kind, "key_id": key["id"][0],
+            "magic": b"PG", "version": 2, "mode": self.mode, "kind": kind, "key_id": key["id"][0],
             "head_bytes": 80 + len(fields) + TAG[self.mode], "value_bytes": value_bytes,
             "reserved": 0, "label": frames.label_hash(self.label), "sender": self.id,
             "receiver": receiver, "random": random, "counter": counter,
@@ -222,7 +222,7 @@ class Client(Link):
         super().__init__(identity, sock)
         if challenge:
             self.challenge = self.exactly(40)
-            assert self.challenge[:4] == b"PGC\x01"
+            assert self.challenge[:4] == b"PGC\x02"
             self.peer = struct.unpack(">Q", self.challenge[4:12])[0]
             self.peer_random = self.challenge[12:28]
 
@@ -255,7 +255,7 @@ class Server(Link):
     client = False
 
     def accept(self):
-        self.send(b"PGC\x01" + struct.pack(">Q", self.me.id) + self.random
+        self.send(b"PGC\x02" + struct.pack(">Q", self.me.id) + self.random
                   + frames.label_hash(self.me.label) + bytes([self.me.mode, 0, 0, 0]))  # fmt: skip
         hello = self.receive()
         assert hello.kind == HELLO

@@ -513,6 +513,17 @@ async def get_many(way, keys):
     return {key: len(value) for key, value in found.items()}
 
 
+async def write_many(way, keys, size=None):
+    """Set the keys to values of that size, or delete them."""
+    verb, what = ("delete_many", keys) if size is None else ("set_many", dict.fromkeys(keys, b"v" * size))
+    write = getattr(cache, "a" + verb)(what) if way == "loop" else asyncio.to_thread(getattr(cache, verb), what)
+    return (await write)._asdict()
+
+
+def raw_key_of(key):
+    return cache._names.place(key, None)[0].decode()
+
+
 async def cancelled_get_many(keys):
     """Cancel it when the questions have left. Returns how many flights remain."""
     task = asyncio.create_task(cache.aget_many(keys))
