@@ -94,7 +94,7 @@ OWNER = """
 import asyncio, peerage
 rooms = peerage.owned("rooms", list("abcdef"))
 @rooms.run
-async def run(name):
+async def run(name, epoch):
     print("runs", flush=True)
     await asyncio.Event().wait()
 async def main():
