@@ -142,6 +142,8 @@ void replication_members(struct replication *r, uint64_t now_ms)
 
 void replication_doubt(struct replication *r, bool stalled, uint64_t now_ms)
 {
+    if (stalled && !r->side.stalled)
+        r->before_stall = versions_next(r, 0);
     enter(r, now_ms, NULL);
     if (has_legacy(r)) {
         sides_empty(r);

@@ -112,6 +112,7 @@ struct replication {
     struct listed_member lost;  /* a candidate that vanished since the view was settled, or all zero */
     struct side side;
     uint64_t away_until_ms, verdict_until_ms, woke_ms;
+    uint64_t before_stall;      /* the clock then; 0 once the view has settled */
     struct growth {             /* of the side, which counts from at_ms on; workers 0: none */
         uint16_t workers;
         struct addr lowest;

@@ -69,6 +69,7 @@ void sides_settled(struct replication *r)
         size.at_ms = r->verdict_until_ms;
     r->growth = size;
     r->side.stalled = false;
+    r->before_stall = 0;
     bring_up_to_date(r);
 }
 
@@ -111,10 +112,13 @@ static void add_loss(struct side *s, const struct loss *loss)
     }
 }
 
+/* After a stall the news of a death may be old. It must not pass for knowledge of what followed. */
 void sides_lose(struct replication *r, struct partner *p)
 {
+    uint64_t stamp = r->side.stalled && r->before_stall ? r->before_stall : versions_next(r, 0);
+
     if (p->known)
-        add_loss(&r->side, &(struct loss){.node_id = p->link.hash, .stamp = versions_next(r, 0),
+        add_loss(&r->side, &(struct loss){.node_id = p->link.hash, .stamp = stamp,
                                           .at_ms = (int64_t)min_u64(p->missed_since_ms, r->now_ms)});
     p->known = false;
 }
