@@ -128,6 +128,13 @@ def test_the_benchmark_measures_the_choice_of_an_owner(native_build):
         assert row["ours"] > 0
 
 
+def test_the_benchmark_measures_snapshots():
+    rows = rows_of("--only", "snapshot")
+    assert set(rows) == {f"snapshot_{what}{size}" for what in ("save", "restore") for size in ("", "_tenfold")}
+    for row in rows.values():
+        check_shape(row)
+
+
 def test_the_benchmark_names_an_unknown_row():
     done = bench("--only", "owner_hits")
     assert done.returncode != 0
