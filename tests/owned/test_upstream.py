@@ -18,6 +18,7 @@ import pytest
 from workers import until
 
 import peerage
+from peerage.owned._upstream import orphans
 
 pytestmark = pytest.mark.timeout(180)
 ERROR, ATTACH, ATTACHED, OPEN, DATA, STATE, LIST = 0, 1, 2, 3, 4, 5, 10
@@ -203,7 +204,7 @@ async def test_removing_the_name_closes_the_connection(scene, when):
 
 @played
 async def test_the_connection_closes_when_its_name_leaves_the_host(scene, peer_env, monkeypatch):
-    monkeypatch.setattr("peerage.owned._upstream.orphans.LINGER_S", 30)
+    monkeypatch.setattr(orphans, "LINGER_S", 30)
     scene.hold()
     leaving = peerage.Peers.from_env(peer_env(PEER_HOLDER=scene.path))
     await scene.worker(leaving)
