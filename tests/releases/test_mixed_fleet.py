@@ -61,7 +61,8 @@ class Traffic:
         """Every worker reads every key. That also leaves copies, which later writes must remove."""
         for worker, (cache, expected) in itertools.product(self.serving, self.expected.items()):
             wrong = [
-                f"{key} is {got}, not {expected[key]}, after {self.history[cache, key][-3:]}"
+                f"{key} is {got}, not {expected[key]}, after {self.history[cache, key][-3:]}; "
+                f"read again: {[(one.name, one('read', cache, [key])[key]) for one in self.serving]}"
                 for key, got in worker("read", cache, list(expected)).items() if got != expected[key]]
             assert not wrong, f"{cache} at {worker.name}, after {self.writes} writes:\n" + "\n".join(wrong)
 
