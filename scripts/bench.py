@@ -5,6 +5,7 @@ the ratio of peerage to one alternative. Below 1, peerage is better.
     scripts/bench.py                          all rows, in about forty minutes
     scripts/bench.py --only local_hit         the rows whose names begin like this; may be repeated
     scripts/bench.py --json                   one JSON object per row
+    scripts/bench.py --record                 put the rows that ran into docs/figures.json and the manual's tables
     scripts/bench.py --chart docs/bench.png   also draw the ratios
     scripts/bench.py --quick                  only check that every row runs; the numbers mean nothing
 
@@ -28,8 +29,8 @@ SCRIPTS = Path(__file__).resolve().parent
 sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
-    application, bus, chart, django_application, first_request, fleet, holder, kept, leases, local, owner, patterns, relays, repair, restarts,
-    verbs,
+    application, bus, chart, django_application, figures, first_request, fleet, holder, kept, leases, local, owner,
+    patterns, relays, repair, restarts, tables, verbs,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
 from benching.rivals import Missing  # noqa: E402
@@ -111,13 +112,21 @@ def chosen(only: list[str]) -> dict[str, Callable[[Size], Iterator[Row]]]:
     return found
 
 
+def record(row: Row) -> None:
+    figures.record(row, figures.setup())
+    for page, text in tables.pages().items():
+        page.write_text(text)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", action="append", default=[], metavar="ROW",
                         help="run this row, or the rows whose names begin like this")
     parser.add_argument("--json", action="store_true", help="print one JSON object per row")
-    parser.add_argument("--quick", action="store_true", help="only check that every row runs")
+    purpose = parser.add_mutually_exclusive_group()
+    purpose.add_argument("--quick", action="store_true", help="only check that every row runs")
+    purpose.add_argument("--record", action="store_true", help="put the rows that ran into the manual")
     parser.add_argument("--chart", metavar="PNG", help="draw the ratios into this file")
     arguments = parser.parse_args()
     rows: list[Row] = []
@@ -127,6 +136,8 @@ def main() -> int:
             for row in run(Size(arguments.quick)):
                 rows.append(row)
                 print(json.dumps(row.as_json()) if arguments.json else show(row), flush=True)
+                if arguments.record:
+                    record(row)
         except (Missing, ModuleNotFoundError) as missing:
             print(f"bench: {name} is left out: {missing}", file=sys.stderr)
         except Exception:

@@ -3,8 +3,8 @@
 
     docs/REFERENCE.md       from the docstrings of python/peerage
     docs/ARCHITECTURE.md    its table of statistics, from python/peerage/help_texts.py
-    docs/hits.svg           five bars, from the table in docs/PERFORMANCE.md
-    README.md               its table of applications, from the same
+    docs/PERFORMANCE.md     its tables, from docs/figures.json
+    README.md               the same
 
 Run it after a change of these. tests/project/test_docs.py fails until then.
 """
@@ -21,9 +21,10 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "python"))
+sys.path[:0] = [str(ROOT / "python"), str(ROOT / "tests/support")]
 
 import peerage  # noqa: E402
+from benching import tables  # noqa: E402
 from peerage import dashboard, functions, health, help_texts, metrics, testing  # noqa: E402
 from peerage.dashboard import django as django_dashboard, flask as flask_dashboard  # noqa: E402
 from peerage.integrations import (  # noqa: E402
@@ -156,72 +157,10 @@ def with_table(page: str, lines: list[str]) -> str:
     return before + "\n".join(lines) + "\n\n" + after.split("\n\n", 1)[1]
 
 
-# -- docs/hits.svg ----------------------------------------------------------------------------------
-
-BARS = {        # label: the row, and the name in it
-    "peerage, in the same worker": ("local_hit", "ours"),
-    "peerage, in another worker": ("owner_hit_sync_56k", "ours"),
-    "the same, over TCP": ("owner_hit_sync_56k", "ours TCP"),
-    "Redis": ("owner_hit_sync_56k", "redis-py"),
-    "Redis with TLS": ("owner_hit_sync_56k", "redis-py TLS"),
-}
-
-
-def measured(performance: str, row: str, who: str) -> float:
-    """Microseconds of the table in docs/PERFORMANCE.md."""
-    line = next(line for line in performance.splitlines() if line.startswith(f"| {row} |"))
-    _, _, ours, others, *_ = (cell.strip() for cell in line.split("|"))
-    number = ours.split()[0] if who == "ours" else re.findall(rf"(?:^|, ){who} ([\d,.]*\d)", others)[0]
-    return float(number.replace(",", "")) / (1000 if ours.endswith("ns") else 1)
-
-
-def bars(performance: str) -> str:
-    times = {label: measured(performance, *where) for label, where in BARS.items()}
-    longest = max(times.values())
-    drawn = []
-    for number, (label, time) in enumerate(times.items()):
-        y, width = 52 + 30 * number, max(360 * time / longest, 1)
-        colour = "#8a8f98" if "Redis" in label else "#2b8a5e"
-        drawn.append(
-            f'<text x="260" y="{y + 14}" text-anchor="end">{label}</text>'
-            f'<rect x="270" y="{y}" width="{width:.0f}" height="20" rx="2" fill="{colour}"/>'
-            f'<text x="{278 + width:.0f}" y="{y + 14}">{time:.{0 if time > 1 else 2}f}</text>')
-    height = 60 + 30 * len(times)
-    return "\n".join([
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 700 {height}" width="700" '
-        'font-family="sans-serif" font-size="14" fill="#222">',
-        f'<rect width="700" height="{height}" rx="6" fill="white"/>',
-        '<text x="20" y="30" font-weight="bold">Microseconds to get a page of 56 KB: shorter is better</text>',
-        *drawn, "</svg>", ""])  # fmt: skip
-
-
-# -- README.md --------------------------------------------------------------------------------------
-
-APPLICATIONS = {        # label: the name in the rows
-    "peerage": "ours", "redis.asyncio": "redis.asyncio", "cashews, on Redis": "cashews",
-    "a dict in each worker": "dict",
-}  # fmt: skip
-
-
-def applications(readme: str, performance: str) -> str:
-    """The README with its table of applications made anew."""
-    lines = ["| FastAPI, 4 workers | pages of 56 KB | p99 | pages made in 10 s | memory | JSON of 1 KB | p99 |",
-             "|---|---|---|---|---|---|---|"]  # fmt: skip
-    for label, who in APPLICATIONS.items():
-        cells = [f"{measured(performance, f'application_{row}', who):,.0f}{unit}" for row, unit in (
-            ("56k", "/s"), ("56k_p99", " ms"), ("56k_loads", ""), ("56k_memory", " MB"), ("1k", "/s"),
-            ("1k_p99", " ms"))]  # fmt: skip
-        lines.append(f"| {label} | {' | '.join(cells)} |")
-    return with_table(readme, lines)
-
-
 def made() -> dict[Path, str]:
-    docs, readme = ROOT / "docs", ROOT / "README.md"
-    performance = (docs / "PERFORMANCE.md").read_text()
+    docs = ROOT / "docs"
     architecture = docs / "ARCHITECTURE.md"
-    return {docs / "REFERENCE.md": reference(), docs / "hits.svg": bars(performance),
-            architecture: statistics(architecture.read_text()),
-            readme: applications(readme.read_text(), performance)}  # fmt: skip
+    return {docs / "REFERENCE.md": reference(), architecture: statistics(architecture.read_text()), **tables.pages()}
 
 
 if __name__ == "__main__":

@@ -1,0 +1,179 @@
+"""The tables of figures in README.md and docs/PERFORMANCE.md. A page asks for one by the comment
+`<!-- figures: NAME -->`, and `<!-- end -->` follows it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from string import ascii_uppercase
+from typing import Any, NamedTuple
+
+from .figures import FILE, Figures, read
+from .verbs import LIMITS, WORKERS
+
+UNMEASURED = "–"
+UNITS = {"us": " µs", "us CPU": " µs", "us per entry": " µs", "ns": " ns", "ms": " ms", "ms more": " ms", "s": " s",
+         "KB": " KB", "MB": " MB", "MiB": " MiB", "bytes": " B", "bytes per entry": " B", "requests/s": "/s",
+         "writes/s": "/s", "% hits": "%", "% of a core": "%", "% of subscriptions": "%"}
+
+
+class Table(NamedTuple):
+    """`columns` maps a heading to a contender of the row, or to "ratio", "p99" or "against". With "PATTERN:" before
+    it, the cell comes from another row: the pattern with the line's name in place of {}."""
+
+    only: str                   # the arguments of `bench.py --only` that measure it
+    columns: dict[str, str]
+    lines: dict[str, str]       # label: the name of the row
+
+
+def beside(*others: str) -> dict[str, str]:
+    return {"peerage": "ours", **{who: who for who in others}}
+
+
+def remote_reads(client: str) -> dict[str, str]:
+    return {"peerage": "ours", "p99": "p99", "over TCP": "ours TCP",
+            **{who: who for who in (client, f"{client} Unix", f"{client} TLS", "ping-pong")}}
+
+
+def verb_lines(prefix: str, batches: bool) -> dict[str, str]:
+    return {f"`{verb.removesuffix('_miss')}`" + ", missing" * verb.endswith("_miss"): prefix + verb
+            for verb in LIMITS if ("_many" in verb) == batches}
+
+
+BASELINE = {"peerage": "ours", "baseline": "against"}
+DJANGO = beside("django-redis", "django-vcache")
+FASTAPI = {"peerage": "ours", "with `early=1`, `at_owner=True`": "ours early", "redis.asyncio": "redis.asyncio",
+           "cashews, with early refresh": "cashews", "a dict per worker": "dict"}
+
+TABLES = {
+    "headline_fastapi": Table("", FASTAPI, {"requests": "application_56k", "p99": "application_56k_p99"}),
+    "headline_django": Table("", DJANGO, {
+        "requests of a whole application": "django_application",
+        **{f"`{verb}`": f"verbs_4_{verb}" for verb in ("get", "set", "incr", "delete")},
+        **{f"`{verb}`, 100 keys": f"verbs_4_{verb}" for verb in ("get_many", "set_many", "delete_many")},
+        "`set`, 40 workers": "verbs_40_set"}),
+    "fastapi": Table("application", FASTAPI | {"a third of the memory": "ours third", "no cache": "nothing"}, {
+        f"{size}: {what}": f"application_{label}{suffix}" for size, label in (("56 KB", "56k"), ("1 KB", "1k"))
+        for what, suffix in (("requests", ""), ("p99", "_p99"), ("loads in 10 s", "_loads"), ("memory", "_memory"))}),
+    "django": Table("django_application", DJANGO, {
+        "requests": "django_application", "p99": "django_application_p99", "memory": "django_application_memory"}),
+    "verbs": Table("verbs_4", DJANGO | {"two hops": "two hops"}, verb_lines("verbs_4_", False)),
+    "batches": Table("verbs_4", DJANGO, verb_lines("verbs_4_", True)),
+    "fleet_size": Table("verbs", {
+        f"{workers}{label}": f"verbs_{workers}_{prefix}{{}}:ratio"
+        for label, prefix in ((" workers", ""), (", async", "a")) for workers in WORKERS
+    }, verb_lines("", False) | verb_lines("", True)),
+    "soak": Table("write_soak", BASELINE, {
+        "writes in the slowest later minute": "write_soak_rate", "largest growth of a worker": "write_soak_memory"}),
+    "local": Table("local_", beside("cachebox", "cachetools", "dict"), {
+        "`get`": "local_hit", "decorated, bytes": "local_hit_decorated", "decorated, text": "local_hit_str",
+        "decorated, list of dicts": "local_hit_json"}),
+    "remote_sync": Table("owner_hit_sync get_many", remote_reads("redis-py"), {
+        "1 KB": "owner_hit_sync_1k", "56 KB": "owner_hit_sync_56k", "56 KB, encrypted": "owner_hit_sync_56k_encrypted",
+        "100 keys of 1 KB": "get_many_1k"}),
+    "remote_async": Table("owner_hit_async", remote_reads("redis.asyncio"), {
+        f"{kb} KB, {loop}": f"owner_hit_async_{kb}k{suffix}"
+        for loop, suffix in (("asyncio", ""), ("uvloop", "_uvloop")) for kb in (1, 56)}),
+    "floor": Table("owner_floor", {
+        "peerage": "ours", "without polling": "ours asleep", "ping-pong": "ping-pong",
+        "ping-pong, polling": "ping-pong polling"}, {"56 KB": "owner_floor_56k"}),
+    "load": Table("load_overhead", beside("redis-py", "redis-py TLS"), {"a miss": "load_overhead"}),
+    "cpu": Table("owner_cpu", beside("redis", "redis TLS", "memcached", "bare TCP") | {
+        "peerage Unix": "ours Unix", "redis Unix": "redis Unix", "bare Unix": "bare"
+    }, {"1 KB": "owner_cpu_1k", "1 KB, 16 pipelined": "owner_cpu_1k_pipelined", "56 KB": "owner_cpu_56k"}),
+    "footprint": Table("idle holder_memory", beside(), {
+        "one of 16 idle nodes: share of a core": "idle_cpu", "the memory that it adds to its worker": "idle_memory",
+        "`peerage hold`, resident, with 2,000 idle plain connections": "holder_memory"}),
+    "entry": Table("memory_per_entry", beside("redis", "cachebox", "cachetools"), {
+        "a key of 12 bytes, a value of 100": "memory_per_entry"}),
+    "hit_ratio": Table("hit_", beside("LRU", "W-TinyLFU (theine)", "LFU (cachebox)"), {
+        "Zipf": "hit_ratio_zipf", "Zipf with scans": "hit_ratio_scan", "a loop, 1.5 times the cache": "hit_ratio_loop",
+        "Twitter trace": "hit_ratio_twitter", "CloudPhysics trace": "hit_ratio_cloudphysics"}),
+    "shared_memory": Table("shared_memory", beside("one process"), {
+        **{f"results, {count} workers": f"shared_memory_loads_{count}" for count in (2, 4, 8)},
+        "set values, 4 workers": "shared_memory_sets_4", "room for all, 4 workers": "shared_memory_plenty_4"}),
+    "repair": Table("repair", {"100,000 entries": "100,000 entries", "1,000,000 entries": "ours"}, {
+        "time per entry": "repair_time", "memory per entry": "repair_memory"}),
+    "restart": Table("restart", {
+        "reload": "restart_reload_{}:ours", "reload, peers off": "restart_reload_{}:layer off",
+        "stop": "restart_stop_{}:ours", "stop, peers off": "restart_stop_{}:layer off"
+    }, {name: name.lower() for name in ("gunicorn", "uWSGI", "hypercorn")}),
+    "snapshot": Table("snapshot", {"64 MiB": "ours", "640 MiB": "{}_tenfold:ours"}, {
+        "save": "snapshot_save", "restore": "snapshot_restore"}),
+    "first_request": Table("first_request", beside("no hooks", "no peers"), {"slowest request": "first_request"}),
+    "messages": Table("bus_", BASELINE, {
+        "latency over TCP": "bus_remote", "its p99": "bus_remote_p99", "latency over a Unix socket": "bus_host",
+        "fan-out, per delivery": "bus_deliveries", "the same through Channels": "bus_deliveries_channels",
+        "under load: memory": "bus_load_memory", "under load: local hit": "bus_load_hit",
+        "under load: remote hit": "bus_load_owner_hit",
+        "received per message wanted, 10,000 rooms": "bus_rooms",
+        "subscriptions interrupted by replacing a node": "bus_restart"}),
+    "presence": Table("presence presence_", beside(), {
+        "a visitor joins": "presence_join", "leaves": "presence_goodbye", "its worker is killed": "presence_killed",
+        "its host vanishes": "presence_vanished",
+        "a new node learns 100,000 visitors in 1,000 rooms": "presence_records"}),
+    "leases": Table("lease", {"holder killed": "lease_killed_{}:ours", "graceful shutdown": "lease_ended_{}:ours"}, {
+        "host": "host", "Redis, TTL of 3 s": "redis", "best effort": "workers"}),
+    "relays": Table("relay", beside("httpx", "direct"), {
+        "a page of 1 KB": "relay_request", "websocket: added round-trip time": "relay_websocket"}),
+    "entries": Table("grow_get", beside("dict"), {
+        f"{10**power:,} entries": f"grow_get_{10**power}" for power in (3, 5, 6, 7)}),
+    "members": Table("grow_owner", {"new key": "ours", "repeated key": "{}_remembered:ours"}, {
+        f"{count:,} members": f"grow_owner_{count}" for count in (2, 24, 1000)}),
+    "coalescing": Table("grow_nodes", {f"{count} workers": f"{{}}_{count}:ours" for count in (2, 6, 12, 24)}, {
+        "loads per key and TTL": "grow_nodes"}),
+    "patterns": Table("delete_pattern", {"100,000 keys": "100,000 keys", "1,000,000 keys": "ours"}, {
+        "time per key": "delete_pattern", "peak of the caller's Python heap": "delete_pattern_memory"}),
+}
+
+
+def cell(row: dict[str, Any], who: str) -> str:
+    if not row:
+        return UNMEASURED
+    if who == "ratio":
+        return f"{row['ratio']:.2f}"
+    if who == "against":
+        return f"{cell(row, row['against'])} ({row['against']})"
+    value = {"ours": row["ours"], "p99": row["p99"].get("ours"), **row["others"]}.get(who)
+    if value is None:
+        return UNMEASURED
+    return (f"{value:,.0f}" if abs(value) >= 100 else f"{value:.3g}") + UNITS.get(row["unit"], "")
+
+
+def sources(table: Table, name: str, figures: Figures) -> Iterator[tuple[dict[str, Any], str]]:
+    """The row and the contender of each cell of a line."""
+    for column in table.columns.values():
+        pattern, _, who = column.rpartition(":")
+        yield figures.get((pattern or "{}").format(name), {}), who
+
+
+def setups_of(table: Table, figures: Figures) -> set[str]:
+    return {row["setup"] for name in table.lines.values() for row, _ in sources(table, name, figures) if row}
+
+
+def markdown(table: Table, figures: Figures, letters: dict[str, str]) -> str:
+    lines = [f"| | {' | '.join(table.columns)} |", "|---|" + "--:|" * len(table.columns)]
+    for label, name in table.lines.items():
+        lines.append(f"| {label} | {' | '.join(cell(*source) for source in sources(table, name, figures))} |")
+    if table.only:
+        used = ", ".join(sorted(letters[setup] for setup in setups_of(table, figures)))
+        options = " ".join(f"--only {name}" for name in table.only.split())
+        lines += ["", f"`{options}`, " + (f"setup {used}." if used else "not measured.")]
+    return "\n".join(lines)
+
+
+def fill(page: str, figures: Figures) -> str:
+    """The page with all its tables of figures made anew."""
+    setups = sorted({setup for table in TABLES.values() for setup in setups_of(table, figures)})
+    letters = dict(zip(setups, ascii_uppercase, strict=False))
+    made = {name: markdown(table, figures, letters) for name, table in TABLES.items()}
+    made["setups"] = "\n".join(f"- **{letter}:** {setup}." for setup, letter in letters.items())
+    return re.sub(r"(<!-- figures: (\w+) -->\n).*?(<!-- end -->)",
+                  lambda found: f"{found[1]}{made[found[2]]}\n{found[3]}", page, flags=re.DOTALL)
+
+
+def pages() -> dict[Path, str]:
+    """What the pages should be, by the recorded figures."""
+    docs = FILE.parent
+    return {page: fill(page.read_text(), read()) for page in (docs / "PERFORMANCE.md", docs.parent / "README.md")}
