@@ -56,6 +56,7 @@ TEXTS = {
                         "worker is unreachable, or this one is alone",
     "replica_pairs_lost": "Times that two workers vanished before repair, so that values may have lost both replicas",
     "sets_emptied": "Values that were set and are dropped after an absence beyond the horizon",
+    "rebalancing": "1 while this worker waits for a handoff or repair. Reads of moved keys then ask other workers",
     "tombstones": "Deletes that this worker remembers now",
     "horizon_seconds": "The longest stall or partition that can be repaired now. Below 900, tombstones have filled "
                        "their memory: raise PEER_CACHE_BYTES",

@@ -39,7 +39,7 @@ ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})       # in the v
 GAUGES = frozenset({
     "cache_bytes", "cache_bytes_max", "connections_idle", "connections_in", "entries", "flights",
     "members", "owned_share", "redis_state", "state", "counter_keys", "under_replicated", "tombstones",
-    "horizon_seconds",
+    "horizon_seconds", "rebalancing",
 })  # fmt: skip
 
 

@@ -85,7 +85,7 @@ def fleet(count: int = 3, **settings: Any) -> Iterator[list[Peers]]:
         with ThreadPoolExecutor(count) as threads:
             list(threads.map(Peers.start, nodes))
         until = time.monotonic() + MEET_S
-        while any(sum(member.owns for member in one.members()) < count for one in nodes):
+        while any(sum(m.owns for m in one.members()) < count or one.stats()["rebalancing"] for one in nodes):
             if time.monotonic() > until:
                 raise TimeoutError(f"{count} nodes did not meet within {MEET_S:.0f} s")
             time.sleep(0.01)

@@ -1,17 +1,12 @@
 """`set_many` and `delete_many` in a fleet of processes."""
 
 import pytest
-from workers import joined, until
+from workers import joined
 
 
 @pytest.fixture(params=["thread", "loop"])
 def way(request):
     return request.param
-
-
-def calm(workers):
-    until(lambda: not any(worker("stats")["under_replicated"] for worker in workers))
-    return workers
 
 
 def frames_of(workers, action):
@@ -25,10 +20,10 @@ def frames_of(workers, action):
 
 
 def test_the_messages_of_a_batch_do_not_grow_with_its_keys(fleet, way):
-    workers = calm(fleet(3))
+    workers = fleet(3)
     keys = [f"k{n}" for n in range(300)]
     requests = 2 + 3 * 2  # to the other owners, and from each owner to the others
-    until(lambda: frames_of(workers, lambda: workers[0]("write_many", way, keys, 10)) <= 2 * requests)
+    assert frames_of(workers, lambda: workers[0]("write_many", way, keys, 10)) <= 2 * requests
     assert workers[1]("get_many", way, keys) == dict.fromkeys(keys, 10)
     assert frames_of(workers, lambda: workers[0]("write_many", way, keys)) <= 2 * requests
     assert [worker("get_many", way, keys) for worker in workers] == [{}] * 3
@@ -37,7 +32,7 @@ def test_the_messages_of_a_batch_do_not_grow_with_its_keys(fleet, way):
 
 @pytest.mark.parametrize(("count", "size"), [(5000, 10), (12, 3 << 20)], ids=["many", "large"])
 def test_a_batch_beyond_one_message_outlives_its_caller(fleet, way, count, size):
-    caller, *others = calm(fleet(3, PEER_CACHE_BYTES=400 << 20))
+    caller, *others = fleet(3, PEER_CACHE_BYTES=400 << 20)
     keys = [f"k{n}" for n in range(count)]
     caller("write_many", way, keys, size)
     caller("write_many", way, keys[::2])

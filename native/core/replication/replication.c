@@ -209,6 +209,7 @@ struct replication_stats replication_stats(const struct replication *r, uint64_t
         stats.under_replicated += p->lacks;
     if (r->view->list && (r->view->list->candidates < 2 || stats.under_replicated > held.sets))
         stats.under_replicated = held.sets;
+    stats.rebalancing = !r->view->settled;
     stats.tombstones = store_tombstones(r->store, true)->all.count;
     stats.horizon_ms = sides_horizon_ms(r, now_ms);
     return stats;

@@ -109,7 +109,7 @@ struct replication_stats {
     uint64_t writes_applied, writes_unconfirmed;
     uint64_t stored, handed_off, taken, pushes_refused, repairs, entries_repaired;
     uint64_t sets_unstored, sets_emptied, times_emptied, replica_pairs_lost;
-    uint64_t under_replicated, tombstones, horizon_ms;
+    uint64_t under_replicated, rebalancing, tombstones, horizon_ms;
 };
 
 struct replication_stats replication_stats(const struct replication *, uint64_t now_ms);

@@ -100,6 +100,7 @@ static void put_replication(struct sink *k, const struct replication_stats *r, c
     put(k, "sets_emptied", r->sets_emptied);
     put(k, "replica_pairs_lost", r->replica_pairs_lost);
     put(k, "under_replicated", r->under_replicated);
+    put(k, "rebalancing", r->rebalancing);
     put(k, "tombstones", r->tombstones);
     put(k, "horizon_seconds", r->horizon_ms / 1000);
 }
