@@ -26,7 +26,8 @@ SESSION_ENGINE = "django.contrib.sessions.backends.cache"
 RQ_QUEUES = {"default": {"URL": os.environ["REDIS_URL"]}}
 AXES_HANDLER = "axes.handlers.cache.AxesCacheHandler"
 AXES_LOCKOUT_PARAMETERS = [["username", "ip_address"]]
-ACCOUNT_RATE_LIMITS = {"login": "10000/m/ip"}       # all visitors have one address
+# All visitors have one address, and django-axes, not allauth, is to lock the guesser out.
+ACCOUNT_RATE_LIMITS = {"login": "10000/m/ip", "login_failed": "10000/m/ip"}
 LOGIN_REDIRECT_URL = ACCOUNT_LOGOUT_REDIRECT_URL = "/whoami"
 PASSWORD_HASHERS = ["django.contrib.auth.hashers.MD5PasswordHasher"]
 DATABASES["default"]["OPTIONS"] = {"timeout": 60}       # a paused worker may hold SQLite's lock
