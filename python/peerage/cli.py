@@ -8,7 +8,7 @@
     peerage keys CACHE [PATTERN]            list the keys that match
     peerage delete-pattern CACHE PATTERN    delete them on all workers
     peerage owner CHANNEL        print the owner and the backup of a channel
-    peerage doctor               find out why nodes do not find each other, and how to mend it
+    peerage doctor               find out why nodes do not find each other, and how to fix it
     peerage migrate              convert the values that release 12028b4 stored in Redis
     peerage hold --socket PATH   keep the workers' connections to other servers while they restart
 
@@ -346,7 +346,7 @@ def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         from .top import Top
     except ImportError as error:
         if not options.json:
-            raise Wrong(f"top needs Textual ({error}): pip install 'peerage[cli]'") from None
+            raise Wrong(f"top needs Textual ({error}): pip install textual") from None
     if not options.json and not (sys.stdin.isatty() and sys.stderr.isatty()):      # Textual draws on standard error
         raise Wrong("top needs a terminal; in a pipe, use top --json")
     peers = join_fleet(env)
@@ -437,7 +437,7 @@ def parser() -> argparse.ArgumentParser:
         ("delete-pattern", by_pattern, asking, "delete the keys of a cache that match a pattern, on all workers"),
         ("owner", owner, asking, "print the owner and the backup of a channel"),
         ("hold", hold.run, hold.options(), "keep the workers' connections to other servers while they restart"),
-        ("doctor", doctor, asking, "find out why nodes do not find each other, and how to mend it"),
+        ("doctor", doctor, asking, "find out why nodes do not find each other, and how to fix it"),
         ("migrate", migrate, asking, "convert the values that release 12028b4 stored in Redis"),
     ):
         command = commands.add_parser(name, parents=[parent], help=text, description=text)

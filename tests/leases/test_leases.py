@@ -49,7 +49,7 @@ def run(program, arbiter, label, before="", **options):
 def test_a_missing_driver_is_an_error_of_peerage(monkeypatch, url, driver):
     monkeypatch.setitem(sys.modules, driver, None)
     peers = peerage.Peers(arbiter=url)
-    with pytest.raises(peerage.UnsupportedError, match="pip install 'peerage"):
+    with pytest.raises(peerage.UnsupportedError, match=f"pip install '?{driver}"):
         peers.lease("leader").hold()
 
 

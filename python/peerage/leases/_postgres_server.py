@@ -148,7 +148,7 @@ def driver() -> Any:
         import psycopg
     except ImportError as error:
         raise RefusedError(
-            "PEER_ARBITER has a PostgreSQL URL, which needs psycopg: pip install 'peerage[postgresql]'") from error
+            "PEER_ARBITER has a PostgreSQL URL, which needs psycopg: pip install 'psycopg[binary]'") from error
     return psycopg
 
 

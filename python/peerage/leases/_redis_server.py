@@ -151,5 +151,5 @@ def _driver() -> Any:
         import redis
     except ImportError as error:
         raise RefusedError(
-            "PEER_ARBITER has a Redis URL, which needs redis-py: pip install 'peerage[redis]'") from error
+            "PEER_ARBITER has a Redis URL, which needs redis-py: pip install redis") from error
     return redis
