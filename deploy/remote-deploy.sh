@@ -22,7 +22,7 @@
 #   WEB_CONCURRENCY        4 workers on each server
 #   ENABLE_PEERS           false; with true:
 #   PEER_SECRET            64 hex characters. Two secrets while you change it: first old,new, then new,old (see
-#                          docs/OPERATIONS.md). Never printed
+#                          docs/SECURITY.md). Never printed
 #   PEER_SECRET_FILE       a file on this machine that holds PEER_SECRET
 #   PEERS                  default: the servers of this command line
 #   PEER_PORT              7946; each server uses one port per worker, and one more

@@ -2,7 +2,7 @@
 """Makes the parts of the documents that are made from others:
 
     docs/REFERENCE.md       from the docstrings of python/peerage
-    docs/ARCHITECTURE.md    its table of statistics, from python/peerage/help_texts.py
+    docs/STATISTICS.md      its tables, from python/peerage/help_texts.py
     docs/PERFORMANCE.md     its tables, from docs/figures.json
     README.md               the same
 
@@ -28,13 +28,13 @@ from benching import tables  # noqa: E402
 from peerage import dashboard, functions, health, help_texts, metrics, testing  # noqa: E402
 from peerage.dashboard import django as django_dashboard, flask as flask_dashboard  # noqa: E402
 from peerage.integrations import (  # noqa: E402
-    asgi, celery, channels, django, fastapi, gunicorn, responses, socketio,
+    asgi, cachelib, celery, channels, django, dogpile, fastapi, gunicorn, limits, responses, socketio,
 )  # fmt: skip
 
-OPENING = """# Reference
+OPENING = """# API reference
 
-All that an application can use, made from the docstrings by `scripts/make_docs.py`. The [guide](GUIDE.md)
-explains the same by topic. Every time is a number of seconds, a `timedelta`, or a text such as `"10m"`. The
+All that an application can use, made from the docstrings by `scripts/make_docs.py`.
+Every time is a number of seconds, a `timedelta`, or a text such as `"10m"`. The
 examples take this for granted:
 
 ```python
@@ -46,12 +46,14 @@ peers = peerage.get_peers()
 FIRST = (
     peerage.Cache, peerage.Options, peerage.Peers, peerage.Counter, peerage.Bus, peerage.Presence, peerage.Holder,
     peerage.Here, peerage.Lease, peerage.Held, peerage.Once, peerage.Owned)  # fmt: skip
+WITH_METHODS = (*FIRST, peerage.Subscription, peerage.Upstream)
 CONSTRUCTED = (peerage.Peers, peerage.Tls, peerage.Loaded)       # by the application itself
 MODULES = {
     testing: (testing.clean, testing.advance, testing.verify, testing.fleet),
     metrics: (metrics.text, metrics.Collector), health: (health.health,), asgi: (asgi.Lifespan,),
     responses: (responses.ResponseCache,), fastapi: (fastapi.shared,), gunicorn: (), celery: (celery.connect,),
     django: (django.PeerageCache, django.cache_page, django.cached, django.invalidate_tag),
+    cachelib: (cachelib.PeerageCache,), dogpile: (dogpile.PeerageBackend,), limits: (limits.PeerageStorage,),
     dashboard: (dashboard.Dashboard,), flask_dashboard: (flask_dashboard.dashboard,),
     django_dashboard: (django_dashboard.dashboard,),
     channels: (channels.PeerageChannelLayer,), socketio: (socketio.AsyncPeerageManager, socketio.PeerageManager),
@@ -68,7 +70,8 @@ def reference() -> str:
     parts = [OPENING, "## The module"]
     parts += [entry(f"peerage.{name}", thing) for name, thing in public.items() if inspect.isfunction(thing)]
     for cls in sorted(classes, key=lambda cls: (FIRST.index(cls) if cls in FIRST else len(FIRST), cls.__name__)):
-        parts += [f"## {cls.__name__}", *construction(cls), text_of(cls), *(methods(cls) if cls in FIRST else ())]
+        parts += [f"## {cls.__name__}", *construction(cls), text_of(cls)]
+        parts += methods(cls) if cls in WITH_METHODS else ()
         if cls is peerage.Cache:
             parts += ["## Decorated functions", "A function that `cached` has decorated is called as before, and has "
                       "these methods:", *methods(functions.Definition, "function", functions.METHODS)]  # fmt: skip
@@ -141,26 +144,31 @@ def error(cls: type) -> str:
     return f"| `{cls.__name__}` | {' '.join(text_of(cls).split())}{also} |"
 
 
-# -- docs/ARCHITECTURE.md ---------------------------------------------------------------------------
+# -- docs/STATISTICS.md -----------------------------------------------------------------------------
+
+# The first statistic of each group of counters in help_texts.py.
+GROUPS = {
+    "hits_local": "Lookups and loads", "served_hits": "Serving other workers", "stored": "Store and replication",
+    "joins_challenged": "Gossip, counters and messages", "dials": "Connections", "refused_garbage": "Refused messages",
+    "redis_misses": "Redis",
+}
 
 
-def statistics(architecture: str) -> str:
-    """The page with its table of statistics made anew. Those that can also fall come last."""
-    rows = [f"| `{name}` | " + re.sub(r"\w+_\w+", r"`\g<0>`", text) + " |"
-            for name, text in sorted(help_texts.TEXTS.items(), key=lambda one: one[0] in metrics.GAUGES)]  # fmt: skip
-    return with_table(architecture, ["| statistic | meaning |", "|---|---|", *rows])
-
-
-def with_table(page: str, lines: list[str]) -> str:
-    """The page with these lines in place of the table that has the same first line."""
-    before, after = page.split(lines[0], 1)
-    return before + "\n".join(lines) + "\n\n" + after.split("\n\n", 1)[1]
+def statistics(page: str) -> str:
+    """The page with its tables made anew."""
+    groups: dict[str, list[str]] = {heading: [] for heading in ("Gauges", *GROUPS.values())}
+    heading = ""
+    for name, text in help_texts.TEXTS.items():
+        heading = GROUPS.get(name, heading)
+        meaning = re.sub(r"\w+_\w+", r"`\g<0>`", text)
+        groups["Gauges" if name in metrics.GAUGES else heading].append(f"| `{name}` | {meaning} |\n")
+    return page.split("\n## ")[0] + "".join(
+        f"\n## {heading}\n| statistic | meaning |\n|---|---|\n{''.join(rows)}" for heading, rows in groups.items())
 
 
 def made() -> dict[Path, str]:
-    docs = ROOT / "docs"
-    architecture = docs / "ARCHITECTURE.md"
-    return {docs / "REFERENCE.md": reference(), architecture: statistics(architecture.read_text()), **tables.pages()}
+    page = ROOT / "docs/STATISTICS.md"
+    return {ROOT / "docs/REFERENCE.md": reference(), page: statistics(page.read_text()), **tables.pages()}
 
 
 if __name__ == "__main__":

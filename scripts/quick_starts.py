@@ -57,7 +57,7 @@ def starts() -> list[Start]:
     for language, source in re.findall(r"^```(\w+)\n(.*?)^```$", page, re.MULTILINE | re.DOTALL):
         if language == "python":
             files.append(source)
-        elif source.startswith("pip install 'peerage["):
+        elif source.startswith("pip install '../peerage["):
             install, files = source, []
         elif install and files:
             found.append(Start(install, files, source))
@@ -133,11 +133,12 @@ def ask_all(where: str, path: str) -> list[tuple[int, str]]:
         return list(clients.map(ask, [f"http://{where}{path}"] * REQUESTS))
 
 
-def install(command: str, folder: Path, wheels: str) -> dict[str, str]:
+def install(command: str, folder: Path) -> dict[str, str]:
     """The environment variables of a new virtual environment in which the command has run."""
     subprocess.run([sys.executable, "-m", "venv", str(folder / "venv")], check=True)
-    environment = clean_environment() | {"PATH": f"{folder}/venv/bin:{os.environ['PATH']}", "PIP_FIND_LINKS": wheels}
-    subprocess.run(["bash", "-ec", command], env=environment, check=True, stdout=subprocess.DEVNULL)
+    environment = clean_environment() | {"PATH": f"{folder}/venv/bin:{os.environ['PATH']}"}
+    (folder / "peerage").symlink_to(ROOT)
+    subprocess.run(["bash", "-ec", command], cwd=folder / "project", env=environment, check=True, stdout=subprocess.DEVNULL)
     return environment
 
 
@@ -164,12 +165,12 @@ def ask_until_shared(path: str, start: Start, folder: Path, environment: dict[st
                 time.sleep(1)
 
 
-def follow(name: str, start: Start, wheels: str) -> bool:
+def follow(name: str, start: Start) -> bool:
     begun = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="peerage-start-") as made:
-        environment = install(start.install, Path(made), wheels)
         folder = Path(made, "project")
         folder.mkdir()
+        environment = install(start.install, Path(made))
         write_files(name, folder, start.files, environment)
         peers = {"ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32)}
         path = ASKED[name]
@@ -187,11 +188,8 @@ def main() -> int:
     names = sys.argv[1:] or list(ASKED)
     if unknown := set(names) - ASKED.keys():
         sys.exit(f"quick_starts: NAME is one of {' '.join(ASKED)}, not {' '.join(sorted(unknown))}")
-    with tempfile.TemporaryDirectory(prefix="peerage-wheels-") as folder:
-        subprocess.run([sys.executable, "-m", "pip", "wheel", "-q", "--no-deps", "-w", folder, str(ROOT)], check=True)
-        wheels = f"{os.environ.get('PIP_FIND_LINKS', '')} {folder}".strip()
-        all_starts = dict(zip(ASKED, starts(), strict=True))
-        return 0 if all([follow(name, all_starts[name], wheels) for name in names]) else 1
+    all_starts = dict(zip(ASKED, starts(), strict=True))
+    return 0 if all([follow(name, all_starts[name]) for name in names]) else 1
 
 
 if __name__ == "__main__":

@@ -82,7 +82,7 @@ TABLE = [
      "--nodes 32 --hosts 2 --host-down --loss 0.05 --seconds 60", 50, gone(10000)),
     ("one of three hosts goes, 16 workers each, 5% loss",
      "--nodes 48 --hosts 3 --host-down --loss 0.05 --seconds 60", 50, gone(6000)),
-    *[(f"two hosts, {trip} ms there and back, 4 workers each, 1% loss",
+    *[(f"two hosts, {trip} ms round-trip time, 4 workers each, 1% loss",
        f"--nodes 8 --hosts 2 --latency {trip // 2} --loss 0.01 --join 1 --seconds 120", 50,
        NO_HEALTHY + [Limit("converge_ms.max", 5000)]) for trip in (20, 90, 200)],
     ("10 minutes, N = 64, 10% loss", "--nodes 64 --hosts 8 --loss 0.1 --seconds 600", 10, NOBODY),
@@ -143,30 +143,27 @@ def markdown(rows, chaos, command, took_s):
         "# Membership: figures",
         "",
         f"Made by `{command}` ({took_s:.0f} s), which runs `native/build/check/peerage-sim` with the",
-        "options below, `--seeds` as in the second column and `--json`. Simulated time and",
+        "options in the last column. The script has each scenario's limits. Simulated time and",
         "network: 0.5 to 1 ms between hosts, a tenth of it within one; loss is per datagram,",
         "within a host too. Times are p50 / p99 / max in ms over all deaths of all seeds. Load",
         "is per member: datagrams in a period, and bytes per second, with the 114 bytes that each",
         "frame adds. False deaths count once for every node that believes a running member dead.",
         "",
-        "| setting | seeds | known by all | converged | false deaths, healthy / all "
-        "| sent per period, mean / p99 | bytes per s, mean | holds |",
+        "| scenario | known by all | converged | false deaths, healthy / all "
+        "| sent per period, mean / p99 | bytes per s, mean | within limits | options |",
         "|---|---|---|---|---|---|---|---|",
     ]
     for name, options, seeds, limits, r in rows:
         sent = r["messages_per_member_per_period"]["sent"]
         out.append(
-            f"| {name} | {seeds} | {times(r, 'known_by_all_ms')} | {times(r, 'converge_ms')} "
+            f"| {name} | {times(r, 'known_by_all_ms')} | {times(r, 'converge_ms')} "
             f"| {r['false_deaths_healthy']} / {r['false_deaths']} "
             f"| {sent['mean']:.2f} / {sent['p99']:.2f} "
             f"| {r['bytes_per_member_per_s']['sent']['mean']:.0f} "
-            f"| {'yes' if all(l.holds(r) for l in limits) else 'NO'} |")
+            f"| {'yes' if all(l.holds(r) for l in limits) else 'NO'} | `{options} --seeds {seeds}` |")
     out += ["", f"Chaos, then calm: {chaos['failed']} of {CHAOS_SEEDS} seeds failed "
             f"(`peerage-sim --chaos --seeds {CHAOS_SEEDS}`).", "",
-            "## Each setting, its limits and its result", ""]
-    for name, options, seeds, limits, r in rows:
-        out.append(f"- **{name}** (`{options}`): " + "; ".join(l.text(r) for l in limits)
-                   + f". {r['wall_s']:.1f} s, {r['rss_mb']:.0f} MB.")
+            "![Detection times and load](membership-figures.png)"]
     return "\n".join(out) + "\n"
 
 

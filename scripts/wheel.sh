@@ -74,11 +74,11 @@ for suite in bookworm trixie; do
         cp sdist/*.tar.gz /dist'
 
     echo "=== The wheel in a clean $suite ==="
-    cp "$ROOT/README.md" "$ROOT/scripts/lib/two_workers.py" "$trial/root"
+    cp "$ROOT/scripts/lib/two_workers.py" "$trial/root"
     inside "$trial" '
         if command -v cc gcc make; then exit 1; fi
         python3 -m venv venv
         venv/bin/pip -q install --no-index --find-links /dist peerage
-        venv/bin/python two_workers.py README.md' || die "the wheel does not work in a clean $suite"
+        venv/bin/python two_workers.py' || die "the wheel does not work in a clean $suite"
 done
 ls -l "$ROOT/dist"

@@ -1,43 +1,43 @@
 """What each statistic means, and what to do about it if that helps. Prometheus and OpenTelemetry show these texts, and
-scripts/make_docs.py copies them to docs/ARCHITECTURE.md, which also explains the words."""
+scripts/make_docs.py copies them to docs/STATISTICS.md."""
 
 TEXTS = {
-    # Questions of this worker.
+    # Lookups of this worker.
     "hits_local": "Answers from this worker's own store",
     "hits_stale": "Expired values that were served while a new one was loaded",
     "hits_owner": "Answers from the store of the key's owner",
     "hits_backup": "Answers from the backup's store. If they rise, owners do not answer: see asks_silent",
     "hits_redis": "Answers from Redis",
-    "misses": "Questions that this worker's own store could not answer",
+    "misses": "Lookups that this worker's own store could not answer",
     "loads": "Loads that began in this process. If they exceed the number of keys per ttl, look for evictions",
-    "loads_joined": "Questions that waited for a load or question that was already under way",
+    "loads_joined": "Lookups that waited for a load or lookup that was already under way",
     "loads_finished": "Loads that ended with a value",
     "loads_failed": "Functions that raised an exception. Above a few percent of the loads, look at what they call",
     "loads_lost": "Loads that ended without a word, because their caller was cancelled or its process died",
     "refreshes_early": "Popular values that their owner loaded again before they expired (early=)",
     "deadlocks": "Loads that waited for each other. If it rises, two cached functions call each other with the same keys",
-    "flights": "Loads and questions under way now",
-    "asks_by_threads": "Questions that threads asked other workers",
-    "asks_by_loops": "Questions that event loops asked other workers",
-    "requests_sent": "Requests for these questions",
+    "flights": "Loads and lookups under way now",
+    "asks_by_threads": "Lookups that threads sent to other workers",
+    "asks_by_loops": "Lookups that event loops sent to other workers",
+    "requests_sent": "Requests for these lookups",
     "asks_silent": "Workers that did not answer in time. Above a few percent of requests_sent, look for lost packets and "
-                   "for hosts without processor time",
+                   "for hosts without CPU time",
     "asks_busy": "Workers that said they were busy. If it rises, look at served_busy of the others",
     "calls": "Requests of the node itself, for example for copies, deletes, counters and statistics",
     "unreadable": "Values that this process could not decode and loaded anew. Normal during a release; if it goes on "
                   "after it, another program writes this cache",
-    # Questions of other workers.
-    "served_hits": "Questions of others that were answered from the store",
-    "served_misses": "Questions of others for keys that nobody could load",
-    "served_loads": "Questions of others that waited for a load",
-    "served_not_me": "Questions of others while this worker owned nothing, because it joined or left",
+    # Lookups of other workers.
+    "served_hits": "Lookups by others that were answered from the store",
+    "served_misses": "Lookups by others for keys that nobody could load",
+    "served_loads": "Lookups by others that waited for a load",
+    "served_not_me": "Lookups by others while this worker owned nothing, because it joined or left",
     "served_busy": "Loads for others that no thread or event loop began in time. If it rises, look for a blocked event "
                    "loop, or raise PEER_LOAD_THREADS",
     "permits_granted": "Callers in other workers that were told to run their function",
     "permits_returned": "Those of them that ended without a value",
     "peeks": "Lookups at other workers before a miss or a load, while keys move",
     "peeks_hit": "Those that found the value",
-    "peeks_served": "Such questions of others that were answered",
+    "peeks_served": "Such lookups by others that were answered",
     "pushes": "Entries sent to the backup or to a new owner",
     "pushes_taken": "Entries taken from others",
     # The store.
@@ -45,7 +45,7 @@ TEXTS = {
     "stored_refused": "Values not stored, because of a delete or because this worker was joining",
     "too_big": "Values above 8 MiB, which only their callers got. Above 0, make the results smaller",
     "evicted": "Entries removed because memory was full. Above a tenth of stored, raise PEER_CACHE_BYTES",
-    "evicted_copies": "Copies of other workers' entries removed because memory was full. Each costs a question, no load",
+    "evicted_copies": "Copies of other workers' entries removed because memory was full. Each costs a lookup, no load",
     "expired": "Entries removed because their time was over",
     "evicted_sets": "Values that were set and are lost because memory was full. Above 0, raise PEER_CACHE_BYTES",
     "deletes_applied": "Writes of any kind applied here",
@@ -123,18 +123,18 @@ TEXTS = {
     "refused_fields": "Messages refused because their fields were malformed",
     "refused_value": "Messages refused because their value did not verify",
     # Redis.
-    "redis_state": "0 not used, 1 connecting for the first time, 2 connected, 3 away, 4 a Redis Cluster, 5 a Sentinel's port. "
+    "redis_state": "0 not used, 1 connecting for the first time, 2 connected, 3 unavailable, 4 a Redis Cluster, 5 a Sentinel's port. "
                    "From 3 on, look at the log",
-    "redis_misses": "Questions to Redis that found nothing",
+    "redis_misses": "Reads from Redis that found nothing",
     "redis_refused": "Values in Redis that did not verify: forged, or written with another PEER_SECRET",
     "redis_load_leases": "Leases to load, taken in Redis",
-    "redis_waits": "Pauses before the next question to Redis, mostly because another process had the lease",
+    "redis_waits": "Pauses before the next read from Redis, mostly because another process had the lease",
     "redis_writes": "Values written to Redis",
     "redis_writes_refused": "Values that Redis refused because of a later delete",
-    "redis_writes_lost": "Values not written because Redis was away or slow",
+    "redis_writes_lost": "Values not written because Redis was unavailable or slow",
     "redis_deletes": "Deletes done in Redis",
     "redis_counters": "Sums asked for or added to in Redis",
-    "redis_counters_lost": "Sums lost because Redis was away or slow. Limits then count each fleet's own requests",
+    "redis_counters_lost": "Sums lost because Redis was unavailable or slow. Limits then count each fleet's own requests",
     "redis_epochs": "Times that this worker dropped the older values in Redis, which may have missed writes",
     "redis_connects": "Connections to Redis",
     "redis_timeouts": "Answers of Redis that came too late. If it rises, look at its load and the network",

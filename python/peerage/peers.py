@@ -281,7 +281,7 @@ class Peers:
         return callback
 
     def stats(self) -> dict[str, Any]:
-        """Statistics of this node by name, and its `state` in words. docs/ARCHITECTURE.md explains each."""
+        """Statistics of this node by name, and its `state` in words. docs/STATISTICS.md explains each."""
         return {**self._node.native.stats(), "state": self.state}
 
     def explain(self, key: Any, *args: Any, channel: str | bytes | None = None, **kwargs: Any) -> Place:

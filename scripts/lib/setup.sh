@@ -177,6 +177,8 @@ needs_test()
     need "the compiler's sanitizers" "gcc libc6-dev" has_sanitizers
     need redis-server redis-server has_command redis-server
     need wrk wrk has_command wrk
+    need curl curl has_command curl
+    need git git has_command git
     need PostgreSQL postgresql has_postgres
     need "ip (network namespaces)" iproute2 has_command ip
     need nft nftables has_command nft

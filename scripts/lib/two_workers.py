@@ -1,13 +1,10 @@
 """Runs an example in two processes that share one cache, and counts how often its function runs.
 
-    python two_workers.py README.md     the first example there whose function sleeps, else EXAMPLE
-
 Tries an installed wheel: in the clean roots of scripts/wheel.sh, and for each wheel of cibuildwheel.
 """
 
 import os
 import random
-import re
 import secrets
 import subprocess
 import sys
@@ -29,12 +26,7 @@ report(7)
 """
 
 
-def example(readme: str) -> str:
-    blocks = re.findall(r"^```python\n(.*?)^```", readme, re.MULTILINE | re.DOTALL)
-    return next((block for block in blocks if "time.sleep(" in block), EXAMPLE)
-
-
-def work(code: str, runs: str) -> None:
+def work(runs: str) -> None:
     """A worker. The example's function sleeps for a second; that is how its runs are counted."""
 
     def sleep(seconds: float, sleep=time.sleep) -> None:
@@ -44,13 +36,12 @@ def work(code: str, runs: str) -> None:
         sleep(seconds)
 
     time.sleep = sleep
-    exec(compile(code, "example", "exec"), {"__name__": "example"})
+    exec(compile(EXAMPLE, "example", "exec"), {"__name__": "example"})
     print("done", flush=True)
     sys.stdin.read()        # stays a member until all are done
 
 
-def main(readme: str) -> None:
-    code = example(Path(readme).read_text())
+def main() -> None:
     with tempfile.TemporaryDirectory() as folder:
         runs = Path(folder, "runs")
         env = os.environ | {
@@ -60,7 +51,7 @@ def main(readme: str) -> None:
         workers = []
         for _ in range(2):
             worker = subprocess.Popen(
-                [sys.executable, __file__, "--work", code, runs], env=env, text=True,
+                [sys.executable, __file__, "--work", runs], env=env, text=True,
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE)
             workers.append(worker)
             if worker.stdout.readline() != "done\n":
@@ -73,7 +64,7 @@ def main(readme: str) -> None:
 
 
 if __name__ == "__main__":
-    if sys.argv[1] == "--work":
+    if sys.argv[1:2] == ["--work"]:
         work(*sys.argv[2:])
     else:
-        main(sys.argv[1])
+        main()

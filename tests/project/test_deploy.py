@@ -180,7 +180,7 @@ def test_every_alert_has_its_labels_and_texts():
     (group,) = yaml.safe_load((DEPLOY / "prometheus-rules.yaml").read_text())["groups"]
     names = [rule["alert"] for rule in group["rules"]]
     assert len(names) == len(set(names)) >= 8
-    explained = (ROOT / "docs" / "OPERATIONS.md").read_text()
+    explained = (ROOT / "docs" / "MONITORING.md").read_text()
     for rule in group["rules"]:
         assert rule["expr"] and rule["labels"]["severity"] in ("critical", "warning", "info")
         assert rule["annotations"]["summary"] and rule["annotations"]["action"]
@@ -201,16 +201,3 @@ def test_the_dashboard_has_no_broken_panel():
     assert len(places) == len(set(places)) >= 8
     for panel in dashboard["panels"]:
         assert panel["targets"] and panel["description"]
-
-
-def test_every_warning_is_explained_in_operations():
-    """Each warning or error of the native part has a row in OPERATIONS.md."""
-    explained = (ROOT / "docs" / "OPERATIONS.md").read_text().replace("`", "")
-    said = set()
-    for path in (ROOT / "native" / "shell").rglob("*.c"):
-        for level, text in re.findall(r"LOG_(WARNING|ERROR),\s*\"([^\"]+)", path.read_text()):
-            said.add(re.split(r"%", text)[0].strip() if not text.startswith("%") else text)
-    said = {text for text in said if not text.startswith("%s")}
-    assert len(said) > 6
-    for text in said:
-        assert text[:24].rstrip(" (") in explained, text

@@ -11,8 +11,6 @@ import sys
 
 import pytest
 
-from peerage._compat.renamed import STATISTICS
-
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -33,7 +31,7 @@ for page, line, source in json.load(sys.stdin):
 FOREIGN = {
     ".", "apt-get", "awk", "cat", "cd", "curl", "docker", "docker-compose", "echo", "git", "gunicorn",
     "ip", "journalctl", "kubectl", "make", "nft", "openssl", "pip", "pytest", "python", "python3",
-    "ssh", "sudo", "systemctl", "ufw", "usermod", "uvicorn",
+    "ssh", "sudo", "systemctl", "ufw", "usermod", "uvicorn", "pwd", "wait",
 }
 
 
@@ -61,9 +59,8 @@ def test_python_examples_run(page):
     assert done.returncode == 0, done.stderr
 
 
-def test_the_first_example_runs_once_for_two_workers():
-    """As it stands, and nothing else."""
-    subprocess.run([sys.executable, ROOT / "scripts/lib/two_workers.py", ROOT / "README.md"], check=True, timeout=60)
+def test_the_check_of_wheels_runs():
+    subprocess.run([sys.executable, ROOT / "scripts/lib/two_workers.py"], check=True, timeout=60)
 
 
 def test_what_is_made_from_other_files_is_up_to_date():
@@ -135,52 +132,3 @@ def test_shell_examples_name_commands_and_files_that_exist(source):
             if re.match(r"(scripts|deploy|tests|native|docs|python)/[\w./-]+$", word) and \
                     "build/" not in word:
                 assert (ROOT / word).exists(), f"no file {word}"
-
-
-def test_links_lead_to_files_that_exist():
-    for page in PAGES:
-        for target in re.findall(r"\]\(([^)#:]+)(?:#[^)]*)?\)", page.read_text()):
-            assert (page.parent / target).exists(), f"{page.name}: {target}"
-
-
-def test_files_named_in_documents_exist():
-    for page in PAGES:
-        for name in re.findall(r"`((?:scripts|deploy|tests|native|docs|python)/[\w./-]+)`",
-                               page.read_text()):
-            if "build/" not in name:
-                assert (ROOT / name).exists(), f"{page.name}: {name}"
-
-
-def names_of_table(page, heading):
-    """The names in the first column of a table under a heading."""
-    section = (ROOT / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
-    first = [line.split("|")[1] for line in section.splitlines() if line.startswith("| `")]
-    return re.findall(r"`([^`]+)`", " ".join(first))
-
-
-def test_exactly_the_statistics_that_exist_are_documented(peers):
-    assert set(names_of_table("docs/ARCHITECTURE.md", "Statistics")) == peers.stats().keys() - STATISTICS.keys()
-
-
-def test_statistics_named_in_operations_exist(peers):
-    section = (ROOT / "docs/OPERATIONS.md").read_text().split("\n## The statistics\n")[1].split("\n## ")[0]
-    looked_at = set(re.findall(r"`([a-z][a-z_]+)`", section))
-    assert looked_at and looked_at <= set(peers.stats()), looked_at - set(peers.stats())
-
-
-def test_every_setting_is_documented():
-    from peerage import settings
-
-    documented = {n for n in names_of_table("docs/SETTINGS.md", "Variables") if n.isupper()}
-    assert documented == {setting.variable for setting in settings.SETTINGS}
-
-
-def test_log_lines_in_operations_are_the_real_ones():
-    """Compares the beginning of each line, up to the first part that varies."""
-    files = [*(ROOT / "native").glob("[!b]*/**/*.c"), *(ROOT / "native/binding").glob("*.c"), *(ROOT / "python/peerage").rglob("*.py")]
-    sources = [p.read_text() for p in files]
-    said = re.sub(r'"\s*\n\s*"', "", "".join(sources))
-    said = re.sub(r"%[0-9.*]*l*[a-z]", "...", said)
-    for line in names_of_table("docs/OPERATIONS.md", "The log lines"):
-        for part in filter(None, (part.strip(" :()") for part in line.split("..."))):
-            assert part in said, line

@@ -59,10 +59,11 @@ def test_a_type_checker_finds_the_wrong_lines_and_no_others(checker, file, cache
 
 @pytest.mark.parametrize("checker", [mypy, pyright])
 def test_a_type_checker_accepts_the_guide(checker, cache, tmp_path):
-    """Its blocks become the body of one async function, because some of them await."""
-    source = "async def guide() -> None:\n"
-    for line, block in blocks(ROOT / "docs/GUIDE.md", "python"):
-        source += "\n" * (line - source.count("\n")) + textwrap.indent(block, "    ")
+    """The blocks of each page become the body of an async function, because some of them await."""
+    source = ""
+    for page in "GUIDE", "KEYS", "VALUES", "WRITES", "COUNTERS", "MESSAGES", "TESTING":
+        source += f"async def {page.lower()}_page() -> None:\n"
+        source += "".join(textwrap.indent(block, "    ") for _, block in blocks(ROOT / f"docs/{page}.md", "python"))
     (tmp_path / "guide.py").write_text(source)
     found, said = checker(tmp_path / "guide.py", cache)
     assert not found, said
