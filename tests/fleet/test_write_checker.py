@@ -1,5 +1,6 @@
 """The checker of scripts/write_faults.py and the simulator allows what docs/GUARANTEES.md allows, and no more."""
 
+import re
 import sys
 from pathlib import Path
 
@@ -41,3 +42,11 @@ def test_the_checker_judges_what_follows_a_set(native_build, level, calls, verdi
     history.calls["k"] = [call(BEFORE, "set", A), *calls]
     found = history.violations(native_build("check") / "peerage-sim")
     assert found.partition("\n")[0].removeprefix("FAILED key k: ") == verdict
+
+
+def test_the_guarantees_name_tests_and_faults_that_exist(root):
+    page = (root / "docs/GUARANTEES.md").read_text()
+    tests = {name for path in root.glob("tests/*/test_*.py") for name in re.findall(r"def (\w+)", path.read_text())}
+    faults = set(re.findall(r'\{"([\w-]+)", LEVEL', (root / "native/sim/write_faults.c").read_text()))
+    named = set(re.findall(r"`([\w-]+)`", " ".join(re.findall(r"\| ([^|]+) \|$", page, re.MULTILINE))))
+    assert len(named) > 20 and named <= tests | faults

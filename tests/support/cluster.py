@@ -20,12 +20,12 @@ class Cluster:
 
     def start(self, places):
         """Start a worker on each of these hosts, and return them."""
-        workers = [self.spawn(host) for host in places]
+        workers = [self._spawn(host) for host in places]
         for worker, started in [(worker, worker.ask("start")) for worker in workers]:
             worker.address = started.result(60)
         return workers
 
-    def spawn(self, host):
+    def _spawn(self, host):
         env, command = self.env, COMMAND
         if self.hosts:
             address = self.hosts.address(host)

@@ -1,0 +1,124 @@
+/* The promises of docs/GUARANTEES.md, on a few seeds of sim/write_chaos.h, and what a write costs. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "sim/fleet.h"
+#include "sim/write_chaos.h"
+
+#define SEEDS 100u
+#define TTL_MS 60000u
+
+static const struct fleet_config usual = {
+    .nodes = 4, .latency_ms = 1, .timeout_ms = 250, .load_timeout_ms = 10000, .backup = true, .seed = 1,
+};
+
+static void the_promises_hold_under_every_fault(void **state)
+{
+    (void)state;
+    assert_true(write_chaos(1, SEEDS, &(struct write_options){.explains = true, .out = stdout}));
+}
+
+static void without_any_one_rule_a_promise_breaks(void **state)
+{
+    static const struct {
+        enum replication_rule rule;
+        const char *fault;
+    } needs[] = {
+        {RULE_ORDER, "split"}, {RULE_TOMBSTONES, "split"}, {RULE_COLLECT, "reload"},
+        {RULE_RECEIPTS, "stall"}, {RULE_REPAIR, "split"}, {RULE_DROP_COPIES, "split"},
+        {RULE_DEADLINE, "stall"}, {RULE_FENCE, "superseded"}, {RULE_FLOORS, "split-recycle"},
+        {RULE_HORIZON, "long-split"}, {RULE_MARKS, "split-recycle"}, {RULE_SUCCESSOR, "split-recycle"},
+        {RULE_CLOCK, "recycle"}, {RULE_ZONES, "host-loss"},
+    };
+    FILE *nowhere = fopen("/dev/null", "w");
+
+    (void)state;
+    assert_non_null(nowhere);
+    for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
+        struct write_options options = {.fault = needs[i].fault, .broken_rules = needs[i].rule,
+                                        .out = nowhere};
+        uint64_t seed = 1;
+        while (write_chaos(seed, 1, &options)) {
+            if (++seed > SEEDS)
+                fail_msg("no seed needs rule %u", needs[i].rule);
+        }
+        options.broken_rules = 0;
+        assert_true(write_chaos(seed, 1, &options));
+    }
+    fclose(nowhere);
+}
+
+static size_t requests_of(struct fleet *f, unsigned caller, const struct fleet_write *write)
+{
+    size_t before = fleet_requests(f);
+    const struct fleet_change *change = fleet_write(f, caller, write);
+
+    fleet_run(f, 1000);
+    assert_true(change->done && change->said >= 0 && change->unreached == 0);
+    return fleet_requests(f) - before;
+}
+
+/* A key whose replicas are whole nodes, and none of the fleet's extras. */
+static void find_key(struct fleet *f, char *key, size_t bytes)
+{
+    struct cache *cache = node_cache(fleet_node(f, 0));
+    const struct member_list *list = cache_members(cache);
+    uint16_t port = list->members[list->self].addr.port;
+    unsigned at[RANKS_MAX], number = 0;
+
+    do {
+        snprintf(key, bytes, "(k%u", number++);
+        member_list_rank(list, cache_channel_hash(cache, span_text(key)), 2, at);
+    } while (list->members[at[0]].addr.port != port || list->members[at[1]].addr.port != port);
+}
+
+static void a_write_without_copies_takes_two_requests_at_4_and_at_1000_members(void **state)
+{
+    char key[16];
+
+    (void)state;
+    for (unsigned extras = 0; extras <= 996; extras += 996) {
+        struct fleet_config config = usual;
+        config.extras = extras;
+        struct fleet *f = fleet_new(&config);
+        find_key(f, key, sizeof key);
+        for (enum write_verb verb = WRITE_ADD; verb <= WRITE_DELETE; verb++) {
+            struct fleet_write write = {verb, key, .number = verb != WRITE_DELETE, .ttl_ms = TTL_MS};
+            assert_int_equal(requests_of(f, fleet_rank(f, key, 3), &write), 2);
+        }
+        fleet_free(f);
+    }
+}
+
+static void a_batch_takes_one_request_for_each_owner_and_each_of_its_backups(void **state)
+{
+    struct fleet *f = fleet_new(&usual);
+    const char *keys[FLEET_BATCH_MAX + 1] = {NULL};
+    char names[FLEET_BATCH_MAX][16];
+
+    (void)state;
+    for (unsigned i = 0; i < FLEET_BATCH_MAX; i++) {
+        snprintf(names[i], sizeof names[i], "(k%u", i);
+        keys[i] = names[i];
+    }
+    struct fleet_write write = {WRITE_SET, keys[0], "v", .ttl_ms = TTL_MS, .more = keys + 1};
+    assert_in_range(requests_of(f, 0, &write), 3 + 4, 3 + 4 * 3);
+    for (unsigned i = 0; i < 2 * FLEET_BATCH_MAX; i++)
+        assert_true(fleet_holds_value(f, fleet_rank(f, keys[i / 2], i % 2), keys[i / 2], "v"));
+    fleet_free(f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_promises_hold_under_every_fault),
+        cmocka_unit_test(without_any_one_rule_a_promise_breaks),
+        cmocka_unit_test(a_write_without_copies_takes_two_requests_at_4_and_at_1000_members),
+        cmocka_unit_test(a_batch_takes_one_request_for_each_owner_and_each_of_its_backups),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
