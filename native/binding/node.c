@@ -355,6 +355,7 @@ static PyMethodDef methods[] = {
     {"journal", METHOD_CAST(snapshots_journal), METH_VARARGS, NULL},
     {"restore", METHOD_CAST(snapshots_restore), METH_VARARGS, NULL},
     {"heir_epoch", METHOD_CAST(snapshots_heir_epoch), METH_NOARGS, NULL},
+    {"caught_up", METHOD_CAST(snapshots_caught_up), METH_VARARGS, NULL},
     {"here", METHOD_CAST(presence_here), METH_VARARGS, NULL},
     {"gone", METHOD_CAST(presence_gone), METH_O, NULL},
     {"linger", METHOD_CAST(presence_linger_ms), METH_VARARGS, NULL},

@@ -15,5 +15,6 @@ PyObject *snapshots_save(struct node_object *self, PyObject *args);
 PyObject *snapshots_journal(struct node_object *self, PyObject *args);
 PyObject *snapshots_restore(struct node_object *self, PyObject *args);
 PyObject *snapshots_heir_epoch(struct node_object *self, PyObject *unused);
+PyObject *snapshots_caught_up(struct node_object *self, PyObject *args);
 
 #endif

@@ -69,3 +69,15 @@ PyObject *snapshots_heir_epoch(struct node_object *self, PyObject *unused)
     (void)unused;
     return native ? PyLong_FromUnsignedLongLong(peerage_heir_epoch(native->p)) : NULL;
 }
+
+/* caught_up(epoch) */
+PyObject *snapshots_caught_up(struct node_object *self, PyObject *args)
+{
+    unsigned long long epoch;
+    struct native_node *native = PyArg_ParseTuple(args, "K", &epoch) ? node_native(self) : NULL;
+
+    if (!native)
+        return NULL;
+    peerage_caught_up(native->p, epoch);
+    Py_RETURN_NONE;
+}

@@ -161,6 +161,9 @@ PEERAGE_API const char *peerage_restore(peerage *, int fd, unsigned flags);
 /* A number that changes with the members, so that there may be a new snapshot. 0 while this node must
  * restore none: it does not run, or leaves, or is a guest beside a worker that owns keys. */
 PEERAGE_API uint64_t peerage_heir_epoch(peerage *);
+/* The snapshots of this epoch are merged. After a first call, a node that inherits the last worker's
+ * keys holds their writes back until the next, for at most 2 s. */
+PEERAGE_API void peerage_caught_up(peerage *, uint64_t epoch);
 
 /* Asking. */
 

@@ -74,6 +74,17 @@ def test_a_guest_that_outlives_the_workers_sees_their_values_and_is_obeyed(comma
     assert start()("sessions.get('a'), sessions.get('b')") == (None, 2)
 
 
+def test_a_guest_counts_exactly_while_the_last_worker_leaves(command, start):
+    worker, guest = start(), command()
+    worker("sessions.set('n', 0)")
+    guest("import concurrent.futures; pool = concurrent.futures.ThreadPoolExecutor(); done = False; 0")
+    guest("job = pool.submit(lambda: sum(bool(sessions.incr('n')) for _ in iter(lambda: done, True))); 0")
+    until(lambda: worker("sessions.get('n')"))
+    worker.exit()
+    counted = guest("done = True; job.result()")
+    assert guest("sessions.get('n')") == counted
+
+
 def test_without_a_place_for_a_snapshot_guests_take_over(shell):
     worker, guest = shell(PEER_ROLE="worker"), shell()
     worker("sessions.set('a', 1)")

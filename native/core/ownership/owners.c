@@ -120,9 +120,9 @@ static bool has_legacy_member(const struct member_list *list)
 
 /* A joining worker does not count yet, so that guests own until it takes over. A draining one still
  * counts: its entries are safer in a snapshot than with a guest. */
-static bool has_worker(const struct member_list *list)
+bool member_list_has_worker(const struct member_list *list)
 {
-    for (unsigned i = 0; i < list->count; i++) {
+    for (unsigned i = 0; list && i < list->count; i++) {
         const struct listed_member *m = &list->members[i];
         if (!m->guest && !m->observer && !m->joining)
             return true;
@@ -138,7 +138,7 @@ bool member_shares_zone(const struct listed_member *a, const struct listed_membe
 void member_list_finish(struct member_list *list)
 {
     list->legacy = has_legacy_member(list);
-    bool guests_own = list->legacy || !has_worker(list);    /* protocol 1 takes them for owners */
+    bool guests_own = list->legacy || !member_list_has_worker(list);    /* protocol 1 takes them for owners */
 
     qsort(list->members, list->count, sizeof list->members[0], by_address);
     list->self = list->first_candidate = -1;
@@ -164,7 +164,7 @@ const struct listed_member *member_list_coordinator(const struct member_list *li
 {
     if (!list)
         return NULL;
-    bool guests_may = !has_worker(list);
+    bool guests_may = !member_list_has_worker(list);
     for (unsigned i = 0; i < list->count; i++) {
         const struct listed_member *m = &list->members[i];
         if (m->coordinates && m->candidate && (guests_may || !m->guest))

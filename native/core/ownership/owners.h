@@ -114,6 +114,9 @@ const struct listed_member *member_list_owner(const struct member_list *, uint64
 bool member_list_is_replica(const struct member_list *, uint64_t channel_hash, uint64_t node_id);
 bool member_shares_zone(const struct listed_member *, const struct listed_member *);
 
+/* Is there a worker that has finished joining? If not, guests own the keys. */
+bool member_list_has_worker(const struct member_list *);
+
 /* Index of the member with this address, -1: none. */
 int member_list_find(const struct member_list *, const struct addr *);
 /* Is this node a member, and not another at its address? */

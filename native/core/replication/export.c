@@ -33,7 +33,6 @@ static bool export_next(struct replication *r, struct export_cursor *cursor, str
             return cursor->entries;
         e = replica_of_hit(r, key, &hit);
     }
-    e.receipts = SPAN_NONE;
     page_put_replica(page, &e, r->now_ms);
     return true;
 }
@@ -89,6 +88,8 @@ bool replication_import(struct replication *r, struct span page, uint64_t elapse
     partners_doubt(r);
     return (kind == PAGE_OF_MARKS || kind == PAGE_OF_REPLICAS) && take_done(&in);
 }
+
+void replication_pause(struct replication *r, uint64_t until_ms) { r->paused_until_ms = until_ms; }
 
 void replication_set_journal(struct replication *r, bool on) { r->journals = on; }
 

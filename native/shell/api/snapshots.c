@@ -162,3 +162,14 @@ uint64_t peerage_heir_epoch(peerage *p)
     pthread_mutex_unlock(&p->lock);
     return epoch;
 }
+
+void peerage_caught_up(peerage *p, uint64_t epoch)
+{
+    if (shell_is_foreign(p))
+        return;
+    pthread_mutex_lock(&p->lock);
+    p->catches_up = true;
+    if (epoch >= p->paused_epoch)
+        replication_pause(node_replication(p->node), 0);
+    pthread_mutex_unlock(&p->lock);
+}

@@ -11,6 +11,8 @@
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
 
+#define CATCH_UP_MS_MAX 2000u
+
 static void say_alone(struct loop *loop)
 {
     struct peerage *p = loop->peerage;
@@ -236,6 +238,21 @@ static void say_coordinator(struct loop *loop, const struct member_list *v)
                   m ? addr_format(&m->addr, text) : "");
 }
 
+/* The last workers leave their keys to the guests, and the values perhaps in a snapshot. A guest that
+ * applied a write before it has that, even as a stand-in, would not journal it. */
+static void pause_for_snapshots(struct peerage *p, const struct member_list *next, uint64_t now_ms)
+{
+    bool has_worker = member_list_has_worker(next);
+
+    if (!p->catches_up || !next || next->self < 0 || !next->members[next->self].guest ||
+        next->phase >= PHASE_DRAINING)
+        return;
+    if (has_worker ? next->candidates > 0 : !member_list_has_worker(cache_members(node_cache(p->node))))
+        return;
+    p->paused_epoch = has_worker ? UINT64_MAX : next->epoch;
+    replication_pause(node_replication(p->node), now_ms + CATCH_UP_MS_MAX);
+}
+
 /* NULL: there are none, and this node works alone. */
 static void set_members(struct loop *loop, struct member_list *v)
 {
@@ -252,6 +269,7 @@ static void set_members(struct loop *loop, struct member_list *v)
     loop_locked_begin(loop, &t);
     if (v)
         atomic_store(&p->state, states[v->phase]);
+    pause_for_snapshots(p, v, t.now_ms);
     node_set_members(p->node, v, t.now_ms, &t.effects);
     loop_locked_end(loop, &t);
     links_set_members(loop, v);

@@ -52,6 +52,8 @@ struct peerage {
     struct effects outbox;          /* what the loop thread has yet to send for others (locked.h) */
     struct snapshot_file *journal;  /* of peerage_journal, or NULL. Written under the lock, so that no
                                        write returns before it is there */
+    bool catches_up;                /* the application calls peerage_caught_up */
+    uint64_t paused_epoch;          /* of the list in which the last worker had left this guest */
     atomic_bool restored;           /* it has merged a snapshot */
     bool closed;                    /* no new questions */
     uint64_t loop_wakes_ms;         /* when the loop thread checks flights; NEVER_MS: never */

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
+import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,7 @@ from ._snapshot_files import Opened, SnapshotFiles, is_journal
 log = logging.getLogger("peerage")
 
 DRAIN_MS_MAX = 2**31 - 1
+TRAIL_S = 5.0                   # guests append to a claimed journal until they hear of the worker
 JOURNAL_BYTES_MAX = 64 << 20    # guests that write so much are the fleet now, and claim the snapshots
 
 
@@ -33,6 +35,8 @@ class WarmRestart:
         self._epoch = 0
         self._borrowed: set[Path] = set()
         self._journal: int | None = None
+        self._trailed: dict[int, int] = {}      # descriptors of claimed journals, and the bytes merged of each
+        self._trail_until = 0.0
 
     def _files(self) -> SnapshotFiles | None:
         if not self._is_used or self._role.process.in_development:
@@ -48,6 +52,7 @@ class WarmRestart:
         with self._claimed(files) if files else contextlib.nullcontext():
             self._native.start(demanded)
         self._is_running = True
+        self._native.caught_up(self._epoch)
         self.catch_up()
 
     def is_due(self) -> bool:
@@ -58,6 +63,7 @@ class WarmRestart:
         if not self._is_running:        # the callback thread must not wait for `close`
             return
         with self._lock:
+            self._trail(ends=time.monotonic() > self._trail_until)
             if not self._is_running or not (self.is_due() or self._journal is not None):
                 return
             epoch, files = self._native.heir_epoch(), self._files()
@@ -70,6 +76,7 @@ class WarmRestart:
                 with self._claimed(files):
                     self._close_journal(files)      # of its time as a guest
             self._epoch = epoch
+            self._native.caught_up(epoch)
 
     @contextlib.contextmanager
     def _claimed(self, files: SnapshotFiles) -> Iterator[None]:
@@ -85,9 +92,20 @@ class WarmRestart:
             yield
             if merged:
                 with self._reporting(files):
-                    self._merge({path: fd for path, fd in merged.items() if is_journal(path)})      # guests went on
+                    self._trailed |= {os.dup(fd): 0 for path, fd in merged.items() if is_journal(path)}
+                    self._trail_until = time.monotonic() + TRAIL_S
+                    self._trail(ends=False)
                     files.remove(list(merged))
                     log.info("Restored the cache from %s", files.folder)
+
+    def _trail(self, ends: bool) -> None:
+        for fd, merged_bytes in list(self._trailed.items()):
+            self._trailed[fd] = os.fstat(fd).st_size
+            if self._trailed[fd] != merged_bytes:
+                self._native.restore(fd, True, False)
+            if ends:
+                del self._trailed[fd]
+                os.close(fd)
 
     def _borrow(self, files: SnapshotFiles) -> None:
         with files.opened(exclusively=False) as opened:
@@ -156,6 +174,7 @@ class WarmRestart:
         with self._lock:
             files = self._files() if self._is_running else None
             self._is_running = False
+            self._trail(ends=True)
             if files and self._journal is not None:
                 self._native.close(drain_ms)
                 self._close_journal(files)
