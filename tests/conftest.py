@@ -238,12 +238,14 @@ def worker(peer_env, tmp_path):
 @pytest.fixture
 def fleet(worker):
     """fleet(count, **changes) -> workers that have started and see each other."""
-    from workers import joined
+    from workers import joined, until
 
     def make(count, **changes):
         workers = [worker(**changes) for _ in range(count)]
         for started in [one.ask("astart") for one in workers]:
             started.result(60)
-        return joined(workers)
+        joined(workers)
+        until(lambda: not any(one("stats")["rebalancing"] for one in workers), what="the workers did not settle")
+        return workers
 
     return make

@@ -134,7 +134,7 @@ def joined(workers, seconds=DEADLINE_S):
         for worker in workers:
             members = worker("members")
             owning = [m for m in members if m["owns"] and not m["joining"]]
-            if len(owning) != len(workers) or worker("stats").get("rebalancing"):
+            if len(owning) != len(workers):
                 return False
         return True
 
