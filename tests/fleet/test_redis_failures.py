@@ -290,6 +290,17 @@ def test_get_and_add_of_a_new_fleet_find_what_redis_has(redis, sessions):
     assert new.call("get_many", ["cleared", *list(values)[:200]]) == dict(list(values.items())[:200])
 
 
+def test_a_new_fleet_keeps_a_count_that_it_has_read_from_redis(redis, sessions):
+    old = sessions(redis.url, redis.url)
+    assert old[0].call("add", "count", 7)
+    until(lambda: redis.keys("*:value:*count"))
+    kill(*old)
+    new = sessions(redis.url, redis.url)
+    until(lambda: new[0].call("get", "count") == 7)
+    redis.kill()
+    assert [one.call("incr", "count") for one in new] == [8, 9]
+
+
 def test_deletes_during_a_restart_of_redis_count_for_the_next_fleet(redis, sessions):
     old = sessions(redis.url, redis.url)
     keys = [f"key{n}" for n in range(50)]

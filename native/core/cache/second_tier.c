@@ -73,7 +73,11 @@ void cache_tier_value(struct cache *s, uint64_t load_id, const struct loaded *it
     if (!f || f->state != FLIGHT_TIER)
         return;
     s->stats.hits_redis++;
-    finish_flight(s, f, item, 1, f->delete_id, TIER_REDIS, asked_ms, now_ms, fx);
+    /* Among peers, atomic writes run at the owner. So it keeps such a value too, or its next load would
+     * take the key for missing. */
+    struct loaded found = *item;
+    found.updated &= cache_is_alone(s) || !owns(s, f->channel_hash);
+    finish_flight(s, f, &found, 1, f->delete_id, TIER_REDIS, asked_ms, now_ms, fx);
 }
 
 bool cache_tier_load(struct cache *s, uint64_t load_id, uint64_t now_ms, struct effects *fx)
