@@ -1,8 +1,9 @@
-"""Reads of Django's cache do not wait for a `get_or_set`, wherever the key's owner is."""
+"""Django's `get_or_set` gives all callers one value and holds up no read, wherever the key's owner is."""
 
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import django_site  # noqa: F401
 import pytest
@@ -64,3 +65,58 @@ def test_the_function_may_use_its_own_key(caches, key):
     assert asyncio.run(cache.aget_or_set(key, lambda: cache.aget(key, 5))) == 5
     cache.delete(key)
     assert cache.get_or_set(key, lambda: not cache.touch(key) and cache.add(key, 6) and cache.get(key)) == 6
+
+
+def get_or_set_on_loop(cache, key, default):
+    async def view():
+        return cache.get_or_set(key, default)
+
+    return asyncio.run(view())
+
+
+@pytest.fixture(params=["thread", "async", "on a loop"])
+def get_or_set(request):
+    return {
+        "thread": PeerageCache.get_or_set,
+        "async": lambda cache, key, default: asyncio.run(cache.aget_or_set(key, default)),
+        "on a loop": get_or_set_on_loop,
+    }[request.param]
+
+
+@pytest.mark.parametrize("write", [PeerageCache.set, PeerageCache.add, get_or_set_on_loop])
+def test_all_callers_get_a_value_that_was_stored_meanwhile(caches, get_or_set, write):
+    runs, may_end = set(), threading.Event()
+
+    def token(key):
+        runs.add(key)
+        may_end.wait(60)
+        return "late"
+
+    with ThreadPoolExecutor(3 * len(KEYS)) as threads:
+        results = [threads.submit(get_or_set, cache, key, partial(token, key)) for cache in caches for key in KEYS]
+        try:
+            until(lambda: len(runs) == len(KEYS), 30)
+            for key in KEYS:
+                write(caches[2], key, "first")
+        finally:
+            may_end.set()
+    assert [result.result() for result in results] == ["first"] * len(results)
+    assert caches[0].get_many(KEYS) == dict.fromkeys(KEYS, "first")
+
+
+def test_two_layers_may_cache_under_one_key(caches):
+    cache = caches[0]
+    for key in KEYS:
+        assert cache.get_or_set(key, partial(cache.get_or_set, key, lambda: 1)) == 1
+        cache.delete(key)
+        assert asyncio.run(cache.aget_or_set(key, partial(cache.aget_or_set, key, lambda: 2))) == 2
+
+
+def test_a_given_value_outlasts_loaded_ones_in_a_full_memory(get_or_set):
+    peerage.configure(cache_bytes="2MiB")
+    cache = PeerageCache("", {})
+    get_or_set(cache, "token", "first")
+    for number in range(3000):
+        cache.get_or_set(number // 3, lambda: b"x" * 5000)
+    assert cache.get("token") == "first"
+    peerage.testing.clean()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import inspect
 import logging
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -12,17 +11,16 @@ from asgiref.sync import sync_to_async
 from django.conf import settings
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, MEMCACHE_MAX_KEY_LENGTH, default_key_func
 from django.core.exceptions import SynchronousOnlyOperation
-from django.db.models import QuerySet
 
 from ... import default as of_process
 from ..._native import SKIP_LOADS, NumberError, TooBigError
 from ...asking import change_many
 from ...cache import Cache
 from ...errors import log_too_big
-from ...terms import Loaded
 from .. import _sets
 from . import _atomic, sessions
 from ._django_redis import DjangoRedisMethods
+from ._get_or_set import aget_or_set, get_or_set
 from ._location import cache_name
 from .results import results
 
@@ -112,25 +110,12 @@ class PeerageCache(DjangoRedisMethods):
     def get_or_set(
         self, key: Any, default: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
     ) -> Any:
-        def load() -> Loaded[Any]:
-            return Loaded(default() if callable(default) else default, ttl=ttl)
-
-        ttl = self._ttl(timeout)
-        return self._cache.get_or_load(self.make_and_validate_key(key, version), load)
+        return get_or_set(self._cache, self.make_and_validate_key(key, version), default, self._ttl(timeout))
 
     async def aget_or_set(
         self, key: Any, default: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
     ) -> Any:
-        async def load() -> Loaded[Any]:
-            value = default() if callable(default) else default
-            if inspect.isawaitable(value):
-                value = await value
-            if isinstance(value, QuerySet):
-                await sync_to_async(len)(value)
-            return Loaded(value, ttl=ttl)
-
-        ttl = self._ttl(timeout)
-        return await self._cache.aget_or_load(self.make_and_validate_key(key, version), load)
+        return await aget_or_set(self._cache, self.make_and_validate_key(key, version), default, self._ttl(timeout))
 
     def touch(self, key: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
         return self._cache.touch(self.make_and_validate_key(key, version), self._ttl(timeout))

@@ -1,0 +1,86 @@
+"""Django's `get_or_set`: every caller gets the value that ends up in the cache, so it can hold a token or a version.
+
+A function runs as a load, once for all workers. Where there is nothing to wait for, or waiting would deadlock, the
+first `add` wins.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+from typing import Any
+
+from asgiref.sync import sync_to_async
+from django.core.exceptions import SynchronousOnlyOperation
+from django.db.models import QuerySet
+
+from ..._native import MISS, ClosedError, RecursiveLoadError, UnreachableError
+from ...asking import alookup, lookup
+from ...cache import Cache
+from ...errors import log_too_big
+from ...loops import in_loop
+from ...terms import Loaded
+
+NOT_STORED = ClosedError, SynchronousOnlyOperation, UnreachableError        # the caller still has its own value
+
+
+def get_or_set(cache: Cache, name: str, default: Any, ttl: float | None) -> Any:
+    request = cache._node, cache._terms, *cache._names.place(name, None)
+    if (hit := lookup(*request)) is not MISS:
+        return cache._usage.count(hit).value
+    value = _fill(cache, name, _Default(default, ttl))
+    return value if (hit := lookup(*request)) is MISS else hit.value
+
+
+async def aget_or_set(cache: Cache, name: str, default: Any, ttl: float | None) -> Any:
+    request = cache._node, cache._terms, *cache._names.place(name, None)
+    if (hit := await alookup(*request)) is not MISS:
+        return cache._usage.count(hit).value
+    value = await _afill(cache, name, _Default(default, ttl))
+    return value if (hit := await alookup(*request)) is MISS else hit.value
+
+
+class _Default:
+    def __init__(self, given: Any, ttl: float | None) -> None:
+        self._given, self.ttl, self.has_run = given, ttl, False
+        self.is_work = callable(given) or inspect.isawaitable(given) or isinstance(given, QuerySet)
+
+    def load(self) -> Loaded[Any]:
+        self.has_run = True
+        return Loaded(self._given() if callable(self._given) else self._given, ttl=self.ttl)
+
+    async def aload(self) -> Loaded[Any]:
+        value = self.load().value
+        if inspect.isawaitable(value):
+            value = await value
+        if isinstance(value, QuerySet):
+            await sync_to_async(len)(value)
+        return Loaded(value, ttl=self.ttl)
+
+
+def _fill(cache: Cache, name: str, default: _Default) -> Any:
+    if default.is_work and not in_loop():
+        try:
+            return cache.get_or_load(name, default.load)
+        except RecursiveLoadError:
+            if default.has_run:     # the cycle is further in
+                raise
+    cache._usage.count(MISS)
+    value = default.load().value
+    with log_too_big(name), contextlib.suppress(*NOT_STORED):
+        cache.add(name, value, ttl=default.ttl)
+    return value
+
+
+async def _afill(cache: Cache, name: str, default: _Default) -> Any:
+    if default.is_work:
+        try:
+            return await cache.aget_or_load(name, default.aload)
+        except RecursiveLoadError:
+            if default.has_run:
+                raise
+    cache._usage.count(MISS)
+    value = (await default.aload()).value
+    with log_too_big(name), contextlib.suppress(*NOT_STORED):
+        await cache.aadd(name, value, ttl=default.ttl)
+    return value
