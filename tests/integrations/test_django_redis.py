@@ -132,3 +132,34 @@ def test_a_lock_passes_between_workers_also_from_a_dead_one(spawn, peer_env, arb
     assert run(second, "lock.acquire()") == "True"
     second.kill()
     assert run(first, "lock.acquire()") == "True"
+
+
+def test_delete_takes_a_prefix(cache):
+    PeerageCache("", {"KEY_PREFIX": "shop"}).set("k", 1)
+    assert not cache.delete("k") and cache.delete("k", prefix="shop")
+
+
+@pytest.mark.filterwarnings("error::django.core.cache.CacheKeyWarning")
+def test_keys_that_redis_took_get_no_warning(cache):
+    moved, values = PeerageCache("redis://host/1", {}), {"search:red shoes": 1, "x" * 300: 2}
+    moved.set_many(values)
+    assert {key: moved.get(key) for key in values} == values
+
+
+@pytest.mark.parametrize("delete", [
+    lambda cache: cache.delete("job"), lambda cache: cache.delete_many(iter(["job"])), lambda cache: cache.clear(),
+    lambda cache: cache.delete_pattern("j*"), lambda cache: asyncio.run(cache.adelete("job")),
+    lambda cache: asyncio.run(cache.adelete_many(["job"])), lambda cache: asyncio.run(cache.aclear()),
+])  # fmt: skip
+def test_deleting_its_key_frees_a_lock_that_this_process_left(cache, delete):
+    left = cache.lock("job", timeout=600)
+    assert left.acquire()
+    delete(PeerageCache("another", {}))
+    cache.delete_pattern("x*")
+    assert left.owned()
+    delete(cache)
+    with cache.lock("job", blocking=False) as guarding:
+        with pytest.raises(LockNotOwnedError):
+            left.release()
+        delete(cache)
+        assert guarding.owned()

@@ -13,6 +13,7 @@ from ... import _native
 from ..._config.environment import warn_once
 from ..._listing.glob import escape
 from ...cache import Cache
+from ._open_locks import OpenLocks
 
 if TYPE_CHECKING:
     from ._lock import Lock
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 
 class DjangoRedisMethods(BaseCache):
     _cache: Cache
+    _locks: OpenLocks
 
     def __init__(self, params: dict[str, Any]) -> None:
         super().__init__(params)
@@ -49,7 +51,9 @@ class DjangoRedisMethods(BaseCache):
         self, pattern: str, version: int | None = None, prefix: str | None = None, client: Any = None,
         itersize: int | None = None,
     ) -> int:  # fmt: skip
-        return self._cache.delete_pattern(self._pattern(pattern, version, prefix))
+        pattern = self._pattern(pattern, version, prefix)
+        self._locks.release_matching(pattern)
+        return self._cache.delete_pattern(pattern)
 
     def pttl(self, key: Any, version: int | None = None, client: Any = None) -> int | None:
         """Milliseconds left. 0: there is no value. None: it does not expire."""

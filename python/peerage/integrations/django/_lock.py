@@ -21,6 +21,7 @@ from ...keys import NAME_BYTES_MAX, shortened
 from ...leases.clock import boot_time
 from ...leases.keeper import Claim, Keeper
 from ...leases.lease import LeaseTimeout
+from ._open_locks import open_locks
 
 try:        # applications catch redis-py's exceptions
     from redis.exceptions import LockError, LockNotOwnedError
@@ -64,7 +65,7 @@ class Lock:
         self._local: Any = threading.local() if thread_local else types.SimpleNamespace()
 
     def __enter__(self) -> Lock:
-        if not self.acquire():
+        if not self._acquire(self.blocking_timeout if self.blocking else 0):
             raise LockError(f"the lock {self.name!r} was not acquired in time")
         return self
 
@@ -78,16 +79,21 @@ class Lock:
         """`sleep` and `token` have no effect: the lease has its own."""
         waits = self.blocking if blocking is None else blocking
         limit = self.blocking_timeout if blocking_timeout is None else blocking_timeout
-        grant = self._request(limit if waits else 0)
+        if grant := self._acquire(limit if waits else 0):
+            open_locks(self._cache.name).add(self.name, grant.keeper, grant.claim)
+        return grant is not None
+
+    def _acquire(self, wait: float | None) -> Grant | None:
+        grant = self._request(wait)
         if grant is None:
-            return False
+            return None
         try:
             self._expire_in(grant, self.timeout or math.inf)
         except BaseException:
             grant.end()
             raise
         self._local.grant = grant
-        return True
+        return grant
 
     def release(self) -> None:
         grant = self._grant()

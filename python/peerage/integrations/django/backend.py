@@ -22,6 +22,7 @@ from . import _atomic, sessions
 from ._django_redis import DjangoRedisMethods
 from ._get_or_set import aget_or_set, get_or_set
 from ._location import cache_name
+from ._open_locks import open_locks
 from .results import results
 
 log = logging.getLogger("peerage")
@@ -37,6 +38,8 @@ class PeerageCache(DjangoRedisMethods):
     def __init__(self, location: str | list[str], params: dict[str, Any]) -> None:
         super().__init__(params)
         self._cache = _open(cache_name(location, params.get("OPTIONS", {})))
+        self._locks = open_locks(self._cache.name)
+        self._warns_of_keys = "://" not in self._cache.name     # django-redis does not
         of_pages = settings.CACHES.get(settings.CACHE_MIDDLEWARE_ALIAS, {})
         self._has_pages = of_pages.get("LOCATION", "") == location
         self._has_usual_keys = all(
@@ -44,7 +47,7 @@ class PeerageCache(DjangoRedisMethods):
             for name in ("make_key", "validate_key", "make_and_validate_key"))
 
     def validate_key(self, key: Any) -> None:
-        if type(key) is not str or not _suits_memcached(key, len(key)):
+        if self._warns_of_keys and (type(key) is not str or not _suits_memcached(key, len(key))):
             super().validate_key(key)
 
     def _ttl(self, timeout: float | None) -> float | None:
@@ -142,11 +145,18 @@ class PeerageCache(DjangoRedisMethods):
                 pass        # it may be a float
         return await sync_to_async(self.incr, thread_sensitive=False)(key, delta, version)
 
-    def delete(self, key: Any, version: int | None = None) -> bool:
-        return self._cache.delete(self.make_and_validate_key(key, version)).existed
+    def delete(self, key: Any, version: int | None = None, prefix: str | None = None) -> bool:
+        if prefix is None:
+            name = self.make_and_validate_key(key, version)
+        else:
+            name = self.key_func(key, prefix, self.version if version is None else version)
+        self._locks.release([name])
+        return self._cache.delete(name).existed
 
     async def adelete(self, key: Any, version: int | None = None) -> bool:
-        return (await self._cache.adelete(self.make_and_validate_key(key, version))).existed
+        name = self.make_and_validate_key(key, version)
+        self._locks.release([name])
+        return (await self._cache.adelete(name)).existed
 
     # -- many keys -----------------------------------------------------------------------------
 
@@ -187,20 +197,26 @@ class PeerageCache(DjangoRedisMethods):
 
     def delete_many(self, keys: Iterable[Any], version: int | None = None) -> int:  # type: ignore[override]
         """Returns how many had a value, as in django-redis."""
-        places = self._cache._names.places(list(self._names(keys, version)), None)
+        names = self._names(keys, version)
+        self._locks.release(names)
+        places = self._cache._names.places(list(names), None)
         return change_many(self._cache._node, places, [])[1]
 
     async def adelete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
-        await self._cache.adelete_many(self._names(keys, version))
+        names = self._names(keys, version)
+        self._locks.release(names)
+        await self._cache.adelete_many(names)
 
     # Django's own `cache_page` has its pages in a cache like this, so they go with it.
 
     def clear(self) -> None:
+        self._locks.release_matching("*")
         self._cache.clear()
         if self._has_pages:
             results().clear()
 
     async def aclear(self) -> None:
+        self._locks.release_matching("*")
         await self._cache.aclear()
         if self._has_pages:
             await results().aclear()
@@ -210,7 +226,8 @@ class PeerageCache(DjangoRedisMethods):
 def _open(name: str) -> Cache:
     """Django makes a backend for each thread and each task. They share this."""
     for warning in sessions.warnings(PeerageCache):        # a web server runs no checks
-        log.warning("%s %s", warning.msg, warning.hint)
+        if not warning.is_silenced():
+            log.warning("%s %s", warning.msg, warning.hint)
     cache = of_process.cache(name, copies=False, pickle=True)
     cache._terms.lookup_flags = SKIP_LOADS      # in Django, `get` never waits for a `get_or_set`
     return cache

@@ -1,0 +1,64 @@
+"""A Django site in the processes that `manage.py` and servers without hooks start."""
+
+import subprocess
+import sys
+import urllib.request
+
+import pytest
+from workers import until
+
+SETTINGS = """SECRET_KEY, ALLOWED_HOSTS, ROOT_URLCONF = "x", ["*"], "urls"
+INSTALLED_APPS = ["peerage.integrations.django"]
+CACHES = {"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}}
+SESSION_ENGINE = "django.contrib.sessions.backends.cache"
+SILENCED_SYSTEM_CHECKS = ["peerage.W001"]
+"""
+URLS = """import pathlib, peerage
+from django.http import HttpResponse
+from django.urls import path
+
+urlpatterns = [path("", lambda request: HttpResponse())]
+
+@peerage.every("1s")
+def tick():
+    pathlib.Path(__file__).with_name("ran").touch()
+"""
+COMMAND = """import peerage
+from django.core.cache import cache
+from django.test import Client
+Client().get("/")
+assert not peerage.get_peers()._node.is_running
+cache.get("k")
+"""
+
+
+@pytest.fixture
+def env(peer_env, tmp_path):
+    (tmp_path / "settings.py").write_text(SETTINGS)
+    (tmp_path / "urls.py").write_text(URLS)
+    return peer_env(PEER_ARBITER="host", DJANGO_SETTINGS_MODULE="settings")
+
+
+@pytest.mark.parametrize("server,enabled", [
+    ("django runserver --noreload {}", "false"),
+    ("gunicorn -b 127.0.0.1:{} django.core.wsgi:get_wsgi_application()", "true"),
+    ("uvicorn --port {} --factory django.core.asgi:get_asgi_application", "true"),
+])  # fmt: skip
+def test_schedules_run_although_no_view_uses_the_cache(spawn, env, tmp_path, base_port, server, enabled):
+    def answers():
+        try:
+            with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=60):
+                return True
+        except OSError:
+            return False
+
+    port = base_port + 15
+    spawn([sys.executable, "-m", *server.format(port).split()], env=env | {"ENABLE_PEERS": enabled}, cwd=tmp_path)
+    until(answers, 60)
+    until((tmp_path / "ran").exists)
+
+
+def test_a_command_is_no_server_and_keeps_a_silenced_warning_to_itself(env, tmp_path):
+    done = subprocess.run([sys.executable, "-m", "django", "shell", "-c", COMMAND], env=env, cwd=tmp_path,
+                          capture_output=True, text=True, timeout=120, check=False)  # fmt: skip
+    assert done.returncode == 0 and "Sessions" not in done.stderr, done.stderr
