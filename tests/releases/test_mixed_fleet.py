@@ -40,6 +40,8 @@ class Traffic:
         # Hot keys change during each handoff; cold ones must outlive several.
         number = self.random.randrange(self.random.choice([10, 150]))
         key = f"n{number % 8}" if verb == "incr" else f"k{number}"
+        if self.writes % 2:     # an add that finds a value moves it, too, and that value is old
+            verb, key = "add", f"once{self.random.randrange(40)}"
         history = self.history.setdefault((cache, key), [])
         history.append(f"{self.writes}: {verb} at {worker.name}")
         if verb == "set":
@@ -112,7 +114,7 @@ def test_a_rolling_upgrade_and_a_rollback_lose_nothing(hosts, peer_env, tmp_path
         host = f"127.0.0.{1 + number % hosts}"
         env = peer_env(
             PEER_LISTEN=host, PEER_ADVERTISE_ADDR=host, PEER_ENCRYPTION=hosts > 1, PEER_ARBITER="host",
-            PEERS=",".join(f"127.0.0.{1 + i}" for i in range(hosts)), PEER_TIMEOUT=3)
+            PEERS=",".join(f"127.0.0.{1 + i}" for i in range(hosts)), PEER_TIMEOUT=3, PEER_LOAD_TIMEOUT=10)
         name = f"{number}-{release}"
         worker = Worker(env, tmp_path / f"{name}.log", python(release, "import release_worker; release_worker.main()"))
         request.addfinalizer(worker.end)

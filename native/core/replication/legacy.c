@@ -13,6 +13,16 @@
 
 #define QUIET_MS 1000u          /* without offers, after which a handoff has ended */
 
+/* Such a node remembers a version for a time that counts from the value's age. It must do so for longer
+ * than those who only got a notice, or their version without a value would pass for a later delete. */
+static uint32_t age_of(const struct replication *r, uint64_t version, uint32_t age_ms)
+{
+    uint64_t now_ms = versions_now(r) >> VERSION_TIME_SHIFT;
+    uint64_t told_ms = (version >> VERSION_TIME_SHIFT) + (uint64_t)OWNER_TIMEOUTS * r->config.timeout_ms;
+
+    return (uint32_t)min_u64(age_ms, now_ms - min_u64(told_ms, now_ms));
+}
+
 static struct message message_of(const struct replication *r, uint8_t kind, const struct replica *e)
 {
     struct message m = {.kind = kind, .key = e->item.key, .channel = e->channel, .delete_id = e->item.version,
@@ -21,6 +31,7 @@ static struct message message_of(const struct replication *r, uint8_t kind, cons
     if (e->has_value) {
         struct loaded item = loaded_of_item(&e->item, r->now_ms);
         loaded_describe(&item, &m);
+        m.age_ms = item.is_set ? age_of(r, e->item.version, m.age_ms) : m.age_ms;
         m.flags |= kind != MESSAGE_PUSH || item.is_set ? MESSAGE_SET : 0;
     }
     return m;
@@ -248,6 +259,8 @@ static void give_key(struct replication *r, struct asker asker, const struct mes
         requests_answer(r, asker, &(struct message){.kind = MESSAGE_NOT_ME, .delete_id = e.item.version}, NULL);
         return;
     }
+    if (!e.has_value && !store_last_write(r->store, m->key, e.item.channel_hash, r->now_ms).buried)
+        e.item.version = 0;     /* a notice is no delete */
     e.has_value = replica_exists(r, &e);
     struct message said = message_of(r, MESSAGE_TAKEN, &e);
     said.key = said.channel = SPAN_NONE;
