@@ -81,7 +81,7 @@ struct peerage_options {
     int port;                   /* [PEER_PORT] 7946 */
     int port_range;             /* [PEER_PORT_RANGE] 16 */
     const char *listen;         /* [PEER_LISTEN] "0.0.0.0" */
-    const char *advertise;      /* [PEER_ADVERTISE_ADDR] NULL: as docs/ARCHITECTURE.md says */
+    const char *advertise;      /* [PEER_ADVERTISE_ADDR] NULL: as docs/NETWORK.md says */
     const char *allow_cidr;     /* [PEER_ALLOW_CIDR] NULL: private ranges and loopback */
     int encryption;             /* [PEER_ENCRYPTION] 0 */
     const char *label;          /* [PEER_LABEL] "default" */
@@ -421,7 +421,7 @@ PEERAGE_API int peerage_counter_take(peerage *, const struct peerage_counter *, 
 /* Messages. */
 
 /* Every subscriber gets every message of its topic, on any node, in the order of its publisher. If some
- * may be missing, it is told in their place. docs/ARCHITECTURE.md says when ("Messages").
+ * may be missing, it is told in their place. docs/MESSAGES.md says when ("Delivery").
  * Never blocks. The node must be started, or other nodes get nothing. PEERAGE_E_TOO_BIG: a topic has at
  * most 1,024 bytes, a message 1 MiB. PEERAGE_E_FULL: there are more than 257 nodes.
  * PEERAGE_E_CLOSED, PEERAGE_E_NOMEM. */
@@ -661,7 +661,7 @@ PEERAGE_API int peerage_coordinator(peerage *, struct peerage_member *out);
 /* The address that this node advertises, "" before it has started. */
 PEERAGE_API void peerage_address(peerage *, char out[PEERAGE_ADDRESS_MAX]);
 
-/* A counter or gauge. docs/ARCHITECTURE.md explains the names. */
+/* A counter or gauge. docs/STATISTICS.md explains the names. */
 struct peerage_stat {
     const char *name;           /* constant */
     double value;
