@@ -46,7 +46,7 @@ peers = peerage.get_peers()
 FIRST = (
     peerage.Cache, peerage.Options, peerage.Peers, peerage.Counter, peerage.Bus, peerage.Presence, peerage.Holder,
     peerage.Here, peerage.Lease, peerage.Held, peerage.Once, peerage.Owned)  # fmt: skip
-WITH_METHODS = (*FIRST, peerage.Subscription, peerage.Upstream)
+METHODS = {**dict.fromkeys((*FIRST, peerage.Upstream), ()), peerage.Subscription: ("close",)}      # (): all
 CONSTRUCTED = (peerage.Peers, peerage.Tls, peerage.Loaded)       # by the application itself
 MODULES = {
     testing: (testing.clean, testing.advance, testing.verify, testing.fleet),
@@ -71,7 +71,7 @@ def reference() -> str:
     parts += [entry(f"peerage.{name}", thing) for name, thing in public.items() if inspect.isfunction(thing)]
     for cls in sorted(classes, key=lambda cls: (FIRST.index(cls) if cls in FIRST else len(FIRST), cls.__name__)):
         parts += [f"## {cls.__name__}", *construction(cls), text_of(cls)]
-        parts += methods(cls) if cls in WITH_METHODS else ()
+        parts += methods(cls, names=METHODS[cls]) if cls in METHODS else ()
         if cls is peerage.Cache:
             parts += ["## Decorated functions", "A function that `cached` has decorated is called as before, and has "
                       "these methods:", *methods(functions.Definition, "function", functions.METHODS)]  # fmt: skip

@@ -246,7 +246,7 @@ class Cache:
         ttl: Seconds | None = UNSET, stale: Seconds | None = UNSET, tags: Iterable[str] = (),
     ) -> Report:  # fmt: skip
         """Set the value of a key for all nodes. `ttl` and `stale` replace those of the cache; `tags` are for
-        `invalidate_tag`. When it returns, no node has the old value any more, except for those that the Report
+        `invalidate_tag`. When it returns, no worker has the old value any more, except for those that the Report
         names as unreached."""
         item = self._item(value, ttl, stale, tags)
         return change(self._node, *self._names.place(key, channel), item)

@@ -35,7 +35,7 @@ _made: dict[str, Peers] = {}
 
 def get_peers() -> Peers:
     """The `Peers` that `peerage.cache` and `peerage.counter` belong to. The first call makes it, with the settings
-    of the environment. It starts with the first question. A forked worker becomes a node of its own."""
+    of the environment. It starts with the first lookup. A forked worker becomes a node of its own."""
     # Two threads may both make one. Nothing has started in it, and both get the same.
     return _made.get("default") or _made.setdefault("default", Peers.from_env())
 

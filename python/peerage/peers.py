@@ -69,7 +69,7 @@ class Peers:
         pages = own.cache("pages", ttl=10)
 
     Settings are keyword arguments, named as in the environment, in lower case and without `PEER_`. A wrong
-    one is a SettingError. Nothing starts before the first question or `start()`. Any thread and any event loop
+    one is a SettingError. Nothing starts before the first lookup or `start()`. Any thread and any event loop
     may use it. A forked child becomes a node of its own."""
 
     def __init__(self, *, observer: bool = False, **given: Any) -> None:
@@ -97,7 +97,7 @@ class Peers:
 
     def start(self) -> Peers:
         """Join the others as a worker, in about a second. Then this node also knows what they have counted, and who is
-        online there. Without it, the node joins at its first question. UnreachableError if there is a `REDIS_URL`, but
+        online there. Without it, the node joins at its first lookup. UnreachableError if there is a `REDIS_URL`, but
         neither Redis nor another node answers."""
         self._node.role.request_worker()
         self._node.start(True)

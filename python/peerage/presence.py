@@ -122,7 +122,7 @@ class Presence:
         async with online.here("general", 7, about={"name": "Ann"}):
             online.keys("general")                      # [7]
 
-    All workers see the same within a moment. If a worker ends, its connections are gone, too. If the network is split,
+    All workers see the same within a moment. If a worker ends, its connections are gone, too. In a partition,
     each side sees its own."""
 
     def __init__(

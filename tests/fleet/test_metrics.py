@@ -1,4 +1,4 @@
-"""Statistics for Prometheus, and the health answer. (test_docs.py and test_deploy.py check that documents,
+"""Statistics for Prometheus, and the health answer. (test_manual.py and test_deploy.py check that documents,
 alerts and the dashboard name statistics that exist.)"""
 
 import contextlib

@@ -4,7 +4,7 @@
 
     celery.connect()
 
-Each process of a prefork pool is a node of its own. It joins the others before its first task, and leaves them in order
+Each process of a prefork pool is a node of its own. It joins the others before its first task, and leaves gracefully
 when it is replaced (`worker_max_tasks_per_child`) or the worker stops. With another pool, the worker is one node.
 """
 

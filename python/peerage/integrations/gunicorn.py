@@ -3,7 +3,7 @@
     from peerage.integrations.gunicorn import post_worker_init, when_ready, worker_exit
 
 A new worker then joins the others before it takes requests. If it is replaced (`max_requests`), reloaded or stopped,
-it leaves them in order after its last request.
+it leaves gracefully after its last request.
 """
 
 from __future__ import annotations

@@ -73,7 +73,7 @@ class Held:
 
     def guard(self, cursor: Any) -> None:
         """Call it first in a transaction of your own. Until that transaction ends, nobody else can get the lease.
-        LeaseLost if another worker has got it meanwhile. So even a worker that stood still can't write too late.
+        LeaseLost if another worker has got it meanwhile. So even a worker that stalled can't write too late.
 
         `cursor` is a cursor or connection of psycopg or Django, or a session or connection of SQLAlchemy. Outside of a
         transaction, as under autocommit, it is a RuntimeError. `PEER_ARBITER` must be the same PostgreSQL database; with

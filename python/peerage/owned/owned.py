@@ -194,7 +194,7 @@ class Owned:
 
     def check(self, name: str) -> None:
         """LeaseLost if this worker does not have the name any more, as `Held.check`. Call it before a step that must not
-        happen twice: after a standstill, it takes a moment until `run` is cancelled."""
+        happen twice: after a stall, it takes a moment until `run` is cancelled."""
         if self._placement is None or not self._placement.holds(name):
             raise LeaseLost(f"{checks.shown(name)} is lost: another worker may have it")
 
