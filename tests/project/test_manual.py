@@ -1,0 +1,130 @@
+"""The manual agrees with the code: links, maps, settings, statistics, log lines and install advice."""
+
+import ast
+import re
+
+import pytest
+from test_docs import BLOCK, PAGES, ROOT
+
+from peerage import settings
+from peerage._compat.renamed import STATISTICS
+
+PACKAGE = ROOT / "python/peerage"
+SOURCES = [path for folder in (".github", "deploy", "native", "python", "scripts", "tests")
+           for path in (ROOT / folder).rglob("*")
+           if path.suffix in (".c", ".h", ".js", ".json", ".md", ".py", ".service", ".sh", ".yaml", ".yml")
+           and "build" not in path.relative_to(ROOT).parts]
+ENGINE = [path for path in SOURCES if path.suffix == ".c" and path.is_relative_to(ROOT / "native/shell")]
+
+
+def text_of(name):
+    return (ROOT / f"docs/{name}.md").read_text()
+
+
+def quoted(text):
+    return set(re.findall(r"`([^`\n]+)`", text))
+
+
+def first_column(text):
+    return quoted(" ".join(line.split("|")[1] for line in text.splitlines() if line.startswith("| `")))
+
+
+def links(page):
+    """(file, anchor) of each link within the repository."""
+    for file, anchor in re.findall(r'(?:\]\(|src=")([^)"#:]*)(?:#([^)]*))?[)"]', BLOCK.sub("", page.read_text())):
+        yield (page.parent / file).resolve() if file else page, anchor
+
+
+def anchors(page):
+    headings = re.findall(r"^#+ (.*)", BLOCK.sub("", page.read_text()), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def test_links_lead_to_files_and_headings_that_exist():
+    assert not [f"{page.name}: {file.name}#{anchor}" for page in PAGES for file, anchor in links(page)
+                if not file.exists() or anchor and anchor not in anchors(file)]
+
+
+def test_the_readme_links_to_every_page():
+    assert set((ROOT / "docs").glob("*.md")) <= {file for file, _ in links(ROOT / "README.md")}
+
+
+@pytest.mark.parametrize("files, pattern, folder", [
+    (PAGES, r"`((?:scripts|deploy|tests|native|docs|python)/[\w./-]+)`", "."),
+    (PAGES, r"`((?:core|shell|binding)/[\w./-]+)`", "native"),
+    (SOURCES, r"\bdocs/[\w-]+\.md", "."),
+], ids=["in pages", "of the engine", "in code"])
+def test_named_files_exist(files, pattern, folder):
+    assert not [f"{file.name}: {name}" for file in files for name in re.findall(pattern, file.read_text())
+                if "build/" not in name and not (ROOT / folder / name).exists()]
+
+
+def test_named_tests_exist():
+    tests = {name for path in SOURCES for name in re.findall(r"\btest_\w+", path.read_text())}
+    assert {name for page in PAGES for name in re.findall(r"`(test_\w+)`", page.read_text())} <= tests
+
+
+@pytest.mark.parametrize("heading, folder", [("The Python package", PACKAGE), ("Scripts", ROOT / "scripts")])
+def test_the_maps_of_the_architecture_are_complete(heading, folder):
+    section = text_of("ARCHITECTURE").split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    assert {name for name in quoted(section) if name.endswith((".py", ".sh"))} == {
+        path.name for path in folder.iterdir() if path.suffix in (".py", ".sh") and not path.name.startswith("__")}
+
+
+def test_the_reference_has_every_integration():
+    documented = re.findall(r"^## peerage\.integrations\.(\w+)", text_of("REFERENCE"), re.MULTILINE)
+    assert set(documented) == {path.stem for path in (PACKAGE / "integrations").glob("[!_]*")}
+
+
+def test_exactly_the_statistics_that_exist_are_documented(peers):
+    page = text_of("STATISTICS")
+    assert first_column(page) == peers.stats().keys() - STATISTICS.keys()
+    assert set(re.findall(r"`([a-z_]+)`", page.split("\n## ")[0])) <= peers.stats().keys()
+
+
+def test_exactly_the_settings_that_exist_are_documented():
+    assert first_column(text_of("SETTINGS")) == {setting.variable for setting in settings.SETTINGS}
+
+
+def test_exactly_the_extras_that_exist_are_documented():
+    extras = (ROOT / "pyproject.toml").read_text().split("[project.optional-dependencies]")[1].split("\n[")[0]
+    assert first_column(text_of("INSTALL")) == set(re.findall(r"^(\w+) = ", extras, re.MULTILINE))
+
+
+def test_nothing_advises_to_install_peerage_from_an_index():
+    by_name = re.compile(r"""pip install (?:[\w-]+ )*['"]?peerage(?:\[[\w,]*\])?(?! @|[\w/[-])""")
+    assert not [path.name for path in PAGES + SOURCES if by_name.search(path.read_text())]
+
+
+def joined(path):
+    """The source, with adjacent string literals made one."""
+    return re.sub(r'"\s*\n\s*f?"', "", path.read_text())
+
+
+def documented_lines():
+    """The fixed parts of each log line of the manual."""
+    return [[part.strip(" :(),") for part in line.split("...")] for line in first_column(text_of("LOGS"))]
+
+
+def test_documented_log_lines_exist():
+    said = "".join(map(joined, [*ENGINE, *PACKAGE.rglob("*.py")]))
+    assert not [part for line in documented_lines() for part in line if part not in said]
+
+
+def logged_warnings():
+    """The format of each warning or error that is logged with a literal one."""
+    for path in ENGINE:
+        yield from re.findall(r'LOG_(?:WARNING|ERROR),\s*"([^"]+)', joined(path))
+    for path in PACKAGE.rglob("*.py"):
+        for call in ast.walk(ast.parse(path.read_text())):
+            match call:
+                case ast.Call(ast.Attribute(ast.Name("log"), "warning" | "error" | "exception"),
+                              [ast.Constant(text), *_]):
+                    yield text
+
+
+def test_every_warning_is_documented():
+    lines = documented_lines()
+    warnings = [text for text in logged_warnings() if re.search(r"\w\w", text)]
+    assert len(warnings) > 40
+    assert not [text for text in warnings if not any(all(part in text for part in line) for line in lines)]
