@@ -324,15 +324,17 @@ static bool meets_partition(struct fleet *f, const struct event *e)
     return fleet_is_cut(f, e->kind == EVENT_REPLY ? c->to : c->from, e->node);
 }
 
-/* As TCP does. */
+/* As TCP does. It loses a frame only with its connection. */
 void fleet_retransmit(struct fleet *f)
 {
     for (size_t k = 0; k < f->delayed_count; k++) {
         struct event *e = &f->delayed[k];
-        if (f->now_ms - e->due_ms > RETRANSMIT_MS)
+        if (f->now_ms - e->due_ms > RETRANSMIT_MS) {
             drop_frame(&e->frame);
-        else
-            fleet_post(f, 0, e);
+            e->frame = (struct effect){.value = NULL};
+            e->kind = e->kind == EVENT_REPLY ? EVENT_CLOSED : EVENT_HUNG_UP;
+        }
+        fleet_post(f, 0, e);
     }
     f->delayed_count = 0;
 }

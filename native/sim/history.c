@@ -48,7 +48,9 @@ static bool is_on(const struct op *op, uint32_t nodes) { return nodes >> op->nod
 
 static bool may_be_retried(const struct op *op)
 {
-    return op->period->level > LEVEL_CALM && op->end_ms >= op->begin_ms + RETRY_MS_MIN;
+    const struct fault_period *p = op->period;
+    return p->level > LEVEL_CALM && (op->end_ms >= op->begin_ms + RETRY_MS_MIN ||
+                                     (op->begin_ms <= p->loss_ms && p->loss_ms <= op->end_ms));
 }
 
 static bool is_apart(const struct op *op)
@@ -145,6 +147,13 @@ static bool is_durable(const struct op *write)
     return write->confirmed || write->begin_ms > p->loss_ms || p->level == LEVEL_LOSS;
 }
 
+/* An owner that has just woken may not know the mark yet, and change a value that it has dropped. */
+static bool may_miss_mark(const struct op *op, const struct op *mark)
+{
+    return mark->verb == OP_MARK && !mark->confirmed && mark->period == op->period &&
+           op->period->level == LEVEL_STALL && is_atomic(op);
+}
+
 /* Must `reader` see this write, or a later one? */
 static bool binds(const struct op *write, const struct op *reader)
 {
@@ -155,7 +164,8 @@ static bool binds(const struct op *write, const struct op *reader)
         return true;
     if (write->period != reader->period || reader->period->level == LEVEL_CALM)
         return is_durable(write);
-    return is_durable(write) && reader->period->level < LEVEL_SPLIT && is_atomic(reader);
+    return is_durable(write) && reader->period->level < LEVEL_SPLIT && is_atomic(reader) &&
+           !may_miss_mark(reader, write);
 }
 
 /* Must `later` win over `earlier`? */
@@ -163,6 +173,8 @@ static bool outranks(const struct timeline *t, const struct op *later, const str
 {
     enum fault_level level = share_a_side(later, earlier) ? LEVEL_CALM : later->period->level;
 
+    if (later->verb != OP_ADD && may_miss_mark(later, earlier))
+        return false;
     /* Across a partition, these two may have changed a value that loses. */
     if (level == LEVEL_SPLIT && later->verb == OP_TOUCH)
         return false;

@@ -86,7 +86,7 @@ static void audit(struct write_run *r, unsigned key)
         if (other != value && (other > 0 || value > 0))
             run_fail(r, key, "nodes read different values");
     }
-    if (value > 0 && !(r->config.tier && r->has_emptied))     /* Redis may be the only one with it */
+    if (value > 0 && !(r->config.tier && r->may_have_lost))     /* Redis may be the only one with it */
         check_replicas(r, key, value);
     uint64_t now_ms = fleet_now_ms(r->fleet);
     if (value > 0 || key_use(key) != USE_LOADED)
@@ -170,7 +170,7 @@ static void suffer(struct write_run *r, const struct fault_kind *kind)
     if (outage)
         fleet_tier_fail(r->fleet, false);
     fleet_heal(r->fleet);
-    r->has_emptied |= p->may_empty != 0;
+    r->may_have_lost |= p->may_empty || (p->loss_ms && p->level == LEVEL_SPLIT);
     p->healed_ms = fleet_now_ms(r->fleet);
     r->busy_keys &= run_below(r, ALL_KEYS);
     do {

@@ -35,7 +35,7 @@ struct write_run {
     unsigned call_count;
     uint32_t busy_keys;         /* the others rest, so that no new write hides a lost one */
     uint64_t calls_made;
-    bool has_emptied;           /* some side may have */
+    bool may_have_lost;         /* values that no promise covered */
     struct violation violation;
     unsigned offending_key;
 };

@@ -148,8 +148,11 @@ void sides_watch_horizon(struct replication *r)
     uint32_t horizon_ms = sides_horizon_ms(r, r->now_ms);
 
     for (unsigned i = 0; horizon_ms < r->config.horizon_ms && i < r->side.loss_count; i++) {
-        if (!r->side.losses[i].beyond && age_ms(r, r->side.losses[i].at_ms) >= horizon_ms)
-            sync_spread_hearsay(r);
+        if (!r->side.losses[i].beyond && age_ms(r, r->side.losses[i].at_ms) >= horizon_ms) {
+            r->hearsay_ms = 0;
+            r->has_hearsay = true;
+            partners_due(r, r->now_ms);
+        }
     }
 }
 
@@ -289,9 +292,12 @@ bool sides_meet(struct replication *r, struct partner *p, const struct side *the
             return false;
         sides_empty(r);
     }
+    if (first && us.news && them.news)      /* a third side may come just after the horizon */
+        sides_note_verdict(r);
     ours->born_ms = theirs->born_ms < ours->born_ms ? theirs->born_ms : ours->born_ms;
     for (unsigned i = 0; i < theirs->loss_count; i++)
         add_loss(ours, &theirs->losses[i]);
+    sides_watch_horizon(r);
     if (theirs->away_ms && age_ms(r, ours->born_ms) < AWAY_MS)
         sides_restored(r, theirs->away_ms);
     if (!ours->workers) {
