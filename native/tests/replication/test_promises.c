@@ -112,6 +112,37 @@ static void a_batch_takes_one_request_for_each_owner_and_each_of_its_backups(voi
     fleet_free(f);
 }
 
+static size_t tombstones_after_sweep(struct fleet *f, bool lasting)
+{
+    size_t count = 0;
+
+    for (unsigned i = 0; i < usual.nodes; i++) {
+        struct cache *cache = node_cache(fleet_node(f, i));
+        cache_sweep(cache, fleet_now_ms(f), UINT16_MAX);
+        count += store_tombstones(cache_store(cache), lasting)->all.count;
+    }
+    return count;
+}
+
+static void an_idle_fleet_frees_its_tombstones_after_the_horizon(void **state)
+{
+    const unsigned keys = 200, margin_ms = 120000;
+    struct fleet *f = fleet_new(&usual);
+    char key[16];
+
+    (void)state;
+    for (unsigned i = 0; i < keys; i++) {
+        snprintf(key, sizeof key, "(k%u", i);
+        fleet_write(f, 0, &(struct fleet_write){.verb = WRITE_DELETE, .key = key});
+    }
+    fleet_run(f, HORIZON_MS - margin_ms);
+    assert_int_equal(tombstones_after_sweep(f, true), 2 * keys);
+    fleet_run(f, 2 * margin_ms);
+    assert_int_equal(tombstones_after_sweep(f, true), 0);
+    assert_int_equal(tombstones_after_sweep(f, false), 0);
+    fleet_free(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +150,7 @@ int main(void)
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
         cmocka_unit_test(a_write_without_copies_takes_two_requests_at_4_and_at_1000_members),
         cmocka_unit_test(a_batch_takes_one_request_for_each_owner_and_each_of_its_backups),
+        cmocka_unit_test(an_idle_fleet_frees_its_tombstones_after_the_horizon),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
