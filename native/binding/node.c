@@ -349,6 +349,7 @@ static PyMethodDef methods[] = {
     {"publish", METHOD_CAST(inbox_publish), METH_VARARGS, NULL},
     {"flush_messages", METHOD_CAST(process_flush_messages), METH_NOARGS, NULL},
     {"set_guest", METHOD_CAST(process_set_guest), METH_O, NULL},
+    {"guard_exit", uwsgi_exit_guard, METH_NOARGS | METH_STATIC, NULL},
     {"guard_forks", process_guard_forks, METH_O | METH_STATIC, NULL},
     {"drain", METHOD_CAST(snapshots_drain), METH_VARARGS, NULL},
     {"save", METHOD_CAST(snapshots_save), METH_VARARGS, NULL},

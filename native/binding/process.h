@@ -9,6 +9,9 @@ PyObject *process_set_guest(struct node_object *self, PyObject *is_guest);
 PyObject *process_flush_messages(struct node_object *self, PyObject *unused);
 PyObject *process_guard_forks(PyObject *type, PyObject *before);
 
+/* uwsgi_exit.c */
+PyObject *uwsgi_exit_guard(PyObject *type, PyObject *unused);
+
 /* snapshots.c */
 PyObject *snapshots_drain(struct node_object *self, PyObject *args);
 PyObject *snapshots_save(struct node_object *self, PyObject *args);

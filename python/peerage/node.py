@@ -137,6 +137,8 @@ class Node:
         self.native.set_guest(self.is_guest)
         if self.role.process.kind == "worker":
             _exits.close_with_server(close_all, aclose_all)
+        elif self.role.process.master_pid:
+            _exits.close_with_celery(close_all)
 
     @property
     def is_guest(self) -> bool:

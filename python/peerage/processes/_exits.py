@@ -6,8 +6,14 @@ import functools
 import os
 import signal
 import sys
+import time
 from collections.abc import Awaitable, Callable
 from typing import Any
+
+from .. import _native, greenlets
+from . import _uwsgi
+
+HANDLERS_WAIT_S = 60.0      # for uWSGI to load the application and install its signal handlers
 
 
 def close_with_server(close: Callable[[], None], aclose: Callable[[], Awaitable[None]]) -> None:
@@ -16,6 +22,28 @@ def close_with_server(close: Callable[[], None], aclose: Callable[[], Awaitable[
         _close_with_uvicorn(aclose)
     if "granian" in sys.modules:
         _close_with_granian(close, os.getpid())
+    if _uwsgi.module():
+        _guard_uwsgi_exit(os.getpid())
+
+
+@functools.cache
+def close_with_celery(close: Callable[[], None]) -> None:
+    """The processes of its pool end by `os._exit`. They are guests, but own the keys while there is no worker."""
+    if signals := sys.modules.get("celery.signals"):
+        signals.worker_process_shutdown.connect(lambda **said: close(), weak=False)
+
+
+@functools.cache
+def _guard_uwsgi_exit(pid: int) -> None:
+    """See native/binding/uwsgi_exit.c. uWSGI installs its handlers after its last hook."""
+
+    def retry() -> None:
+        until, pause = time.monotonic() + HANDLERS_WAIT_S, greenlets.Wakeup()
+        while not _native.Node.guard_exit() and time.monotonic() < until:
+            pause.wait(0.01)
+
+    if not _native.Node.guard_exit():
+        greenlets.start_thread("exit-guard", retry)
 
 
 @functools.cache

@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Any
 
 from ..settings import show
+from ._gunicorn import new_master
 
 ANY_MASTER = "any"
 WAIT_S = 20.0           # for another process's turn; below the 30 s after which gunicorn kills a worker
@@ -37,6 +38,7 @@ class SnapshotFiles:
 
     def __init__(self, settings: Mapping[str, Any], master_pid: int) -> None:
         label = settings.get("label", "default")
+        self._master_pid = master_pid
         self.is_durable = "state_dir" in settings
         if self.is_durable:
             self.folder, self._master, self._fleets = Path(settings["state_dir"]), ANY_MASTER, [_digest(label)]
@@ -110,7 +112,8 @@ class SnapshotFiles:
             raise PermissionError(f"{self.folder.parent} is open to other users")
         self.folder.mkdir(0o700, exist_ok=True)
         self.remove(self._find(".rejected"))
-        path = self.folder / f"{self._fleets[0]}.{self._master}.{secrets.token_hex(8)}.partial"
+        master = ANY_MASTER if self.is_durable else _identity(new_master(self._master_pid)) or self._master
+        path = self.folder / f"{self._fleets[0]}.{master}.{secrets.token_hex(8)}.partial"
         fd = self._create(path, os.O_EXCL)
         try:
             fcntl.flock(fd, fcntl.LOCK_EX)

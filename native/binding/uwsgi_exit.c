@@ -1,0 +1,73 @@
+/* uWSGI's workers call exit() in their signal handlers. systemd and Ctrl-C signal every process,
+ * and the master then signals the workers again. That second exit() would cut the handoff short, or
+ * deadlock. So uWSGI's handlers run only on the main thread, and no more once the exit has begun. */
+#include "process.h"
+
+#include <dlfcn.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+typedef void (*signal_handler)(int);
+
+static signal_handler end_at_once, end_gracefully;
+static volatile sig_atomic_t is_exiting;
+
+static void note_exit(void) { is_exiting = 1; }
+
+static bool passed_to_main_thread(int number)
+{
+#ifdef __linux__
+    return syscall(SYS_gettid) != getpid() && syscall(SYS_tgkill, getpid(), getpid(), number) == 0;
+#else
+    (void)number;
+    return false;
+#endif
+}
+
+static void on_signal(int number)
+{
+    if (is_exiting || passed_to_main_thread(number))
+        return;
+    if (number == SIGHUP) {
+        end_gracefully(number);
+    } else {
+        note_exit();
+        end_at_once(number);
+    }
+}
+
+static signal_handler find_handler(const char *name)
+{
+    void *symbol = dlsym(RTLD_DEFAULT, name);
+    signal_handler handler;
+
+    memcpy((void *)&handler, (void *)&symbol, sizeof handler);
+    return handler;
+}
+
+static bool wrap_handler(int number, signal_handler of_uwsgi)
+{
+    struct sigaction action;
+
+    if (!of_uwsgi || sigaction(number, NULL, &action) != 0 || action.sa_handler != of_uwsgi)
+        return false;
+    action.sa_handler = on_signal;
+    return sigaction(number, &action, NULL) == 0;
+}
+
+/* guard_exit() -> False if the worker does not have uWSGI's handlers, or not yet. */
+PyObject *uwsgi_exit_guard(PyObject *type, PyObject *unused)
+{
+    (void)type;
+    (void)unused;
+    end_at_once = find_handler("end_me");
+    end_gracefully = find_handler("gracefully_kill");
+    if (!wrap_handler(SIGTERM, end_at_once))
+        Py_RETURN_FALSE;
+    wrap_handler(SIGINT, end_at_once);
+    wrap_handler(SIGHUP, end_gracefully);
+    return atexit(note_exit) == 0 ? Py_NewRef(Py_True) : PyErr_NoMemory();
+}
