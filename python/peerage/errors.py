@@ -165,7 +165,7 @@ HIDDEN_LOG_S = 60.0
 def log_unreadable(key: bytes, error: Exception) -> None:
     """A value could not be decoded, and was taken for a miss. Says so once for each cache and kind
     of error."""
-    cache = unquote_to_bytes(re.split(b"[=:]", key, maxsplit=1)[0]).decode("utf-8", "replace")
+    cache = unquote_to_bytes(re.split(b"[=:]", key.removeprefix(b"("), maxsplit=1)[0]).decode("utf-8", "replace")
     if (cache, class_name(type(error))) in _logged:
         return
     _logged.add((cache, class_name(type(error))))

@@ -1,6 +1,7 @@
 """Django's `get_or_set` gives all callers one value and holds up no read, wherever the key's owner is."""
 
 import asyncio
+import contextlib
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -112,11 +113,24 @@ def test_two_layers_may_cache_under_one_key(caches):
         assert asyncio.run(cache.aget_or_set(key, partial(cache.aget_or_set, key, lambda: 2))) == 2
 
 
-def test_a_given_value_outlasts_loaded_ones_in_a_full_memory(get_or_set):
-    peerage.configure(cache_bytes="2MiB")
-    cache = PeerageCache("", {})
-    get_or_set(cache, "token", "first")
-    for number in range(3000):
-        cache.get_or_set(number // 3, lambda: b"x" * 5000)
-    assert cache.get("token") == "first"
-    peerage.testing.clean()
+def test_a_given_value_outlasts_loaded_ones_in_a_full_memory(caches, get_or_set, monkeypatch):
+    with contextlib.closing(peerage.Peers(cache_bytes="2MiB")) as small:
+        monkeypatch.setattr(backend, "of_process", small)
+        cache = PeerageCache("", {})
+        get_or_set(cache, "token", "first")
+        for number in range(3000):
+            cache.get_or_set(number // 3, lambda: b"x" * 5000)
+        assert cache.get("token") == "first"
+
+
+class Removed:
+    def __reduce__(self):
+        return getattr, (int, "gone with the last deploy")
+
+
+def test_an_unreadable_value_is_replaced(caches, get_or_set, caplog, label):
+    for key, default in zip(KEYS, [1, lambda: 1] * 6, strict=True):
+        caches[0].set(key, Removed())
+        assert [get_or_set(cache, key, default) for cache in caches] == [1] * 3
+        assert [cache.get(key) for cache in caches] == [1] * 3
+    assert f'Cache "django.{label}" has a value that is unreadable' in caplog.text

@@ -1,7 +1,7 @@
 """Django's `get_or_set`: every caller gets the value that ends up in the cache, so it can hold a token or a version.
 
 A function runs as a load, once for all workers. Where there is nothing to wait for, or waiting would deadlock, the
-first `add` wins.
+first `add` wins. Neither replaces a value that exists but can't be unpickled since a deploy, so a `set` does.
 """
 
 from __future__ import annotations
@@ -29,7 +29,12 @@ def get_or_set(cache: Cache, name: str, default: Any, ttl: float | None) -> Any:
     if (hit := lookup(*request)) is not MISS:
         return cache._usage.count(hit).value
     value = _fill(cache, name, _Default(default, ttl))
-    return value if (hit := lookup(*request)) is MISS else hit.value
+    if (hit := lookup(*request)) is not MISS:
+        return hit.value
+    with log_too_big(name), contextlib.suppress(*NOT_STORED):
+        if cache.touch(name, ttl) and lookup(*request) is MISS:
+            cache.set(name, value, ttl=ttl)
+    return value
 
 
 async def aget_or_set(cache: Cache, name: str, default: Any, ttl: float | None) -> Any:
@@ -37,7 +42,12 @@ async def aget_or_set(cache: Cache, name: str, default: Any, ttl: float | None) 
     if (hit := await alookup(*request)) is not MISS:
         return cache._usage.count(hit).value
     value = await _afill(cache, name, _Default(default, ttl))
-    return value if (hit := await alookup(*request)) is MISS else hit.value
+    if (hit := await alookup(*request)) is not MISS:
+        return hit.value
+    with log_too_big(name), contextlib.suppress(*NOT_STORED):
+        if await cache.atouch(name, ttl) and await alookup(*request) is MISS:
+            await cache.aset(name, value, ttl=ttl)
+    return value
 
 
 class _Default:
