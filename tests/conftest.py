@@ -4,6 +4,7 @@ are ended after the test.
 PEER_ variables of the shell are ignored, so that the tests never join a fleet of the developer.
 """
 
+import compileall
 import contextlib
 import fcntl
 import os
@@ -25,6 +26,13 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 ROOT = Path(__file__).resolve().parent.parent
+
+
+def pytest_sessionstart():
+    """With PYTHONDONTWRITEBYTECODE, each of the tests' processes would compile the package anew."""
+    if "PYTEST_XDIST_WORKER" not in os.environ:
+        for folder in "python", "tests/support":
+            compileall.compile_dir(ROOT / folder, quiet=2)
 
 
 def is_alone(item):
