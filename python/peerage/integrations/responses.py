@@ -39,6 +39,7 @@ from ._http_caching import (
     BODY_BYTES_MAX, Headers, directives, end_to_end, headers_of, initial_age, is_for_one_visitor, is_unmodified,
     length_of, lifetime, names_in, selected, stated_age, value_of, with_age,
 )  # fmt: skip
+from ._read_headers import TRACING, ReadHeaders
 from .asgi import Application, Message, Receive, Scope, Send
 
 UNSTORED_S = 120
@@ -51,6 +52,8 @@ PERSONAL = {
     b"authorization", b"x-api-key", b"range", b"content-length", b"transfer-encoding", b"if-match", b"if-unmodified-since"}
 SAFE_METHODS = {"GET", "HEAD", "OPTIONS", "TRACE"}
 CONDITIONS = {b"if-none-match", b"if-modified-since"}
+# The cache looks after these by itself, so the application may read them.
+HANDLED = [name.decode() for name in (*PERSONAL, *CONDITIONS, b"if-range", b"host", b"origin", b"cookie")]
 # Those that a 304 repeats (RFC 9110, 15.4.5).
 OF_304 = {b"cache-control", b"content-location", b"date", b"etag", b"expires", b"vary"}
 
@@ -75,12 +78,18 @@ class ResponseCache:
     - `cache`: where the responses are kept. By default, that is the cache "responses". Each has its path as a tag:
       `await cache.ainvalidate_tag("/news")` deletes all that `/news` has answered.
     - `ignore_cookies`: names of cookies that change no page, such as "_ga*". A request with any other cookie gets an
-      answer of its own."""
+      answer of its own.
+    - `ignore_headers`: names of request headers that the application reads, but that change no page, such as
+      "User-Agent" for a log. Any other that it looks up through Starlette or FastAPI is added to `Vary`."""
 
-    def __init__(self, app: Application, cache: Cache | None = None, *, ignore_cookies: Iterable[str] = ()) -> None:
+    def __init__(
+        self, app: Application, cache: Cache | None = None, *, ignore_cookies: Iterable[str] = (),
+        ignore_headers: Iterable[str] = (),
+    ) -> None:
         self.app = app
         self.cache = cache_named("responses") if cache is None else cache
         self.ignore_cookies = tuple(checks.several("names of cookies", ignore_cookies))
+        self._unvaried = (*HANDLED, *TRACING, *map(str.lower, checks.several("names of headers", ignore_headers)))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "http":
@@ -157,13 +166,14 @@ class Request(Work):
     other, and raises afterwards. So the response is shared when the application has returned, or after SETTLE_S."""
 
     __slots__ = ("cache", "key", "has_run", "has_answered", "_asgi", "_headers", "_running", "_start", "_body", "_length",
-                 "_whole", "_timer")
+                 "_whole", "_timer", "_read")
 
     def __init__(self, of: ResponseCache, scope: Scope, receive: Receive, send: Send, varied: Headers) -> None:
         super().__init__(of.cache._terms, of.app, tags=(scope["path"] or "/",))
         self.cache, self._asgi = of.cache, (scope, receive, send)
         self.key = key_of(of.cache, scope, varied)
         self._headers: Headers = scope["headers"]       # as they came: the application may change its own
+        self._read = ReadHeaders(of._unvaried)
         self.has_run = self.has_answered = False
         self._running: Running | None = None            # those who wait, until they are told
         self._start: Message | None = None              # while it records
@@ -178,7 +188,7 @@ class Request(Work):
         self.has_run, self._running = True, running
         scope = self._asgi[0]
         # The others need the whole response, even if this client has it already.
-        scope["headers"] = [header for header in self._headers if header[0] not in CONDITIONS]
+        scope["headers"] = [(self._read.watch(name), value) for name, value in self._headers if name not in CONDITIONS]
         try:
             with self.terms.usage.run():
                 await self.function(scope, self.receive, self.send)
@@ -224,6 +234,7 @@ class Request(Work):
         if lifetime(start) is None or self._knows_visitor():
             self._refuse()
         else:
+            start["headers"] = self._read.with_vary(start["headers"])
             self._start, self._length = start, length_of(start["headers"])
             if self._length is not None:
                 return

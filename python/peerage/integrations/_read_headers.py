@@ -1,0 +1,51 @@
+"""Finds out which request headers an ASGI application looks up, since few applications name them in `Vary`.
+
+Starlette, and with it FastAPI's `Header()` and security schemes, copy the list of headers and compare each name with the
+wanted one. So the names do the recording, and they also notice a lookup of a header that is absent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from fnmatch import fnmatchcase
+
+from ._http_caching import Headers, names_in
+
+# These differ for each request, and are read for logs and traces.
+TRACING = ("x-request-id", "x-correlation-id", "traceparent", "tracestate", "baggage", "sentry-trace", "x-amzn-trace-id")
+
+
+class _Name(bytes):
+    compared_with: set[bytes]
+
+    def __eq__(self, other: object) -> bool:
+        if type(other) is bytes:
+            self.compared_with.add(other)
+        return bytes.__eq__(self, other)
+
+    __hash__ = bytes.__hash__
+
+
+class ReadHeaders:
+    """The lookups of one request. `ignored`: patterns of names in lower case."""
+
+    def __init__(self, ignored: Iterable[str]) -> None:
+        self._ignored = ignored
+        self._names: set[bytes] = set()
+
+    def watch(self, name: bytes) -> bytes:
+        """The name as the application gets it."""
+        watched = _Name(name)
+        watched.compared_with = self._names
+        return watched
+
+    def with_vary(self, headers: Headers) -> Headers:
+        """A response's headers, whose `Vary` also names what was looked up."""
+        stated = list(names_in(headers, b"vary"))
+        further = sorted(name for name in self._names.difference(stated) if not self._is_ignored(name.decode("latin-1")))
+        if not further:
+            return headers
+        return [*(header for header in headers if header[0] != b"vary"), (b"vary", b", ".join(stated + further))]
+
+    def _is_ignored(self, name: str) -> bool:
+        return any(fnmatchcase(name, pattern) for pattern in self._ignored)

@@ -1,0 +1,72 @@
+"""A stored response varies by the request headers that the application has read."""
+
+import asyncio
+import itertools
+from typing import Annotated
+
+import httpx
+import pytest
+from fastapi import APIRouter, Depends, FastAPI, Header, Request
+from fastapi.responses import JSONResponse
+from fastapi.security import APIKeyHeader
+
+from peerage.integrations.fastapi import shared
+from peerage.integrations.responses import ResponseCache
+
+
+def client(cache, **options):
+    app, runs = FastAPI(dependencies=[Depends(shared("10m"))]), itertools.count()
+    guarded = APIRouter(dependencies=[Depends(APIKeyHeader(name="X-Token"))])
+
+    @guarded.get("/guarded")
+    async def secret():
+        return next(runs)
+
+    @app.get("/declared")
+    def declared(x_token: Annotated[str | None, Header()] = None):
+        return x_token, next(runs)
+
+    @app.get("/direct")
+    async def direct(request: Request):
+        return JSONResponse([request.headers.get("X-Token"), next(runs)], headers={"cache-control": "s-maxage=600"})
+
+    @app.get("/tenant")
+    async def tenant(request: Request):
+        return request.state.tenant, next(runs)
+
+    @app.middleware("http")
+    async def identify(request, call_next):
+        request.state.id = request.headers.get("x-request-id")
+        if request.url.path == "/tenant":
+            request.state.tenant = request.headers.get("x-token")
+        return await call_next(request)
+
+    app.include_router(guarded)
+    app.add_middleware(ResponseCache, cache=cache, **options)
+    ids = map(str, itertools.count())
+
+    async def get(path, token):
+        headers = {"x-request-id": next(ids), "user-agent": next(ids)} | ({"x-token": token} if token else {})
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://site") as http:
+            return await http.get(path, headers=headers)
+
+    return lambda path, token=None: asyncio.run(get(path, token))
+
+
+@pytest.mark.parametrize("path", ["/declared", "/direct", "/tenant"])
+@pytest.mark.parametrize("tokens", [("ann", "bob", None), (None, "ann", "bob")])
+def test_each_value_of_a_header_that_was_read_has_its_own_page(cache, path, tokens):
+    get = client(cache)
+    assert [get(path, token).json() for token in tokens * 2] == [[token, run] for run, token in enumerate(tokens)] * 2
+    assert get(path).headers["vary"] == "x-token"
+
+
+def test_a_stored_page_does_not_bypass_an_api_key(cache):
+    get = client(cache)
+    assert get("/guarded", "ann").status_code == 200
+    assert get("/guarded").status_code in (401, 403)
+
+
+def test_an_ignored_header_does_not_count(cache):
+    get = client(cache, ignore_headers=["X-Tok*"])
+    assert get("/guarded", "ann").json() == get("/guarded", "bob").json()
