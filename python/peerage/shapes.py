@@ -3,7 +3,7 @@
 An object travels as the fingerprint of its class and its state, the way pickle takes it apart. A process
 makes only objects of classes that the return annotation of one of its cached functions names, so no other
 member chooses what is made here. `__init__` is not called. Enums and subclasses of plain types need no
-annotation: see _values/subclasses.py.
+annotation (_values/subclasses.py), nor do paths, URLs and the like (_values/library_types.py).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from enum import Enum
 from hashlib import blake2b
 from typing import Any
 
-from ._values import subclasses
+from ._values import library_types, subclasses
 from ._values.signatures import annotations_of
 
 Packed = tuple[str, Any]            # the fingerprint of a class, and a plain value: the object's state
@@ -55,7 +55,7 @@ class Returned:
 
 
 class ResultClasses:
-    """The classes whose objects may stand in a result: the annotated ones, enums, and subclasses of plain types."""
+    """The classes whose objects may stand in a result: the annotated ones, enums, library types, and subclasses of plain types."""
 
     def __init__(self, annotated: Returned | None = None) -> None:
         self._annotated: Returned | dict[type, Any] = annotated or {}
@@ -66,6 +66,8 @@ class ResultClasses:
         except KeyError:
             if subclasses.can_pack(cls):
                 return subclasses.pack
+            if form := library_types.form_of(cls):
+                return functools.partial(library_types.pack, form)
             raise
 
 
@@ -103,8 +105,11 @@ class Search:
             fields = fields_of(hint)
             if fields is not None:
                 self.found.add(hint)
-                for field in fields.values():
-                    self._read(field, getattr(sys.modules.get(hint.__module__), "__dict__", {}))
+                for name, field in fields.items():
+                    declares = next((base for base in hint.__mro__ if name in annotations_of(base)), hint)
+                    self._read(field, getattr(sys.modules.get(declares.__module__), "__dict__", {}))
+                # A function that promises Pydantic's `Page[User]` mostly returns a `Page(...)`.
+                self._look_at(getattr(hint, "__pydantic_generic_metadata__", {}).get("origin"))
         aliased = [getattr(hint, name, None) for name in ("__value__", "__supertype__")]
         for part in (typing.get_origin(hint), *typing.get_args(hint), *aliased):
             self._look_at(part)
@@ -120,7 +125,9 @@ def fields_of(cls: type) -> Mapping[str, Any] | None:
         return {name: field.annotation for name, field in model.items()}
     if issubclass(cls, tuple) and hasattr(cls, "_fields"):
         return {name: annotations_of(cls).get(name) for name in cls._fields}
-    if typing.is_typeddict(cls):        # plain, but there may be objects in it
+    if hasattr(cls, "__attrs_attrs__"):
+        return {field.name: field.type for field in cls.__attrs_attrs__}
+    if issubclass(cls, dict) and hasattr(cls, "__total__"):     # a TypedDict, also of typing_extensions, may hold objects
         return annotations_of(cls)
     return None
 
@@ -183,4 +190,4 @@ class Builders(dict[str, Callable[[Any], Any]]):
         return self[name]
 
 
-builders = Builders({subclasses.NAME: subclasses.build})
+builders = Builders({subclasses.NAME: subclasses.build, library_types.NAME: library_types.build})

@@ -11,6 +11,7 @@ import enum
 from collections import OrderedDict, defaultdict
 from typing import Any
 
+from .library_types import form_of
 from .plain import CONTENTS, attributes_of, base_of
 
 # Python's own classes whose text says all about their objects.
@@ -30,13 +31,30 @@ def state_of(value: Any) -> Any:
         is_named = isinstance(value, enum.Flag) or cls.__members__.get(value.name) is value
         return value.name if is_named else (value.name, value.value)
     if hasattr(cls, "model_fields"):        # a Pydantic model
-        fields = {name: getattr(value, name) for name in cls.model_fields} | (value.model_extra or {})
-        private = getattr(value, "__pydantic_private__", None)
-        return (fields, private) if private else fields
+        return _of_model(value)
     if cls.__module__.partition(".")[0] in TOLD_BY_TEXT:
         return str(value)
+    if form := form_of(cls):
+        return form.contents(value)
     names = _field_names(cls)
     return _of_container(value) if names is None else _of_record(value, names)
+
+
+def _of_model(value: Any) -> Any:
+    declared, given = type(value).model_fields, value.model_fields_set
+    fields = {name: getattr(value, name) for name in declared} | (value.model_extra or {})
+    private = getattr(value, "__pydantic_private__", None)
+    # `exclude_unset` tells a field that was set to its default from one that was left out.
+    restated = {name for name, field in declared.items() if name in given and _is_default(field, fields[name])}
+    if restated:
+        return fields, private, restated
+    return (fields, private) if private else fields
+
+
+def _is_default(field: Any, held: Any) -> bool:
+    if field.default_factory in (list, dict, set):      # other factories may have side effects
+        return type(held) is field.default_factory and not held
+    return (held == field.default) is True
 
 
 def _field_names(cls: Any) -> list[str] | None:
