@@ -43,7 +43,7 @@ void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t n
     const struct member_list *list = s->view.list;
     bool seeks_load = list && !owner_silent && !f->fresh &&
                       (now_ms < s->view.moved_ms + FORMER_MS || !owns(s, f->channel_hash));
-    bool calm = view_is_calm(&s->view, f->channel_hash);
+    bool calm = !list || view_is_calm(&s->view, f->channel_hash);
     bool hurries = can_load(s, f) && key_has_copies(f->key);
     uint32_t timeout_ms = s->config.timeout_ms;
     struct message ask = {.kind = MESSAGE_PEEK, .key = f->key, .channel = f->channel,
