@@ -87,7 +87,8 @@ def test_library_types_are_keys_and_results(cache, pair):
 
 
 @pytest.mark.parametrize("annotation, value", [
-    (Page[Item], Page(items=[Item()])), (Envelope, {"item": Item()}), (Slotted, Slotted(Item())), (Mutable, Mutable(Item())),
+    (Page[Item], Page(items=[Item()])), (Envelope, {"item": Item()}),
+    (Slotted, Slotted(Item())), (Mutable, Mutable(Item())),
 ])
 def test_the_annotation_names_the_classes(cache, annotation, value):
     assert_each_runs_once(cache, annotation, [value])

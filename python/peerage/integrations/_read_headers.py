@@ -1,7 +1,7 @@
 """Finds out which request headers an ASGI application looks up, since few applications name them in `Vary`.
 
-Starlette, and with it FastAPI's `Header()` and security schemes, copy the list of headers and compare each name with the
-wanted one. So the names do the recording, and they also notice a lookup of a header that is absent.
+Starlette, and with it FastAPI's `Header()` and security schemes, copy the list of headers and compare each name with
+the wanted one. So the names do the recording, and they also notice a lookup of a header that is absent.
 """
 
 from __future__ import annotations
@@ -12,7 +12,9 @@ from fnmatch import fnmatchcase
 from ._http_caching import Headers, names_in
 
 # These differ for each request, and are read for logs and traces.
-TRACING = ("x-request-id", "x-correlation-id", "traceparent", "tracestate", "baggage", "sentry-trace", "x-amzn-trace-id")
+TRACING = (
+    "x-request-id", "x-correlation-id", "traceparent", "tracestate", "baggage", "sentry-trace", "x-amzn-trace-id",
+)
 
 
 class _Name(bytes):
@@ -42,10 +44,10 @@ class ReadHeaders:
     def with_vary(self, headers: Headers) -> Headers:
         """A response's headers, whose `Vary` also names what was looked up."""
         stated = list(names_in(headers, b"vary"))
-        further = sorted(name for name in self._names.difference(stated) if not self._is_ignored(name.decode("latin-1")))
+        further = sorted(name for name in self._names.difference(stated) if not self._is_ignored(name))
         if not further:
             return headers
         return [*(header for header in headers if header[0] != b"vary"), (b"vary", b", ".join(stated + further))]
 
-    def _is_ignored(self, name: str) -> bool:
-        return any(fnmatchcase(name, pattern) for pattern in self._ignored)
+    def _is_ignored(self, name: bytes) -> bool:
+        return any(fnmatchcase(name.decode("latin-1"), pattern) for pattern in self._ignored)
