@@ -815,6 +815,13 @@ def test_atomic_changes_say_that_redis_is_away(alone, redis):
         cache.incr("n")
 
 
+def test_a_single_worker_counts_although_its_redis_never_answered(worker, redis):
+    redis.kill()
+    single = worker(REDIS_URL=redis.url)
+    assert single("add_many", ["a", "a", "b"]) == ["a", "b"]
+    assert single("add_many", ["b"]) == []
+
+
 def test_a_fleet_counts_on_from_redis_after_all_its_nodes_have_ended(redis, peer_env, tmp_path):
     log = str(tmp_path / "returned")
     for life in range(1, 3):

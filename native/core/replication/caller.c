@@ -16,7 +16,7 @@ struct write_call {
     struct waiter *waiter;
     struct write_command command;
     unsigned lane;              /* 1..LANES; 0: none yet */
-    bool in_tier, joining;
+    bool in_tier, skips_tier, joining;
     uint64_t begun_ms, due_ms, copies_dropped;
     uint32_t pause_ms;
     struct report report;
@@ -158,11 +158,18 @@ static void answered(struct replication *r, const struct request_sent *q, const 
     if (request_timed_out(r, q, m) && !partners_find(r, q->node_id) && !c->lane)
         report_note(&c->report, &q->addr, false);       /* no stand-in will name it */
     bool unsure = c->in_tier && (!m || m->kind == MESSAGE_LOST);
+    bool refused = m && m->kind == MESSAGE_UNSUPPORTED;
+    r->wrote_in_tier |= c->in_tier && (written || unsure);
+    /* The tier is away. A member goes on as a fleet would, unless its own writes are there alone. */
+    if (refused && c->in_tier && r->view->list && !r->wrote_in_tier) {
+        c->skips_tier = true;
+        refused = false;
+    }
     r->calls_in_tier -= c->in_tier;
     c->in_tier = false;
     if (!c->open)
         end_call(r, c, OUTCOME_VALUE);
-    else if (unsure || (m && m->kind == MESSAGE_UNSUPPORTED))
+    else if (unsure || refused)
         end_call(r, c, unsure ? OUTCOME_UNSURE : OUTCOME_NOT_ME);
     else if (written)
         send_items(r, c);
@@ -269,7 +276,7 @@ static void send_request(struct replication *r, struct write_call *c, unsigned f
         legacy_ask(r, q, to, &c->command, &c->items[first].it);
     else if (to)
         run_there(r, c, first, q);
-    else if (c->lane && caller_tier_decides(r))
+    else if (c->lane && !c->skips_tier && caller_tier_decides(r))
         run_in_tier(r, c, q);
     else
         run_here(r, c, first, count, q);

@@ -92,6 +92,7 @@ struct replication {
     struct map calls, lanes;    /* caller.c */
     uint64_t caller_id, last_id;
     unsigned calls_in_tier;
+    bool wrote_in_tier;
     struct list runs, first_updates;        /* write.c, spread.c */
     struct map receipts;
     struct map partners;
