@@ -195,12 +195,12 @@ class PeerageCache(DjangoRedisMethods):
             return await sync_to_async(self.set_many)(data, timeout, version)
         return []
 
-    def delete_many(self, keys: Iterable[Any], version: int | None = None) -> int:  # type: ignore[override]
-        """Returns how many had a value, as in django-redis."""
+    def delete_many(self, keys: Iterable[Any], version: int | None = None) -> int | None:  # type: ignore[override]
+        """Returns how many had a value, as in django-redis. Without keys, None, as in Django."""
         names = self._names(keys, version)
         self._locks.release(names)
         places = self._cache._names.places(list(names), None)
-        return change_many(self._cache._node, places, [])[1]
+        return change_many(self._cache._node, places, [])[1] if names else None
 
     async def adelete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
         names = self._names(keys, version)
