@@ -100,13 +100,18 @@ def test_an_inherited_field_is_looked_up_in_the_module_of_its_class(cache, monke
     assert_each_runs_once(cache, child, [child(Item())])
 
 
-def test_a_field_that_is_set_to_its_default_differs_from_an_unset_one(cache):
+def test_an_equal_model_invalidates_a_call(cache):
+    """FastAPI's `Depends()` sets every field, and the code that invalidates rarely does."""
+    runs = []
+
     @cache.cached(name="filters")
     def filters(item):
-        return item.model_dump(exclude_unset=True)
+        runs.append(item)
+        return len(runs)
 
-    given = [{}, {"value": None}, {"tags": []}]
-    assert [filters(Item(**fields)) for fields in given] == given
+    assert filters(Item(value=None)) == filters(Item()) == 1
+    filters.invalidate(Item())
+    assert filters(Item(value=None)) == 2
 
 
 @pytest.mark.parametrize("module, name", [("builtins", "print"), ("builtins", "str"), ("pathlib", "os.getenv")])

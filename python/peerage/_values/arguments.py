@@ -41,20 +41,9 @@ def state_of(value: Any) -> Any:
 
 
 def _of_model(value: Any) -> Any:
-    declared, given = type(value).model_fields, value.model_fields_set
-    fields = {name: getattr(value, name) for name in declared} | (value.model_extra or {})
+    fields = {name: getattr(value, name) for name in type(value).model_fields} | (value.model_extra or {})
     private = getattr(value, "__pydantic_private__", None)
-    # `exclude_unset` tells a field that was set to its default from one that was left out.
-    restated = {name for name, field in declared.items() if name in given and _is_default(field, fields[name])}
-    if restated:
-        return fields, private, restated
     return (fields, private) if private else fields
-
-
-def _is_default(field: Any, held: Any) -> bool:
-    if field.default_factory in (list, dict, set):      # other factories may have side effects
-        return type(held) is field.default_factory and not held
-    return (held == field.default) is True
 
 
 def _field_names(cls: Any) -> list[str] | None:
