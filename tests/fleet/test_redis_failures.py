@@ -334,7 +334,7 @@ def test_a_worker_that_returns_from_beyond_the_horizon_raises_the_epoch(redis, s
     absent.call("set", "old", 1)
     stop(absent)
     joined(others)
-    for part in range(8):  # the tombstones overflow
+    for part in range(20):  # the tombstones overflow, also the 16 MiB that they may take during a repair
         others[0].call("delete_many", [f"{part}-{n}".ljust(900, "x") for n in range(1000)])
     assert redis.keys("*:value:*old")
     absent.process.send_signal(signal.SIGCONT)
@@ -360,13 +360,15 @@ def test_a_sentinel_failover_under_load_loses_no_delete(stack, port, tmp_path, f
         group.primary.kill()
     else:
         group.sentinel("SENTINEL", "FAILOVER", "main")
+    promoted = time.monotonic()
     for n in itertools.count(100):
-        if group.replica("ROLE")[0] != b"master" or n == 100:
-            promoted = time.monotonic()
         workers[n % 2]("delete", keys[n % len(keys)])
         workers[n % 2]("put", f"new{n}", 1)
-        if all(group.replica.keys(f"*:value:*new{n - back}") for back in range(20)):
-            break
+        with contextlib.suppress(ConnectionError):  # Sentinel disconnects the clients of the server that it promotes
+            if group.replica("ROLE")[0] != b"master":
+                promoted = time.monotonic()
+            elif all(group.replica.keys(f"*:value:*new{n - back}") for back in range(20)):
+                break
         time.sleep(0.01)
     record_property("seconds_after_promotion", time.monotonic() - promoted)
     deleted = set(keys[: n + 1])

@@ -67,6 +67,8 @@ class RedisServer:
 
     def _read(self, stream):
         line = stream.readline()[:-2]
+        if not line:
+            raise ConnectionResetError("Redis has closed the connection")
         kind, rest = line[:1], line[1:]
         if kind == b"-":
             raise RuntimeError(rest.decode())
