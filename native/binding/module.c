@@ -5,6 +5,7 @@
  * older versions the module checks it itself.
  */
 #include "binding.h"
+#include "core/ownership/owners.h"
 
 #include "core/base/limits.h"
 
@@ -131,6 +132,20 @@ static PyObject *decode(PyObject *module, PyObject *args)
     return value_decode(type, PyBytes_AS_STRING(bytes), (size_t)PyBytes_GET_SIZE(bytes), pickle);
 }
 
+/* channel_hash(label, channel) -> int; a tag has the same hash */
+static PyObject *channel_hash(PyObject *module, PyObject *args)
+{
+    const char *label, *channel;
+    Py_ssize_t label_bytes, channel_bytes;
+    struct rendezvous hash;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "s#y#", &label, &label_bytes, &channel, &channel_bytes))
+        return NULL;
+    rendezvous_init(&hash, span_of(label, (size_t)label_bytes));
+    return PyLong_FromUnsignedLongLong(rendezvous_channel(&hash, span_of(channel, (size_t)channel_bytes)));
+}
+
 /* wall_ms() -> int */
 static PyObject *wall_ms(PyObject *module, PyObject *nothing)
 {
@@ -168,6 +183,7 @@ static PyMethodDef functions[] = {
     {"decode", decode, METH_VARARGS, NULL},
     {"probe", probe, METH_VARARGS, NULL},
     {"digest", METHOD_CAST(asking_digest), METH_O, NULL},
+    {"channel_hash", channel_hash, METH_VARARGS, NULL},
     {"places", many_keys_places, METH_VARARGS, NULL},
     {"seal", seal, METH_VARARGS, NULL},
     {"unseal", unseal, METH_VARARGS, NULL},

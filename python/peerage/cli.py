@@ -9,7 +9,7 @@
     peerage delete-pattern CACHE PATTERN    delete them on all workers
     peerage owner CHANNEL        print the owner and the backup of a channel
     peerage doctor               find out why nodes do not find each other, and how to fix it
-    peerage migrate              convert the values that release 12028b4 stored in Redis
+    peerage migrate              convert the values that earlier releases stored in Redis
     peerage hold --socket PATH   keep the workers' connections to other servers while they restart
 
 KEY is a function and its arguments (`shop.price 7`), or a cache and a key (`pages=home`). The application need not be
@@ -372,7 +372,7 @@ def migrate(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         print("\n".join(lines) or "Redis has no values of this PEER_LABEL and PEER_REDIS_PREFIX")
         if options.dry_run:
             print("That was a dry run: nothing has changed")
-    return NOT_WELL if counts["unsealed"] or counts["unreadable"] else WELL
+    return NOT_WELL if sum(counts.values()) > counts["migrated"] + counts["current"] else WELL
 
 
 def keygen(options: argparse.Namespace, env: Mapping[str, str]) -> int:
@@ -438,7 +438,7 @@ def parser() -> argparse.ArgumentParser:
         ("owner", owner, asking, "print the owner and the backup of a channel"),
         ("hold", hold.run, hold.options(), "keep the workers' connections to other servers while they restart"),
         ("doctor", doctor, asking, "find out why nodes do not find each other, and how to fix it"),
-        ("migrate", migrate, asking, "convert the values that release 12028b4 stored in Redis"),
+        ("migrate", migrate, asking, "convert the values that earlier releases stored in Redis"),
     ):
         command = commands.add_parser(name, parents=[parent], help=text, description=text)
         command.set_defaults(run=run)

@@ -1,4 +1,4 @@
-"""What earlier releases stored opens: that of f43e0bc as it is, that of 12028b4 after `peerage migrate`."""
+"""What earlier releases stored opens, as it is or after `peerage migrate`."""
 
 import json
 import secrets
@@ -136,6 +136,46 @@ def test_unsealed_values_migrate_only_on_request(run, env, redis):
     status, outcomes = migrate(env, "--trust-unsealed")
     assert (status, outcomes["migrated"], outcomes["unreadable"]) == (1, COUNT, 1)
     run(PRESENT, FIRST_READS, env)
+
+
+DJANGO = """
+import fractions, peerage
+from django.conf import settings
+settings.configure()
+from peerage.integrations.django import PeerageCache
+peerage.get_peers().start()
+cache, other, plain = (PeerageCache(location, {}) for location in (
+    "redis://me:hunter2@host/1", "unix:///socket?password=hunter2&db=2", "redis://host/3"))
+VALUES = {"session": {"user": 7}, "ž/=:": fractions.Fraction(1, 3), "count": 5}
+"""
+
+
+def test_django_caches_move_to_their_names_without_a_password(run, env, redis):
+    run(PROTOCOL_1, DJANGO + """
+other.set_many(VALUES, 3600), plain.set_many(VALUES, 3600), cache.set("cleared", 1), cache.clear()
+cache.set_many(VALUES | {"newer": "old"}, 3600), cache.incr("count", 0)
+""", env)
+    run(PRESENT, DJANGO + "cache.set('newer', 'new')", env)
+    before = redis.values()
+    assert migrate(env, "--dry-run") == (0, {"migrated": 8, "current": 4})
+    assert migrate(env | {"PEER_SECRET": secrets.token_hex(32)})[0] == 1
+    assert redis.values() == before
+
+    assert migrate(env)[0] == 0 and "hunter2" not in repr(list(redis.values()))
+    run(PRESENT, DJANGO + """
+for one in cache, other, plain:
+    assert one.get_many(VALUES) == VALUES and 3000 < one.ttl("session") <= 3600 and one.incr("count") == 6
+assert (cache.get("cleared"), cache.get("newer"), cache.delete("session")) == (None, "new", True)
+""", env)
+    assert migrate(env) == (0, {"current": 9})
+
+
+def test_django_values_that_have_no_certain_new_name_stay(run, env, redis):
+    run(PROTOCOL_1, DJANGO + """
+other.set("long" * 500, 1), cache.set("k", 1), PeerageCache("redis://me:former@host/1", {}).set("k", 2)
+""", env)
+    before = redis.values()
+    assert migrate(env) == (1, {"hashed": 1, "ambiguous": 2}) and redis.values() == before
 
 
 def test_migrate_names_what_it_lacks(env, redis):

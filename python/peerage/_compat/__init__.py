@@ -1,10 +1,11 @@
-"""What programs and data of release 12028b4 need. docs/UPGRADING.md tells users what to write instead.
+"""What programs and data of earlier releases need. docs/UPGRADING.md tells users what to write instead.
 
     renamed.py      old names of settings and statistics
     arguments.py    old arguments of caches and decorators
     forwards.py     attaches old names to today's modules and classes, when `peerage` is imported
     modules/        old module paths
     redis_values.py `peerage migrate`
+    django_names.py its part for the Django caches of f43e0bc
 
 A cache hit runs none of this.
 """

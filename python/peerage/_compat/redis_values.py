@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from .. import _native, settings
+from .django_names import DjangoNames
 
 HEAD_BYTES = 16
 VERSION = b"\1"
@@ -24,6 +25,8 @@ OUTCOMES = {
     "current": "need no migration",
     "unsealed": "are not sealed, so anybody with access to Redis may have written them; --trust-unsealed migrates them",
     "unreadable": "do not open with this PEER_SECRET, or are damaged",
+    "hashed": "have a Django key above 1,024 bytes, whose hash can't be renamed",
+    "ambiguous": "belong to Django LOCATIONs that differ only in their login, and would be mixed",
 }
 
 # A value that changed or expired meanwhile stays as it is.
@@ -37,8 +40,7 @@ return 1
 
 
 def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) -> dict[str, int]:
-    """How many of the fleet's values had each of the OUTCOMES. `given` are checked settings. It deletes nothing, and
-    may be run again."""
+    """How many of the fleet's values had each of the OUTCOMES. `given` are checked settings. It may be run again."""
     url, secret = settings.show(given.get("redis_url")), settings.show(given.get("secret"))
     if not secret:
         raise _native.SettingError("PEER_SECRET: got nothing, takes the workers' secret")
@@ -48,7 +50,8 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
         import redis
     except ImportError:
         raise _native.SettingError("migrate needs the Redis client: pip install redis") from None
-    prefix = f"{given.get('redis_prefix', 'peerage:v1')}:value:{given.get('label', 'default')}:"
+    start, label = given.get("redis_prefix", "peerage:v1"), given.get("label", "default")
+    prefix = f"{start}:value:{label}:"
     counts: collections.Counter[str] = collections.Counter()
     try:
         options = redis.connection.parse_url(re.sub("^valkey", "redis", url))  # type: ignore[no-untyped-call]
@@ -59,9 +62,13 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
     client: Any = redis.Redis.from_pool(pool)
     try:
         with client:
+            django = DjangoNames(client, start, label, secret)
             for name in client.scan_iter(re.sub(r"[][*?\\]", r"\\\g<0>", prefix) + "*", 1000):
                 (stored,) = client.mget(name)       # None also for what is no string
                 if stored is None:
+                    continue
+                if moved := django.move(name, stored, dry_run):
+                    counts[moved] += 1
                     continue
                 outcome, converted = _convert(secret, name, stored, trust_unsealed)
                 if converted is None or dry_run or client.eval(REPLACE, 1, name, stored, converted):

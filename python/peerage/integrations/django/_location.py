@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from typing import Any
 
@@ -10,6 +9,7 @@ from django.core.exceptions import ImproperlyConfigured
 
 from ... import checks
 from ..._config.environment import warn_once
+from ..._config.location import without_password
 
 OF_DJANGO = {"MAX_ENTRIES", "CULL_FREQUENCY"}       # PEER_CACHE_BYTES bounds the memory
 OF_DJANGO_REDIS = {
@@ -28,7 +28,7 @@ def cache_name(location: Any, options: Mapping[str, Any]) -> str:
         raise ImproperlyConfigured(f"CACHES: the LOCATION of a PeerageCache is a name, not a {checks.kind(location)}")
     _check_options(options, has_server="://" in location)
     database = f"?db={options['db']}" if "db" in options else ""        # of Django's own Redis backend
-    return f"django.{_without_password(location)}{database}" if location else "django"
+    return f"django.{without_password(location)}{database}" if location else "django"
 
 
 def _check_options(options: Mapping[str, Any], *, has_server: bool) -> None:
@@ -39,10 +39,3 @@ def _check_options(options: Mapping[str, Any], *, has_server: bool) -> None:
             "environment, such as PEER_CACHE_BYTES")
     if ignored:
         warn_once(f"CACHES: PeerageCache connects to no server, and ignores the OPTIONS {', '.join(sorted(ignored))}")
-
-
-def _without_password(location: str) -> str:
-    """Passwords often have unquoted `@`, `/` and `&`, so this removes more than a URL parser would."""
-    address, *secret_query = re.split(r"(?i)[?&,;]\w*password=", location, maxsplit=1)
-    database = re.findall(r"&db=\d+", "".join(secret_query))
-    return re.sub(r"(?s)^(\s*[\w+]+://|[^:]*:).*@", r"\1", address) + "".join(database)

@@ -1,0 +1,84 @@
+"""Moves the values that f43e0bc stored in Redis under a Django LOCATION with a password to the name without it.
+
+A seal covers the value's name, so each is sealed anew. The old name goes in the same step: a second run must not bring
+back a session that has ended since the first.
+"""
+
+from __future__ import annotations
+
+import collections
+import re
+from typing import Any
+from urllib.parse import unquote
+
+from .. import _native
+from .._config.location import without_password
+from .._listing.glob import escape
+from ..key_values import escaped
+
+DJANGO = b"(django."
+TAGGED, ID_BYTES = b"\2", 16        # docs/PROTOCOL.md, "In Redis"
+
+# ARGV: the old value, the new one, its mark id, the old cache's tag. It judges the old value as a read would
+# (native/shell/redis/redis_scripts.h). The mark id stays, so that reads obey a clear under the new name.
+MOVE = """
+local old, new, gone, marks, epoch, written = unpack(KEYS)
+if redis.call('GET', old) ~= ARGV[1] then return end
+local left, at = redis.call('PTTL', old), redis.call('ZSCORE', written, old)
+local is_outdated = left <= 0 or redis.call('EXISTS', new, gone) > 0
+    or (redis.call('HGET', marks, ARGV[4]) or '') > ARGV[3]
+if not is_outdated then
+    local epoch_at, cursor = unpack(redis.call('HMGET', epoch, 'at', 'cursor'))
+    if not cursor or tonumber(at or 0) >= tonumber(epoch_at or 0) then
+        redis.call('SET', new, ARGV[2], 'PX', left)
+        if at then redis.call('ZADD', written, at, new) end
+    end
+end
+redis.call('DEL', old)
+"""
+
+
+class DjangoNames:
+    def __init__(self, client: Any, prefix: str, label: str, secret: str) -> None:
+        self._client, self._prefix, self._label, self._secret = client, prefix, label, secret
+        self._values = self._name("value") + b":"
+        names = client.scan_iter(escape((self._values + DJANGO).decode()) + "*", 1000)
+        caches = {self._split(name)[0] for name in names}
+        self._renamed = {old: new for old in caches if (new := _present_name(old)) != old}
+        self._sources = collections.Counter(self._renamed.values())
+
+    def _name(self, kind: str) -> bytes:
+        return f"{self._prefix}:{kind}:{self._label}".encode()
+
+    def _split(self, name: bytes) -> tuple[bytes, bytes]:
+        """The cache, and the rest of the key."""
+        key = name.removeprefix(self._values)
+        cache = re.split(b"[:=/]", key, maxsplit=1)[0]
+        return cache, key.removeprefix(cache)
+
+    def move(self, name: bytes, stored: bytes, dry_run: bool) -> str | None:
+        """The outcome. None: the name stays."""
+        cache, rest = self._split(name)
+        if cache not in self._renamed:
+            return None
+        if self._sources[self._renamed[cache]] > 1:
+            return "ambiguous"
+        if not rest.startswith(b"="):
+            return "hashed"
+        tags = stored[: 2 + ID_BYTES * (1 + int.from_bytes(stored[1:2], "big"))] if stored.startswith(TAGGED) else b""
+        clear = _native.unseal(self._secret, name, stored.removeprefix(tags))
+        if clear is None:
+            return "unreadable"
+        if not dry_run:
+            key = self._renamed[cache] + rest
+            new = self._values + key
+            names = [name, new, self._name("gone") + b":" + key, *map(self._name, ("marks", "epoch", "written"))]
+            self._client.eval(MOVE, len(names), *names, stored, tags + _native.seal(self._secret, new, clear),
+                              tags[2 : 2 + ID_BYTES], f"{_native.channel_hash(self._label, cache):016x}")  # fmt: skip
+        return "migrated"
+
+
+def _present_name(cache: bytes) -> bytes:
+    location = unquote(cache.removeprefix(DJANGO))
+    public = without_password(location)
+    return cache if public == location else DJANGO + escaped(public)
