@@ -48,6 +48,15 @@ def test_values_counts_and_expiry_outlive_a_stop_of_all_workers(start):
     assert new("peerage.counter('c', window='40d').total('k')") == 3
 
 
+def test_more_than_one_worker_can_hold_outlives_a_stop(start):
+    old = [start(PEER_CACHE_BYTES="2MiB") for _ in range(4)]
+    until(lambda: {one("me(); sum(member.owns for member in peers.members())") for one in old} == {4})
+    old[0]("sessions.set_many({str(n): bytes(2000) for n in range(1200)})")
+    for one in old:
+        one.exit()
+    assert start(PEER_CACHE_BYTES="2MiB")("len(sessions.get_many(map(str, range(1200))))") == 1200
+
+
 def test_a_snapshot_is_private_and_opens_during_a_rotation(snapshot, start, secret):
     assert snapshot.stat().st_mode & 0o777 == 0o600
     assert b"in the clear" not in snapshot.read_bytes()

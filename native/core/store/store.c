@@ -572,6 +572,13 @@ uint64_t store_walk(struct store *s, uint64_t cursor, uint64_t now_ms, struct sp
     return cursor + 1;
 }
 
+void store_set_bound(struct store *s, uint64_t bytes_max, uint64_t now_ms)
+{
+    s->bytes_max = bytes_max;
+    while (bytes_in_use(s) > bytes_max && store_evict(s, NULL, SETS, 0, now_ms))
+        ;
+}
+
 void store_stats(const struct store *s, struct store_stats *out)
 {
     *out = (struct store_stats){s->keys.items, bytes_in_use(s), s->bytes_max, s->evicted,

@@ -60,6 +60,8 @@ struct store_hit {
 
 /* bytes_max: the bound. hash_key: random, against chosen collisions. NULL: out of memory. */
 struct store *store_new(size_t bytes_max, const uint8_t hash_key[16]);
+/* A lower bound evicts the excess at once, so lower it in small steps. */
+void store_set_bound(struct store *, uint64_t bytes_max, uint64_t now_ms);
 void store_free(struct store *);        /* needs no lock */
 
 /* Store or replace. May evict others, and frees a few expired entries each time.

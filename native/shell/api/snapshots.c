@@ -116,9 +116,11 @@ static bool merge_chunk(void *context, const struct snapshot_chunk *chunk)
     struct locked t;
 
     locked_begin(p, &t);
+    overdraft_begin_import(p, t.now_ms);
     bool merged = chunk->kind == SNAPSHOT_COUNTS
                       ? counter_merge(node_counter_table(p->node), chunk->page, wall_ms)
                       : replication_import(node_replication(p->node), chunk->page, elapsed_ms, t.now_ms);
+    overdraft_end_import(p, t.now_ms);
     locked_end(p, &t);
     atomic_store(&p->restored, true);
     return merged;

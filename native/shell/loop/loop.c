@@ -72,6 +72,7 @@ static void tick_cache(struct loop *loop, uint64_t now_ms)
     struct locked t;
 
     loop_locked_begin(loop, &t);
+    overdraft_tick(p, now_ms);
     if (node_due_ms(p->node) <= now_ms)
         node_tick(p->node, now_ms, clock_wall_ms(), &t.effects);
     loop_locked_end(loop, &t);

@@ -270,6 +270,7 @@ static void set_members(struct loop *loop, struct member_list *v)
     if (v)
         atomic_store(&p->state, states[v->phase]);
     pause_for_snapshots(p, v, t.now_ms);
+    overdraft_follow(p, v, t.now_ms);
     node_set_members(p->node, v, t.now_ms, &t.effects);
     loop_locked_end(loop, &t);
     links_set_members(loop, v);

@@ -22,6 +22,7 @@
 #include "shell/connection/idle_connections.h"
 #include "shell/runtime/mailbox.h"
 #include "shell/runtime/notices.h"
+#include "shell/runtime/overdraft.h"
 #include "shell/runtime/settings.h"
 #include "shell/runtime/totals.h"
 
@@ -52,6 +53,7 @@ struct peerage {
     struct effects outbox;          /* what the loop thread has yet to send for others (locked.h) */
     struct snapshot_file *journal;  /* of peerage_journal, or NULL. Written under the lock, so that no
                                        write returns before it is there */
+    struct overdraft overdraft;
     bool catches_up;                /* the application calls peerage_caught_up */
     uint64_t paused_epoch;          /* of the list in which the last worker had left this guest */
     atomic_bool restored;           /* it has merged a snapshot */

@@ -16,11 +16,12 @@ from typing import Any
 
 from .. import _native, greenlets
 from ._role import Role
-from ._snapshot_files import Opened, SnapshotFiles, is_journal
+from ._snapshot_files import POLL_S, Opened, SnapshotFiles, is_journal
 
 log = logging.getLogger("peerage")
 
 DRAIN_MS_MAX = 2**31 - 1
+TAKEOVER_S = 3.0                # until a worker that has claimed the snapshots owns their keys
 TRAIL_S = 5.0                   # guests append to a claimed journal until they hear of the worker
 JOURNAL_BYTES_MAX = 64 << 20    # guests that write so much are the fleet now, and claim the snapshots
 
@@ -48,12 +49,25 @@ class WarmRestart:
     def start(self, demanded: bool) -> None:
         """A worker restores before it joins, and the host's other workers wait for that. A guest can't know before
         whether there are workers."""
-        files = None if self._role.is_guest else self._files()
-        with self._claimed(files) if files else contextlib.nullcontext():
+        files, is_guest = self._files(), self._role.is_guest
+        were_pending = False
+        with contextlib.suppress(OSError):      # `catch_up` reports it
+            were_pending = bool(is_guest and files and any(path.suffix == ".snapshot" for path in files.pending()))
+        with self._claimed(files) if files and not is_guest else contextlib.nullcontext():
             self._native.start(demanded)
         self._is_running = True
         self._native.caught_up(self._epoch)
         self.catch_up()
+        if files and is_guest and self._journal is None and not self._has_warned:
+            self._await_worker(were_pending)
+
+    def _await_worker(self, has_claimed: bool) -> None:
+        """A worker is about to take over. Until then this guest would own keys without their values or a journal."""
+        until = time.monotonic() + TAKEOVER_S
+        while self._native.heir_epoch() and time.monotonic() < until:
+            if not has_claimed and not any(m.joining and not (m.guest or m.observer) for m in self._native.members()):
+                return
+            time.sleep(POLL_S)
 
     def is_due(self) -> bool:
         """Has a member left, and perhaps left a snapshot for this node?"""
