@@ -264,3 +264,21 @@ def test_an_event_loop_that_is_closed_while_names_are_here(peers, monkeypatch):
     del loop
     gc.collect()
     assert complaints == []
+
+
+@pytest.mark.parametrize("turns", range(3))
+def test_the_function_of_a_name_begins_before_its_first_request(turns):
+    order = []
+
+    async def note(what, epoch=None):
+        order.append(what)
+
+    async def main():
+        room = work.Work("room", 1, note)
+        for _ in range(turns):
+            await asyncio.sleep(0)
+        await room.visit(note("request"))
+        await room.end(0)
+
+    asyncio.run(main())
+    assert order == ["room", "request"]

@@ -18,6 +18,10 @@ BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 # Runs the blocks of a page as one program, on the lines where they stand. Django takes its settings from there.
 RUNNER = """
 import ast, asyncio, json, sys, types
+def stay_local(event, arguments):
+    if event == "socket.getaddrinfo" and str(arguments[0]).endswith(".example"):
+        raise OSError(f"{arguments[0]} is not looked up")
+sys.addaudithook(stay_local)
 space = vars(sys.modules.setdefault("documented", types.ModuleType("documented")))
 loop = asyncio.new_event_loop()
 for page, line, source in json.load(sys.stdin):

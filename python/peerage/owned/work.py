@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
@@ -41,16 +42,23 @@ async def run_apart(coroutine: Coroutine[Any, Any, T]) -> T:
     return task.result()
 
 
+async def after_a_turn(coroutine: Coroutine[Any, Any, T]) -> T:
+    with contextlib.closing(coroutine):
+        await asyncio.sleep(0)
+        return await coroutine
+
+
 class Work:
     def __init__(self, name: str, epoch: int, run: Run | None) -> None:
         self.name, self.epoch, self.since = name, epoch, asyncio.get_running_loop().time()
         self.is_ending = self.is_cancelled = False
+        self._has_begun = run is None
         self._visits: dict[asyncio.Task[Any], Callable[[], Any] | None] = {}
         self._task = None if run is None else asyncio.create_task(self._run_on(run), name=f"{name} (owned)")
 
     async def _run_on(self, run: Run) -> None:
         """Until it returns. If it fails again and again, it begins later each time."""
-        failures = 0
+        self._has_begun, failures = True, 0
         while True:
             began = asyncio.get_running_loop().time()
             try:
@@ -69,7 +77,8 @@ class Work:
         """Run a coroutine that needs this work, such as a request. If the name has to leave, `leave` is called, and the
         coroutine has a second to end. Without `leave`, the name stays until it has ended. A MovedError if it was
         cancelled because the name has left."""
-        task = asyncio.create_task(coroutine)
+        # The name's function makes what requests need, and its task is created one turn after this object.
+        task = asyncio.create_task(coroutine if self._has_begun else after_a_turn(coroutine))
         self._visits[task] = leave
         try:
             if await ends_cancelled(task):
