@@ -301,6 +301,19 @@ def test_a_new_fleet_keeps_a_count_that_it_has_read_from_redis(redis, sessions):
     assert [one.call("incr", "count") for one in new] == [8, 9]
 
 
+def test_a_delete_does_not_find_in_redis_what_a_mark_has_dropped(redis, sessions):
+    old = sessions(redis.url, redis.url)
+    old[0].call("set", "cleared", 1)
+    old[0].call("clear")
+    old[0].call("set", "tagged", 1, tags=["news"])
+    old[0].call("set", "kept", 1)
+    old[0].call("invalidate_tag", "news")
+    kill(*old)
+    new, _ = sessions(redis.url, redis.url)
+    until(lambda: "redis" in new.call("delete", "absent")[0])
+    assert [new.call("delete", key)[2] for key in ("cleared", "tagged", "kept")] == [False, False, True]
+
+
 def test_deletes_during_a_restart_of_redis_count_for_the_next_fleet(redis, sessions):
     old = sessions(redis.url, redis.url)
     keys = [f"key{n}" for n in range(50)]

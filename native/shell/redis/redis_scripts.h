@@ -25,7 +25,7 @@
 /* Is the value older than a mark of one of its tags (tier_write_tags)? Every value also has the tag
  * of all values, and that of its cache. */
 #define IS_MARKED \
-    "local function is_marked(v) local known, tags = '', {'" MARK_OF_ALL "', ARGV[3]} " \
+    "local function is_marked(v, cache) local known, tags = '', {'" MARK_OF_ALL "', cache} " \
     "if v:byte() == 2 then known = v:sub(3, 18) " \
     "for i = 1, v:byte(2) or 0 do tags[i + 2] = v:sub(3 + 16 * i, 18 + 16 * i) end end " \
     "for _, id in ipairs(redis.call('HMGET', marks, unpack(tags))) do " \
@@ -34,7 +34,7 @@
 /* Sets v to the value. A marked or void one is removed. */
 #define READ_VALUE TAKE_EPOCH \
     "local v = redis.call('GET', value) " \
-    "if v and (is_marked(v) or " IS_VOID("value") ") then redis.call('DEL', value) v = false end "
+    "if v and (is_marked(v, ARGV[3]) or " IS_VOID("value") ") then redis.call('DEL', value) v = false end "
 
 /* ARGV: token, ms of the lease (0: none is wanted), the cache's tag, the last delete that the asking
  * node knows. If Redis has not heard of that delete yet, its value does not count.
@@ -57,7 +57,8 @@ static const char lease_script[] = TAKE_NAMES
     "if ARGV[2] == '0' then redis.call('DEL', lease) else redis.call('PEXPIRE', lease, ARGV[2]) end";
 
 /* The scripts that write. ARGV: value, its ms (0: no value), 1 if the channel is not the key
- * itself, the last delete ids of key and channel, ms to keep them, when the write was issued. */
+ * itself, the last delete ids of key and channel, ms to keep them, when the write was issued, the
+ * cache's tag. */
 #define WRITE_VALUE \
     "redis.call('SET', value, ARGV[1], 'PX', ARGV[2]) " \
     "redis.call('ZADD', written, math.min(now, tonumber(ARGV[7])), value) " \
@@ -77,11 +78,13 @@ static const char put_script[] = TAKE_NAMES TAKE_NOW TAKE_EPOCH
     "if id and id ~= ARGV[i + 3] then return 0 end end "
     WRITE_VALUE "return 1";
 /* A set is too old if a later delete may have been lost or forgotten. */
-static const char key_script[] = TAKE_NAMES TAKE_NOW TAKE_EPOCH LATEST
+static const char key_script[] = TAKE_NAMES TAKE_NOW TAKE_EPOCH LATEST IS_MARKED
     "local id = latest(gone, gone_channel, version) "
     "if id ~= ARGV[4] then return {1, 0, id} end "
+    "local head = redis.pcall('GETRANGE', value, 0, 255) "      /* enough for the tags */
     "local existed = redis.call('DEL', value) "
-    "if " IS_VOID("value") " then existed = 0 end "
+    "if existed == 1 and (type(head) ~= 'string' or is_marked(head, ARGV[8]) or " IS_VOID("value") ") "
+    "then existed = 0 end "
     "redis.call('DEL', version) redis.call('SET', gone, id, 'PX', ARGV[6]) "
     "if ARGV[2] == '0' then return {0, existed, id} end "
     "if tonumber(ARGV[7]) < math.max(epoch_at, now - ARGV[6] * 1000) then return {2, existed, id} end "

@@ -342,11 +342,12 @@ bool redis_send_write(struct redis *r, const struct redis_write *c, redis_done *
     }
     struct span value = blob_span(sealed);
     bool sent = redis_send_always(
-        r, done, token, "%s %s" NAMES "%b%b %u %u " HEX " " HEX " %u %" PRIu64,
+        r, done, token, "%s %s" NAMES "%b%b %u %u " HEX " " HEX " %u %" PRIu64 " " HEX,
         by_sha ? "EVALSHA" : "EVAL", by_sha ? r->key_script_sha : scripts[c->script],
         NAMES_OF(r, c->key, c->channel), tags, tags_bytes, value.at, value.bytes, kept_ms, indexed,
         c->delete_ids[0], c->delete_ids[1], r->settings->load_timeout_ms,
-        redis_server_time_us(r, c->issued_ms));
+        redis_server_time_us(r, c->issued_ms),
+        cache_channel_hash(node_cache(r->peerage->node), marks_cache_of(c->key)));
     blob_unref(sealed);
     if (c->script == SCRIPT_KEY && !by_sha)
         remember_key_script(r);
