@@ -256,6 +256,7 @@ struct run {
     void *client;               /* of a caller in this process */
     bool stands_in, for_legacy;
     uint64_t deadline;          /* by the clock of versions */
+    uint64_t sent_clock;        /* the caller's, if the request was delayed on its way; else 0 */
     uint64_t begun_ms, due_ms, changes, doubts;
     uint32_t pause_ms;
     unsigned rounds;

@@ -74,7 +74,14 @@ static void apply_sets(struct replication *r, struct run *w)
         one->was_buried = !one->existed && (here.item.version || one->source_version);
         known = max_u64(known, max_u64(here.item.version, one->source_version));
     }
-    w->version = versions_next(r, known);
+    /* The caller of a delayed write may have declared this node dead, and gone on elsewhere. So it counts
+     * from when it was sent. If the caller still waits, it sends it again after LATE. */
+    bool is_delayed = w->sent_clock && !w->items[0].it.is_mark;
+    if (is_delayed && known > w->sent_clock) {
+        write_end(r, w, MESSAGE_LATE);
+        return;
+    }
+    w->version = is_delayed ? versions_successor(r, w->sent_clock, 0) : versions_next(r, known);
     for (struct run_item *one = w->items; one < w->items + w->count; one++) {
         struct replica *e = &one->it;
         e->item.version = w->version;
@@ -330,6 +337,9 @@ void write_frame(struct replication *r, struct asker asker, const struct message
         return;
     w->stands_in = m->flags & MESSAGE_STAND_IN && !is_atomic(w);
     w->deadline = m->clock + ((uint64_t)m->budget_ms << VERSION_TIME_SHIFT);
+    uint64_t usual = (uint64_t)OWNER_TIMEOUTS * r->config.timeout_ms << VERSION_TIME_SHIFT;
+    if (versions_now(r) > m->clock + usual && keeps_rule(r, RULE_DEADLINE))
+        w->sent_clock = m->clock;
     while (replica_decode(&items, r->now_ms, 0, &e))
         write_add(w, &e);
     write_begin(r, w);

@@ -50,6 +50,40 @@ static void test_a_change_that_comes_too_late_is_not_made(void **state)
     fleet_free(f);
 }
 
+/* After slow round trips a set has a long deadline. Its caller may declare the owner dead before that,
+ * and write elsewhere. The owner may know of that write when the set comes, or hear of it later. */
+static void test_a_delayed_set_loses_against_later_ones_also_before_its_deadline(void **state)
+{
+    (void)state;
+    for (unsigned knows = 0; knows < 2; knows++) {
+        struct fleet *f = fleet_new(&usual);
+        unsigned owner = fleet_rank(f, "k", 0), caller = fleet_rank(f, "k", 2);
+        struct write_item item = {.key = span_text("k"),
+                                  .value = {.blob = blob_copy(span_text("first")), .ttl_ms = TTL}};
+        struct waiter waiter = {0};
+        struct effects sent, fx;
+        effects_init(&sent);
+        effects_init(&fx);
+        replication_write(node_replication(fleet_node(f, caller)), &(struct write){WRITE_SET, 0, &item, 1},
+                          &waiter, fleet_now_ms(f), &sent);
+        node_change_leave(fleet_node(f, caller), &waiter);
+        struct message newer = {.kind = MESSAGE_DROP, .key = item.key, .flags = MESSAGE_SET, .ttl_ms = TTL,
+                                .delete_id = sent.at[0].message.clock + (UINT64_C(1000) << 20)};
+        fleet_run(f, 3000);
+        if (knows)
+            send_to(f, owner, &newer);
+        sent.at[0].message.budget_ms = 8000;
+        node_frame(fleet_node(f, owner), 1, &sent.at[0].message, sent.at[0].value, fleet_now_ms(f), &fx);
+        assert_int_equal(fleet_holds_value(f, owner, "k", "first"), !knows);
+        send_to(f, owner, &newer);
+        assert_true(fleet_holds_value(f, owner, "k", "sent"));
+        effects_deinit(&sent);
+        effects_deinit(&fx);
+        blob_unref(item.value.blob);
+        fleet_free(f);
+    }
+}
+
 /* Everyone that holds the key holds the same; `value` is then what they hold, "" if nobody
  * does. */
 static bool agree(struct fleet *f, unsigned nodes, const char *key, unsigned values,
@@ -404,6 +438,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_caller_that_leaves_too_late_frees_the_answer),
         cmocka_unit_test(test_a_change_that_comes_too_late_is_not_made),
+        cmocka_unit_test(test_a_delayed_set_loses_against_later_ones_also_before_its_deadline),
         cmocka_unit_test(test_sets_at_the_same_moment_leave_one_value_on_all_nodes),
         cmocka_unit_test(test_changes_run_side_by_side_leave_one_value),
         cmocka_unit_test(test_a_joining_node_does_not_keep_what_it_sets),
