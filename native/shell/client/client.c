@@ -195,6 +195,15 @@ static bool is_interrupted(const struct client *c)
     return c->interrupted && c->interrupted(c->argument);
 }
 
+/* A write goes on from its owner to the backup. */
+static unsigned hops_of(const struct client *c)
+{
+    bool writes = !list_empty(&c->questions) &&
+                  CONTAINER_OF(c->questions.next, struct client_question, of)->kind == PEERAGE_EVENT_REPORT;
+
+    return writes ? 2 : 1;
+}
+
 /* Wait until there is something to do, or until_ms. Returns false if a signal's handler ends the
  * wait. */
 static bool wait_until_ready(struct client *c, uint64_t until_ms)
@@ -211,7 +220,7 @@ static bool wait_until_ready(struct client *c, uint64_t until_ms)
         fds[i + 1].events = (short)(POLLIN | (stream_wants_write(busy[i]->stream) ? POLLOUT : 0));
     }
     if (count_busy)
-        rc = busy_poll_run(&busy[0]->stream->busy_poll, fds, count_busy + 1, &polled);
+        rc = busy_poll_run(&busy[0]->stream->busy_poll, hops_of(c), fds, count_busy + 1, &polled);
     if (polled != BUSY_POLL_SKIPPED)
         count(&totals->busy_polls);
     if (polled == BUSY_POLL_EMPTY) {

@@ -17,12 +17,18 @@ void connections_init(struct connections *s, struct peerage *p)
     *s = (struct connections){.peerage = p, .poller = {.fd = -1, .timer_fd = -1}};
     list_init(&s->all);
     list_init(&s->dirty);
+    map_init(&s->by_node);
 }
 
 static void free_one(struct connection *k)
 {
     list_remove(&k->of);
     list_remove(&k->of_dirty);
+    map_remove(&k->in->by_node, &k->of_node);
+    if (!k->in->by_node.count) {        /* an empty set holds no memory */
+        map_deinit(&k->in->by_node);
+        map_init(&k->in->by_node);
+    }
     if (k->events)
         poller_forget(&k->in->poller, k->stream->fd);
     stream_free(k->stream);
@@ -176,6 +182,7 @@ static struct connection *open_one(struct connections *s, const struct addr *a, 
     list_init(&k->requests);
     list_init(&k->of_dirty);
     list_add_tail(&s->all, &k->of);
+    map_add(&s->by_node, &k->of_node, node_id);
     return k;
 }
 
@@ -236,9 +243,9 @@ bool connections_send(struct connections *s, struct request *r, const struct add
 {
     struct connection *found = NULL;
 
-    LIST_FOREACH(&s->all, l) {
-        struct connection *k = CONTAINER_OF(l, struct connection, of);
-        if (!k->end && !k->own && k->node_id == node_id && addr_equal(&k->addr, a)) {
+    MAP_FOREACH(&s->by_node, node_id, l) {
+        struct connection *k = CONTAINER_OF(l, struct connection, of_node);
+        if (!k->end && !k->own && addr_equal(&k->addr, a)) {
             found = k;
             break;
         }

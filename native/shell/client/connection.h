@@ -10,6 +10,7 @@
 #ifndef PEERAGE_SHELL_CLIENT_CONNECTION_H
 #define PEERAGE_SHELL_CLIENT_CONNECTION_H
 
+#include "core/base/map.h"
 #include "shell/connection/stream.h"
 #include "shell/runtime/notices.h"
 #include "shell/system/poller.h"
@@ -21,6 +22,7 @@ struct connections {
     struct peerage *peerage;
     struct poller poller;       /* the caller's. Watches them, unless its fd is -1 */
     struct list all, dirty;     /* struct connection by `of` and `of_dirty` */
+    struct map by_node;
     uint64_t next_id;
     bool ended;                 /* connections_end */
     struct log_limit refused;   /* of log lines about nodes that don't verify */
@@ -37,6 +39,7 @@ enum connection_end {
 
 struct connection {
     struct list of, of_dirty;
+    struct map_link of_node;
     struct connections *in;
     struct addr addr;
     uint64_t node_id, id;

@@ -31,7 +31,7 @@ enum busy_poll_result busy_poll_end(struct busy_poll *s, bool found)
     return BUSY_POLL_EMPTY;
 }
 
-int busy_poll_run(struct busy_poll *s, struct pollfd *fds, nfds_t count,
+int busy_poll_run(struct busy_poll *s, unsigned hops, struct pollfd *fds, nfds_t count,
                   enum busy_poll_result *result)
 {
     uint64_t until_ns = busy_poll_begin(s);
@@ -39,6 +39,7 @@ int busy_poll_run(struct busy_poll *s, struct pollfd *fds, nfds_t count,
 
     *result = BUSY_POLL_SKIPPED;
     if (until_ns) {
+        until_ns += (uint64_t)(hops - 1) * s->max_ns;
         do
             rc = poll(fds, count, 0);
         while (!rc && clock_now_ns() < until_ns);

@@ -29,7 +29,7 @@ enum busy_poll_result busy_poll_end(struct busy_poll *, bool found);
 
 /* Call this before a poll() of the same descriptors that may sleep. Returns the result of poll() if
  * something was found, or 0. A signal does not interrupt it, so the caller has to check for signals
- * after BUSY_POLL_EMPTY. */
-int busy_poll_run(struct busy_poll *, struct pollfd *, nfds_t count, enum busy_poll_result *);
+ * after BUSY_POLL_EMPTY. It polls for max_ns for each hop. */
+int busy_poll_run(struct busy_poll *, unsigned hops, struct pollfd *, nfds_t count, enum busy_poll_result *);
 
 #endif

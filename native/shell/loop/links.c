@@ -7,6 +7,7 @@
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
 
+#define IDLE_MS_MAX 100u
 #define READS_MAX 8                 /* at once; then other connections are served */
 
 /* The connection of a link. */
@@ -279,16 +280,23 @@ static void send_batch(struct wire *w, struct blob *batch)
         write_on(w);
 }
 
+/* This runs in every turn of the loop, and bus_step looks at every member. */
 static bool next_step(struct peerage *p, struct bus_step *out)
 {
     uint64_t now_ms = clock_now_ms();
 
-    bus_lock(p);
+    pthread_mutex_lock(&p->bus_lock);
+    if (now_ms < p->bus_idle_until_ms) {
+        pthread_mutex_unlock(&p->bus_lock);
+        return false;
+    }
     if (bus_due_ms(p->bus) <= now_ms)
         bus_tick(p->bus, now_ms);
     bool found = bus_step(p->bus, now_ms, out);
-    if (!found)
+    if (!found) {
         bus_stirred(p->bus);        /* all is done */
+        p->bus_idle_until_ms = min_u64(bus_due_ms(p->bus), now_ms + IDLE_MS_MAX);
+    }
     bus_unlock(p, true);
     return found;
 }
@@ -368,9 +376,9 @@ uint64_t links_due_ms(const struct loop *loop)
 {
     struct peerage *p = loop->peerage;
 
-    bus_lock(p);
+    pthread_mutex_lock(&p->bus_lock);
     uint64_t due_ms = bus_due_ms(p->bus);
-    bus_unlock(p, true);
+    pthread_mutex_unlock(&p->bus_lock);
     return due_ms;
 }
 

@@ -15,6 +15,7 @@ void inbox_unref(struct peerage_inbox *inbox)
 void bus_lock(struct peerage *p)
 {
     pthread_mutex_lock(&p->bus_lock);
+    p->bus_idle_until_ms = 0;
 }
 
 void bus_unlock(struct peerage *p, bool on_loop)
@@ -30,6 +31,8 @@ void bus_unlock(struct peerage *p, bool on_loop)
         pthread_mutex_lock(&p->bus_lock);
     }
     bool stirred = !on_loop && bus_stirred(p->bus);
+    if (stirred)
+        p->bus_idle_until_ms = 0;
     pthread_mutex_unlock(&p->bus_lock);
     if (on_loop)
         pthread_cond_broadcast(&p->bus_used);

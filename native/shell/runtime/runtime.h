@@ -41,6 +41,7 @@ struct peerage {
     pthread_mutex_t lock;
     struct node *node;
     pthread_mutex_t bus_lock;
+    uint64_t bus_idle_until_ms;     /* the bus has no step before that; whoever uses it sets 0 */
     struct bus *bus;
     pthread_cond_t bus_used;        /* by the loop thread: peerage_flush_messages waits for it */
     struct list clients, idle_clients;  /* struct completions by of_node */

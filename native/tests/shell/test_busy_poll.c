@@ -46,7 +46,7 @@ static enum busy_poll_result wait_once(struct pipe *p, bool there)
 
     if (there)
         assert_int_equal(write(p->write, &byte, 1), 1);
-    int found = busy_poll_run(&p->busy_poll, &fd, 1, &result);
+    int found = busy_poll_run(&p->busy_poll, 1, &fd, 1, &result);
     assert_int_equal(found, result == BUSY_POLL_FOUND);
     assert_int_equal(fd.revents, found ? POLLIN : 0);
     if (there)
