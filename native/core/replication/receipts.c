@@ -9,10 +9,11 @@
 
 #define RECEIPTS_MAX 2048u
 #define RECEIPTS_PER_MEMBER 32u /* twice its lanes. So those of former members drop out */
+#define FAILOVER_MS 10000u      /* retries are likely for so long, so younger receipts get more room */
 
 struct kept_receipts {
     struct map_link link;       /* by the key's hash, the oldest first */
-    uint64_t until_ms;
+    uint64_t kept_ms, until_ms;
     size_t bytes;
     uint8_t at[];
 };
@@ -42,7 +43,8 @@ void receipts_sweep(struct replication *r, uint64_t now_ms)
 {
     LIST_FOREACH_SAFE(&r->receipts.all, l) {
         struct kept_receipts *k = MAP_ELEMENT(l, struct kept_receipts, link);
-        if (now_ms < k->until_ms && r->receipts.count <= UPDATED_KEYS_MAX) {
+        size_t room = (size_t)UPDATED_KEYS_MAX * (now_ms < k->kept_ms + FAILOVER_MS ? 4 : 1);
+        if (now_ms < k->until_ms && r->receipts.count <= room) {
             tick_by(r, k->until_ms + 1000);
             return;
         }
@@ -58,7 +60,7 @@ void receipts_keep(struct replication *r, struct span key, struct span receipts,
         return;
     if (receipts.bytes && (k = mem_alloc(sizeof *k + receipts.bytes))) {
         *k = (struct kept_receipts){.until_ms = r->now_ms + 2 * (uint64_t)r->config.patience_ms,
-                                    .bytes = receipts.bytes};
+                                    .kept_ms = r->now_ms, .bytes = receipts.bytes};
         memcpy(k->at, receipts.at, receipts.bytes);
         map_add(&r->receipts, &k->link, siphash_span(&r->hash_key, key));
     }
