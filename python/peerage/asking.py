@@ -97,7 +97,7 @@ async def aget_many(
         values, unsure = await _answer(client, future, client.ask_many((keys[part], places[part], common), future))
         found.update(values)
         missing = [at + i for i in unsure]
-        answers = await _ask_all(node, [_question(terms, *places[i], 0) for i in missing])
+        answers = await _ask_all(node, [(*places[i], *common[2:]) for i in missing])
         found.update((keys[i], a.value) for i, a in zip(missing, answers, strict=True) if a is not MISS)
     terms.usage.count_many(len(keys), len(found))
     return found

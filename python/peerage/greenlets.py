@@ -192,7 +192,7 @@ class HubNode:
         found, unsure = self._get(*self._begin(self._client.ask_many, (keys, places, common)))
         missing = [(keys[i], self._begin(self._client.ask, (*places[i], *common[2:]))) for i in unsure]
         answers = [(key, self._get(*begun)) for key, begun in missing]
-        return found | {key: hit.value for key, hit in answers if type(hit) is Hit}
+        return {**found, **{key: hit.value for key, hit in answers if type(hit) is Hit}}
 
     def _begin(self, ask: Callable[..., Any], arguments: tuple[Any, ...]) -> tuple[Any, Any]:
         result = self._new_result()

@@ -184,7 +184,7 @@ def test_a_request_ends_if_its_worker_stands_still(site):
     room = two.elsewhere(door)
     door.ask(room)
     stop(other.process)
-    assert door.get(room).status_code == 502
+    assert door.get(room).status_code in (502, 503)     # 503: no connection was idle, so nothing was sent
     until(lambda: door.get(room).status_code == 200)
 
 

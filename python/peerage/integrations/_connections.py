@@ -36,7 +36,7 @@ async def async_job_connections() -> AsyncIterator[None]:
     if asyncio.get_running_loop() in AsyncToSync.loop_thread_executors:     # they run in a request's or a test's thread
         yield
         return
-    async with ThreadSensitiveContext():  # type: ignore[no-untyped-call]
+    async with ThreadSensitiveContext():  # type: ignore[no-untyped-call, unused-ignore]
         try:
             yield
         finally:

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from .. import greenlets
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 Row = dict[str, Any]
 OVERDUE_S = 60.0        # beyond the ttl, for which a run may wait after a holder's death
 HEADS = ("SCHEDULE", "WHEN", "LAST RUN", "RESULT", "NEXT RUN")
-METRICS = {
+METRICS: dict[str, tuple[str, Callable[[Mapping[str, Any]], Any]]] = {
     "last_run_timestamp_seconds": ("When the last run began", lambda row: row["last_run"]),
     "last_run_duration_seconds": ("How long the last run took", lambda row: row["seconds"]),
     "last_run_failed": ("1 if the last run failed or was missed", lambda row: row["result"] in ("failed", "missed")),
