@@ -228,22 +228,16 @@ def test_the_body_is_cancelled_when_the_worker_closes(workers):
 
 def test_a_lease_that_was_lost_while_the_loop_was_busy_does_not_begin(workers):
     async def work():
-        one, two = workers(), workers()
+        one = workers()
+        hold = one.lease("leader").hold()
 
         async def lead():
-            async with one.lease("leader").hold():
+            async with hold:
                 raise AssertionError("it works without the lease")
-
-        def is_taken():
-            try:
-                with two.lease("leader").hold(wait=0):
-                    return False
-            except peerage.LeaseTimeout as error:
-                return "another worker has it" in str(error)
 
         task = asyncio.create_task(lead())
         await asyncio.sleep(0)
-        until(is_taken)         # the loop stands still
+        until(lambda: hold._claim.state == "held")      # this blocks the loop
         one.close(0)
         with pytest.raises(peerage.LeaseLost, match="this worker ends"):
             await task
