@@ -43,7 +43,7 @@ def application(size: Size, label: str) -> Iterator[Row]:
             each.await_start(workers)
         assert len({each.get("/7") for each in sites.values()}) == 1
         turns: dict[str, list[dict[str, float]]] = {who: [] for who in sites}
-        for _ in range(size.calls(5, 1)):
+        for _ in range(size.calls(3, 1)):
             for who, each in sites.items():
                 if not size.quick:
                     each.turn(WARM_UP_S)

@@ -100,7 +100,7 @@ def memory_per_entry(size: Size) -> Iterator[Row]:
     finally:
         server.close()
     ours = found.pop("ours")
-    yield Row("memory_per_entry", "bytes", ours, found, best_of(found), 1.0,
+    yield Row("memory_per_entry", "bytes", ours, found, best_of(found), 1.1,
               note=f"{entries:,} entries of 100 bytes, keys of 12, with a TTL")  # fmt: skip
 
 

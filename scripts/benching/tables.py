@@ -155,7 +155,11 @@ def setups_of(table: Table, figures: Figures) -> set[str]:
 def markdown(table: Table, figures: Figures, letters: dict[str, str]) -> str:
     lines = [f"| | {' | '.join(table.columns)} |", "|---|" + "--:|" * len(table.columns)]
     for label, name in table.lines.items():
-        lines.append(f"| {label} | {' | '.join(cell(*source) for source in sources(table, name, figures))} |")
+        cells = [cell(*source) for source in sources(table, name, figures)]
+        if set(cells) != {UNMEASURED}:
+            lines.append(f"| {label} | {' | '.join(cells)} |")
+    if not setups_of(table, figures):
+        lines = []
     if table.only:
         used = ", ".join(sorted(letters[setup] for setup in setups_of(table, figures)))
         options = " ".join(f"--only {name}" for name in table.only.split())
