@@ -633,7 +633,7 @@ WRONG_ANSWERS = {
     "another request's id": lambda link, f: link.send(
         VALUE, {"ttl_ms": 60000}, b"forged", request_id=f.request_id + 1000),
     "a tag that is not the value's": lambda link, f: link.send(
-        link.frame(VALUE, {"ttl_ms": 60000}, b"forged", request_id=f.request_id)[:-1] + b"?"),
+        [*flipped(link.frame(VALUE, {"ttl_ms": 60000}, b"forged", request_id=f.request_id))][-1]),
     "nothing but a closed connection": lambda link, f: link.sock.shutdown(2),
     "no frame": lambda link, f: link.send(b"HTTP/1.1 200 OK\r\n\r\n" + bytes(200)),
     "a kind that answers nothing": lambda link, f: link.send(HELLO, request_id=f.request_id),

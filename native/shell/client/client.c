@@ -184,6 +184,9 @@ void peerage_client_run(struct client *c)
             connection_ready(events[i].token, events[i].events);
     }
     client_run(c);
+    /* The timer may have fired for a deadline that an earlier run has handled. */
+    if (c->due_ms < c->connections.poller.armed_ms)
+        poller_arm(&c->connections.poller, c->due_ms, clock_now_ms());
     c->running = false;
     c->sent = 0;
 }

@@ -13,6 +13,7 @@
 
 #include <cmocka.h>
 
+#include "shell/system/clock.h"
 #include "tests/support/shell_nodes.h"
 
 #define COUNT 2
@@ -479,6 +480,27 @@ static void a_closed_node_has_no_loads_for_its_loop(void **state)
     peerage_free(alone);
 }
 
+/* A loop that wakes for a socket may find a deadline passed just before the timer fires. */
+static void a_deadline_handled_before_its_timer_leaves_the_next_armed(void **state)
+{
+    struct peerage_event event;
+    struct peerage_answer a;
+    char key[64];
+    int loader, early, late;
+
+    (void)state;
+    nodes_key_owned_by(nodes[0], "two deadlines", key);
+    uint64_t load_id = ask_for_load(key, &loader);
+    assert_int_equal(ask_with(client, key, PEERAGE_LOADS, 100, NULL, &early, &a), PEERAGE_PENDING);
+    assert_int_equal(ask_with(client, key, PEERAGE_LOADS, 600, NULL, &late, &a), PEERAGE_PENDING);
+    clock_advance(100);
+    peerage_client_run(client);
+    expect_answer(&early, PEERAGE_TROUBLE, &event);
+    expect_answer(&late, PEERAGE_TROUBLE, &event);
+    assert_int_equal(event.answer->error, PEERAGE_E_TIMEOUT);
+    peerage_lose(nodes[0], load_id);
+}
+
 int main(int argc, char **argv)
 {
 #define WITH_CLIENT(test) cmocka_unit_test_setup_teardown(test, make_client, free_client)
@@ -490,6 +512,7 @@ int main(int argc, char **argv)
         WITH_CLIENT(a_caller_that_leaves_is_not_told_and_others_are),
         WITH_CLIENT(a_load_that_does_not_end_is_cancelled),
         WITH_CLIENT(a_question_of_a_loop_ends_in_time),
+        WITH_CLIENT(a_deadline_handled_before_its_timer_leaves_the_next_armed),
         WITH_CLIENT(registered_async_loads_come_as_events),
         WITH_CLIENT(large_answers_arrive_whole),
         WITH_CLIENT(a_change_reports_to_its_token),
