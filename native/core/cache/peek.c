@@ -10,6 +10,13 @@
 #define LOAD_PART 3u            /* a load waits this part of PEER_TIMEOUT for the answers, */
 #define LOOKUP_TIMEOUTS 2u      /* and a lookup so many: a false miss may log a user out */
 #define ROUNDS_MAX 3u           /* if the members change meanwhile, the entry may have moved on */
+#define PAUSE_POLL_MS 10u
+
+/* A false miss costs this flight no more than a load. */
+static bool can_hurry(const struct cache *s, const struct flight *f)
+{
+    return can_load(s, f) && key_has_copies(f->key);
+}
 
 /* Should this flight wait for a load that runs at this member? */
 static bool may_be_loading(const struct cache *s, const struct flight *f,
@@ -44,7 +51,7 @@ void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t n
     bool seeks_load = list && !owner_silent && !f->fresh &&
                       (now_ms < s->view.moved_ms + FORMER_MS || !owns(s, f->channel_hash));
     bool calm = !list || view_is_calm(&s->view, f->channel_hash);
-    bool hurries = can_load(s, f) && key_has_copies(f->key);
+    bool hurries = can_hurry(s, f);
     uint32_t timeout_ms = s->config.timeout_ms;
     struct message ask = {.kind = MESSAGE_PEEK, .key = f->key, .channel = f->channel,
                           .budget_ms = timeout_ms / LOAD_PART, .chain_count = f->chain_count};
@@ -89,6 +96,12 @@ void peek_end(struct cache *s, struct flight *f, uint64_t now_ms, struct effects
     struct store_hit hit;
     struct answer own;
 
+    if (now_ms < s->view.paused_until_ms && !got.item.blob && !can_hurry(s, f)) {
+        f->peeked.paused = true;
+        f->until_ms = now_ms + PAUSE_POLL_MS;
+        due_by(s, f->until_ms);
+        return;
+    }
     f->peeked = (struct peeked){.waiting = 0};
     f->delete_id = max_u64(got.version,
                            store_last_write(s->store, f->key, f->channel_hash, now_ms).version);
@@ -102,6 +115,8 @@ void peek_end(struct cache *s, struct flight *f, uint64_t now_ms, struct effects
         s->stats.peeks_hit++;
         /* Its ttl counts from the question on, or from the last WORKING. */
         finish_flight(s, f, &got.item, 1, got.version, TIER_BACKUP, f->started_ms, now_ms, fx);
+    } else if (got.paused) {        /* a new worker may have claimed the snapshot */
+        end_with(s, f, &(struct answer){.outcome = OUTCOME_RETRY}, now_ms, fx);
     } else {
         if (got.epoch)
             cache_retry_latecomers(s, f, false, now_ms, fx);

@@ -23,6 +23,7 @@ struct view {
     uint64_t moved_ms;              /* when the last one began */
     bool settled;
     bool doubts;                    /* this node may have missed writes of any key */
+    uint64_t paused_until_ms;       /* a snapshot may come: until then no write, and no miss */
 };
 
 void view_deinit(struct view *);

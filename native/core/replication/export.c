@@ -89,8 +89,6 @@ bool replication_import(struct replication *r, struct span page, uint64_t elapse
     return (kind == PAGE_OF_MARKS || kind == PAGE_OF_REPLICAS) && take_done(&in);
 }
 
-void replication_pause(struct replication *r, uint64_t until_ms) { r->paused_until_ms = until_ms; }
-
 void replication_set_journal(struct replication *r, bool on) { r->journals = on; }
 
 void export_journal(struct replication *r, const struct replica *e)

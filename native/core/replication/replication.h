@@ -101,8 +101,6 @@ struct export_cursor {          /* all zero at first */
 struct blob *replication_export(struct replication *, struct export_cursor *, uint64_t now_ms);
 /* Merge a page that was exported elapsed_ms ago. False: malformed. */
 bool replication_import(struct replication *, struct span page, uint64_t elapsed_ms, uint64_t now_ms);
-/* A snapshot may come: apply no write before until_ms. 0: go on. */
-void replication_pause(struct replication *, uint64_t until_ms);
 /* While it is on, each write that this node keeps as a replica is added to a page. */
 void replication_set_journal(struct replication *, bool on);
 struct blob *replication_take_journal(struct replication *);    /* NULL: nothing was added */

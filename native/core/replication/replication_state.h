@@ -121,7 +121,6 @@ struct replication {
     } growth;
     struct walk walk;
     bool journals;
-    uint64_t paused_until_ms;
     struct page journal;
     struct replication_stats stats;
 };

@@ -213,7 +213,7 @@ void write_collected(struct replication *r, struct run *w)
     if (!list_empty(&w->requests) || !may_run(r, w))
         return;
     bool insists = is_atomic(w) || r->now_ms < w->begun_ms + r->config.timeout_ms;
-    if (r->now_ms < r->paused_until_ms || (insists && (w->refused || w->changes != r->changes)))
+    if (r->now_ms < r->view->paused_until_ms || (insists && (w->refused || w->changes != r->changes)))
         write_again(r, w);
     else if (is_atomic(w))
         apply_atomic(r, w);

@@ -172,6 +172,6 @@ void peerage_caught_up(peerage *p, uint64_t epoch)
     pthread_mutex_lock(&p->lock);
     p->catches_up = true;
     if (epoch >= p->paused_epoch)
-        replication_pause(node_replication(p->node), 0);
+        cache_view(node_cache(p->node))->paused_until_ms = 0;
     pthread_mutex_unlock(&p->lock);
 }

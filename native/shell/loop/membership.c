@@ -239,7 +239,7 @@ static void say_coordinator(struct loop *loop, const struct member_list *v)
 }
 
 /* The last workers leave their keys to the guests, and the values perhaps in a snapshot. A guest that
- * applied a write before it has that, even as a stand-in, would not journal it. */
+ * applied a write before it has that, even as a stand-in, would not journal it. A read would miss. */
 static void pause_for_snapshots(struct peerage *p, const struct member_list *next, uint64_t now_ms)
 {
     bool has_worker = member_list_has_worker(next);
@@ -250,7 +250,7 @@ static void pause_for_snapshots(struct peerage *p, const struct member_list *nex
     if (has_worker ? next->candidates > 0 : !member_list_has_worker(cache_members(node_cache(p->node))))
         return;
     p->paused_epoch = has_worker ? UINT64_MAX : next->epoch;
-    replication_pause(node_replication(p->node), now_ms + CATCH_UP_MS_MAX);
+    cache_view(node_cache(p->node))->paused_until_ms = now_ms + CATCH_UP_MS_MAX;
 }
 
 /* NULL: there are none, and this node works alone. */

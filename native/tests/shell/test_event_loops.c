@@ -295,7 +295,7 @@ static void a_question_of_a_loop_ends_in_time(void **state)
     assert_int_equal(ask_with(client, key, PEERAGE_LOADS, 200, NULL, &two, &a), PEERAGE_PENDING);
     expect_answer(&two, PEERAGE_TROUBLE, &event);
     assert_int_equal(event.answer->error, PEERAGE_E_TIMEOUT);
-    assert_in_range(nodes_now_ms() - began, 195, 400);
+    assert_in_range(nodes_now_ms() - began, 195, NODES_BEFORE_LOAD_TIMEOUT_MS);
     nodes_finish(nodes[0], load_id, "late");
     expect_silence();
 }
