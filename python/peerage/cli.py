@@ -46,6 +46,7 @@ from .fleet import Fleet
 from .leases import _schedule_status
 from .owned._upstream import command as hold
 from .peers import Peers
+from .processes._snapshot_files import SnapshotFiles
 from .typed_keys import Unknown
 
 WELL, NOT_WELL, WRONG = 0, 1, 2
@@ -98,6 +99,17 @@ def join_fleet(env: Mapping[str, str]) -> Peers:
     while not others(peers) and time.monotonic() < until:
         time.sleep(0.05)
     return peers
+
+
+def join_or_stand_in(env: Mapping[str, str]) -> Peers:
+    """`join_fleet`, or a guest if stopped workers have left snapshots."""
+    peers = join_fleet(env)
+    if any(not m.guest for m in others(peers)) or not SnapshotFiles(peers._node.settings, 0).pending():
+        return peers
+    peers.close(0)
+    guest = Peers.from_env(env, role="guest", coordinate=False, enable_peers=True)
+    guest._node.ready()
+    return guest
 
 
 def others(peers: Peers) -> list[Any]:
@@ -309,12 +321,17 @@ def explain(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 
 def delete(options: argparse.Namespace, env: Mapping[str, str]) -> int:
-    peers = join_fleet(env)
+    peers = join_or_stand_in(env)
     try:
+        if peers._node.works_on_snapshots and ("=" in options.key or not others(peers)):
+            patterns.delete_stored(peers, options)
+            return WELL
         if not others(peers):
             return nobody(options.json)
         found = find_key(options, peers)
         report = explaining.delete(peers, found, options.channel)
+    except (Unknown, ValueError) as error:
+        raise Wrong(str(error)) from None
     finally:
         peers.close(0)
     if options.json:
@@ -329,9 +346,9 @@ def delete(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 
 def by_pattern(options: argparse.Namespace, env: Mapping[str, str]) -> int:
-    peers = join_fleet(env)
+    peers = join_or_stand_in(env)
     try:
-        if not others(peers):
+        if not others(peers) and not peers._node.works_on_snapshots:
             return nobody(options.json)
         (patterns.list_keys if options.command == "keys" else patterns.delete_keys)(peers, options)
     except ValueError as error:     # no cache can have this name

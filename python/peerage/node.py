@@ -145,6 +145,11 @@ class Node:
         return self.role.is_guest
 
     @property
+    def works_on_snapshots(self) -> bool:
+        """Is it a guest between the workers' stop and their start?"""
+        return self._restart.has_borrowed
+
+    @property
     def runs_schedules(self) -> bool:
         """A reloader has the code from before the first edit."""
         return self.role.process.kind != "reloader"

@@ -3,6 +3,8 @@
 import functools
 import secrets
 import shutil
+import subprocess
+import sys
 import time
 from pathlib import Path
 
@@ -92,6 +94,46 @@ def test_a_guest_counts_exactly_while_the_last_worker_leaves(command, start):
     worker.exit()
     counted = guest("done = True; job.result()")
     assert guest("sessions.get('n')") == counted
+
+
+@pytest.mark.parametrize("read", ["sessions.get('a')", "sessions.get_many(['a', 'b']).get('a')"])
+def test_a_guest_misses_nothing_while_the_last_worker_leaves(command, start, read):
+    worker, guest = start(), command()
+    worker("sessions.set('a', 1)")
+    guest("import concurrent.futures; pool = concurrent.futures.ThreadPoolExecutor(); done = False; me(); 0")
+    guest(f"jobs = [pool.submit(lambda: {{{read} for _ in iter(lambda: done, True)}}) for _ in range(3)]; 0")
+    until(lambda: worker("peers.stats()['served_hits']") > 10)
+    worker.exit()
+    assert guest("done = True; set().union(*(job.result() for job in jobs))") == {1}
+
+
+@pytest.fixture
+def cli(peer_env, state):
+    def run(*words, **changes):
+        return subprocess.run([sys.executable, "-m", "peerage", *words], env=peer_env(PEER_STATE_DIR=state, **changes),
+                              capture_output=True, text=True, timeout=60, check=False)  # fmt: skip
+
+    return run
+
+
+def test_the_command_line_is_obeyed_between_stop_and_start(start, cli):
+    caches = "pages = peerage.cache('pages', version=3); mine = peerage.cache('pages2', vary=lambda: 'en')"
+    worker = start()
+    worker(f"{caches}; [one.set_many(dict.fromkeys(['a', 'ab', 'c1', 'c2'], 1)) for one in (sessions, pages, mine)]; 0")
+    worker.exit()
+    for name in "sessions", "pages", "pages2":
+        assert ": deleted" in cli("delete", f"{name}=a", PEER_ROLE="worker").stdout
+    assert cli("delete-pattern", "sessions", "c*").stdout == "2 keys deleted\n"
+    assert cli("keys", "sessions").stdout == "ab\n"
+    found = start()(f"{caches}; [sorted(one.get_many(['a', 'ab', 'c1'])) for one in (sessions, pages, mine)]")
+    assert found == [["ab"], ["ab", "c1"], ["ab", "c1"]]
+
+
+def test_the_command_line_says_what_it_cannot_delete_from_a_snapshot(snapshot, cli):
+    of_function = cli("delete", "shop.price", "7")
+    assert of_function.returncode == 2 and "only a running worker" in of_function.stderr
+    assert cli("delete", "sessions=login", PEER_SECRET=secrets.token_hex(32)).returncode == 1
+    assert list(snapshot.parent.glob("*.snapshot")) == [snapshot]
 
 
 def test_without_a_place_for_a_snapshot_guests_take_over(shell):

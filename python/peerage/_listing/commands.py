@@ -1,4 +1,4 @@
-"""`peerage keys` and `peerage delete-pattern`."""
+"""`peerage keys` and `peerage delete-pattern`, and `peerage delete` while no worker runs."""
 
 from __future__ import annotations
 
@@ -7,8 +7,11 @@ import contextlib
 import json
 import os
 
+from ..asking import Report, change
 from ..cache import Cache
+from ..keys import deletion
 from ..peers import Peers
+from . import stored
 
 
 def add_arguments(command: argparse.ArgumentParser, *, needs_pattern: bool) -> None:
@@ -38,3 +41,15 @@ def list_keys(peers: Peers, options: argparse.Namespace) -> None:
 def delete_keys(peers: Peers, options: argparse.Namespace) -> None:
     count = sum(cache.delete_pattern(options.pattern, channel=options.channel) for cache in _caches(peers, options))
     print(json.dumps({"deleted": count}) if options.json else f"{count} {'key' if count == 1 else 'keys'} deleted")
+
+
+def delete_stored(peers: Peers, options: argparse.Namespace) -> None:
+    words = [options.key, *options.arguments]
+    keys = list(stored.keys_of(peers._node, words))
+    report = Report.merged(change(peers._node, *deletion(key, options.channel)) for key in keys)
+    if options.json:
+        print(json.dumps({"key": " ".join(words), **report._asdict()}, indent=2))
+    elif report.existed or any(key.varies for key in keys):
+        print(f"{' '.join(words)}: deleted from this host's snapshots")
+    else:
+        print(f"{' '.join(words)}: there was no value in this host's snapshots")

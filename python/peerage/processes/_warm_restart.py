@@ -69,6 +69,10 @@ class WarmRestart:
                 return
             time.sleep(POLL_S)
 
+    @property
+    def has_borrowed(self) -> bool:
+        return self._journal is not None
+
     def is_due(self) -> bool:
         """Has a member left, and perhaps left a snapshot for this node?"""
         return self._is_used and self._native.heir_epoch() not in (0, self._epoch)

@@ -1,0 +1,33 @@
+"""Reads `CACHE=KEY` while no worker runs. The stored keys tell what the application would: the cache's versions,
+whether it has copies, and whether it varies."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import chain
+from urllib.parse import unquote
+
+from ..keys import READABLE_BYTES, Key, Names
+from ..node import Node
+from ..typed_keys import Unknown
+from . import pages
+
+
+def keys_of(node: Node, words: Sequence[str]) -> Iterator[Key]:
+    """Each key that the words may stand for."""
+    cache, _, raw = words[0].partition("=")
+    if not cache or not raw:
+        raise Unknown("only a running worker can make the key of a call: delete it from a script, or give CACHE=KEY")
+    raw = " ".join([raw, *words[1:]])
+    for copies in True, False:
+        start = Names(cache, copies=copies).prefix + b"("
+        versions = {unquote(key[len(start) :].partition(b")")[0]) for key in _starting_with(node, start)}
+        for version in None, *sorted(versions):
+            yield Names(cache, version, copies=copies).key(raw)
+            variant = Names(cache, version, lambda: None, copies).key(raw)
+            if any(_starting_with(node, variant.removesuffix(b"n)")[:READABLE_BYTES])):
+                yield variant
+
+
+def _starting_with(node: Node, prefix: bytes) -> Iterator[bytes]:
+    return chain.from_iterable(pages.read(node, pages.HERE, pages.Request(prefix, None, owned_only=False)))
