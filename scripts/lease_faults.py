@@ -189,7 +189,7 @@ class Run:
             for worker in [worker for worker in self.workers if not worker.is_old] or self.workers]
 
     def vacancy(self, log: str, names: list[str]) -> float:
-        """The lock of a host stays with a process that stands still. Owned names first need the worker's own lease."""
+        """The lock of a host stays with a stalled process. Owned names first need the worker's own lease."""
         trouble = [(begin, end + (2 * self.args.ttl if self.args.owned else 0)) for begin, end in self.outages]
         trouble += self.stops if isinstance(self.engine, Host) else []
         steps = [step for step in read_steps(self.folder / log) if step.name in names]

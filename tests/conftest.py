@@ -7,6 +7,7 @@ PEER_ variables of the shell are ignored, so that the tests never join a fleet o
 import compileall
 import contextlib
 import fcntl
+import gc
 import os
 import secrets
 import signal
@@ -33,6 +34,12 @@ def pytest_sessionstart():
     if "PYTEST_XDIST_WORKER" not in os.environ:
         for folder in "python", "tests/support":
             compileall.compile_dir(ROOT / folder, quiet=2)
+
+
+def pytest_collection_finish():
+    """A full garbage collection over all imported frameworks would stall whichever test runs then."""
+    gc.collect()
+    gc.freeze()
 
 
 def is_alone(item):
