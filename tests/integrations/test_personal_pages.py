@@ -6,9 +6,14 @@ from types import SimpleNamespace
 import django_site  # noqa: F401
 import pytest
 from csp.middleware import CSPMiddleware
+from django.contrib.sessions.backends.signed_cookies import SessionStore
+from django.db import models
 from django.http import HttpResponse
 from django.test import RequestFactory
 from django.utils.decorators import method_decorator
+from django.utils.functional import SimpleLazyObject
+from django.views import View
+from django.views.decorators.cache import cache_control
 from django.views.decorators.vary import vary_on_cookie
 from rest_framework import authentication, permissions
 from rest_framework.response import Response
@@ -44,13 +49,13 @@ class InOffice(permissions.BasePermission):
 
 
 def api(where, respond, **policy):
-    class View(APIView):
+    class Api(APIView):
         def get(self, request):
             return respond(getattr(request.user, "name", f"stranger {secrets.token_hex(8)}"))
 
     if where == "view":
-        return cached(View.as_view(**policy))
-    return method_decorator(cached, where)(View).as_view(**policy)
+        return cached(Api.as_view(**policy))
+    return method_decorator(cached, where)(Api).as_view(**policy)
 
 
 @pytest.mark.parametrize("respond", [Response, HttpResponse])
@@ -120,3 +125,100 @@ def test_a_user_whom_the_web_server_knows_gets_their_own_page():
 def test_a_page_of_an_older_release_is_served_unless_it_may_be_personal(headers, served):
     results().set("http://testserver/", (200, "OK", headers, b"old", {}, 0))
     assert get(cached(lambda request: HttpResponse("new"))) == served
+
+
+def page(who):
+    return HttpResponse(f"{who} {secrets.token_hex(8)}")
+
+
+def with_cart(view, make=str):
+    def respond(request):
+        if who := request.headers.get("x-user"):
+            request.cart = make(who)
+        return view(request)
+
+    return respond
+
+
+def show_cart(request):
+    return page(getattr(request, "cart", None))
+
+
+class Cart(models.Model):
+    class Meta:
+        app_label = "personal_pages"
+
+    def __str__(self):
+        return self.pk
+
+
+class Account(APIView):
+    authentication_classes = (ByHeader,)
+
+    def initial(self, request):
+        super().initial(request)
+        self.account = getattr(request.user, "name", None)
+
+    @method_decorator(cached)
+    def get(self, request):
+        return page(self.account)
+
+
+class Profile(View):
+    def setup(self, request):
+        super().setup(request)
+        self.who = request.headers.get("x-user")
+
+    @method_decorator(cached)
+    def get(self, request):
+        return page(self.who)
+
+
+PERSONAL_INPUTS = {
+    "middleware": with_cart(cached(show_cart)),
+    "lazy text": with_cart(cached(show_cart), lambda who: SimpleLazyObject(lambda: who)),
+    "lazy model": with_cart(cached(show_cart), lambda who: SimpleLazyObject(lambda: Cart(pk=who))),
+    "nested": with_cart(cached(cache_page(60, key_prefix="inner")(show_cart))),
+    "argument": lambda request: cached(lambda request, who: page(who))(request, who=request.headers.get("x-user")),
+    "header": cached(lambda request: page(request.headers.get("X-User"))),
+    "META": cached(lambda request: page(request.META.get("HTTP_X_USER"))),
+    "REST framework": Account.as_view(),
+    "class": Profile.as_view(),
+}
+
+
+@pytest.mark.parametrize("source", PERSONAL_INPUTS)
+@pytest.mark.parametrize("visitors", [("ann", "bob", None), (None, "ann", "bob")])
+def test_a_page_varies_on_what_its_view_has_read(source, visitors):
+    pages = [get(PERSONAL_INPUTS[source], **({"HTTP_X_USER": who} if who else {})) for who in visitors * 2]
+    assert [one.split()[0] for one in pages[:3]] == list(map(str, visitors))
+    assert len({one for one in pages if not one.startswith("None")}) == 2
+
+
+@pytest.mark.parametrize("view,is_shared", [
+    (cached(show_cart), False), (lambda request: cached(lambda _, cart: page(cart))(request, request.cart), False),
+    (cached(cache_control(public=True)(show_cart)), True), (cached(lambda request: page("all")), True),
+])  # fmt: skip
+def test_an_object_without_a_key_makes_a_page_personal(view, is_shared):
+    view = with_cart(view, lambda who: object())
+    assert (get(view, HTTP_X_USER="ann") == get(view, HTTP_X_USER="bob")) is is_shared
+
+
+@pytest.mark.parametrize("where", ["view", "get"])
+def test_strangers_share_an_api_with_session_authentication(where):
+    view = api(where, Response, authentication_classes=[authentication.SessionAuthentication])
+
+    def respond(request):
+        name, request.session = request.headers.get("x-user"), SessionStore()
+        user = SimpleNamespace(name=name, is_authenticated=bool(name), is_active=bool(name))
+        request.user = SimpleLazyObject(lambda: request.session.get("user", user))
+        return view(request)
+
+    first = get(respond)
+    assert [get(respond, HTTP_X_USER="ann"), get(respond, HTTP_X_USER="bob"), get(respond)] == ["ann", "bob", first]
+
+
+def test_a_view_that_changes_its_input_stores_no_page_for_each_request():
+    view = with_cart(cached(lambda request: page(request.cart.pop())), lambda who: [who])
+    assert {get(view, HTTP_X_USER="ann").split()[0] for _ in range(5)} == {"ann"}
+    assert len(results().keys("*")) == 2

@@ -59,12 +59,15 @@ class Watch:
         self._has_looked = True
         return found
 
+    def has_looked(self) -> bool:
+        """At the user or the session; at the latter perhaps by middleware."""
+        return self._has_looked or getattr(self._session, "accessed", False)
+
     def is_personal(self, response: Any) -> bool:
         request = self._request
         messages = getattr(request, "_messages", None)
         return bool(
-            self._has_looked or getattr(self._session, "accessed", False)       # the latter perhaps by middleware
-            or (self._cookies.was_read and not has_vary_header(response, "Cookie"))
+            (self._cookies.was_read and not has_vary_header(response, "Cookie"))
             or getattr(request, "auth", None)                   # Django Ninja has checked a key
             or request.META.get("CSRF_COOKIE_NEEDS_UPDATE")     # set whenever a token is made
             or (messages is not None and (messages.added_new or (messages.used and len(messages))))

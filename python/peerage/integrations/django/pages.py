@@ -1,7 +1,7 @@
 """`cache_page`: while one request renders a page, all others that want it wait, in all workers.
 
-A page is stored under its URL, with the request headers that it varies on and their values. If a request has other
-values, it asks again, under the URL and its own headers.
+A page is stored under its URL, with the inputs that it varies on and their values. If a request has other
+values, it asks again, under the URL and its own values.
 
 If a response may not be stored, the requests that wait run their views at once. For two minutes, no request for that
 URL waits for another: private pages would render one after the other. (Varnish calls this hit-for-miss.) It ends
@@ -22,12 +22,14 @@ from django.utils.cache import get_conditional_response, get_max_age, has_vary_h
 from django.utils.http import parse_http_date_safe
 
 from ... import checks
+from ..._config.environment import warn_once
 from ..._native import MISS, Error
 from ..._values.signatures import signature_of
 from ...asking import achange, alookup, change, lookup
 from ...checks import Seconds
 from ...keys import Key, place
 from ...terms import Loaded
+from ._inputs import OPAQUE, VISITOR, Inputs
 from ._visitors import Watch, names_visitor
 from .results import has_invalidated, results
 
@@ -108,11 +110,8 @@ class _Page(NamedTuple):
     reason: str
     headers: dict[str, str]
     body: bytes
-    varies: dict[str, str | None]   # the request headers that it varies on
+    varies: dict[str, str | None]   # the request headers and other inputs that it varies on
     made: int                       # seconds since 1970
-
-    def suits(self, request: HttpRequest) -> bool:
-        return self.varies == _headers(request, self.varies)
 
     @property
     def is_doubtful(self) -> bool:
@@ -124,10 +123,6 @@ class _Page(NamedTuple):
         age = max(int(time.time()) - self.made, 0)
         return HttpResponse(
             self.body, status=self.status, reason=self.reason, headers={**self.headers, "Age": str(age)})
-
-
-def _headers(request: HttpRequest, names: Iterable[str]) -> dict[str, str | None]:
-    return {name: request.headers.get(name) for name in names}
 
 
 class _Visit:
@@ -142,7 +137,15 @@ class _Visit:
         self.is_public = False
         shares = request.method == "GET" and not has_invalidated() and not request.META.get("REMOTE_USER") and not any(
             name in request.headers for name in PERSONAL)
-        self.key = f"{prefix}{request.build_absolute_uri()}" if shares else ""
+        self.inputs = Inputs(request, run)
+        arguments = self.inputs.arguments() if shares else ""
+        if arguments == OPAQUE:
+            self._warn("an argument that does not come from the URL")
+        self.key = f"{prefix}{request.build_absolute_uri()} {arguments}".rstrip() if shares and arguments != OPAQUE else ""
+
+    def _warn(self, what: str) -> None:
+        view = getattr(self.run.func, "__qualname__", "a view")
+        warn_once(f"cache_page does not store the pages of {view}: they depend on {what}, which has no __cache_key__()")
 
     @property
     def is_over(self) -> bool:
@@ -156,10 +159,13 @@ class _Visit:
         page = _Page(*found)
         if page.is_doubtful:
             self.key += f" {CHECKED}"
-        elif page.suits(self.request):
+        elif (own := self.inputs.values(page.varies)) == page.varies:
+            self.inputs.report(page.varies)
             self.key, self.response = "", page.response()
+        elif self.key.endswith(variant := f" {sorted(own.items())}"):       # the view changes one of its inputs
+            self.key = ""
         else:
-            self.key += f" {sorted(_headers(self.request, page.varies).items())}"
+            self.key += variant
 
     def end(self) -> Any:
         if self.error is not None:
@@ -191,7 +197,8 @@ class _Visit:
         conditions = {name: meta.pop(name) for name in CONDITIONS if name in meta}
         self.watch = Watch(self.request, self.run.func)
         try:
-            yield
+            with self.inputs.watched():
+                yield
         except Exception as error:
             self.error = error
         finally:
@@ -210,14 +217,33 @@ class _Visit:
         response = self.response
         if response is None:
             return Loaded(None, ttl=FAILED_S, shared=False)
-        if not _is_public(response) or self.watch.is_personal(response) or has_invalidated():
+        self.inputs.report(self.inputs.names_read())
+        varies = self._varies() if _is_public(response) and not has_invalidated() else None
+        if varies is None:
             return Loaded(None, ttl=UNSTORED_S, shared=False)
         self.is_public = self.seconds > 0       # cache_page(0) stores nothing
         patch_response_headers(response, int(self.seconds))
-        names = sorted({name.strip().lower() for name in response.get("Vary", "").split(",")} - {""})
-        page = _Page(response.status_code, response.reason_phrase, dict(response.items()), response.content,
-                     _headers(self.request, [*names, CHECKED]), int(time.time()))
+        page = _Page(response.status_code, response.reason_phrase, dict(response.items()), response.content, varies,
+                     int(time.time()))
         return Loaded(tuple(page), ttl=self.seconds, tags=self.tags)
+
+    def _varies(self) -> dict[str, str | None] | None:
+        """None: the page may be for this visitor alone."""
+        response = self.response
+        names = sorted({name.strip().lower() for name in response.get("Vary", "").split(",")} - {""})
+        if self.watch.has_looked():
+            # REST framework asks for the user of every request. Strangers still share their pages.
+            if not hasattr(response, "accepted_renderer") or self.inputs.knows_visitor():
+                return None
+            names.append(VISITOR)
+        if self.watch.is_personal(response):
+            return None
+        read = self.inputs.values(self.inputs.names_read())
+        opaque = [name.replace(" ", ".") for name, value in read.items() if value == OPAQUE]
+        if opaque and "public" not in response.get("Cache-Control", "").lower():
+            self._warn(opaque[0])
+            return None
+        return self.inputs.values([*names, CHECKED]) | read
 
 
 def _is_unrendered(response: Any) -> bool:
@@ -230,4 +256,4 @@ def _is_public(response: Any) -> bool:
     return (
         response.status_code == 200 and not response.streaming and not response.cookies
         and not has_vary_header(response, "*") and get_max_age(response) != 0
-        and not any(word in control for word in ("private", "no-cache", "no-store")))
+        and not any(word in control for word in ("private", "no-cache", "no-store", "s-maxage=0")))

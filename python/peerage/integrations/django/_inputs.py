@@ -1,0 +1,180 @@
+"""What a view gets beside its URL: headers, and what middleware or decorators have found out before it runs.
+
+A page varies on each input that its view has read. The name of such an input has a space, unlike that of a header in
+`Vary`, and its value is a digest, since keys show in logs.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import hashlib
+from collections.abc import Iterable, Iterator, Mapping
+from types import FunctionType, MethodType
+from typing import Any
+
+from django.db.models import Model
+from django.http.request import HttpHeaders
+from django.utils.functional import LazyObject
+
+from ...key_values import text
+from .._read_headers import TRACING
+
+OPAQUE = "?"                # in place of a digest: nothing tells such objects apart
+VISITOR = "visitor known"
+# Set by Django and REST framework. They follow from the URL and the headers, or `Watch` looks after them.
+OF_FRAMEWORKS = {
+    "META", "COOKIES", "GET", "POST", "environ", "scope", "headers", "method", "path", "path_info", "script_name",
+    "content_type", "content_params", "resolver_match", "session", "user", "auth", "csp_nonce", "request", "args",
+    "kwargs", "parsers", "parser_context", "authenticators", "negotiator", "accepted_renderer", "versioning_scheme",
+}  # fmt: skip
+OF_AS_VIEW = {"queryset", "extra_context"}      # mostly the same for all requests
+IDS = {"id", "request_id", "correlation_id", *(f"HTTP_{name.upper().replace('-', '_')}" for name in TRACING)}
+
+
+class Inputs:
+    """Of one request. `call` runs its view."""
+
+    def __init__(self, request: Any, call: functools.partial[Any]) -> None:
+        self._request, self._call = request, call
+        self._plain = getattr(request, "_request", request)     # REST framework wraps Django's
+        method = getattr(call.func, "func", call.func)          # `method_decorator` wraps it in a partial
+        view = vars(request).get("parser_context", {}).get("view", getattr(method, "__self__", None))
+        holders = {"request": self._plain, "api": None if request is self._plain else request, "view": view}
+        self._holders = {kind: one for kind, one in holders.items() if isinstance(getattr(one, "__dict__", 0), dict)}
+        self._before = {"meta": dict(request.META)} | {kind: dict(vars(one)) for kind, one in self._holders.items()}
+        self._read: dict[str, set[str]] = {kind: set() for kind in self._before}
+
+    def arguments(self) -> str:
+        """A digest of those that do not come from the URL; empty if there are none."""
+        match = self._plain.resolver_match
+        args, kwargs = (match.args, match.kwargs) if match else ((), {})
+        further: dict[Any, Any] = {at: one for at, one in enumerate(self._call.args[1:]) if args[at : at + 1] != (one,)}
+        further |= {name: one for name, one in self._call.keywords.items() if kwargs.get(name, ...) is not one}
+        return _digest(further) if further else ""
+
+    def values(self, names: Iterable[str]) -> dict[str, str | None]:
+        """As they were before the view ran."""
+        return {name: self._value(name) for name in names}
+
+    def _value(self, name: str) -> str | None:
+        if name == VISITOR:
+            return str(self.knows_visitor())
+        kind, _, attribute = name.partition(" ")
+        if not attribute:
+            header: str | None = self._request.headers.get(name)
+            return header
+        found = self._before.get(kind, {}).get(attribute)
+        if found is None or type(found) in (FunctionType, MethodType, functools.partial):
+            return None
+        digest = _digest({attribute: found})
+        is_option = kind == "view" and attribute in OF_AS_VIEW
+        return None if digest == OPAQUE and is_option else digest
+
+    def knows_visitor(self) -> bool:
+        session, user = getattr(self._request, "session", None), getattr(self._request, "user", None)
+        return bool(getattr(session, "session_key", None) or getattr(session, "modified", False)
+                    or getattr(user, "is_authenticated", user) or getattr(self._request, "auth", None))
+
+    def names_read(self) -> list[str]:
+        return sorted(f"{kind} {name}" for kind, names in self._read.items() for name in names - IDS
+                      if self._is_input(kind, name))
+
+    def _is_input(self, kind: str, name: str) -> bool:
+        if kind == "meta":
+            return name.startswith(("HTTP_", "REMOTE_", "SSL_CLIENT_")) and not name.startswith("HTTP_IF_")
+        of_class = getattr(type(self._holders[kind]), name, None)
+        is_state = of_class is None or (name in self._before[kind] and not hasattr(of_class, "__get__"))
+        return is_state and not name.startswith("_") and name not in OF_FRAMEWORKS
+
+    @contextlib.contextmanager
+    def watched(self) -> Iterator[None]:
+        """Note what the block reads."""
+        plain = self._plain
+        meta, headers = plain.META, plain.headers
+        plain.META, plain.headers = _Meta(meta, self._read["meta"]), _Headers(meta, self._read["meta"])
+        try:
+            with contextlib.ExitStack() as stack:
+                for kind, holder in self._holders.items():
+                    stack.enter_context(_noting_attributes(holder, self._read[kind]))
+                yield
+        finally:
+            meta.update(plain.META)
+            plain.META, plain.headers = meta, headers
+
+    def report(self, names: Iterable[str]) -> None:
+        """Read these inputs, so that a `cache_page` around this one varies on them too."""
+        for kind, _, name in (one.partition(" ") for one in names):
+            if kind == "meta":
+                self._plain.META.get(name)
+            elif kind == "request":
+                getattr(self._plain, name, None)
+
+
+class _Meta(dict[str, Any]):
+    def __init__(self, meta: Mapping[str, Any], read: set[str]) -> None:
+        super().__init__(meta)
+        self._read = read
+
+    def __getitem__(self, name: str) -> Any:
+        self._read.add(str(name))
+        return super().__getitem__(name)
+
+    def __contains__(self, name: object) -> bool:
+        self._read.add(str(name))
+        return super().__contains__(name)
+
+    def get(self, name: str, default: Any = None) -> Any:
+        self._read.add(str(name))
+        return super().get(name, default)
+
+
+class _Headers(HttpHeaders):
+    def __init__(self, meta: Mapping[str, Any], read: set[str]) -> None:
+        super().__init__(meta)
+        self._read = read
+
+    def __getitem__(self, name: str) -> str:
+        self._read.add(f"HTTP_{name.upper().replace('-', '_')}")
+        return super().__getitem__(name)
+
+
+@contextlib.contextmanager
+def _noting_attributes(holder: Any, read: set[str]) -> Iterator[None]:
+    cls: type = type(holder)
+    if type(cls) is not type or any("__init_subclass__" in vars(base) for base in cls.__mro__[:-1]):
+        read.update(vars(holder))       # a subclass might be refused or registered, so all count as read
+        yield
+        return
+    outer = vars(holder).get("_peerage_read")
+    vars(holder)["_peerage_read"] = read
+    if outer is None:
+        holder.__class__ = _noting_class(cls)
+    try:
+        yield
+    finally:
+        holder.__class__ = cls
+        vars(holder)["_peerage_read"] = outer
+
+
+@functools.lru_cache(maxsize=1024)
+def _noting_class(cls: Any) -> Any:
+    def read(holder: Any, name: str) -> Any:
+        if (names := object.__getattribute__(holder, "__dict__").get("_peerage_read")) is not None:
+            names.add(name)
+        return cls if name == "__class__" else cls.__getattribute__(holder, name)
+
+    return type(cls.__name__, (cls,), {"__getattribute__": read, "__module__": cls.__module__, "__slots__": ()})
+
+
+def _identity(value: Any) -> Any:
+    if isinstance(value, Model) and value.pk is not None:
+        return value._meta.label, value.pk
+    return value._wrapped if isinstance(value, LazyObject) else value       # `isinstance` has evaluated it
+
+
+def _digest(named: dict[Any, Any]) -> str:
+    try:
+        return hashlib.sha256(text({name: _identity(one) for name, one in named.items()})).hexdigest()[:32]
+    except Exception:       # also of a lazy object, which may not ask the database from an event loop
+        return OPAQUE
