@@ -12,6 +12,7 @@ from fastapi.security import APIKeyHeader
 
 from peerage.integrations.fastapi import shared
 from peerage.integrations.responses import ResponseCache
+from peerage.testing import advance
 
 
 def client(cache, **options):
@@ -30,6 +31,10 @@ def client(cache, **options):
     async def direct(request: Request):
         return JSONResponse([request.headers.get("X-Token"), next(runs)], headers={"cache-control": "s-maxage=600"})
 
+    @app.api_route("/items", methods=["GET", "PUT"])
+    async def items(request: Request):
+        return dict(request.headers.items()).get("x-token"), next(runs)
+
     @app.get("/tenant")
     async def tenant(request: Request):
         return request.state.tenant, next(runs)
@@ -45,12 +50,13 @@ def client(cache, **options):
     app.add_middleware(ResponseCache, cache=cache, **options)
     ids = map(str, itertools.count())
 
-    async def get(path, token):
+    async def get(path, token, method="GET", root_path="", **further):
         headers = {"x-request-id": next(ids), "user-agent": next(ids)} | ({"x-token": token} if token else {})
-        async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://site") as http:
-            return await http.get(path, headers=headers)
+        transport = httpx.ASGITransport(app, root_path=root_path)
+        async with httpx.AsyncClient(transport=transport, base_url="http://site") as http:
+            return await http.request(method, path, headers=headers | further)
 
-    return lambda path, token=None: asyncio.run(get(path, token))
+    return lambda path, token=None, **more: asyncio.run(get(path, token, **more))
 
 
 @pytest.mark.parametrize("path", ["/declared", "/direct", "/tenant"])
@@ -70,3 +76,34 @@ def test_a_stored_page_does_not_bypass_an_api_key(cache):
 def test_an_ignored_header_does_not_count(cache):
     get = client(cache, ignore_headers=["X-Tok*"])
     assert get("/guarded", "ann").json() == get("/guarded", "bob").json()
+
+
+def test_headers_that_are_read_all_at_once_count(cache):
+    get = client(cache, ignore_headers=["user-agent"])
+    assert [get("/items", token).json() for token in ("ann", "bob", "ann")] == [["ann", 0], ["bob", 1], ["ann", 0]]
+
+
+@pytest.mark.moves_clock
+def test_a_put_ends_a_variant_that_is_younger_than_the_first(cache):
+    get = client(cache, ignore_headers=["user-agent"])
+    for token in "ann", "bob":
+        before = get("/items", token).json()
+        advance(400)
+    get("/items", method="PUT")
+    get("/items", "ann")
+    assert get("/items", "bob").json() != before
+
+
+def test_a_proxy_is_told_not_to_share_a_personal_response(cache):
+    get = client(cache, ignore_cookies=["_ga"])
+    requests = {"authorization": "Bearer ann"}, {"cookie": "session=ann"}, {"cookie": "_ga=1"}
+    said = [get("/declared", **headers).headers["cache-control"].split(",")[0] for headers in requests]
+    assert said == ["private", "private", "public"]
+
+
+@pytest.mark.parametrize("tag", ["/declared", "/api/declared"])
+def test_a_path_is_a_tag_with_and_without_its_root(cache, tag):
+    get = client(cache)
+    assert [get("/api/declared", root_path="/api").json()[1] for _ in range(2)] == [0, 0]
+    cache.invalidate_tag(tag)
+    assert get("/api/declared", root_path="/api").json()[1] == 1

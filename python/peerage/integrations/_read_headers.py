@@ -1,7 +1,8 @@
 """Finds out which request headers an ASGI application looks up, since few applications name them in `Vary`.
 
 Starlette, and with it FastAPI's `Header()` and security schemes, copy the list of headers and compare each name with
-the wanted one. So the names do the recording, and they also notice a lookup of a header that is absent.
+the wanted one. So the names do the recording, and they also notice a lookup of a header that is absent. `items()`
+compares nothing, so the values record that they are decoded.
 """
 
 from __future__ import annotations
@@ -28,6 +29,15 @@ class _Name(bytes):
     __hash__ = bytes.__hash__
 
 
+class _Value(bytes):
+    name: bytes
+    decoded: set[bytes]
+
+    def decode(self, encoding: str = "utf-8", errors: str = "strict") -> str:
+        self.decoded.add(self.name)
+        return super().decode(encoding, errors)
+
+
 class ReadHeaders:
     """The lookups of one request. `ignored`: patterns of names in lower case."""
 
@@ -35,11 +45,12 @@ class ReadHeaders:
         self._ignored = ignored
         self._names: set[bytes] = set()
 
-    def watch(self, name: bytes) -> bytes:
-        """The name as the application gets it."""
-        watched = _Name(name)
-        watched.compared_with = self._names
-        return watched
+    def watch(self, name: bytes, value: bytes) -> tuple[bytes, bytes]:
+        """The header as the application gets it."""
+        watched_name, watched_value = _Name(name), _Value(value)
+        watched_name.compared_with = watched_value.decoded = self._names
+        watched_value.name = name
+        return watched_name, watched_value
 
     def with_vary(self, headers: Headers) -> Headers:
         """A response's headers, whose `Vary` also names what was looked up."""

@@ -15,10 +15,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from fastapi import Response
+from fastapi import Request, Response
 
 from .. import checks
 from ..checks import Seconds
+from .responses import IS_SHARED
+
+CREDENTIALS = {b"authorization", b"x-api-key", b"cookie"}
 
 
 def shared(ttl: Seconds, *, stale: Seconds = 0) -> Callable[[Response], None]:
@@ -29,8 +32,11 @@ def shared(ttl: Seconds, *, stale: Seconds = 0) -> Callable[[Response], None]:
     if stale:
         said += f", stale-while-revalidate={_whole('stale', stale)}"
 
-    def say(response: Response) -> None:
-        response.headers["cache-control"] = said
+    def say(response: Response, request: Request = None) -> None:  # type: ignore[assignment]  # FastAPI needs the bare class
+        """A proxy in front must not share what ResponseCache does not."""
+        is_personal = request is not None and not request.scope.get(IS_SHARED) and any(
+            name in CREDENTIALS for name, _ in request.scope["headers"])
+        response.headers["cache-control"] = "private, max-age=0" if is_personal else said
 
     return say
 

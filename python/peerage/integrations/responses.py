@@ -22,6 +22,7 @@ import asyncio
 import contextlib
 import functools
 import hashlib
+import math
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 from typing import Any, NamedTuple
@@ -42,6 +43,7 @@ from ._http_caching import (
 from ._read_headers import TRACING, ReadHeaders
 from .asgi import Application, Message, Receive, Scope, Send
 
+IS_SHARED = "peerage.shared"    # in the scope of a request whose response others may get
 UNSTORED_S = 120
 STREAM_S = 2.0                  # a body without a length that takes longer is a stream
 SETTLE_S = 0.05                 # an application that goes on for longer after its response runs background tasks
@@ -103,8 +105,9 @@ class ResponseCache:
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> bool:
         """False: the request is still to be answered."""
         varied: Headers = []
+        ttl_max = math.inf      # a POST finds the variants by the first one, so they end with that
         for _ in range(VARIANTS_MAX):
-            request = Request(self, scope, receive, send, varied)
+            request = Request(self, scope, receive, send, varied, ttl_max)
             try:
                 hit = self.cache._usage.count(await aload(self.cache._node, *place(request.key, None), request))
             except Error:
@@ -121,6 +124,7 @@ class ResponseCache:
             if varied == response.varied:
                 await request.answer(response, hit.age_ms // 1000)
                 return True
+            ttl_max = hit.ttl_ms / 1000 if hit.ttl_ms else ttl_max
         return False
 
     async def _invalidate_and_send(self, scope: Scope, send: Send, message: Message) -> None:
@@ -166,10 +170,14 @@ class Request(Work):
     other, and raises afterwards. So the response is shared when the application has returned, or after SETTLE_S."""
 
     __slots__ = ("cache", "key", "has_run", "has_answered", "_asgi", "_headers", "_running", "_start", "_body", "_length",
-                 "_whole", "_timer", "_read")
+                 "_whole", "_timer", "_read", "_ttl_max")
 
-    def __init__(self, of: ResponseCache, scope: Scope, receive: Receive, send: Send, varied: Headers) -> None:
-        super().__init__(of.cache._terms, of.app, tags=(scope["path"] or "/",))
+    def __init__(
+        self, of: ResponseCache, scope: Scope, receive: Receive, send: Send, varied: Headers, ttl_max: float = math.inf
+    ) -> None:
+        route = scope["path"].removeprefix(scope.get("root_path", "").rstrip("/"))
+        super().__init__(of.cache._terms, of.app, tags=(scope["path"] or "/", route or "/"))
+        self._ttl_max = ttl_max
         self.cache, self._asgi = of.cache, (scope, receive, send)
         self.key = key_of(of.cache, scope, varied)
         self._headers: Headers = scope["headers"]       # as they came: the application may change its own
@@ -187,8 +195,9 @@ class Request(Work):
         if it may not be stored."""
         self.has_run, self._running = True, running
         scope = self._asgi[0]
+        scope[IS_SHARED] = True
         # The others need the whole response, even if this client has it already.
-        scope["headers"] = [(self._read.watch(name), value) for name, value in self._headers if name not in CONDITIONS]
+        scope["headers"] = [self._read.watch(name, value) for name, value in self._headers if name not in CONDITIONS]
         try:
             with self.terms.usage.run():
                 await self.function(scope, self.receive, self.send)
@@ -262,7 +271,8 @@ class Request(Work):
         if is_for_one_visitor(headers, body) or self._knows_visitor():
             self._refuse()
         else:
-            ttl, stale = lifetime(start) or (0, 0)
+            fresh_s, stale = lifetime(start) or (0, 0)
+            ttl = min(fresh_s, self._ttl_max)
             self._whole = Loaded(tuple(response._replace(headers=end_to_end(headers))), ttl=ttl, stale=stale)
             self._timer = asyncio.get_running_loop().call_later(SETTLE_S, self._tell, self._whole)
         if self._length is not None:
