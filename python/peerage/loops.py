@@ -5,6 +5,8 @@ from __future__ import annotations
 
 import asyncio
 import math
+import sys
+import traceback
 import weakref
 from collections.abc import Callable
 from typing import Any
@@ -23,6 +25,7 @@ class Loops:
     def reset(self) -> None:
         """As before the first start: after a fork, and when the node is opened again."""
         self._first: Callable[[], Any] = _nothing
+        self.first_is_passing = False
 
     def client(self, loop: Any) -> LoopClient:
         """This loop's client. The loop's own reader handle keeps it."""
@@ -37,6 +40,7 @@ class Loops:
         """The first loop that starts or asks the node runs async functions for other nodes. When it is
         closed, the next loop that does so takes its place."""
         if self.first() is None:
+            self.first_is_passing = _serves_one_call(loop)
             self._first = weakref.ref(loop)
             self.node.set_load_client(self.client(loop))
             self._has_first()
@@ -45,6 +49,10 @@ class Loops:
         """The loop that runs async functions for nobody in particular, or None."""
         found = self._first()
         return None if found is None or found.is_closed() else found
+
+    def lasting(self) -> Any:
+        """The first loop, unless it ends with one request or task."""
+        return None if self.first_is_passing else self.first()
 
     def forget_first(self) -> None:
         self._first = _nothing
@@ -85,6 +93,14 @@ async def next_change(event: asyncio.Event, seconds: float) -> None:
         if timer is not None:
             timer.cancel()
     event.clear()
+
+
+def _serves_one_call(loop: Any) -> bool:
+    """Was the running loop made by `async_to_sync`, or within a WSGI request or a Celery task?"""
+    bridge = getattr(sys.modules.get("asgiref.sync"), "AsyncToSync", None)
+    return loop in getattr(bridge, "loop_thread_executors", ()) or any(
+        frame.f_code.co_varnames[: frame.f_code.co_argcount][-1:] == ("start_response",)
+        or frame.f_globals.get("__name__") == "celery.app.trace" for frame, _ in traceback.walk_stack(sys._getframe()))
 
 
 def in_loop() -> bool:

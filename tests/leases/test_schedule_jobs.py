@@ -5,6 +5,7 @@ import functools
 import runpy
 
 import pytest
+from asgiref.sync import async_to_sync
 from test_leases import run
 from workers import until
 
@@ -78,6 +79,55 @@ def test_an_async_run_is_cancelled_with_its_lease(peers):
     until(lambda: steps)
     peers.close(0)
     until(lambda: steps == ["begun", "cancelled"])
+
+
+def test_a_decorator_may_supply_the_arguments(peers):
+    ran = set()
+
+    def job(into):
+        into.add("ran")
+
+    peers.every(1)(functools.wraps(job)(lambda: job(ran)))
+    until(lambda: ran == {"ran"})
+
+
+def wsgi_view(view, start_response=None):
+    asyncio.run(view())
+
+
+@pytest.mark.parametrize("call", [lambda view: async_to_sync(view)(), wsgi_view], ids=["async_to_sync", "wsgi"])
+def test_an_async_run_does_not_use_the_loop_of_one_request(peers, call):
+    loops = []
+
+    async def job():
+        loops.append(asyncio.get_running_loop())
+
+    async def view():
+        await peers.cache().aget("k")
+        peers.every(1)(job)
+        await asyncio.to_thread(until, lambda: loops)
+        assert loops[0] is not asyncio.get_running_loop()
+
+    call(view)
+
+
+def test_a_schedule_goes_on_after_its_loop_has_stopped(peers):
+    runs, loop = [], asyncio.new_event_loop()
+
+    async def job():
+        runs.append(asyncio.current_task())
+        await asyncio.sleep(600 if asyncio.get_running_loop() is loop else 0)
+
+    async def main():
+        await peers.cache().aget("k")
+        peers.every(1)(job)
+        await asyncio.to_thread(until, lambda: runs)
+
+    loop.run_until_complete(main())
+    until(lambda: len(runs) > 1)
+    with pytest.raises((asyncio.CancelledError, peerage.LeaseLost)):
+        loop.run_until_complete(runs[0])
+    loop.close()
 
 
 DJANGO = """

@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import inspect
+import time
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -17,6 +18,7 @@ from ..node import Node
 from .lease import Held
 
 CHECK_S = 0.05      # between looks at the lease of an async run
+STOPPED_S = 2.5     # a server stops its loop for a moment between its phases
 GENERATOR = "a schedule can't run a generator: its body would never begin"
 
 
@@ -25,6 +27,8 @@ def check(function: Any) -> None:
     for called in (function, type(function).__call__):
         if inspect.isgeneratorfunction(called) or inspect.isasyncgenfunction(called):
             raise TypeError(GENERATOR)
+    if hasattr(function, "__wrapped__"):        # its decorator may supply the arguments
+        return
     try:
         with contextlib.suppress(ValueError):       # a compiled function may not name its parameters
             signature_of(function).bind()
@@ -36,11 +40,11 @@ def run(function: Callable[[], Any], held: Held, node: Node) -> None:
     with job_connections(keeps=False):
         result = function()
     if inspect.isawaitable(result):
-        loop = node.loops.first()
+        loop = node.loops.lasting()
         if loop is None or not loop.is_running():
             asyncio.run(_await_while_held(result, held))
         else:
-            _run_on(loop, result, held, _LastingTask if node.is_guest else asyncio.Task)
+            _run_on(loop, result, held, node)
     elif inspect.isgenerator(result) or inspect.isasyncgen(result):
         raise TypeError(GENERATOR)
 
@@ -52,9 +56,8 @@ class _LastingTask(asyncio.Task[None]):
         return self.get_loop().is_running() and super().cancel(msg)
 
 
-def _run_on(
-    loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held, kind: type[asyncio.Task[None]]
-) -> None:
+def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held, node: Node) -> None:
+    kind = _LastingTask if node.is_guest else asyncio.Task
     tasks: list[asyncio.Task[None]] = []
     has_ended = Wakeup()
 
@@ -63,9 +66,16 @@ def _run_on(
         tasks[0].add_done_callback(lambda _: has_ended.set())
 
     loop.call_soon_threadsafe(begin)
+    ran_at = time.monotonic()
     while not (tasks and tasks[0].done()):
         if loop.is_closed():
             raise RuntimeError("its event loop was closed")
+        if loop.is_running():
+            ran_at = time.monotonic()
+        elif time.monotonic() - ran_at > STOPPED_S:
+            node.loops.first_is_passing = True
+            loop.call_soon_threadsafe(lambda: tasks[0].cancel())
+            raise RuntimeError("its event loop has stopped; later runs get a loop of their own")
         has_ended.wait(1.0)
     tasks[0].result()
 

@@ -90,7 +90,7 @@ def _zone(tz: object) -> datetime.tzinfo:
     if not isinstance(tz, str):
         raise TypeError(f'tz: a name such as "Europe/Berlin", or a tzinfo, not {checks.kind(tz)}')
     try:
-        return datetime.timezone.utc if tz == "UTC" else zoneinfo.ZoneInfo(tz)
+        return datetime.timezone.utc if tz.upper() == "UTC" else zoneinfo.ZoneInfo(tz)
     except (KeyError, ValueError, OSError):
         raise ValueError(
             f"tz: unknown time zone {checks.shown(tz)}; if this system has none: pip install tzdata") from None
