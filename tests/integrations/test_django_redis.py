@@ -163,3 +163,12 @@ def test_deleting_its_key_frees_a_lock_that_this_process_left(cache, delete):
             left.release()
         delete(cache)
         assert guarding.owned()
+
+
+def test_the_expiry_of_its_key_is_that_of_a_lock(cache):
+    lock = cache.lock("job", timeout=600)
+    assert lock.acquire() and cache.expire("job", 6000) and lock.extend(1)
+    assert cache.ttl("job") > 5000
+    assert cache.expire("job", 0) and not lock.owned()
+    with cache.lock("job", blocking_timeout=60) as second:
+        assert second.owned()

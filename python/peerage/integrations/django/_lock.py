@@ -93,6 +93,7 @@ class Lock:
             grant.end()
             raise
         self._local.grant = grant
+        open_locks(self._cache.name).held[self.name] = grant.claim
         return grant
 
     def release(self) -> None:

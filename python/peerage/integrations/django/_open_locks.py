@@ -1,13 +1,16 @@
-"""The locks that this process took by `acquire()`, outside of a `with`. As in Redis, deleting the key releases one:
-test suites rely on `cache.clear()` for that."""
+"""The locks that this process holds. As in Redis, the key's expiry is the lock's. Deleting the key releases one that was
+taken by `acquire()`, outside of a `with`: test suites rely on `cache.clear()` for that."""
 
 from __future__ import annotations
 
 import functools
+import math
 from collections.abc import Iterable
 from weakref import WeakKeyDictionary, WeakValueDictionary
 
+from ... import checks
 from ..._listing.glob import Glob
+from ...leases.clock import boot_time
 from ...leases.keeper import Claim, Keeper
 
 
@@ -15,12 +18,19 @@ class OpenLocks:
     """Of one cache. The references are weak, because many locks are left to expire."""
 
     def __init__(self) -> None:
+        self.held: WeakValueDictionary[str, Claim] = WeakValueDictionary()      # also by a `with`
         self._claims: WeakValueDictionary[str, Claim] = WeakValueDictionary()
         self._origins: WeakKeyDictionary[Claim, tuple[str, Keeper]] = WeakKeyDictionary()
 
     def add(self, name: str, keeper: Keeper, claim: Claim) -> None:
         self._origins[claim] = name, keeper
         self._claims[name] = claim
+
+    def expire(self, name: str, ttl: checks.Seconds | None) -> None:
+        if self.held and (claim := self.held.get(name)) and boot_time() < claim.ends_at:
+            claim.ends_at = math.inf if ttl is None else boot_time() + checks.seconds("timeout", ttl)
+            if claim.ends_at <= boot_time():
+                self.release([name])
 
     def release(self, names: Iterable[str]) -> None:
         for name in names if self._claims else ():

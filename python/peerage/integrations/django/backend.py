@@ -121,10 +121,14 @@ class PeerageCache(DjangoRedisMethods):
         return await aget_or_set(self._cache, self.make_and_validate_key(key, version), default, self._ttl(timeout))
 
     def touch(self, key: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
-        return self._cache.touch(self.make_and_validate_key(key, version), self._ttl(timeout))
+        name, ttl = self.make_and_validate_key(key, version), self._ttl(timeout)
+        self._locks.expire(name, ttl)
+        return self._cache.touch(name, ttl)
 
     async def atouch(self, key: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
-        return await self._cache.atouch(self.make_and_validate_key(key, version), self._ttl(timeout))
+        name, ttl = self.make_and_validate_key(key, version), self._ttl(timeout)
+        self._locks.expire(name, ttl)
+        return await self._cache.atouch(name, ttl)
 
     def incr(
         self, key: Any, delta: Any = 1, version: int | None = None, client: Any = None, ignore_key_check: bool = False
