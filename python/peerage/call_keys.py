@@ -37,6 +37,8 @@ class Signature:
         self._chosen = self._choose(template, ignore)
         self._channel_parts = self._read(channel, "channel") if channel is not None else None
         self._tags = [self._read(tag, "tag") for tag in tags]
+        # A decorator below this one may supply arguments, so that the signature does not describe the calls.
+        self._takes_any_call = hasattr(function, "__wrapped__") and channel is None and not self._tags
         ignored = [self._parameters[name] for name in ignore]
         # The key alone says how to repeat a call.
         self.complete = all(_standard(p) is not Parameter.empty for p in ignored)
@@ -124,6 +126,8 @@ class Signature:
         try:
             given = self._signature.bind(*args, **kwargs)
         except TypeError as error:
+            if self._takes_any_call:
+                return self._prefix + b"call=" + key_values.text((args, kwargs))
             raise TypeError(f"{self._called}(): {checks.line(str(error))}") from None
         given.apply_defaults()
         return self._prefix + b"/".join(

@@ -218,3 +218,23 @@ def test_annotations_may_name_what_is_not_defined(cache, peers):
     cached = cache.cached(double)
     assert cached(2) == 4 and cached.lookup(2).tier == "local"
     assert callable(cache_page(60)(double)) and peers.every("1h", name="double")(double)
+
+
+def test_data_that_a_record_gains_later_counts(cache):
+    filters_of = cache.cached(lambda record: record._filters)
+    for record in Service("a"), Model():
+        for user in "ann", "bob":
+            object.__setattr__(record, "_filters", {"user": [user]})
+            assert filters_of(record) == {"user": [user]}
+
+
+def test_a_decorator_below_may_supply_arguments(cache):
+    def orders(runs, user):
+        runs.append(user)
+        return user
+
+    runs = []
+    cached = cache.cached(functools.wraps(orders)(lambda *args: orders(runs, *args)))
+    assert [cached("ann"), cached("bob"), cached("ann")] == ["ann", "bob", "ann"]
+    cached.invalidate("ann")
+    assert cached("ann") == "ann" and runs == ["ann", "bob", "ann"]

@@ -24,6 +24,7 @@ from hypothesis import strategies as st
 from markupsafe import Markup
 from rest_framework import serializers
 from rest_framework.exceptions import ErrorDetail
+from rest_framework.relations import Hyperlink
 from werkzeug.datastructures import ImmutableMultiDict
 from workers import until
 
@@ -225,6 +226,12 @@ def test_a_hit_behaves_like_the_result(nodes):
     assert found["defaultdict"]["new"] == [] and found["serializer.errors"]["id"][0].code == "required"
     assert found["QueryDict"].getlist("a") == ["1", "2"]
     assert str(found["pytz"].tzinfo) == "Europe/Prague"
+
+
+def test_a_hyperlink_and_a_fixed_zone_are_shared_as_results(nodes):
+    values = [Hyperlink("/orders/1", object()), dt.timezone.utc, dt.timezone(dt.timedelta(hours=2), "CEST")]
+    assert nodes[0].cache().get_or_load("linked", lambda: values) == values
+    assert nodes[1].cache().get_or_load("linked", lambda: "ran again") == values
 
 
 def test_a_result_that_would_lose_something_is_not_shared(cache):

@@ -9,7 +9,10 @@ from __future__ import annotations
 import dataclasses
 import enum
 from collections import OrderedDict, defaultdict
+from datetime import date, time, timedelta
+from decimal import Decimal
 from typing import Any
+from uuid import UUID
 
 from .library_types import form_of
 from .plain import CONTENTS, attributes_of, base_of
@@ -20,6 +23,7 @@ TOLD_BY_TEXT = {"fractions", "ipaddress", "pathlib"}
 OF_MULTI_DICTS = {"dicts", "_hash_cache", "_mutable", "_encoding", "_dict", "_list"}
 # What `typing`, attrs and SQLAlchemy note in an object.
 BOOKKEEPING = {"__orig_class__", "_attrs_cached_hash", "_sa_instance_state"}
+DATA = (type(None), str, bytes, int, float, Decimal, UUID, date, time, timedelta, enum.Enum)
 
 
 def state_of(value: Any) -> Any:
@@ -42,6 +46,7 @@ def state_of(value: Any) -> Any:
 
 def _of_model(value: Any) -> Any:
     fields = {name: getattr(value, name) for name in type(value).model_fields} | (value.model_extra or {})
+    fields |= _beside_fields(value, fields, data_only=True)
     private = getattr(value, "__pydantic_private__", None)
     return (fields, private) if private else fields
 
@@ -57,15 +62,31 @@ def _field_names(cls: Any) -> list[str] | None:
 def _of_record(value: Any, names: list[str]) -> Any:
     cls = type(value)
     state = {name: getattr(value, name) for name in names}
-    further = {
-        name: held for name, held in attributes_of(value).items()
-        if name not in state and name not in BOOKKEEPING
-        and type(getattr(cls, name, None)).__name__ != "cached_property"
-    }  # fmt: skip
-    if further and not _derives_attributes(cls, names):
-        state.update(further)
+    state |= _beside_fields(value, state, data_only=_derives_attributes(cls, names))
     base = base_of(cls)
     return state if base is None or base is tuple else (state, _contents(value, base))
+
+
+def _beside_fields(value: Any, fields: dict[str, Any], *, data_only: bool) -> dict[str, Any]:
+    return {
+        name: held for name, held in attributes_of(value).items()
+        if name not in fields and name not in BOOKKEEPING and not name.startswith("__pydantic")
+        and type(getattr(type(value), name, None)).__name__ != "cached_property"
+        and (not data_only or _is_data(held))
+    }  # fmt: skip
+
+
+def _is_data(value: Any) -> bool:
+    pending, seen = [value], set()
+    while pending:
+        one = pending.pop()
+        if type(one) not in (dict, OrderedDict, list, tuple, set, frozenset):
+            if not isinstance(one, DATA):
+                return False
+        elif id(one) not in seen:
+            seen.add(id(one))
+            pending += [*one, *one.values()] if isinstance(one, dict) else one
+    return True
 
 
 def _derives_attributes(cls: Any, names: list[str]) -> bool:

@@ -12,6 +12,7 @@ import pathlib
 import sys
 from collections import deque
 from collections.abc import Callable
+from datetime import timezone
 from fractions import Fraction
 from types import SimpleNamespace
 from typing import Any, NamedTuple
@@ -41,6 +42,7 @@ FORMS: dict[type, Form] = {
         ipaddress.IPv6Address, ipaddress.IPv6Interface, ipaddress.IPv6Network,
     ), AS_TEXT),
     ZoneInfo: Form(_zone_key),
+    timezone: Form(lambda zone: zone.__getinitargs__(), lambda cls, parts: cls(*parts)),
     Fraction: Form(Fraction.as_integer_ratio, lambda cls, parts: cls(*parts)),
     range: Form(lambda value: (value.start, value.stop, value.step), lambda cls, parts: cls(*parts)),
     deque: Form(lambda value: (list(value), value.maxlen), lambda cls, parts: cls(*parts)),

@@ -17,7 +17,8 @@ from .plain import CONTENTS, attributes_of, base_of
 NAME = "subclass.1"     # in place of a fingerprint; the number is the version of the state
 FACTORIES = {cls.__name__: cls for cls in (bool, *CONTENTS)}        # of a defaultdict
 FILL: dict[type, Any] = {list: list.extend, set: set.update, dict: dict.update}
-ASKS_FOR_PLAIN = "rest_framework.utils.serializer_helpers"      # `serializer.data` pickles as a dict or list, too
+# `serializer.data` and its hyperlinks refer to the serializer and to model instances.
+ASKS_FOR_PLAIN = {"rest_framework.utils.serializer_helpers", "rest_framework.relations"}
 
 State = tuple[str, str, tuple[str, ...], Any, dict[str, Any]]   # module, class, its fields, contents, attributes
 
@@ -32,7 +33,7 @@ def pack(value: Any) -> tuple[str, State]:
     attributes = {}
     if isinstance(value, Enum):
         contents = value._name_ if value._name_ in cls.__members__ else (value._value_,)
-    elif cls.__module__ == ASKS_FOR_PLAIN:
+    elif cls.__module__ in ASKS_FOR_PLAIN:
         cls, contents = base, base(value)
     else:
         base.__new__(cls)       # a TypeError for a class in C that needs its own constructor
