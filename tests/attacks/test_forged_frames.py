@@ -620,12 +620,27 @@ def test_swapped_answers_never_reach_the_wrong_question(fleet, rogue_owner):
     raise AssertionError("no two answers were swapped")
 
 
-def trickle(link, frame):
+def trickle(link, frame, id_offset=0):
     """Answer so slowly that it takes a hundred seconds, but never pause for long."""
-    data = link.frame(VALUE, {"ttl_ms": 60000}, bytes(100_000), request_id=frame.request_id)
+    data = link.frame(VALUE, {"ttl_ms": 60000}, bytes(100_000), request_id=frame.request_id + id_offset)
     for at in range(0, len(data), 100):
         link.send(data[at : at + 100])
         time.sleep(0.1)
+
+
+def chatter(link, frame):
+    for _ in range(1000):
+        link.send(MISS, request_id=frame.request_id + 1000)
+        time.sleep(0.1)
+
+
+@pytest.mark.parametrize("how,name,answer", [
+    ("lookup", "value", chatter), ("alookup", "avalue", lambda link, frame: trickle(link, frame, 1000)),
+], ids=["chatter", "trickle"])  # fmt: skip
+def test_answers_that_nobody_waits_for_keep_no_caller_waiting(fleet, rogue_owner, how, name, answer):
+    rogue_owner.answer = answer
+    (key,) = keys_of(fleet, rogue_owner, how, 1)
+    assert fleet.honest(how, name, key)["value"].startswith(f"{key} by ")
 
 
 WRONG_ANSWERS = {

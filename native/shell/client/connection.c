@@ -341,6 +341,7 @@ static void take_answer(struct connection *k, const struct message *m, struct bl
     count(&k->in->peerage->totals.frames_in);
     if (!r)
         return;
+    k->answers++;
     r->answering = k->stream->reused = true;
     r->kind->frame(r, m, value);
 }
@@ -409,7 +410,7 @@ static bool read_some(struct connection *k)
 
 void connection_ready(struct connection *k, int events)
 {
-    uint64_t before = k->stream->bytes_in;
+    uint64_t before = k->stream->bytes_in, answers = k->answers;
 
     if (k->end)
         return;
@@ -417,6 +418,8 @@ void connection_ready(struct connection *k, int events)
         ;
     if (k->stream->bytes_in != before)
         k->stream->used_ms = clock_now_ms();
+    if (k->answers != answers)
+        k->answered_ms = k->stream->used_ms;
     connection_flush_later(k);
 }
 

@@ -46,6 +46,8 @@ struct connection {
     struct stream *stream;
     bool own;                   /* it serves one request alone */
     struct list requests;       /* struct request by `of` */
+    uint64_t answers;           /* frames that a request has waited for */
+    uint64_t answered_ms;       /* when the last of them came */
     int events;                 /* what the poller watches for */
     unsigned permits;           /* their values will be sent over it */
     enum connection_end end;    /* not OPEN: connections_flush will free it */

@@ -628,7 +628,8 @@ static void time_out(struct client_question *q, uint64_t now_ms)
 }
 
 /* A question waits longer for its connection if that has shown meanwhile that the peer is far away.
- * And answers come one after the other: while others arrive, the peer is not silent. */
+ * And answers come one after the other: while others arrive, the peer is not silent. But bytes
+ * that answer nobody count no longer than one answer may take. */
 static bool waits_longer(struct client_question *q, uint64_t now_ms)
 {
     struct connection *k = q->request.on;
@@ -637,7 +638,9 @@ static bool waits_longer(struct client_question *q, uint64_t now_ms)
         return false;
     if (!q->request.id)
         return failover_is_far(&q->failover, connection_trip_ms(k), now_ms);
-    q->failover.due_ms = k->stream->used_ms + q->failover.timeout_ms;
+    uint64_t timeout_ms = q->failover.timeout_ms;
+    q->failover.due_ms = min_u64(k->stream->used_ms + timeout_ms,
+                                 max_u64(q->asked_ms, k->answered_ms) + ANSWER_TIMEOUTS * timeout_ms);
     return q->failover.due_ms > now_ms;
 }
 
