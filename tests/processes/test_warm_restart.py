@@ -3,13 +3,14 @@
 import functools
 import secrets
 import shutil
+import signal
 import subprocess
 import sys
 import time
 from pathlib import Path
 
 import pytest
-from workers import until
+from workers import stop, until
 
 
 @pytest.fixture
@@ -83,6 +84,25 @@ def test_a_guest_that_outlives_the_workers_sees_their_values_and_is_obeyed(comma
     assert guest("sessions.delete('a'); sessions.get('b')") == 2
     guest.kill()
     assert start()("sessions.get('a'), sessions.get('b')") == (None, 2)
+
+
+def test_a_guest_that_was_suspended_while_a_worker_came_and_went_catches_up(snapshot, command, start):
+    guest, worker = command(), start()
+    assert guest("sessions.get('login')") == 2
+    stop(guest)
+    worker("sessions.delete('login')")
+    worker.exit()
+    guest.process.send_signal(signal.SIGCONT)
+    assert guest("sessions.delete('login').existed, cache.delete('kept').existed") == (False, True)
+    guest.kill()
+    assert start()("cache.get('kept'), cache.get('tagged')") == (None, 1)
+
+
+def test_ctrl_c_waits_for_the_snapshot(start):
+    worker = start()
+    worker("import signal; cache.set('kept', 1); os.fsync = lambda fd: signal.raise_signal(signal.SIGINT); 0")
+    assert "KeyboardInterrupt" in "".join(worker.exit())
+    assert start()("cache.get('kept')") == 1
 
 
 def test_a_guest_counts_exactly_while_the_last_worker_leaves(command, start):

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import signal
 import sys
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from typing import Any
 
 from .. import _native, greenlets
@@ -65,3 +66,21 @@ def _close_with_uvicorn(aclose: Callable[[], Awaitable[None]]) -> None:
 def _close_with_granian(close: Callable[[], None], pid: int) -> None:
     """Its workers are forked by multiprocessing, and end by `os._exit`. A finalizer holds for one `pid`."""
     sys.modules["multiprocessing.util"].Finalize(None, close, exitpriority=0)
+
+
+@contextlib.contextmanager
+def signals_deferred() -> Iterator[None]:
+    """Python's handlers of these signals raise, as for a second Ctrl-C. They run after the block."""
+    handlers: dict[int, Any] = {}
+    received: dict[int, Any] = {}
+    with contextlib.suppress(ValueError):       # not the main thread, so none runs here
+        for number in () if _uwsgi.module() else (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):   # its own are in C
+            if callable(signal.getsignal(number)):
+                handlers[number] = signal.signal(number, received.__setitem__)
+    try:
+        yield
+    finally:
+        for restored, handler in handlers.items():
+            signal.signal(restored, handler)
+        for late, frame in received.items():
+            handlers[late](late, frame)

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from .. import _native, greenlets
+from ._exits import signals_deferred
 from ._role import Role
 from ._snapshot_files import POLL_S, Opened, SnapshotFiles, is_journal
 
@@ -75,7 +76,11 @@ class WarmRestart:
 
     def is_due(self) -> bool:
         """Has a member left, and perhaps left a snapshot for this node?"""
-        return self._is_used and self._native.heir_epoch() not in (0, self._epoch)
+        return self._is_used and (self._was_claimed() or self._native.heir_epoch() not in (0, self._epoch))
+
+    def _was_claimed(self) -> bool:
+        """Workers may have come and gone unseen while this guest was suspended."""
+        return self._journal is not None and not any(path.exists() for path in self._borrowed if not is_journal(path))
 
     def catch_up(self) -> None:
         if not self._is_running:        # the callback thread must not wait for `close`
@@ -175,7 +180,8 @@ class WarmRestart:
             return
         if os.fstat(self._journal).st_size > JOURNAL_BYTES_MAX:
             files.remove(files.pending())
-        if not any(path.exists() for path in self._borrowed if not is_journal(path)):
+        if self._was_claimed():
+            self._epoch = 0     # there may be new snapshots
             self._close_journal(files)
 
     def _close_journal(self, files: SnapshotFiles) -> None:
@@ -197,8 +203,9 @@ class WarmRestart:
                 self._native.close(drain_ms)
                 self._close_journal(files)
             elif files and files.can_save and drain_ms and self._may_own():
-                if not self._native.drain(min(drain_ms, DRAIN_MS_MAX)):
-                    self._save(files)
+                with signals_deferred():
+                    if not self._native.drain(min(drain_ms, DRAIN_MS_MAX)):
+                        self._save(files)
                 self._native.close(0)
             else:
                 self._native.close(drain_ms)
