@@ -1,8 +1,8 @@
 """The node of this process: how it starts, how it ends, and what it needs of Python while it runs.
 
 Making one starts nothing. It starts by `start`, or with the first question that the local store
-can't answer. A forked child finds that the node it inherited belongs to its parent; it forgets that
-one, and becomes a node of its own when it asks.
+can't answer, or when a server's worker is idle. A forked child finds that the node it inherited belongs
+to its parent; it forgets that one, and becomes a node of its own when it asks.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from .integrations._connections import job_connections
 from .loads import Registry, run_apart
 from .loops import Loops, in_loop, weakly
 from .processes import _exits, _uwsgi
+from .processes._idle_join import IdleJoin
 from .processes._role import Role
 from .processes._warm_restart import WarmRestart
 from .terms import to_ms
@@ -58,6 +59,8 @@ class Node:
         self._reset()
         _of_process.add(self)
         _uwsgi.guard_forks(suspend_all, start_all)
+        if self._may_own:
+            _idle_join.plan()
 
     def _read(self, checked: Mapping[str, Any], observer: bool) -> None:
         self.settings = dict(checked)
@@ -384,6 +387,15 @@ async def astart_all() -> None:
     await asyncio.gather(*(node.astart(False) for node in _starting()))
 
 
+def _join_idle() -> None:
+    """Not the nodes that would call the application: only a hook or a request shows that it is ready for that."""
+    for node in list(_of_process):
+        node._check_fork()
+        calls_back = node._at_start or node._at_loop or node._on_notice or node.registry.loads_for_others()
+        if node._may_own and not (node._running or node._closed or calls_back):
+            node.start(False)
+
+
 def _starting() -> list[Node]:
     """A process may have one server after the other: each test client of a framework is one."""
     for node in list(_of_process):
@@ -418,6 +430,7 @@ def suspend_all() -> None:
 
 def _closing() -> list[Node]:
     """A cache of this process alone has nobody to leave, and goes on."""
+    _idle_join.cancel()
     return [node for node in _of_process if node.is_running and (node._has_thread or node._has_work)]
 
 
@@ -426,3 +439,6 @@ def _end(native: _native.Node, restart: WarmRestart, threads: Threads) -> None:
     if not native.inherited():
         restart.close(int(DRAIN_S * 1000))
         threads.join()
+
+
+_idle_join = IdleJoin(_join_idle, close_all, aclose_all)

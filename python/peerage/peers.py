@@ -69,8 +69,8 @@ class Peers:
         pages = own.cache("pages", ttl=10)
 
     Settings are keyword arguments, named as in the environment, in lower case and without `PEER_`. A wrong
-    one is a SettingError. Nothing starts before the first lookup or `start()`. Any thread and any event loop
-    may use it. A forked child becomes a node of its own."""
+    one is a SettingError. Nothing starts before the first lookup or `start()`, except in an idle worker of a web server.
+    Any thread and any event loop may use it. A forked child becomes a node of its own."""
 
     def __init__(self, *, observer: bool = False, **given: Any) -> None:
         given = settings.hide(given)

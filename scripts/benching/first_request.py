@@ -20,7 +20,7 @@ from .nodes import settings
 
 SCRIPTS = Path(__file__).resolve().parents[1]
 HOOKS = "--config", "python:peerage.integrations.gunicorn"
-START_S = 3                     # then all workers are ready
+START_S = 2                     # then all workers are ready, and none has joined from idleness
 REQUESTS = 30                   # so many that each worker gets some
 
 

@@ -3,6 +3,9 @@
 import pytest
 from environment import PATIENT_S
 from restarting.web_servers import KINDS, serving
+from workers import until
+
+import peerage
 
 KEYS = 200
 SETTINGS = {"PEER_TIMEOUT": str(PATIENT_S), "PEER_ARBITER": "host"}
@@ -33,6 +36,17 @@ def test_a_worker_that_is_replaced_after_each_request_keeps_the_cache_until_the_
         server.stop()
         server.start()
         assert server.check(KEYS) == (KEYS * 0.9, 0)
+
+
+@pytest.mark.parametrize("name,more", [
+    ("gunicorn", ""), ("gunicorn", " --preload"), ("gunicorn -k gevent", ""), ("uvicorn", ""), ("uWSGI --lazy-apps", ""),
+])  # fmt: skip
+def test_idle_workers_join_and_keep_what_a_command_sets(name, more):
+    with serving(KINDS[name].command + more, **SETTINGS) as server:
+        with peerage.Peers.from_env(server.env, role="guest") as command:
+            until(lambda: sum(member.owns and not member.guest for member in command.members()) == 2)
+            command.cache("pages").set("2", 2)
+        assert server.get("/check/2/3") == [0, 0]
 
 
 def test_a_development_server_starts_empty():

@@ -192,8 +192,7 @@ class Relays:
     vanished, closes none. So they end when the fleet says that their worker is dead."""
 
     def __init__(self, node: Node) -> None:
-        node.on_members(self._hear_of_members)
-        self._node = node
+        self._node, self._hears = node, False
         self._answers: dict[str, Answer] = {}
         self._reset()
 
@@ -206,6 +205,9 @@ class Relays:
 
     async def begin(self, name: str, answer: Answer) -> None:
         """Answer the requests of other workers for this set of names."""
+        if not self._hears:
+            self._hears = True
+            self._node.on_members(self._hear_of_members)
         self._answers[name] = answer
         loop = asyncio.get_running_loop()
         if self._loop is not loop:
