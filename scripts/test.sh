@@ -6,7 +6,7 @@
 #   scripts/test.sh --quick [arguments of pytest]       the tests that need no other process; they
 #                                                       take less than a minute
 #
-# Most tests wait most of the time, so four of them run at once for each processor. `-n 0` runs one after
+# Most tests wait most of the time, so three of them run at once for each processor. `-n 0` runs one after
 # the other. Tests that need a quiet machine run alone.
 #
 # Run it as often as you like: it installs and builds only what is missing. PYTHON=... picks the Python.
@@ -15,7 +15,7 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 cd "$ROOT"
 export PEERAGE_WERROR=1
-processes=$((4 * JOBS))
+processes=$((3 * JOBS))
 if [ "${1:-}" = --quick ]; then
     shift
     set -- -m quick "$@"

@@ -18,7 +18,7 @@ from .loads import Work, loaded
 from .peers import Peers
 from .terms import to_ttl_ms
 
-FIRST_PORT, PORTS_END = 10240, 32768    # Linux uses the higher ones for outgoing connections
+FIRST_PORT, PORTS_END = 24576, 32768    # Linux uses the higher ones for outgoing connections
 PORTS_OF_ONE = 32                       # and so many of a fleet's may be taken
 MEET_S = 20.0
 

@@ -30,7 +30,7 @@ def value_of(key: str, size: int) -> bytes:
 def base_port(count: int = 24) -> int:
     """The first of `count` free ports, below those that Linux gives to outgoing connections."""
     for _ in range(1000):
-        base = random.SystemRandom().randrange(10240, 32768 - 64)
+        base = random.SystemRandom().randrange(24576, 32768 - 64)
         try:
             for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
                 for port in range(base, base + count):

@@ -23,7 +23,7 @@ PHONE = {"viewport": {"width": 390, "height": 844}, "device_scale_factor": 2, "i
 
 def free_ports(count: int) -> int:
     """The first of `count` free ports in a row."""
-    for base in range(18000, 32000, count):
+    for base in range(24576, 32000, count):
         with ExitStack() as stack:
             try:
                 for port in range(base, base + count):

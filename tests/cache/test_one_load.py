@@ -98,12 +98,13 @@ def test_a_thread_and_an_event_loop_share_one_load(peers, cache):
 def test_the_others_get_the_value_although_the_first_caller_gives_up(cache):
     async def main():
         async def loader():
+            began.set()
             await asyncio.sleep(0 if first.cancelled() or asyncio.current_task() in others else 60)
             return "made"
 
-        others = []
+        others, began = [], asyncio.Event()
         first = asyncio.create_task(cache.aget_or_load("k", loader))
-        await asyncio.sleep(0.02)
+        await began.wait()
         others = [asyncio.create_task(cache.aget_or_load("k", loader)) for _ in range(3)]
         await asyncio.sleep(0.02)
         first.cancel()

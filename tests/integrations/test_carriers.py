@@ -183,14 +183,16 @@ def by_relay(one, other, values):
             await send({**await receive(), "type": "websocket.send"})
 
     async def main():
-        front, there = one.owned("rooms", [], best_effort=True), other.owned("rooms", ["a"], best_effort=True)
-        door = front.route(None, by=lambda scope: "a")
+        workers = [other.address, one.address]      # a node gives up a name for which another ranks first
+        room = next(name for name in map(str, range(99)) if other._node.native.ranks([name.encode()], workers) == [0])
+        front, there = one.owned("rooms", [], best_effort=True), other.owned("rooms", [room], best_effort=True)
+        door = front.route(None, by=lambda scope: room)
         there.route(echo, by=lambda scope: None)
         said, heard = asyncio.Queue(), asyncio.Queue()
         for event in {"type": "websocket.connect"}, *({"type": "websocket.receive", "value": v} for v in values):
             said.put_nowait(event)
         async with one, other:
-            await asyncio.to_thread(until, lambda: "a" in there.here and front.where("a"))
+            await asyncio.to_thread(until, lambda: room in there.here and front.where(room))
             await door({"type": "websocket", "asgi": {}, "path": "/", "headers": []}, said.get, heard.put)
         return [heard.get_nowait()["value"] for _ in values]
 

@@ -40,6 +40,7 @@ class Attacked:
             started.result(60)
         joined(self.workers)
         self.joined_at = time.monotonic()
+        self.workers.sort(key=self.port_of)     # the lowest address tells new members all counts
         self.victim, self.honest = self.workers[:2]
         self.port, self.node_id = self.port_of(self.victim), self.id_of(self.victim)
         self.serves()

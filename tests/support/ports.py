@@ -1,6 +1,6 @@
 """Free port ranges for the nodes of a test.
 
-They are below 32768, because Linux uses the higher ports for outgoing connections. A locked file reserves
+They are below 24576: `peerage.testing`, the demo and Linux take higher ports without asking. A locked file reserves
 each range while the process lives, so that several test runs never get the same one.
 """
 
@@ -11,7 +11,7 @@ import random
 import socket
 import tempfile
 
-FIRST, END, RANGE = 10240, 32768, 32
+FIRST, END, RANGE = 10240, 24576, 32
 
 
 def bindable(port):

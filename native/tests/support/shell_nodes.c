@@ -2,6 +2,7 @@
 #include "tests/support/shell_nodes.h"
 
 #include <arpa/inet.h>
+#include <fcntl.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -11,6 +12,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -19,9 +23,10 @@
 
 #include <cmocka.h>
 
-#define PORTS 16                /* of one block */
-#define BLOCKS 1400
-#define FIRST_PORT 10000
+#define PORTS 32                /* of one block, as in tests/support/ports.py */
+#define BLOCKS 448
+#define FIRST_PORT 10240
+#define RESERVED_MAX 16
 
 static char secret[65];
 static char label[32];
@@ -64,18 +69,41 @@ static bool all_bindable(int base)
     return true;
 }
 
+/* Lock the block's file, as the Python tests do. A mapping keeps the lock, because tests count
+ * descriptors. */
+static bool reserve(int base)
+{
+    static void *held[RESERVED_MAX];
+    static unsigned count;
+    const char *tmp = getenv("TMPDIR");
+    char folder[256], path[288];
+
+    snprintf(folder, sizeof folder, "%s/peerage-ports-%u", tmp && *tmp ? tmp : "/tmp", (unsigned)getuid());
+    mkdir(folder, 0700);
+    snprintf(path, sizeof path, "%s/%d", folder, base);
+    int fd = open(path, O_CREAT | O_RDWR | O_CLOEXEC, 0600);
+    assert_true(fd >= 0);
+    bool is_free = flock(fd, LOCK_EX | LOCK_NB) == 0 && all_bindable(base);
+    if (is_free) {
+        void **oldest = &held[count++ % RESERVED_MAX];
+        if (*oldest)
+            munmap(*oldest, 1);
+        *oldest = mmap(NULL, 1, PROT_NONE, MAP_SHARED, fd, 0);
+    }
+    close(fd);
+    return is_free;
+}
+
 /* A block of ports at random, below the ephemeral ones, that nobody has: other checkouts run
  * their tests at the same time. */
 int nodes_base_port(void)
 {
-    static bool given[BLOCKS];
     unsigned block;
 
     do {
         assert_int_equal(getentropy(&block, sizeof block), 0);
         block %= BLOCKS;
-    } while (given[block] || !all_bindable(FIRST_PORT + (int)block * PORTS));
-    given[block] = true;
+    } while (!reserve(FIRST_PORT + (int)block * PORTS));
     return FIRST_PORT + (int)block * PORTS;
 }
 

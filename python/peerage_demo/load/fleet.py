@@ -277,10 +277,10 @@ def free_ports(count: int) -> int:
     """The first of `count` ports in a row that are free for TCP and UDP on loopback."""
     dice = random.SystemRandom()
     for _ in range(200):
-        base = dice.randrange(12000, 32000 - count)
+        base = dice.randrange(24576, 32000 - count)
         if all(_is_free(port) for port in range(base, base + count)):
             return base
-    raise FleetError(f"found no {count} free ports in a row between 12000 and 32000 on 127.0.0.1")
+    raise FleetError(f"found no {count} free ports in a row between 24576 and 32000 on 127.0.0.1")
 
 
 def _is_free(port: int) -> bool:
