@@ -39,7 +39,8 @@ def test_a_worker_that_is_replaced_after_each_request_keeps_the_cache_until_the_
 
 
 @pytest.mark.parametrize("name,more", [
-    ("gunicorn", ""), ("gunicorn", " --preload"), ("gunicorn -k gevent", ""), ("uvicorn", ""), ("uWSGI --lazy-apps", ""),
+    ("gunicorn", ""), ("gunicorn", " --preload"), ("gunicorn -k gevent", ""), ("uvicorn", ""),
+    ("uWSGI --lazy-apps", ""),
 ])  # fmt: skip
 def test_idle_workers_join_and_keep_what_a_command_sets(name, more):
     with serving(KINDS[name].command + more, **SETTINGS) as server:

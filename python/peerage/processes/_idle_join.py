@@ -22,9 +22,11 @@ IDLE_S = 2.0        # the application's own startup and hooks come first
 
 
 class IdleJoin:
-    """Of this process. Call `cancel` before it closes its nodes: a later start would claim snapshots and die with them."""
+    """Call `cancel` before the process closes its nodes: a later start would claim snapshots and die with them."""
 
-    def __init__(self, join: Callable[[], None], close: Callable[[], None], aclose: Callable[[], Awaitable[None]]) -> None:
+    def __init__(
+        self, join: Callable[[], None], close: Callable[[], None], aclose: Callable[[], Awaitable[None]]
+    ) -> None:
         self._join, self._close, self._aclose = join, close, aclose
         self._pid = 0       # of the process that has planned it
         self._is_due = False

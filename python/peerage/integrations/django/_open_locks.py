@@ -1,5 +1,5 @@
-"""The locks that this process holds. As in Redis, the key's expiry is the lock's. Deleting the key releases one that was
-taken by `acquire()`, outside of a `with`: test suites rely on `cache.clear()` for that."""
+"""The locks that this process holds. As in Redis, the key's expiry is the lock's. Deleting the key releases one that
+was taken by `acquire()`, outside of a `with`: test suites rely on `cache.clear()` for that."""
 
 from __future__ import annotations
 
