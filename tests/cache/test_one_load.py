@@ -127,6 +127,7 @@ def test_a_function_is_cancelled_with_its_caller_and_the_next_one_runs(cache):
                 ended.append(name)
                 raise
 
+        await cache.aget("starts the node")
         tasks = [asyncio.create_task(cache.aget_or_load("k", lambda n=n: loader(n))) for n in "abc"]
         await asyncio.sleep(0.02)
         tasks[0].cancel()

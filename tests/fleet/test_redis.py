@@ -835,6 +835,8 @@ def test_a_fleet_counts_on_from_redis_after_all_its_nodes_have_ended(redis, peer
             for counted in [worker.ask("count_up", "sum", 100, log) for worker in workers]:
                 assert counted.result(30) == []
             assert [worker("get", "sum")["value"] for worker in workers] == [200 * life] * 2
+            for worker in workers:      # writes reach Redis after their call has returned
+                worker("aclose")
         finally:
             for worker in workers:
                 worker.end()

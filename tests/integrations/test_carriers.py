@@ -26,7 +26,7 @@ from rest_framework import serializers
 from rest_framework.exceptions import ErrorDetail
 from rest_framework.relations import Hyperlink
 from werkzeug.datastructures import ImmutableMultiDict
-from workers import until
+from workers import a_name_of, until
 
 import peerage.testing
 from peerage._native import decode, encode
@@ -183,8 +183,7 @@ def by_relay(one, other, values):
             await send({**await receive(), "type": "websocket.send"})
 
     async def main():
-        workers = [other.address, one.address]      # a node gives up a name for which another ranks first
-        room = next(name for name in map(str, range(99)) if other._node.native.ranks([name.encode()], workers) == [0])
+        room = a_name_of(other, one)
         front, there = one.owned("rooms", [], best_effort=True), other.owned("rooms", [room], best_effort=True)
         door = front.route(None, by=lambda scope: room)
         there.route(echo, by=lambda scope: None)

@@ -204,7 +204,9 @@ def test_a_worker_that_ends_finishes_relayed_requests_first(site):
             with pytest.raises(websockets.ConnectionClosed) as closed:
                 await socket.recv()
             assert closed.value.rcvd.code == 1013
-            answer = await client.get(f"http://127.0.0.1:{door.port}/{room}")       # waits for the end of the other one
+            # Each waits two seconds for the end of the other one.
+            while (answer := await client.get(f"http://127.0.0.1:{door.port}/{room}")).status_code == 503:
+                assert answer.headers["retry-after"]
             assert answer.json()["pid"] == door.process.pid
             assert (await thinking).json()["pid"] == other.process.pid
 

@@ -5,6 +5,7 @@ import time
 import uuid
 
 import pytest
+from workers import a_name_of
 
 from peerage import UnreachableError
 from peerage.testing import advance, fleet
@@ -101,7 +102,7 @@ def test_a_worker_that_closes_writes_its_answers_first():
             got.append(event)
 
         async with one, other:
-            while "a" not in there.here or not front.where("a"):
+            while room not in there.here or not front.where(room):
                 await asyncio.sleep(0.01)
             asking = asyncio.create_task(door(SCOPE, receive, send))
             await asyncio.wait_for(ended.wait(), 20)
@@ -111,10 +112,10 @@ def test_a_worker_that_closes_writes_its_answers_first():
             await asyncio.gather(asking, closing)
 
     with fleet(2, timeout=2) as (one, other):
-        ended = asyncio.Event()
+        ended, room = asyncio.Event(), a_name_of(other, one)
         front = one.owned("rooms", [], best_effort=True)
-        door = front.route(answer, by=lambda scope: "a")
-        there = other.owned("rooms", ["a"], best_effort=True)
+        door = front.route(answer, by=lambda scope: room)
+        there = other.owned("rooms", [room], best_effort=True)
         there.route(answer, by=lambda scope: None)
         asyncio.run(main(one, other))
     assert sum(len(event.get("body", b"")) for event in got) == size

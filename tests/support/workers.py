@@ -156,3 +156,9 @@ def a_key_of(worker, prefix="key"):
         if worker("owner", f"{prefix}-{i}") == mine:
             return f"{prefix}-{i}"
     raise AssertionError("owns none of 1000 channels")
+
+
+def a_name_of(first, other):
+    """An owned name that stays with the first of these two Peers: a node gives up those for which another ranks first."""
+    addresses = [first.address, other.address]
+    return next(name for name in map(str, range(99)) if first._node.native.ranks([name.encode()], addresses) == [0])
