@@ -190,9 +190,9 @@ PERSONAL_INPUTS = {
 @pytest.mark.parametrize("source", PERSONAL_INPUTS)
 @pytest.mark.parametrize("visitors", [("ann", "bob", None), (None, "ann", "bob")])
 def test_a_page_varies_on_what_its_view_has_read(source, visitors):
-    pages = [get(PERSONAL_INPUTS[source], **({"HTTP_X_USER": who} if who else {})) for who in visitors * 2]
-    assert [one.split()[0] for one in pages[:3]] == list(map(str, visitors))
-    assert len({one for one in pages if not one.startswith("None")}) == 2
+    pages = [get(PERSONAL_INPUTS[source], **({"HTTP_X_USER": who} if who else {})) for who in visitors * 3]
+    assert [one.split()[0] for one in pages] == list(map(str, visitors * 3))
+    assert len({one for one in pages[3:] if not one.startswith("None")}) == 2
 
 
 @pytest.mark.parametrize("view,is_shared", [

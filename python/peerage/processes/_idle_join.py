@@ -3,6 +3,7 @@ replica of everything, and a command would find no worker at all."""
 
 from __future__ import annotations
 
+import _thread
 import atexit
 import contextlib
 import logging
@@ -55,14 +56,16 @@ class IdleJoin:
         _exits.close_with_server(self._close, self._aclose)
         atexit.register(self.cancel)
         with contextlib.suppress(RuntimeError):     # no more threads; the first lookup still joins
-            threading.Thread(target=self._wait, args=[greenlets.are_used()], name="peerage-join", daemon=True).start()
+            # A threading.Thread would raise at its end if gevent patched the process meanwhile.
+            _thread.start_new_thread(self._wait, (greenlets.are_used(),))
 
     def _wait(self, is_greenlet: bool) -> None:
         time.sleep(IDLE_S)
+        if is_greenlet != greenlets.are_used():     # this thread is of no use to gevent's hub
+            return
         while self._is_due and _is_importing():
             time.sleep(IDLE_S)
         with self._lock:
-            # If gevent has patched the process meanwhile, this thread is of no use to its hub.
             if self._is_due and is_greenlet == greenlets.are_used() and recognise().kind == "worker":
                 try:
                     self._join()
