@@ -98,6 +98,18 @@ def test_a_guest_that_was_suspended_while_a_worker_came_and_went_catches_up(snap
     assert start()("cache.get('kept'), cache.get('tagged')") == (None, 1)
 
 
+def test_a_worker_that_joins_just_before_the_snapshot_gets_a_handoff(start):
+    """It has looked for files already, and would miss values until it looks again."""
+    old, new = start(), start()
+    old("sessions.set('a', 1); import threading; go, is_late = threading.Event(), threading.Event(); 0")
+    old("from peerage.processes._snapshot_files import SnapshotFiles as Files; created, written = Files.created, []; 0")
+    old("Files.created = lambda files: is_late.set() or go.wait() and created(files); os.fsync = written.append; 0")
+    old("closing = threading.Thread(target=peers.close); closing.start(); is_late.wait()")
+    until(lambda: new("me().owns and not peers.stats()['rebalancing']"))
+    assert old("go.set(); closing.join(); written") == []
+    assert new("sessions.get('a')") == 1
+
+
 def test_ctrl_c_waits_for_the_snapshot(start):
     worker = start()
     worker("import signal; cache.set('kept', 1); os.fsync = lambda fd: signal.raise_signal(signal.SIGINT); 0")

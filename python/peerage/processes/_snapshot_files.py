@@ -106,7 +106,7 @@ class SnapshotFiles:
 
     @contextlib.contextmanager
     def created(self) -> Iterator[int]:
-        """A new snapshot. Readers wait for it from now on, and see it when the block has ended without an error."""
+        """A new snapshot. Readers wait for it from now on, and see it if the block writes it without an error."""
         self.folder.parent.mkdir(0o755 if self.is_durable else 0o700, parents=True, exist_ok=True)
         if not self._is_private():
             raise PermissionError(f"{self.folder.parent} is open to other users")
@@ -118,8 +118,9 @@ class SnapshotFiles:
         try:
             fcntl.flock(fd, fcntl.LOCK_EX)
             yield fd
-            self.sync(fd)
-            path.rename(path.with_suffix(".snapshot"))
+            if os.fstat(fd).st_size:
+                self.sync(fd)
+                path.rename(path.with_suffix(".snapshot"))
         finally:
             path.unlink(missing_ok=True)
             _release(fd)

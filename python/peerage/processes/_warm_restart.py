@@ -21,7 +21,7 @@ from ._snapshot_files import POLL_S, Opened, SnapshotFiles, is_journal
 
 log = logging.getLogger("peerage")
 
-DRAIN_MS_MAX = 2**31 - 1
+DRAIN_S_MAX = 5.0               # as in the engine
 TAKEOVER_S = 3.0                # until a worker that has claimed the snapshots owns their keys
 TRAIL_S = 5.0                   # guests append to a claimed journal until they hear of the worker
 JOURNAL_BYTES_MAX = 64 << 20    # guests that write so much are the fleet now, and claim the snapshots
@@ -204,8 +204,9 @@ class WarmRestart:
                 self._close_journal(files)
             elif files and files.can_save and drain_ms and self._may_own():
                 with signals_deferred():
-                    if not self._native.drain(min(drain_ms, DRAIN_MS_MAX)):
-                        self._save(files)
+                    until = time.monotonic() + min(drain_ms / 1000, DRAIN_S_MAX)
+                    if not self._hand_off(until):
+                        self._save(files, until)
                 self._native.close(0)
             else:
                 self._native.close(drain_ms)
@@ -216,9 +217,14 @@ class WarmRestart:
             return True
         return not self._has_warned and all(member.guest or member.observer for member in self._native.members())
 
-    def _save(self, files: SnapshotFiles) -> None:
+    def _hand_off(self, until: float) -> bool:
+        return self._native.drain(max(int((until - time.monotonic()) * 1000), 1))
+
+    def _save(self, files: SnapshotFiles, until: float) -> None:
         try:
             with files.created() as fd:
+                if self._hand_off(until):   # a worker that joined before the file existed does not wait for it
+                    return
                 self._native.close(0)       # whoever sees this node leave finds the file, and no write comes after it
                 self._native.save(fd)
         except (OSError, MemoryError) as error:
