@@ -590,7 +590,18 @@ def rogue_owner(fleet):
 
 def keys_of(fleet, rogue, what, count):
     prefix = f"{what[:8].replace(' ', '-')}-{rogue.port}"
-    return fleet.honest("owned", f"127.0.0.1:{rogue.port}", prefix, count)
+    address = f"127.0.0.1:{rogue.port}"
+
+    def is_trusted():
+        """The rogue refutes no suspicion by itself, so one late ping would be its end."""
+        if any(m["address"] == address and not m["suspect"] for m in fleet.honest("members")):
+            return True
+        rogue.version += 1
+        for worker in fleet.workers:
+            rogue.join(fleet.port_of(worker))
+
+    until(is_trusted, what="the rogue is no member")
+    return fleet.honest("owned", address, prefix, count)
 
 
 def test_swapped_answers_never_reach_the_wrong_question(fleet, rogue_owner):
