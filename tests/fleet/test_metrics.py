@@ -66,7 +66,7 @@ def test_every_gauge_is_a_statistic_that_exists(alone):
 
 
 def test_a_statistic_of_a_newer_release_is_left_out(alone, monkeypatch):
-    monkeypatch.delitem(metrics.TEXTS, "entries")
+    monkeypatch.setattr(metrics, "TEXTS", {name: text for name, text in metrics.TEXTS.items() if name != "entries"})
     found = parsed(metrics.text(alone))
     assert "peerage_entries" not in found and "peerage_members" in found
 
