@@ -25,7 +25,7 @@ class Loops:
     def reset(self) -> None:
         """As before the first start: after a fork, and when the node is opened again."""
         self._first: Callable[[], Any] = _nothing
-        self.first_is_passing = False
+        self.first_is_temporary = False
 
     def client(self, loop: Any) -> LoopClient:
         """This loop's client. The loop's own reader handle keeps it."""
@@ -40,7 +40,7 @@ class Loops:
         """The first loop that starts or asks the node runs async functions for other nodes. When it is
         closed, the next loop that does so takes its place."""
         if self.first() is None:
-            self.first_is_passing = _serves_one_call(loop)
+            self.first_is_temporary = _serves_one_call(loop)
             self._first = weakref.ref(loop)
             self.node.set_load_client(self.client(loop))
             self._has_first()
@@ -52,7 +52,7 @@ class Loops:
 
     def lasting(self) -> Any:
         """The first loop, unless it ends with one request or task."""
-        return None if self.first_is_passing else self.first()
+        return None if self.first_is_temporary else self.first()
 
     def forget_first(self) -> None:
         self._first = _nothing

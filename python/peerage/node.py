@@ -388,7 +388,7 @@ async def astart_all() -> None:
 
 
 def _join_idle() -> None:
-    """Not the nodes that would call the application: only a hook or a request shows that it is ready for that."""
+    """Start the nodes that never call the application. The others wait until a hook or a request shows that it is ready."""
     for node in list(_of_process):
         node._check_fork()
         calls_back = node._at_start or node._at_loop or node._on_notice or node.registry.loads_for_others()

@@ -73,7 +73,7 @@ def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held
         if loop.is_running():
             ran_at = time.monotonic()
         elif time.monotonic() - ran_at > STOPPED_S:
-            node.loops.first_is_passing = True
+            node.loops.first_is_temporary = True
             loop.call_soon_threadsafe(lambda: tasks[0].cancel())
             raise RuntimeError("its event loop has stopped; later runs get a loop of their own")
         has_ended.wait(1.0)

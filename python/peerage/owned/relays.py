@@ -192,7 +192,7 @@ class Relays:
     vanished, closes none. So they end when the fleet says that their worker is dead."""
 
     def __init__(self, node: Node) -> None:
-        self._node, self._hears = node, False
+        self._node, self._watches_members = node, False
         self._answers: dict[str, Answer] = {}
         self._reset()
 
@@ -205,8 +205,8 @@ class Relays:
 
     async def begin(self, name: str, answer: Answer) -> None:
         """Answer the requests of other workers for this set of names."""
-        if not self._hears:
-            self._hears = True
+        if not self._watches_members:
+            self._watches_members = True
             self._node.on_members(self._hear_of_members)
         self._answers[name] = answer
         loop = asyncio.get_running_loop()

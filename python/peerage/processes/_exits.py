@@ -70,11 +70,11 @@ def _close_with_granian(close: Callable[[], None], pid: int) -> None:
 
 @contextlib.contextmanager
 def signals_deferred() -> Iterator[None]:
-    """Python's handlers of these signals raise, as for a second Ctrl-C. They run after the block."""
+    """Run Python's handlers of stop signals after the block, because they raise. uWSGI has its handlers in C."""
     handlers: dict[int, Any] = {}
     received: dict[int, Any] = {}
     with contextlib.suppress(ValueError):       # not the main thread, so none runs here
-        for number in () if _uwsgi.module() else (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):   # its own are in C
+        for number in () if _uwsgi.module() else (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
             if callable(signal.getsignal(number)):
                 handlers[number] = signal.signal(number, received.__setitem__)
     try:

@@ -33,7 +33,7 @@ IDS = {"id", "request_id", "correlation_id", *(f"HTTP_{name.upper().replace('-',
 
 
 class Inputs:
-    """Of one request. `call` runs its view."""
+    """The inputs of one request. `call` runs its view."""
 
     def __init__(self, request: Any, call: functools.partial[Any]) -> None:
         self._request, self._call = request, call
@@ -46,7 +46,7 @@ class Inputs:
         self._read: dict[str, set[str]] = {kind: set() for kind in self._before}
 
     def arguments(self) -> str:
-        """A digest of those that do not come from the URL; empty if there are none."""
+        """A digest of the arguments that do not come from the URL; empty if there are none."""
         match = self._plain.resolver_match
         args, kwargs = (match.args, match.kwargs) if match else ((), {})
         further: dict[Any, Any] = {at: one for at, one in enumerate(self._call.args[1:]) if args[at : at + 1] != (one,)}
@@ -54,7 +54,7 @@ class Inputs:
         return _digest(further) if further else ""
 
     def values(self, names: Iterable[str]) -> dict[str, str | None]:
-        """As they were before the view ran."""
+        """The values that these inputs had before the view ran."""
         return {name: self._value(name) for name in names}
 
     def _value(self, name: str) -> str | None:
@@ -102,7 +102,7 @@ class Inputs:
             meta.update(plain.META)
             plain.META, plain.headers = meta, headers
 
-    def report(self, names: Iterable[str]) -> None:
+    def report_to_outer(self, names: Iterable[str]) -> None:
         """Read these inputs, so that a `cache_page` around this one varies on them too."""
         for kind, _, name in (one.partition(" ") for one in names):
             if kind == "meta":

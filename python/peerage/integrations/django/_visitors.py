@@ -60,7 +60,7 @@ class Watch:
         return found
 
     def has_looked(self) -> bool:
-        """At the user or the session; at the latter perhaps by middleware."""
+        """Has the view read the user, or has the view or any middleware read the session?"""
         return self._has_looked or getattr(self._session, "accessed", False)
 
     def is_personal(self, response: Any) -> bool:

@@ -160,7 +160,7 @@ class _Visit:
         if page.is_doubtful:
             self.key += f" {CHECKED}"
         elif (own := self.inputs.values(page.varies)) == page.varies:
-            self.inputs.report(page.varies)
+            self.inputs.report_to_outer(page.varies)
             self.key, self.response = "", page.response()
         elif self.key.endswith(variant := f" {sorted(own.items())}"):       # the view changes one of its inputs
             self.key = ""
@@ -217,8 +217,9 @@ class _Visit:
         response = self.response
         if response is None:
             return Loaded(None, ttl=FAILED_S, shared=False)
-        self.inputs.report(self.inputs.names_read())
-        varies = self._varies() if _is_public(response) and not has_invalidated() else None
+        names_read = self.inputs.names_read()
+        self.inputs.report_to_outer(names_read)
+        varies = self._varies(names_read) if _is_public(response) and not has_invalidated() else None
         if varies is None:
             return Loaded(None, ttl=UNSTORED_S, shared=False)
         self.is_public = self.seconds > 0       # cache_page(0) stores nothing
@@ -227,7 +228,7 @@ class _Visit:
                      int(time.time()))
         return Loaded(tuple(page), ttl=self.seconds, tags=self.tags)
 
-    def _varies(self) -> dict[str, str | None] | None:
+    def _varies(self, names_read: list[str]) -> dict[str, str | None] | None:
         """None: the page may be for this visitor alone."""
         response = self.response
         names = sorted({name.strip().lower() for name in response.get("Vary", "").split(",")} - {""})
@@ -238,7 +239,7 @@ class _Visit:
             names.append(VISITOR)
         if self.watch.is_personal(response):
             return None
-        read = self.inputs.values(self.inputs.names_read())
+        read = self.inputs.values(names_read)
         opaque = [name.replace(" ", ".") for name, value in read.items() if value == OPAQUE]
         if opaque and "public" not in response.get("Cache-Control", "").lower():
             self._warn(opaque[0])
