@@ -4,6 +4,7 @@ the ratio of peerage to one alternative. Below 1, peerage is better.
 
     scripts/bench.py                          all rows, in about forty minutes
     scripts/bench.py --only local_hit         the rows whose names begin like this; may be repeated
+    scripts/bench.py --runs 3                 of three runs of each row, the one with the median ratio
     scripts/bench.py --json                   one JSON object per row
     scripts/bench.py --record                 put the rows that ran into docs/figures.json and the manual's tables
     scripts/bench.py --chart docs/bench.png   also draw the ratios
@@ -112,6 +113,17 @@ def chosen(only: list[str]) -> dict[str, Callable[[Size], Iterator[Row]]]:
     return found
 
 
+def median_of(runs: int, run: Callable[[Size], Iterator[Row]], size: Size) -> Iterator[Row]:
+    """Each row from the run in which its ratio was the median, so that its figures still belong to one run."""
+    results: dict[str, list[Row]] = {}
+    for _ in range(runs):
+        for row in run(size):
+            found = results.setdefault(row.name, [])
+            found.append(row)
+            if len(found) == runs:
+                yield sorted(found, key=lambda each: each.ratio)[runs // 2]
+
+
 def record(row: Row) -> None:
     figures.record(row, figures.setup())
     for page, text in tables.pages().items():
@@ -123,6 +135,7 @@ def main() -> int:
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", action="append", default=[], metavar="ROW",
                         help="run this row, or the rows whose names begin like this")
+    parser.add_argument("--runs", type=int, choices=(1, 3, 5), default=1, help="take the median of so many runs")
     parser.add_argument("--json", action="store_true", help="print one JSON object per row")
     purpose = parser.add_mutually_exclusive_group()
     purpose.add_argument("--quick", action="store_true", help="only check that every row runs")
@@ -133,7 +146,7 @@ def main() -> int:
     failed = False
     for name, run in chosen(arguments.only).items():
         try:
-            for row in run(Size(arguments.quick)):
+            for row in median_of(arguments.runs, run, Size(arguments.quick)):
                 rows.append(row)
                 print(json.dumps(row.as_json()) if arguments.json else show(row), flush=True)
                 if arguments.record:
