@@ -3,6 +3,7 @@ arguments the owner reads back from it."""
 
 from __future__ import annotations
 
+import contextlib
 import inspect
 import secrets
 import string
@@ -12,8 +13,8 @@ from typing import Any
 
 from . import checks, key_values, keys
 from ._values.signatures import signature_of
+from ._values.wrappers import POSITIONAL, outer_signature
 
-POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
 
@@ -31,15 +32,22 @@ class Signature:
         self._prefix = name + b":"
         self._vary = vary
         self.varies = vary is not None
-        self._signature = signature_of(function)
+        self._signature, self._is_certain = outer_signature(function)
         self._parameters = dict(self._signature.parameters)
+        self._supplied = signature_of(function).parameters.keys() - self._parameters.keys()
+        ignore = tuple(name for name in ignore if name not in self._supplied)
         self._positional = [name for name, p in self._parameters.items() if p.kind in POSITIONAL]
         self._chosen = self._choose(template, ignore)
         self._channel_parts = self._read(channel, "channel") if channel is not None else None
         self._tags = [self._read(tag, "tag") for tag in tags]
         # A decorator below this one may supply arguments, so that the signature does not describe the calls.
-        self._takes_any_call = hasattr(function, "__wrapped__") and channel is None and not self._tags
+        self._is_wrapped = hasattr(function, "__wrapped__")
+        self._takes_any_call = self._is_wrapped and channel is None and not self._tags
         ignored = [self._parameters[name] for name in ignore]
+        # If it supplies one of these, the caller's argument in that position is not the ignored one.
+        self._doubtful = [] if self._is_certain else sorted(
+            self._positional.index(p.name) for p in ignored
+            if p.kind in POSITIONAL and p.default is Parameter.empty and p.name not in ("self", "cls"))
         # The key alone says how to repeat a call.
         self.complete = all(_standard(p) is not Parameter.empty for p in ignored)
         # Stands for a default that has no text, such as a sentinel or FastAPI's Query(1). Each function that another
@@ -79,6 +87,8 @@ class Signature:
 
     def _check_known(self, *names: str) -> None:
         for name in names:
+            if name in self._supplied:
+                raise ValueError(f"{self._called}(): a decorator supplies {name!r}, so put `cached` below that one")
             if name not in self._parameters:
                 raise ValueError(f"{self._called}() has no parameter {checks.shown(name)}")
 
@@ -88,7 +98,7 @@ class Signature:
         return (
             self._prefix, tuple(p.name for p in ordered if p.kind not in VARIABLE),
             tuple(map(self._default, ordered)), bytes(map(names.index, self._chosen)),
-            sum(p.kind is Parameter.POSITIONAL_ONLY for p in ordered), len(self._positional),
+            sum(p.kind is Parameter.POSITIONAL_ONLY for p in ordered), min(self._doubtful, default=len(self._positional)),
             self._vary, key_values.text, self.write,
         )  # fmt: skip
 
@@ -123,15 +133,25 @@ class Signature:
 
     def _write(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
         """Without the end that varies, and of any length."""
+        bind = self._signature.bind_partial if self._is_wrapped and self._is_certain else self._signature.bind
         try:
-            given = self._signature.bind(*args, **kwargs)
+            given = bind(*args, **kwargs)
         except TypeError as error:
             if self._takes_any_call:
                 return self._prefix + b"call=" + key_values.text((args, kwargs))
             raise TypeError(f"{self._called}(): {checks.line(str(error))}") from None
         given.apply_defaults()
-        return self._prefix + b"/".join(
-            [self._text(name, given.arguments[name]) for name in self._chosen])
+        texts = [self._text(name, given.arguments[name]) if name in given.arguments else b"absent=" for name in self._chosen]
+        return self._prefix + b"/".join(texts + self._doubtful_texts(args, kwargs))
+
+    def _doubtful_texts(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[bytes]:
+        """Plain values in the place of ignored arguments, if the call leaves room for one that a decorator supplies."""
+        texts = []
+        for value in (args[at] for at in self._doubtful if at < len(args) and args[at] is not None):
+            with contextlib.suppress(TypeError):
+                self._signature.bind(None, *args, **kwargs)
+                texts.append(b"at=" + key_values.text(value))
+        return texts
 
     def channel(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
         """The channel of a call that has a key; b"" if the key itself decides who owns it."""

@@ -64,10 +64,10 @@ class ResultClasses:
         try:
             return self._annotated[cls]
         except KeyError:
-            if subclasses.can_pack(cls):
-                return subclasses.pack
             if form := library_types.form_of(cls):
                 return functools.partial(library_types.pack, form)
+            if subclasses.can_pack(cls):
+                return subclasses.pack
             raise
 
 
@@ -150,6 +150,8 @@ def pack(name: str, value: Any) -> Packed:
         raise TypeError(
             f"a value of type {type(value).__name__} can't be shared as it is: its class has a way of its own "
             "to be pickled")
+    if type(state) is dict and "__orig_class__" in state:       # `Box[int](1)` notes how it was made
+        state = {field: held for field, held in state.items() if field != "__orig_class__"}
     return name, tuple(arguments) if is_plain else state
 
 

@@ -6,6 +6,7 @@ import fractions
 import ipaddress
 import pathlib
 import sys
+import time
 import types
 import zoneinfo
 from typing import Any, Generic, TypeVar
@@ -48,6 +49,11 @@ class Base:
     item: "Item"
 
 
+@dataclasses.dataclass
+class Box(Generic[T]):
+    content: T
+
+
 def parsed(cls, *texts):
     return [pydantic.TypeAdapter(cls).validate_python(text) for text in texts]
 
@@ -60,6 +66,7 @@ PAIRS = [
     (pathlib.Path("/a"), pathlib.PureWindowsPath("c:/a")),
     (fractions.Fraction(1, 2), fractions.Fraction(1, 3)),
     (zoneinfo.ZoneInfo("UTC"), zoneinfo.ZoneInfo("Europe/London")),
+    (time.gmtime(0), time.gmtime(1)),
     (range(5), range(0, 5, 2)),
     (collections.deque([Item()]), collections.deque([Item()], 3)),
     (types.SimpleNamespace(a=1), types.SimpleNamespace(b=1)),
@@ -88,7 +95,7 @@ def test_library_types_are_keys_and_results(cache, pair):
 
 @pytest.mark.parametrize("annotation, value", [
     (Page[Item], Page(items=[Item()])), (Envelope, {"item": Item()}),
-    (Slotted, Slotted(Item())), (Mutable, Mutable(Item())),
+    (Slotted, Slotted(Item())), (Mutable, Mutable(Item())), (Box[int], Box[int](1)),
 ])
 def test_the_annotation_names_the_classes(cache, annotation, value):
     assert_each_runs_once(cache, annotation, [value])

@@ -238,3 +238,80 @@ def test_a_decorator_below_may_supply_arguments(cache):
     assert [cached("ann"), cached("bob"), cached("ann")] == ["ann", "bob", "ann"]
     cached.invalidate("ann")
     assert cached("ann") == "ann" and runs == ["ann", "bob", "ann"]
+
+
+def with_db(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        return function(object(), *args, **kwargs)
+
+    return call
+
+
+def with_db_for_user(function):
+    @functools.wraps(function)
+    def call(user=None):
+        return function(object(), user)
+
+    return call
+
+
+def with_db_indirectly(function):
+    return functools.wraps(function)(lambda *args: functools.partial(function, object())(*args))
+
+
+def timed(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        return function(*args, **kwargs)
+
+    return call
+
+
+def orders_of(db, user=None):
+    return user
+
+
+@quick
+@pytest.mark.parametrize("supply", [with_db, with_db_for_user, with_db_indirectly, lambda inner: timed(with_db(inner))])
+def test_an_argument_of_the_caller_does_not_pass_for_a_supplied_and_ignored_one(cache, supply):
+    orders = cache.cached(ignore=["db"])(supply(orders_of))
+    assert [orders("ann"), orders("bob"), orders.lookup("ann").tier] == ["ann", "bob", "local"]
+
+
+@quick
+def test_tags_are_filled_with_the_arguments_of_the_caller(cache):
+    orders = cache.cached(tags=["user:{user}"])(with_db(orders_of))
+    assert [orders("ann"), orders.lookup(user="ann").tier] == ["ann", "local"]
+    cache.invalidate_tag("user:ann")
+    assert orders.lookup("ann").tier == "load"
+    with pytest.raises(TypeError, match="'user' can't be part of a key"):
+        orders(object())
+    with pytest.raises(ValueError, match="a decorator supplies 'db'"):
+        cache.cached(tags=["{db}"])(with_db(orders_of))
+
+
+@quick
+def test_a_decorator_that_supplies_nothing_changes_no_key(cache):
+    plain, wrapped = (cache.cached(ignore=["db"], name="orders")(one) for one in (orders_of, timed(orders_of)))
+    assert wrapped.key("primary") == wrapped.key(object()) == plain.key("replica")
+
+
+@quick
+def test_an_object_that_a_record_gains_later_counts_or_is_refused(key):
+    ann, bob = Service("a"), Service("a")
+    ann.lock, bob.lock = Search("ann"), Search("bob")
+    assert key(ann) != key(bob)
+    with pytest.raises(TypeError, match="__cache_key__"):
+        key(holding(Service("a"), object()))
+
+
+@quick
+def test_enums_that_one_function_makes_differ_by_their_values(key):
+    def plan(price):
+        class Price(enum.Enum):
+            PRO = price
+
+        return Price.PRO
+
+    assert key(plan(1)) == key(plan(1)) != key(plan(2))

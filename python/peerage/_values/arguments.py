@@ -8,9 +8,13 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import functools
+import inspect
 from collections import OrderedDict, defaultdict
+from collections.abc import Container
 from datetime import date, time, timedelta
 from decimal import Decimal
+from types import FunctionType, SimpleNamespace
 from typing import Any
 from uuid import UUID
 
@@ -33,7 +37,8 @@ def state_of(value: Any) -> Any:
         if value.name is None:
             return value.value
         is_named = isinstance(value, enum.Flag) or cls.__members__.get(value.name) is value
-        return value.name if is_named else (value.name, value.value)
+        has_namesakes = "<" in cls.__qualname__ and isinstance(value.value, DATA)       # a function makes the class
+        return value.name if is_named and not has_namesakes else (value.name, value.value)
     if hasattr(cls, "model_fields"):        # a Pydantic model
         return _of_model(value)
     if cls.__module__.partition(".")[0] in TOLD_BY_TEXT:
@@ -46,7 +51,7 @@ def state_of(value: Any) -> Any:
 
 def _of_model(value: Any) -> Any:
     fields = {name: getattr(value, name) for name in type(value).model_fields} | (value.model_extra or {})
-    fields |= _beside_fields(value, fields, data_only=True)
+    fields |= _beside_fields(value, fields, derived=attributes_of(value))
     private = getattr(value, "__pydantic_private__", None)
     return (fields, private) if private else fields
 
@@ -60,41 +65,58 @@ def _field_names(cls: Any) -> list[str] | None:
 
 
 def _of_record(value: Any, names: list[str]) -> Any:
-    cls = type(value)
+    cls: type = type(value)
     state = {name: getattr(value, name) for name in names}
-    state |= _beside_fields(value, state, data_only=_derives_attributes(cls, names))
+    state |= _beside_fields(value, state, derived=_derived_attributes(cls, tuple(names)))
     base = base_of(cls)
     return state if base is None or base is tuple else (state, _contents(value, base))
 
 
-def _beside_fields(value: Any, fields: dict[str, Any], *, data_only: bool) -> dict[str, Any]:
+def _beside_fields(value: Any, fields: dict[str, Any], *, derived: Container[str]) -> dict[str, Any]:
+    """Those in `derived` count only if they are data: they are often locks or clients."""
     return {
         name: held for name, held in attributes_of(value).items()
         if name not in fields and name not in BOOKKEEPING and not name.startswith("__pydantic")
         and type(getattr(type(value), name, None)).__name__ != "cached_property"
-        and (not data_only or _is_data(held))
+        and (name not in derived or _is_data(held, value))
     }  # fmt: skip
 
 
-def _is_data(value: Any) -> bool:
+def _is_data(value: Any, owner: Any) -> bool:
     pending, seen = [value], set()
     while pending:
         one = pending.pop()
-        if type(one) not in (dict, OrderedDict, list, tuple, set, frozenset):
-            if not isinstance(one, DATA):
-                return False
-        elif id(one) not in seen:
-            seen.add(id(one))
+        cls = type(one)
+        if issubclass(cls, DATA) or id(one) in seen or cls.__module__.partition(".")[0] in TOLD_BY_TEXT:
+            continue
+        seen.add(id(one))
+        if one is owner or hasattr(cls, "_sa_class_manager"):       # SQLAlchemy loads relations at any time
+            return False
+        if cls in (dict, OrderedDict, list, tuple, set, frozenset):
             pending += [*one, *one.values()] if isinstance(one, dict) else one
+        elif not hasattr(cls, "__cache_key__"):
+            if not (cls is SimpleNamespace or hasattr(cls, "model_fields") or _field_names(cls)):
+                return False
+            pending += [*attributes_of(one).values(), *(one if isinstance(one, tuple) else ())]
     return True
 
 
-def _derives_attributes(cls: Any, names: list[str]) -> bool:
-    """Does its constructor take only fields, and compute the rest? That rest is often a lock or a client."""
+@functools.lru_cache(maxsize=1024)
+def _derived_attributes(cls: Any, fields: tuple[str, ...]) -> frozenset[str]:
+    """The names that its constructor may compute from the fields: those in `__post_init__`, and in the methods that
+    this calls. None if the constructor takes more than fields."""
     code = getattr(cls.__init__, "__code__", None)
-    if code is None or not (hasattr(cls, "__post_init__") or hasattr(cls, "__attrs_post_init__")):
-        return False
-    return set(code.co_varnames[1:]) <= {*names, *(name.lstrip("_") for name in names)}
+    if code is None or not set(code.co_varnames[1:]) <= {*fields, *(name.lstrip("_") for name in fields)}:
+        return frozenset()
+    pending, names = ["__post_init__", "__attrs_post_init__"], set()
+    while pending:
+        if (name := pending.pop()) not in names:
+            names.add(name)
+            for method in (vars(base).get(name) for base in cls.__mro__):
+                if isinstance(method, FunctionType):
+                    code = inspect.unwrap(method).__code__
+                    pending += [*code.co_names, *(one for one in code.co_consts if isinstance(one, str))]
+    return frozenset(names)
 
 
 def _of_container(value: Any) -> Any:

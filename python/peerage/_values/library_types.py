@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Callable
 from datetime import timezone
 from fractions import Fraction
+from time import struct_time
 from types import SimpleNamespace
 from typing import Any, NamedTuple
 from zoneinfo import ZoneInfo
@@ -46,6 +47,7 @@ FORMS: dict[type, Form] = {
     Fraction: Form(Fraction.as_integer_ratio, lambda cls, parts: cls(*parts)),
     range: Form(lambda value: (value.start, value.stop, value.step), lambda cls, parts: cls(*parts)),
     deque: Form(lambda value: (list(value), value.maxlen), lambda cls, parts: cls(*parts)),
+    struct_time: Form(lambda value: (*value, value.tm_zone, value.tm_gmtoff)),
     SimpleNamespace: Form(vars, lambda cls, attributes: cls(**attributes)),
 }  # fmt: skip
 URL_MODULES = {"pydantic.networks", "pydantic_core._pydantic_core"}     # the latter before Pydantic 2.10
