@@ -94,6 +94,11 @@ def test_the_latest_due_time_is_found_after_years():
     assert latest(Cron("@yearly", BERLIN).after, at("2001-01-01"), at("2030-12-31")) == at("2030-01-01")
 
 
+def test_a_range_of_weekdays_may_end_with_sunday():
+    weekend = Cron("0 0 * * sat-SUN", BERLIN)
+    assert [weekend.after(at(day)) for day in ("2031-01-11", "2031-01-12")] == [at("2031-01-12"), at("2031-01-18")]
+
+
 @pytest.mark.parametrize("expression, tz, error, text", [
     ("61 * * * *", "UTC", ValueError, "bad minute"), ("0 0 30 2 *", "UTC", ValueError, "bad day-of-month"),
     ("* * * * * *", "UTC", ValueError, "five fields"), (len, "UTC", TypeError, "expression: a text"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime
 import math
+import re
 import time
 import zoneinfo
 from collections.abc import Callable
@@ -56,6 +57,7 @@ class Cron:
         if len(fields) != 5:
             raise ValueError(
                 f"expression: five fields (minute, hour, day, month, weekday), not {checks.shown(expression)}")
+        fields[4] = re.sub(r"(?<!sun)-sun", "-7", fields[4], flags=re.IGNORECASE)      # cronsim reads `sun` as 0
         self._times, self._expression, self._zone = CronSim, " ".join(fields), _zone(tz)
         self.text = f"{self._expression} {self._zone}"
         try:
