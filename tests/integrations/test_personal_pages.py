@@ -1,17 +1,20 @@
 """`cache_page` stores a page only where it can show that the page is public."""
 
 import secrets
+import threading
+from contextvars import ContextVar
 from types import SimpleNamespace
 
 import django_site  # noqa: F401
 import pytest
+from asgiref.local import Local
 from csp.middleware import CSPMiddleware
 from django.contrib.sessions.backends.signed_cookies import SessionStore
 from django.db import models
 from django.http import HttpResponse
 from django.test import RequestFactory
 from django.utils.decorators import method_decorator
-from django.utils.functional import SimpleLazyObject
+from django.utils.functional import SimpleLazyObject, cached_property
 from django.views import View
 from django.views.decorators.cache import cache_control
 from django.views.decorators.vary import vary_on_cookie
@@ -174,7 +177,52 @@ class Profile(View):
         return page(self.who)
 
 
+def in_view(name, make=str, show=str, **defaults):
+    class Keeper(View):
+        def setup(self, request):
+            super().setup(request)
+            if who := request.headers.get("x-user"):
+                setattr(self, name, make(who))
+
+        @method_decorator(cached)
+        def get(self, request):
+            found = getattr(self, name, None)
+            return page(None if found is None else show(found))
+
+    return type("Keeper", (Keeper,), defaults).as_view()
+
+
+def kept(keep, show):
+    """Middleware calls `keep`, and the view `show`."""
+    view = cached(lambda request: page(show(request)))
+
+    def respond(request):
+        keep(request, request.headers.get("x-user"))
+        try:
+            return view(request)
+        finally:
+            keep(request, None)
+
+    return respond
+
+
+def in_local(local, name="shop", make=str):
+    return kept(lambda _, who: setattr(local, name, who and make(who)), lambda _: getattr(local, name))
+
+
+OF_THREAD, OF_TASK, SHOP = threading.local(), Local(), ContextVar("shop")
 PERSONAL_INPUTS = {
+    "thread-local": in_local(OF_THREAD),
+    "model in asgiref's Local": in_local(OF_TASK, make=lambda who: Cart(pk=who)),
+    "context variable": kept(lambda _, who: SHOP.set(who), lambda _: SHOP.get()),
+    "underscore": kept(lambda request, who: setattr(request, "_shop", who), lambda request: request._shop),
+    "request.id": kept(lambda request, who: setattr(request, "id", who), lambda request: request.id),
+    "view.id": in_view("id"),
+    "default of the class": in_view("who", who="None"),
+    "cached property": in_view("who", who=cached_property(lambda view: None)),
+    "extra_context": in_view("extra_context", lambda who: {"cart": Cart(pk=who)}, lambda found: found["cart"]),
+    "queryset": in_view("queryset", lambda who: Cart.objects.filter(pk__regex=who),
+                        lambda found: found.query.sql_with_params()[1][0]),
     "middleware": with_cart(cached(show_cart)),
     "lazy text": with_cart(cached(show_cart), lambda who: SimpleLazyObject(lambda: who)),
     "lazy model": with_cart(cached(show_cart), lambda who: SimpleLazyObject(lambda: Cart(pk=who))),
@@ -222,3 +270,23 @@ def test_a_view_that_changes_its_input_stores_no_page_for_each_request():
     view = with_cart(cached(lambda request: page(request.cart.pop())), lambda who: [who])
     assert {get(view, HTTP_X_USER="ann").split()[0] for _ in range(5)} == {"ann"}
     assert len(results().keys("*")) == 2
+
+
+@pytest.mark.parametrize("view,is_shared", [
+    (in_local(OF_THREAD, "request_id"), True), (in_local(OF_THREAD, "db", lambda who: [who, object()]), True),
+    (in_local(OF_THREAD, "shop", lambda who: [who, object()]), False),
+    (kept(lambda request, _: setattr(request, "id", secrets.token_hex(16)), lambda request: request.id), True),
+    (kept(lambda request, who: setattr(request, "who", lambda: who), lambda request: request.who()), False),
+])  # fmt: skip
+def test_ids_and_connections_are_no_visitors_but_other_objects_may_be(view, is_shared):
+    assert (get(view, HTTP_X_USER="ann") == get(view, HTTP_X_USER="bob")) is is_shared
+
+
+@pytest.mark.parametrize("view", [with_cart(cached(show_cart)), in_local(OF_THREAD, "shop")])
+def test_a_page_of_an_older_release_is_not_served_where_middleware_may_have_made_it_personal(view):
+    results().set("http://testserver/", (200, "OK", {}, b"ann", {}, 0))
+    assert get(view, HTTP_X_USER="bob").startswith("bob")
+
+
+def test_proxies_learn_which_headers_a_view_has_read():
+    assert [PERSONAL_INPUTS["META"](RequestFactory().get("/"))["Vary"] for _ in range(2)] == ["X-User"] * 2

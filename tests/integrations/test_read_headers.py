@@ -83,6 +83,11 @@ def test_headers_that_are_read_all_at_once_count(cache):
     assert [get("/items", token).json() for token in ("ann", "bob", "ann")] == [["ann", 0], ["bob", 1], ["ann", 0]]
 
 
+def test_a_header_that_was_absent_from_the_list_counts(cache):
+    get = client(cache, ignore_headers=["user-agent"])
+    assert [get("/items", token).json() for token in (None, "ann") * 2] == [[None, 0], ["ann", 1]] * 2
+
+
 @pytest.mark.moves_clock
 def test_a_put_ends_a_variant_that_is_younger_than_the_first(cache):
     get = client(cache, ignore_headers=["user-agent"])

@@ -2,7 +2,8 @@
 
 Starlette, and with it FastAPI's `Header()` and security schemes, copy the list of headers and compare each name with
 the wanted one. So the names do the recording, and they also notice a lookup of a header that is absent. `items()`
-compares nothing, so the values record that they are decoded.
+compares nothing, so the values record that they are decoded. Whoever lists the names may also miss one, so such a
+page varies on which headers a request has.
 """
 
 from __future__ import annotations
@@ -10,12 +11,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from fnmatch import fnmatchcase
 
-from ._http_caching import Headers, names_in
+from ._http_caching import Headers, names_in, selected
 
 # These differ for each request, and are read for logs and traces.
 TRACING = (
     "x-request-id", "x-correlation-id", "traceparent", "tracestate", "baggage", "sentry-trace", "x-amzn-trace-id",
 )
+ALL_NAMES = b":names"       # in place of a header
 
 
 class _Name(bytes):
@@ -26,7 +28,13 @@ class _Name(bytes):
             self.compared_with.add(other)
         return bytes.__eq__(self, other)
 
-    __hash__ = bytes.__hash__
+    def __hash__(self) -> int:      # for `dict(scope["headers"])`
+        self.compared_with.add(ALL_NAMES)
+        return bytes.__hash__(self)
+
+    def decode(self, encoding: str = "utf-8", errors: str = "strict") -> str:
+        self.compared_with.add(ALL_NAMES)
+        return super().decode(encoding, errors)
 
 
 class _Value(bytes):
@@ -55,10 +63,18 @@ class ReadHeaders:
     def with_vary(self, headers: Headers) -> Headers:
         """A response's headers, whose `Vary` also names what was looked up."""
         stated = list(names_in(headers, b"vary"))
-        further = sorted(name for name in self._names.difference(stated) if not self._is_ignored(name))
+        further = sorted(name for name in self._names.difference(stated, [ALL_NAMES]) if not self._is_ignored(name))
         if not further:
             return headers
         return [*(header for header in headers if header[0] != b"vary"), (b"vary", b", ".join(stated + further))]
+
+    def varied(self, headers: Headers, names: Iterable[bytes]) -> Headers:
+        """The values that a request has for these names, and for the list of its headers if that was read."""
+        wanted = sorted({*names, *self._names & {ALL_NAMES}})
+        if ALL_NAMES in wanted:
+            present = sorted({name for name, _ in headers if not self._is_ignored(name)})
+            headers = [*headers, (ALL_NAMES, b",".join(present))]
+        return selected(headers, wanted)
 
     def _is_ignored(self, name: bytes) -> bool:
         return any(fnmatchcase(name.decode("latin-1"), pattern) for pattern in self._ignored)

@@ -38,7 +38,7 @@ from ..loads import Running, Work
 from ..terms import Loaded
 from ._http_caching import (
     BODY_BYTES_MAX, Headers, directives, end_to_end, headers_of, initial_age, is_for_one_visitor, is_unmodified,
-    length_of, lifetime, names_in, selected, stated_age, value_of, with_age,
+    length_of, lifetime, names_in, stated_age, value_of, with_age,
 )  # fmt: skip
 from ._read_headers import TRACING, ReadHeaders
 from .asgi import Application, Message, Receive, Scope, Send
@@ -120,7 +120,7 @@ class ResponseCache:
             if not response.is_whole:       # an older release stored it
                 await self.cache.adelete(request.key)
                 continue
-            varied = selected(scope["headers"], [name for name, _ in response.varied])
+            varied = ReadHeaders(self._unvaried).varied(scope["headers"], [name for name, _ in response.varied])
             if varied == response.varied:
                 await request.answer(response, hit.age_ms // 1000)
                 return True
@@ -263,7 +263,7 @@ class Request(Work):
             headers.append((b"content-length", b"%d" % len(body)))
         # All cookies that could matter are absent here. Middleware for CORS may not name the origin if there is none.
         names = {*names_in(headers, b"vary"), b"origin"} - {b"cookie"}
-        response = Response(start["status"], headers, body, selected(self._headers, sorted(names)))
+        response = Response(start["status"], headers, body, self._read.varied(self._headers, names))
         if not response.is_whole:
             self._tell(None)
             await self._release(start, more_body=False)

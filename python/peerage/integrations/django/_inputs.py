@@ -12,24 +12,31 @@ import hashlib
 from collections.abc import Iterable, Iterator, Mapping
 from types import FunctionType, MethodType
 from typing import Any
+from uuid import UUID
 
-from django.db.models import Model
+from django.db.models import Model, QuerySet
+from django.http import HttpRequest
 from django.http.request import HttpHeaders
-from django.utils.functional import LazyObject
+from django.utils.functional import LazyObject, Promise, SimpleLazyObject, empty
 
 from ...key_values import text
 from .._read_headers import TRACING
+from . import _context
 
 OPAQUE = "?"                # in place of a digest: nothing tells such objects apart
 VISITOR = "visitor known"
+CONTEXT = "context variables"
 # Set by Django and REST framework. They follow from the URL and the headers, or `Watch` looks after them.
 OF_FRAMEWORKS = {
     "META", "COOKIES", "GET", "POST", "environ", "scope", "headers", "method", "path", "path_info", "script_name",
     "content_type", "content_params", "resolver_match", "session", "user", "auth", "csp_nonce", "request", "args",
     "kwargs", "parsers", "parser_context", "authenticators", "negotiator", "accepted_renderer", "versioning_scheme",
+    "auser", "accepted_types", "accepted_types_by_precedence", "_current_scheme_host", "_messages", "_cached_user",
+    "_acached_user", "_stream", "_read_started", "_body", "_post", "_files", "_upload_handlers", "_request", "_user",
+    "_auth", "_authenticator", "_data", "_full_data", "_content_type", "_negotiator", "_csp_nonce", "_peerage_read",
 }  # fmt: skip
-OF_AS_VIEW = {"queryset", "extra_context"}      # mostly the same for all requests
-IDS = {"id", "request_id", "correlation_id", *(f"HTTP_{name.upper().replace('-', '_')}" for name in TRACING)}
+IDS = {"request_id", "correlation_id", *(f"HTTP_{name.upper().replace('-', '_')}" for name in TRACING)}
+REQUEST_ID_MIN = 16         # characters. Logging middleware sets `request.id`
 
 
 class Inputs:
@@ -44,6 +51,24 @@ class Inputs:
         self._holders = {kind: one for kind, one in holders.items() if isinstance(getattr(one, "__dict__", 0), dict)}
         self._before = {"meta": dict(request.META)} | {kind: dict(vars(one)) for kind, one in self._holders.items()}
         self._read: dict[str, set[str]] = {kind: set() for kind in self._before}
+        module = getattr(method, "__module__", None) or ""
+        self._context = sorted(self._digests_of(_context.variables(module)))
+
+    def _digests_of(self, variables: Iterable[tuple[str, Any]]) -> Iterator[tuple[str, str]]:
+        """The request is watched, and so is what a lazy user reads from it."""
+        for name, value in variables:
+            is_lazy = type(value) is SimpleLazyObject and vars(value)["_wrapped"] is empty
+            if value is self._request or (is_lazy and value is vars(self._plain).get("user")):
+                continue
+            if not issubclass(type(value), HttpRequest):
+                digest = _digest({name: value})
+                if digest != OPAQUE or not _context.names_tool(name):
+                    yield name, digest
+
+    def opaque(self, values: Mapping[str, str | None]) -> list[str]:
+        """Those of these inputs that have no digest, as a user would name them."""
+        return [name.replace(" ", ".") for name, value in values.items() if value == OPAQUE] + [
+            f"the thread-local or context variable {name!r}" for name, value in self._context if value == OPAQUE]
 
     def arguments(self) -> str:
         """A digest of the arguments that do not come from the URL; empty if there are none."""
@@ -60,21 +85,36 @@ class Inputs:
     def _value(self, name: str) -> str | None:
         if name == VISITOR:
             return str(self.knows_visitor())
+        if name == CONTEXT:
+            return _digest({name: self._context}) if self._context else None
         kind, _, attribute = name.partition(" ")
         if not attribute:
             header: str | None = self._request.headers.get(name)
             return header
         found = self._before.get(kind, {}).get(attribute)
-        if found is None or type(found) in (FunctionType, MethodType, functools.partial):
-            return None
-        digest = _digest({attribute: found})
-        is_option = kind == "view" and attribute in OF_AS_VIEW
-        return None if digest == OPAQUE and is_option else digest
+        return None if found is None or self._is_impersonal(kind, attribute, found) else _digest({attribute: found})
+
+    def _is_impersonal(self, kind: str, name: str, value: Any) -> bool:
+        cls = type(value)
+        if cls is FunctionType and not (value.__closure__ or value.__defaults__):
+            return True
+        if cls is MethodType and value.__self__ is self._holders.get(kind):
+            return True
+        if kind == "view":      # an option of `as_view` in the URLconf
+            routed = getattr(self._plain.resolver_match, "func", None)
+            return getattr(routed, "view_initkwargs", getattr(routed, "initkwargs", {})).get(name) is value
+        return name == "id" and (cls is UUID or (cls is str and len(value) >= REQUEST_ID_MIN))
 
     def knows_visitor(self) -> bool:
         session, user = getattr(self._request, "session", None), getattr(self._request, "user", None)
         return bool(getattr(session, "session_key", None) or getattr(session, "modified", False)
                     or getattr(user, "is_authenticated", user) or getattr(self._request, "auth", None))
+
+    def has_state(self) -> bool:
+        """Has the application's middleware left something that a view may read? Each language has its own pages."""
+        names = self._before.get("request", {}).keys() - IDS - {"LANGUAGE_CODE"}
+        return bool(self._context) or any(
+            self._is_input("request", name) and self._value(f"request {name}") for name in names)
 
     def names_read(self) -> list[str]:
         return sorted(f"{kind} {name}" for kind, names in self._read.items() for name in names - IDS
@@ -84,8 +124,8 @@ class Inputs:
         if kind == "meta":
             return name.startswith(("HTTP_", "REMOTE_", "SSL_CLIENT_")) and not name.startswith("HTTP_IF_")
         of_class = getattr(type(self._holders[kind]), name, None)
-        is_state = of_class is None or (name in self._before[kind] and not hasattr(of_class, "__get__"))
-        return is_state and not name.startswith("_") and name not in OF_FRAMEWORKS
+        is_code = type(of_class) in (FunctionType, MethodType, property) and name not in self._before[kind]
+        return not is_code and not name.startswith("__") and name not in OF_FRAMEWORKS
 
     @contextlib.contextmanager
     def watched(self) -> Iterator[None]:
@@ -109,6 +149,13 @@ class Inputs:
                 self._plain.META.get(name)
             elif kind == "request":
                 getattr(self._plain, name, None)
+
+
+def headers_among(names: Iterable[str]) -> list[str]:
+    """The request headers among these inputs that a proxy must know of."""
+    prefix = "meta HTTP_"
+    found = (name.removeprefix(prefix).replace("_", "-").title() for name in names if name.startswith(prefix))
+    return [name for name in found if name != "Host" and not name.startswith("X-Forwarded-")]
 
 
 class _Meta(dict[str, Any]):
@@ -170,11 +217,19 @@ def _noting_class(cls: Any) -> Any:
 def _identity(value: Any) -> Any:
     if isinstance(value, Model) and value.pk is not None:
         return value._meta.label, value.pk
+    if isinstance(value, QuerySet):
+        return value.db, None if value.query.is_empty() else value.query.chain().sql_with_params()
+    if isinstance(value, Promise) or value.__class__.__name__ == "AnonymousUser":
+        return value.__class__.__name__, str(value)
+    if type(value) is dict:
+        return {name: _identity(one) for name, one in value.items()}
+    if type(value) in (list, tuple):
+        return type(value)(map(_identity, value))
     return value._wrapped if isinstance(value, LazyObject) else value       # `isinstance` has evaluated it
 
 
 def _digest(named: dict[Any, Any]) -> str:
     try:
-        return hashlib.sha256(text({name: _identity(one) for name, one in named.items()})).hexdigest()[:32]
+        return hashlib.sha256(text(_identity(named))).hexdigest()[:32]
     except Exception:       # also of a lazy object, which may not ask the database from an event loop
         return OPAQUE

@@ -18,7 +18,9 @@ from typing import Any, NamedTuple
 
 from asgiref.sync import iscoroutinefunction, sync_to_async
 from django.http import HttpRequest, HttpResponse
-from django.utils.cache import get_conditional_response, get_max_age, has_vary_header, patch_response_headers
+from django.utils.cache import (
+    get_conditional_response, get_max_age, has_vary_header, patch_response_headers, patch_vary_headers,
+)  # fmt: skip
 from django.utils.http import parse_http_date_safe
 
 from ... import checks
@@ -29,7 +31,7 @@ from ...asking import achange, alookup, change, lookup
 from ...checks import Seconds
 from ...keys import Key, place
 from ...terms import Loaded
-from ._inputs import OPAQUE, VISITOR, Inputs
+from ._inputs import CONTEXT, OPAQUE, VISITOR, Inputs, headers_among
 from ._visitors import Watch, names_visitor
 from .results import has_invalidated, results
 
@@ -113,11 +115,10 @@ class _Page(NamedTuple):
     varies: dict[str, str | None]   # the request headers and other inputs that it varies on
     made: int                       # seconds since 1970
 
-    @property
-    def is_doubtful(self) -> bool:
+    def is_doubtful(self, inputs: Inputs) -> bool:
         """An older release stored it, and it may be personal. REST framework always says `Allow`."""
         return CHECKED not in self.varies and (
-            "Allow" in self.headers or names_visitor(self.headers.items(), self.body))
+            "Allow" in self.headers or names_visitor(self.headers.items(), self.body) or inputs.has_state())
 
     def response(self) -> HttpResponse:
         age = max(int(time.time()) - self.made, 0)
@@ -157,7 +158,7 @@ class _Visit:
             self.key = ""
             return
         page = _Page(*found)
-        if page.is_doubtful:
+        if page.is_doubtful(self.inputs):
             self.key += f" {CHECKED}"
         elif (own := self.inputs.values(page.varies)) == page.varies:
             self.inputs.report_to_outer(page.varies)
@@ -224,6 +225,8 @@ class _Visit:
             return Loaded(None, ttl=UNSTORED_S, shared=False)
         self.is_public = self.seconds > 0       # cache_page(0) stores nothing
         patch_response_headers(response, int(self.seconds))
+        if headers := headers_among(names_read):
+            patch_vary_headers(response, headers)
         page = _Page(response.status_code, response.reason_phrase, dict(response.items()), response.content, varies,
                      int(time.time()))
         return Loaded(tuple(page), ttl=self.seconds, tags=self.tags)
@@ -240,10 +243,11 @@ class _Visit:
         if self.watch.is_personal(response):
             return None
         read = self.inputs.values(names_read)
-        opaque = [name.replace(" ", ".") for name, value in read.items() if value == OPAQUE]
-        if opaque and "public" not in response.get("Cache-Control", "").lower():
-            self._warn(opaque[0])
-            return None
+        if "public" not in response.get("Cache-Control", "").lower():
+            if opaque := self.inputs.opaque(read):
+                self._warn(opaque[0])
+                return None
+            names.append(CONTEXT)
         return self.inputs.values([*names, CHECKED]) | read
 
 
