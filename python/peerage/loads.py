@@ -249,9 +249,6 @@ class Registry:
         for prefix, function in self._functions.items():
             self._tell(prefix, function)
 
-    def loads_for_others(self) -> bool:
-        return any(function.loader for function in list(self._functions.values()))
-
     def names(self) -> list[str]:
         return [function.name for function in self._functions.values()]
 

@@ -1,7 +1,7 @@
 """The node of this process: how it starts, how it ends, and what it needs of Python while it runs.
 
 Making one starts nothing. It starts by `start`, or with the first question that the local store
-can't answer, or when a server's worker is idle. A forked child finds that the node it inherited belongs
+can't answer, or when a server's worker serves. A forked child finds that the node it inherited belongs
 to its parent; it forgets that one, and becomes a node of its own when it asks.
 """
 
@@ -25,7 +25,7 @@ from .integrations._connections import job_connections
 from .loads import Registry, run_apart
 from .loops import Loops, in_loop, weakly
 from .processes import _exits, _uwsgi
-from .processes._idle_join import IdleJoin
+from .processes._autostart import Autostart
 from .processes._role import Role
 from .processes._warm_restart import WarmRestart
 from .terms import to_ms
@@ -50,6 +50,7 @@ class Node:
         self._at_close: list[Callable[[float], None]] = []
         self._at_start: dict[Any, tuple[Callable[..., Any], tuple[Any, ...]]] = {}
         self._at_loop: list[Callable[[], Any]] = []
+        self.warn_of_due_runs: Callable[[], None] = lambda: None
         self.native = _native.Node(
             settings.native_options(checked, observer), weakly(self._renewed))
         self.registry = Registry(self.native)
@@ -59,8 +60,7 @@ class Node:
         self._reset()
         _of_process.add(self)
         _uwsgi.guard_forks(suspend_all, start_all)
-        if self._may_own:
-            _idle_join.plan()
+        self._plan_start()
 
     def _read(self, checked: Mapping[str, Any], observer: bool) -> None:
         self.settings = dict(checked)
@@ -78,6 +78,7 @@ class Node:
         self.native.reopen(settings.native_options(checked, observer))
         self._read(checked, observer)
         self._renewed()
+        self._plan_start()
 
     def _reset(self) -> None:
         """As before the first start, in this process."""
@@ -178,6 +179,22 @@ class Node:
         return self.enabled or bool(self._at_start or self._at_loop)
 
     @property
+    def is_unstarted(self) -> bool:
+        """Has it a reason to run, and has been neither started nor closed?"""
+        self._check_fork()
+        return bool(self._may_own or self._at_start or self._at_loop) and not (self._running or self._closed)
+
+    def _plan_start(self) -> None:
+        has_jobs = bool(self._at_start or self._at_loop)
+        if self._may_own or has_jobs:
+            _autostart.plan(has_jobs)
+
+    def offer_loop(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Call it on the server's event loop."""
+        if self.is_running and self._has_work and not self._closed:
+            self.loops.adopt(loop)
+
+    @property
     def is_running(self) -> bool:
         return self._running and not self.native.inherited()
 
@@ -213,6 +230,7 @@ class Node:
         self._at_start[key] = function, arguments
         if self.is_running:
             function(*arguments)
+        self._plan_start()
 
     def at_loop(self, function: Callable[[], Any]) -> None:
         """Call a function on the first event loop that starts the node or asks it, and now if there is one."""
@@ -220,6 +238,7 @@ class Node:
         loop = self.loops.first()
         if loop is not None and self.is_running:
             loop.call_soon_threadsafe(function)
+        self._plan_start()
 
     def _begin_on_loop(self) -> None:
         for function in list(self._at_loop):
@@ -387,15 +406,6 @@ async def astart_all() -> None:
     await asyncio.gather(*(node.astart(False) for node in _starting()))
 
 
-def _join_idle() -> None:
-    """Start the nodes that never call the application. The others wait until a hook or a request shows that it is ready."""
-    for node in list(_of_process):
-        node._check_fork()
-        calls_back = node._at_start or node._at_loop or node._on_notice or node.registry.loads_for_others()
-        if node._may_own and not (node._running or node._closed or calls_back):
-            node.start(False)
-
-
 def _starting() -> list[Node]:
     """A process may have one server after the other: each test client of a framework is one."""
     for node in list(_of_process):
@@ -430,7 +440,7 @@ def suspend_all() -> None:
 
 def _closing() -> list[Node]:
     """A cache of this process alone has nobody to leave, and goes on."""
-    _idle_join.cancel()
+    _autostart.cancel()
     return [node for node in _of_process if node.is_running and (node._has_thread or node._has_work)]
 
 
@@ -441,4 +451,4 @@ def _end(native: _native.Node, restart: WarmRestart, threads: Threads) -> None:
         threads.join()
 
 
-_idle_join = IdleJoin(_join_idle, close_all, aclose_all)
+_autostart = Autostart(lambda: list(_of_process), close_all, aclose_all)

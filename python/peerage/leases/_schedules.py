@@ -26,6 +26,8 @@ from .leases import Leases
 
 log = logging.getLogger("peerage")
 
+UNSTARTED = "no known server is serving in this process yet. Outside of one, call peerage.get_peers().start()"
+
 F = TypeVar("F", bound=Callable[[], Any])
 
 
@@ -35,6 +37,7 @@ class Schedules:
         self._plans: dict[str, Plan] = {}
         self._fresh: set[str] = set()       # made since the node last closed. Older ones may be replaced
         self._started: dict[tuple[int, str], Schedule] = {}     # by process: a forked child inherits them
+        self._first_due: dict[str, float] = {}      # until it is logged
 
     def decorator(self, timetable: Timetable, name: str | None, grace: Seconds, best_effort: bool) -> Callable[[F], F]:
         grace_s = checks.duration("grace", grace)
@@ -59,7 +62,9 @@ class Schedules:
             _of_process.add(self)
             _close_with_main_thread()
             self._node.figures.schedules = self.describe
+            self._node.warn_of_due_runs = self._warn_of_due_runs
         self._plans[plan.name] = plan
+        self._first_due[plan.name] = plan.after(time.time())
         self._fresh.add(plan.name)
         if started := self._started.get((os.getpid(), plan.name)):
             started.change(plan)
@@ -77,6 +82,12 @@ class Schedules:
             schedule.thread.start()
             atexit.unregister(self.close)
             atexit.register(self.close, DRAIN_S)        # the newest comes first: before the leases and the node end
+
+    def _warn_of_due_runs(self) -> None:
+        for name, due in list(self._first_due.items()):
+            if due <= time.time():
+                del self._first_due[name]
+                log.warning("%s() is due, but can't run: %s", name, UNSTARTED)
 
     def _mine(self) -> list[Schedule]:
         return [schedule for (pid, _), schedule in list(self._started.items()) if pid == os.getpid()]

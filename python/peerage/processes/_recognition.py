@@ -6,15 +6,14 @@ its environment.
 
 from __future__ import annotations
 
-import gc
 import os
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from types import FrameType
 from typing import Literal, NamedTuple
 
-from .. import greenlets
 from . import _uwsgi
+from ._stacks import callers, local, place_of, search
 
 
 class Process(NamedTuple):
@@ -35,36 +34,28 @@ def _spawned_worker(in_development: bool = False) -> Process:
     return Process("worker", parent.pid if parent else 0, in_development)
 
 
-def _local(frame: FrameType, name: str, *attributes: str) -> object:
-    """None if this version of the server has other names."""
-    found = frame.f_locals.get(name)
-    for attribute in attributes:
-        found = getattr(found, attribute, None)
-    return found
-
-
 def _gunicorn(frame: FrameType) -> Process:
-    return Process("worker", os.getppid(), bool(_local(frame, "self", "cfg", "reload")))
+    return Process("worker", os.getppid(), bool(local(frame, "self", "cfg", "reload")))
 
 
 def _gunicorn_fork(frame: FrameType) -> Process:
-    return _gunicorn(frame) if _local(frame, "pid") == 0 else _master(frame)
+    return _gunicorn(frame) if local(frame, "pid") == 0 else _master(frame)
 
 
 def _uvicorn(frame: FrameType) -> Process:
-    return _spawned_worker(bool(_local(frame, "self", "config", "reload")))
+    return _spawned_worker(bool(local(frame, "self", "config", "reload")))
 
 
 def _hypercorn(frame: FrameType) -> Process:
-    return _spawned_worker(bool(_local(frame, "config", "use_reloader")))
+    return _spawned_worker(bool(local(frame, "config", "use_reloader")))
 
 
 def _hypercorn_main(frame: FrameType) -> Process:
-    return _reloader(frame) if _local(frame, "config", "use_reloader") else _master(frame)
+    return _reloader(frame) if local(frame, "config", "use_reloader") else _master(frame)
 
 
 def _granian(frame: FrameType) -> Process:
-    is_watched = any(caller.f_code.co_name == "_serve_with_reloader" for caller in _callers(frame))
+    is_watched = any(caller.f_code.co_name == "_serve_with_reloader" for caller in callers(frame))
     return _spawned_worker(is_watched or "--reload" in sys.argv)
 
 
@@ -96,6 +87,7 @@ MARKERS: dict[tuple[str, str], Callable[[FrameType], Process]] = {
     ("hypercorn.asyncio.run", "uvloop_worker"): _hypercorn,
     ("hypercorn.run", "run"): _hypercorn_main,
     ("granian.server.mp", "wrapped"): _granian,
+    ("granian.server.mp", "serve"): _master,
     ("daphne.cli", "run"): _single,
     ("daphne.server", "run"): _single,
     ("waitress.server", "run"): _single,
@@ -108,6 +100,8 @@ MARKERS: dict[tuple[str, str], Callable[[FrameType], Process]] = {
     # A child of multiprocessing, in which no server has begun.
     ("multiprocessing.process", "_bootstrap"): lambda frame: OTHER,
 }
+MAY_SERVE = "django.core.management.", "flask.cli."
+TOOLS = "_pytest.", "unittest.main.", "celery.bin.", "celery.worker.", "rq.cli.", "rq.worker.", "IPython.", "alembic."
 
 _worker_pid = 0     # of the last server's worker that forked: its children inherit its stack
 
@@ -116,13 +110,13 @@ def recognise() -> Process:
     """What this process is now. A script becomes a worker when it starts its server."""
     if _worker_pid not in (0, os.getpid()):
         return OTHER
-    found = _embedded() or _search_stacks()
+    found = embedded() or _search_stacks()
     if "true" in (os.environ.get("WERKZEUG_RUN_MAIN"), os.environ.get("RUN_MAIN")):
         return found._replace(in_development=True)
     return found
 
 
-def _embedded() -> Process | None:
+def embedded() -> Process | None:
     """uWSGI and mod_wsgi are written in C, and offer a module instead."""
     if uwsgi := _uwsgi.module():
         if _uwsgi.is_master():
@@ -132,30 +126,29 @@ def _embedded() -> Process | None:
 
 
 def _search_stacks() -> Process:
-    if not any(module in sys.modules for module, _ in MARKERS):
-        return OTHER
-    collects = gc.isenabled()
-    gc.disable()        # before Python 3.12, a collection inside _current_frames can deadlock
-    try:
-        # No variable holds the frames. This one is among them, and the cycle would keep its callers' arguments alive.
-        kinds = list(map(_innermost, [greenlets.main_frame(), *sys._current_frames().values()]))
-        return next((found for found in kinds if found != OTHER), OTHER)
-    finally:
-        if collects:
-            gc.enable()
+    return (search(_innermost) or OTHER) if any(module in sys.modules for module, _ in MARKERS) else OTHER
 
 
-def _innermost(top: FrameType | None) -> Process:
-    for frame in _callers(top):
-        if marker := MARKERS.get((frame.f_globals.get("__name__", ""), frame.f_code.co_name)):
-            return marker(frame)
-    return OTHER
+def _innermost(stack: list[FrameType]) -> Process | None:
+    for frame in stack:
+        if marker := MARKERS.get(place_of(frame)):
+            return None if (found := marker(frame)) == OTHER else found
+    return None
 
 
-def _callers(frame: FrameType | None) -> Iterator[FrameType]:
-    while frame is not None:
-        yield frame
-        frame = frame.f_back
+def is_tool() -> bool:
+    """Is it a command, a shell, a test run or a task worker? These import an application without serving it."""
+    if any(word == "run" or word.startswith("runserver") for word in sys.argv[1:]) and _runs(MAY_SERVE):
+        return False
+    return hasattr(sys, "ps1") or _runs(MAY_SERVE + TOOLS)
+
+
+def is_pool_child() -> bool:
+    return _runs(("multiprocessing.process.",))
+
+
+def _runs(modules: tuple[str, ...]) -> bool:
+    return bool(search(lambda stack: any(f"{place_of(frame)[0]}.".startswith(modules) for frame in stack)))
 
 
 def _before_fork() -> None:

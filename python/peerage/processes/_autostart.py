@@ -1,0 +1,139 @@
+"""Starts the nodes of a server's worker once it serves, without a hook or a request. On a quiet site, schedules would
+otherwise not run, one worker would hold the only replica of everything, and a command would find no worker at all."""
+
+from __future__ import annotations
+
+import _thread
+import atexit
+import contextlib
+import logging
+import os
+import sys
+import threading
+import time
+from asyncio import AbstractEventLoop
+from collections.abc import Awaitable, Callable
+from types import FrameType
+from typing import Any, Protocol
+
+from .. import _native, greenlets
+from . import _exits, _uwsgi
+from ._recognition import embedded, is_pool_child, is_tool, recognise
+from ._serving import serving
+from ._stacks import local, place_of, search
+
+log = logging.getLogger("peerage")
+
+LOOK_S, LOOK_MAX_S = 0.5, 5.0
+WARN_S = 10.0       # a script has this time to start its server or its node
+WEB_MODULES = "werkzeug", "starlette", "django", "aiohttp.web", "uvicorn", "hypercorn", "waitress", "granian"
+
+
+class Startable(Protocol):
+    warn_of_due_runs: Callable[[], None]
+
+    @property
+    def is_unstarted(self) -> bool: ...
+
+    def start(self, demanded: bool) -> None: ...
+
+    def offer_loop(self, loop: AbstractEventLoop) -> None: ...
+
+
+class Autostart:
+    """Call `cancel` before the process closes its nodes: a later start would claim snapshots and die with them."""
+
+    def __init__(
+        self, nodes: Callable[[], list[Startable]], close: Callable[[], None], aclose: Callable[[], Awaitable[None]]
+    ) -> None:
+        self._nodes, self._close, self._aclose = nodes, close, aclose
+        self._pid = 0                   # of the process that has planned it
+        self._watcher: object = None    # a thread ends when this is no longer its token
+        self._is_joining = False
+        self._lock = threading.Lock()
+        os.register_at_fork(after_in_child=self._inherit)
+
+    def plan(self, has_jobs: bool) -> None:
+        """A node has got a reason to run. A master passes the plan on to the workers that it forks."""
+        uwsgi = _uwsgi.module()
+        if (self._watcher and not self._is_joining) or (uwsgi and (_uwsgi.is_master() or not uwsgi.has_threads)):
+            return
+        self._pid, kind = os.getpid(), recognise().kind
+        may_serve = has_jobs or any(name in sys.modules for name in WEB_MODULES)
+        if kind == "worker" or (kind == "other" and may_serve and not uwsgi and not is_tool()):
+            self._begin()
+
+    def cancel(self) -> None:
+        """Waits for a start that has begun."""
+        self._watcher = None
+        if self._is_joining:
+            with self._lock:
+                pass
+
+    def _inherit(self) -> None:
+        self._watcher, self._is_joining = None, False
+        if self._pid == os.getppid() and recognise().kind == "master":      # its stack still says so
+            self._begin()
+
+    def _begin(self) -> None:
+        if not self._is_joining:
+            self._lock = threading.Lock()       # gevent's, once it has patched the process
+        token = self._watcher = object()
+        atexit.unregister(self.cancel)
+        atexit.register(self.cancel)
+        with contextlib.suppress(RuntimeError):     # no more threads; the first lookup still starts the node
+            # A threading.Thread would raise at its end if gevent patched the process meanwhile.
+            _thread.start_new_thread(self._watch, (token, time.sleep, greenlets.are_used()))
+
+    def _watch(self, token: object, sleep: Callable[[float], None], is_greenlet: bool) -> None:
+        began = time.monotonic()
+        while self._watcher is token:
+            sleep(min(max((time.monotonic() - began) / 20, LOOK_S), LOOK_MAX_S))
+            if is_greenlet != greenlets.are_used():
+                if hub := search(_main_hub):        # a greenlet must take over from this thread
+                    hub.loop.run_callback_threadsafe(lambda: self._begin() if self._watcher is token else None)
+            elif self._watcher is token and self._look(token, time.monotonic() - began) and self._watcher is token:
+                self._watcher = None
+
+    def _look(self, token: object, waited_s: float) -> bool:
+        """Is there nothing more to wait for?"""
+        kind = recognise().kind
+        if kind == "worker":
+            _exits.close_with_server(self._close, self._aclose)
+            if found := serving(embedded() is not None):
+                self._join(token, found.loop)
+                return True
+        elif kind != "other" or is_tool() or not any(node.is_unstarted for node in self._nodes()):
+            return True
+        if waited_s > WARN_S and (kind == "worker" or not is_pool_child()):
+            for node in self._nodes():
+                if node.is_unstarted:
+                    node.warn_of_due_runs()
+        return False
+
+    def _join(self, token: object, loop: AbstractEventLoop | None) -> None:
+        with self._lock:
+            self._is_joining = True
+            try:
+                for node in self._nodes() if self._watcher is token else ():
+                    _start(node, loop)
+            finally:
+                if self._watcher is token:
+                    self._watcher = None
+                self._is_joining = False
+
+
+def _start(node: Startable, loop: AbstractEventLoop | None) -> None:
+    try:
+        if node.is_unstarted:
+            node.start(False)
+    except _native.Error as error:
+        log.error("the peer layer can't start: %s", error)
+    if loop is not None:
+        with contextlib.suppress(RuntimeError):     # it has been closed
+            loop.call_soon_threadsafe(node.offer_loop, loop)
+
+
+def _main_hub(stack: list[FrameType]) -> Any:
+    is_main = stack and place_of(stack[-1]) == ("gevent.hub", "run") and local(stack[-1], "self", "main_hub")
+    return local(stack[-1], "self") if is_main else None

@@ -1,0 +1,49 @@
+"""Reads the stacks of this process's threads."""
+
+from __future__ import annotations
+
+import gc
+import sys
+from collections.abc import Callable, Iterator
+from types import FrameType
+from typing import TypeVar
+
+from .. import greenlets
+
+T = TypeVar("T")
+
+
+def search(look: Callable[[list[FrameType]], T | None]) -> T | None:
+    """The first true result of `look`, which gets each stack with its innermost frame first."""
+    collects = gc.isenabled()
+    gc.disable()        # before Python 3.12, a collection inside _current_frames can deadlock
+    try:
+        # No variable holds the frames. This one is among them, and the cycle would keep its callers' arguments alive.
+        found = list(map(look, map(list, map(callers, [greenlets.main_frame(), *sys._current_frames().values()]))))
+        return next(filter(None, found), None)
+    finally:
+        if collects:
+            gc.enable()
+
+
+def callers(frame: FrameType | None) -> Iterator[FrameType]:
+    while frame is not None:
+        yield frame
+        frame = frame.f_back
+
+
+def place_of(frame: FrameType) -> tuple[str, str]:
+    """Its module and function."""
+    return frame.f_globals.get("__name__") or "", frame.f_code.co_name
+
+
+def package_of(frame: FrameType) -> str:
+    return place_of(frame)[0].partition(".")[0]
+
+
+def local(frame: FrameType, name: str, *attributes: str) -> object:
+    """None if this version of the code has other names."""
+    found = frame.f_locals.get(name)
+    for attribute in attributes:
+        found = getattr(found, attribute, None)
+    return found

@@ -1,0 +1,71 @@
+"""Schedules run in a server that has no hook and gets no request, but not before the application is ready."""
+
+import sys
+
+import pytest
+from restarting.web_servers import GUNICORN, KINDS, serving
+from workers import until
+
+# Its startup takes longer than an interval. A run says whether that was over, and whether it is on the server's loop.
+APPLICATION = """
+import asyncio, pathlib, time, peerage
+state = {}
+
+def note(is_right):
+    with open("runs", "a") as runs:
+        print(is_right, file=runs)
+
+def make_wsgi():
+    import flask
+    peerage.every(1, name="job")(lambda: note("ready" in state))
+    time.sleep(2)
+    state["ready"] = True
+    return flask.Flask(__name__)
+
+def make_asgi():
+    @peerage.every(1, name="job")
+    async def job():
+        note(state.get("loop") is asyncio.get_running_loop())
+
+    async def respond(scope, receive, send):
+        await receive()
+        await asyncio.sleep(2)
+        state["loop"] = asyncio.get_running_loop()
+        await send({"type": "lifespan.startup.complete"})
+        await receive()
+
+    return respond
+
+def __getattr__(name):
+    if name not in ("wsgi", "asgi"):
+        raise AttributeError(name)
+    return globals().setdefault(name, globals()["make_" + name]())
+"""
+COMMANDS = {
+    **{name: KINDS[name].command for name in ("gunicorn", "gunicorn -k uvicorn", "uvicorn", "hypercorn")},
+    "gevent, preloaded": GUNICORN + "-k gevent --preload {site}:wsgi",
+    "uWSGI": KINDS["uWSGI --lazy-apps"].command.replace(":wsgi", ":make_wsgi()"),
+    "granian": "{python} -m granian --port {port} --interface asgi {site}:asgi",
+    "flask run": "{python} -m flask --app {site}:wsgi run --port {port}",
+    "script": "{python} -c 'import {site}; {site}.wsgi.run(port={port})'",
+}
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_a_schedule_begins_when_the_server_serves(name, tmp_path, monkeypatch):
+    (tmp_path / "scheduling.py").write_text(APPLICATION)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=":")
+    with serving(COMMANDS[name].replace("{site}", "scheduling"), workers=1, PEER_ARBITER="host") as server:
+        runs = server.log.with_name("runs")
+        until(lambda: runs.exists() and runs.read_text(), 60)
+        assert set(runs.read_text().split()) == {"True"}, server.log.read_text()
+
+
+def test_a_script_that_starts_nothing_says_why_its_schedule_does_not_run(spawn, peer_env, tmp_path):
+    program = "import time, peerage; peerage.every(1, name='job')(lambda: print('ran', flush=True)); time.sleep(90)"
+    log = tmp_path / "log"
+    with log.open("w") as output:
+        spawn([sys.executable, "-c", program], env=peer_env(PEER_ARBITER="host"), stdout=output, stderr=output)
+    until(log.read_text, 60)
+    (line,) = log.read_text().splitlines()
+    assert line.startswith("job() is due, but can't run") and line.endswith("start()")
