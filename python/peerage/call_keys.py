@@ -32,7 +32,7 @@ class Signature:
         self._prefix = name + b":"
         self._vary = vary
         self.varies = vary is not None
-        self._signature, self._is_certain = outer_signature(function)
+        self._signature, self._is_certain, filled = outer_signature(function)
         self._parameters = dict(self._signature.parameters)
         self._supplied = signature_of(function).parameters.keys() - self._parameters.keys()
         ignore = tuple(name for name in ignore if name not in self._supplied)
@@ -42,7 +42,13 @@ class Signature:
         self._tags = [self._read(tag, "tag") for tag in tags]
         # A decorator below this one may supply arguments, so that the signature does not describe the calls.
         self._is_wrapped = hasattr(function, "__wrapped__")
-        self._takes_any_call = self._is_wrapped and channel is None and not self._tags
+        self._takes_any_call = self._is_wrapped and (self._is_certain or (channel is None and not self._tags))
+        # If it may fill a parameter, a call without that one differs from a call that passes the default.
+        self._declared = self._parameters
+        self._parameters = {
+            name: p.replace(default=object()) if name in filled and name in self._chosen and p.default is not p.empty else p
+            for name, p in self._declared.items()}
+        self._signature = self._signature.replace(parameters=list(self._parameters.values()))
         ignored = [self._parameters[name] for name in ignore]
         # If it supplies one of these, the caller's argument in that position is not the ignored one.
         self._doubtful = [] if self._is_certain else sorted(
@@ -113,7 +119,7 @@ class Signature:
         try:
             return key_values.text(value)
         except TypeError as error:
-            if value is self._parameters[name].default:
+            if value is self._parameters[name].default or value is self._declared[name].default:
                 return b"default=" if type(value) is object else self._opaque_default
             raise TypeError(
                 f"{self._called}(): {name!r} can't be part of a key: {error}. Only if the result does not depend on "
@@ -172,7 +178,7 @@ class Signature:
         given = dict(zip(self._positional, args))
         given.update(kwargs)
         return "".join([
-            literal + (self._spoken(name, given.get(name, self._parameters[name].default)) if name else "")
+            literal + (self._spoken(name, given.get(name, self._declared[name].default)) if name else "")
             for literal, name in parts
         ])  # fmt: skip
 

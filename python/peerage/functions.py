@@ -18,6 +18,7 @@ from typing import Any, ClassVar, NamedTuple
 
 from . import checks
 from ._native import FRESH, LOADS, MISS, CachedFunction, Hit
+from ._values.wrappers import settings_of
 from .asking import Report, achange, aload, change, load
 from .call_keys import Signature
 from .key_values import module_name
@@ -59,7 +60,8 @@ class Definition:
         self.function: Callable[..., Any] = (
             function.__func__ if self.of_class or self.is_static else function)
         _check(self.function)
-        self.is_async = inspect.iscoroutinefunction(self.function)
+        # The latter for an object such as that of `sync_to_async`.
+        self.is_async = any(map(inspect.iscoroutinefunction, (self.function, type(self.function).__call__)))
 
         self.origin = module_name(self.function), self.function.__qualname__
         self.name = name if name is not None else ".".join(self.origin)
@@ -120,7 +122,7 @@ class Definition:
             if mark is not None:
                 mark(cached)
             else:               # before Python 3.12, `inspect` looks at these
-                cached.__code__ = self.function.__code__
+                cached.__code__ = (self.function if inspect.iscoroutinefunction(self.function) else cached_result).__code__
                 cached.__defaults__ = cached.__kwdefaults__ = None
             marker = getattr(asyncio.coroutines, "_is_coroutine", None)
             if marker is not None:
@@ -252,9 +254,11 @@ def _check(function: Any) -> None:
 
 def _codes(function: Any) -> list[Any]:
     """The code of a function, and of each function that it wraps. The outermost code alone says too little: all functions
-    with the same decorator share it. A callable without code, such as an object, stands for itself."""
+    with the same decorator share it. A callable without code, such as an object, stands for itself. What a
+    decorator was given counts too, such as the name of a database."""
     codes = [getattr(function, "__code__", function)]
     while hasattr(function, "__wrapped__"):
+        codes.append(settings_of(function))
         function = function.__wrapped__
         codes.append(getattr(function, "__code__", function))
     return codes

@@ -1,9 +1,11 @@
 """What frameworks pass to a cached function: its keys, its tags and its defaults."""
 
+import asyncio
 import collections
 import dataclasses
 import enum
 import functools
+import inspect
 import ipaddress
 import pathlib
 import random
@@ -16,6 +18,7 @@ import django_site  # noqa: F401
 import pydantic
 import pytest
 import releases
+from asgiref.sync import sync_to_async
 from django.http import QueryDict
 from django.utils.datastructures import MultiValueDict
 from django.utils.http import urlencode
@@ -315,3 +318,83 @@ def test_enums_that_one_function_makes_differ_by_their_values(key):
         return Price.PRO
 
     assert key(plan(1)) == key(plan(1)) != key(plan(2))
+
+
+def in_czech(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        kwargs.setdefault("language", "cs")
+        return function(*args, **kwargs)
+
+    return call
+
+
+def in_czech_by_default(function):
+    @functools.wraps(function)
+    def call(language="cs", page=1):
+        return function(language, page)
+
+    return call
+
+
+def in_czech_unless_told(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        return function(*args, **{"language": "cs", **kwargs})
+
+    return call
+
+
+def title_in(language="en", page=1):
+    return language
+
+
+@quick
+@pytest.mark.parametrize("wrap", [in_czech, in_czech_by_default, in_czech_unless_told])
+def test_the_default_of_a_decorator_is_not_that_of_the_function(cache, wrap):
+    title = cache.cached(wrap(title_in))
+    assert [title(), title(language="en"), title.lookup().tier] == ["cs", "en", "local"]
+    assert (title.key() == title.key(page=1)) is (wrap is not in_czech_unless_told)
+
+
+@quick
+def test_one_function_below_two_settings_of_a_decorator_has_two_results(cache):
+    def using(db):
+        return functools.wraps(db_of)(lambda: db_of(db))
+
+    assert [cache.cached(using(db))() for db in ("eu", "us")] == ["eu", "us"]
+
+
+def db_of(db):
+    return db
+
+
+def in_thread(function):
+    @functools.wraps(function)
+    async def call(*args, retries=3, **kwargs):
+        return await asyncio.to_thread(function, object(), *args, **kwargs)
+
+    return call
+
+
+@quick
+@pytest.mark.parametrize("options", [{}, {"retries": 2}])
+def test_tags_work_above_a_decorator_that_calls_indirectly_or_has_keywords(cache, options):
+    orders = cache.cached(tags=["user:{user}"])(in_thread(orders_of))
+
+    async def tiers():
+        before = [(await orders.lookup("ann", **options)).tier for _ in range(2)]
+        await cache.ainvalidate_tag("user:ann")
+        return [*before, (await orders.lookup("ann", **options)).tier]
+
+    assert asyncio.run(tiers()) == ["load", "local", "load"]
+
+
+@quick
+def test_sync_to_async_makes_an_async_function(cache):
+    orders = cache.cached(sync_to_async(db_of))
+
+    async def ask():
+        return await orders("eu"), (await orders.lookup("eu")).tier
+
+    assert asyncio.run(ask()) == ("eu", "local") and inspect.iscoroutinefunction(orders)

@@ -1,7 +1,7 @@
 """The parameters that the callers of a wrapped function fill.
 
 `functools.wraps` shows the signature of the inner function, even if the wrapper calls `inner(db, *args)`. A caller's
-first argument would then pass for `db`. Only the wrapper's source tells.
+first argument would then pass for `db`. A wrapper may also have defaults of its own. Only its source tells.
 """
 
 from __future__ import annotations
@@ -11,46 +11,82 @@ import contextlib
 import functools
 import inspect
 import textwrap
+from collections.abc import Iterator
+from enum import Enum
 from inspect import Parameter
 from types import CodeType, FunctionType
-from typing import Any
+from typing import Any, NamedTuple
 
 from .signatures import signature_of
 
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+# These call a function with the arguments that follow it.
+CALLERS = {"partial", "to_thread", "run_in_executor", "run_in_threadpool", "run_sync", "submit"}
+ANY = "*"       # in place of a name
 
 
-def outer_signature(function: Any) -> tuple[inspect.Signature, bool]:
-    """Without the positional parameters that wrappers supply. And: is it certain that they supply no others?"""
+class Outer(NamedTuple):
+    signature: inspect.Signature            # without the positional parameters that wrappers supply
+    is_certain: bool = True                 # that they supply no others
+    filled: frozenset[str] = frozenset()    # parameters that a wrapper may fill if the caller leaves them out
+
+
+def outer_signature(function: Any) -> Outer:
     if not hasattr(function, "__wrapped__") or hasattr(function, "__signature__"):
-        return signature_of(function), True
+        return Outer(signature_of(function))
     if type(function) is not FunctionType:
-        return signature_of(function), False
-    inner, is_certain = outer_signature(vars(function)["__wrapped__"])
-    supplied = _supplied(function.__code__, _name_of_inner(function))
-    if supplied is None:
-        return inner, False
-    kept = [one for at, one in enumerate(inner.parameters.values()) if at not in supplied or one.kind not in POSITIONAL]
-    return inner.replace(parameters=kept), is_certain
+        return Outer(signature_of(function), False)
+    inner = outer_signature(vars(function)["__wrapped__"])
+    supplied, filled = _read(function.__code__, _name_of_inner(function))
+    defaults = _defaults(function)
+    kept = [
+        one.replace(default=defaults[one.name]) if one.name in defaults and one.default is not one.empty else one
+        for at, one in enumerate(inner.signature.parameters.values())
+        if at not in (supplied or ()) or one.kind not in POSITIONAL
+    ]  # fmt: skip
+    filled |= inner.filled
+    if ANY in filled:
+        filled = frozenset(inner.signature.parameters)
+    is_certain = inner.is_certain and supplied is not None
+    return Outer(inner.signature.replace(parameters=kept), is_certain, filled.difference(defaults))
+
+
+def _defaults(wrapper: FunctionType) -> dict[str, Any]:
+    names = wrapper.__code__.co_varnames[: wrapper.__code__.co_argcount]
+    return dict(zip(names[::-1], (wrapper.__defaults__ or ())[::-1], strict=False)) | (wrapper.__kwdefaults__ or {})
+
+
+def settings_of(wrapper: Any) -> dict[str, Any]:
+    """The plain values that its decorator was given."""
+    variables = _variables(wrapper) if type(wrapper) is FunctionType else ()
+    return {name: value for name, value in variables if issubclass(type(value), str | bytes | int | float | Enum)}
 
 
 def _name_of_inner(wrapper: Any) -> str:
+    return next((name for name, value in _variables(wrapper) if value is wrapper.__wrapped__), "")
+
+
+def _variables(wrapper: FunctionType) -> list[tuple[str, Any]]:
+    found = []
     for name, cell in zip(wrapper.__code__.co_freevars, wrapper.__closure__ or (), strict=True):
         with contextlib.suppress(ValueError):       # nothing is in it yet
-            if cell.cell_contents is wrapper.__wrapped__:
-                return str(name)
-    return ""
+            found.append((name, cell.cell_contents))
+    return found
 
 
 @functools.lru_cache(maxsize=256)
-def _supplied(wrapper: CodeType, inner: str) -> frozenset[int] | None:
-    """The positions that it fills in each of its calls of `inner`. None: unknown."""
+def _read(wrapper: CodeType, inner: str) -> tuple[frozenset[int] | None, frozenset[str]]:
+    """The positions that it fills in each of its calls of `inner` (None: unknown), and the keywords that it may."""
     try:
         tree = ast.parse(textwrap.dedent(inspect.getsource(wrapper))).body[0]
     except (OSError, SyntaxError, IndexError):
-        return None
+        return None, frozenset()
     if not isinstance(tree, ast.FunctionDef | ast.AsyncFunctionDef):
-        return None
+        return None, frozenset()
+    return _supplied(tree, inner), frozenset(_filled(tree, tree.args.kwarg.arg, inner) if tree.args.kwarg else ())
+
+
+def _supplied(tree: ast.FunctionDef | ast.AsyncFunctionDef, inner: str) -> frozenset[int] | None:
     own = [one.arg for one in tree.args.posonlyargs + tree.args.args]
     if rest := tree.args.vararg:
         own.append(f"*{rest.arg}")
@@ -58,12 +94,40 @@ def _supplied(wrapper: CodeType, inner: str) -> frozenset[int] | None:
     for node in ast.walk(tree):
         if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store) and f"*{node.id}" in own:
             return None
-        if isinstance(node, ast.Call) and ast.unparse(node.func) == inner:
-            found.add(_added(own, list(map(ast.unparse, node.args))))
+        if isinstance(node, ast.Call) and (passed := _passed(node, inner)) is not None:
+            found.add(_added(own, passed))
     return found.pop() if len(found) == 1 else None
+
+
+def _passed(call: ast.Call, inner: str) -> list[str] | None:
+    """The positional arguments for `inner`, if this calls it."""
+    called, arguments = ast.unparse(call.func), list(map(ast.unparse, call.args))
+    if called == inner:
+        return arguments
+    if called.rpartition(".")[2] in CALLERS and inner in arguments:
+        return arguments[arguments.index(inner) + 1 :]
+    return None
 
 
 def _added(own: list[str], passed: list[str]) -> frozenset[int] | None:
     if [one for one in passed if one in own or one[0] == "*"] != own or any(one[0] == "*" for one in passed[:-1]):
         return None
     return frozenset(at for at, one in enumerate(passed) if one not in own)
+
+
+def _filled(tree: ast.AST, keywords: str, inner: str) -> Iterator[str]:
+    """The names that it changes in its `**keywords`."""
+    for node in ast.walk(tree):
+        match node:
+            case ast.Subscript(ast.Name(name), key, ast.Store()) if name == keywords:
+                yield _constant(key)
+            case ast.Call(ast.Attribute(ast.Name(name), "setdefault" | "pop"), [key, *_]) if name == keywords:
+                yield _constant(key)
+            case ast.Call(ast.Attribute(ast.Name(name), "update")) | ast.Name(name, ast.Store()) if name == keywords:
+                yield ANY
+            case ast.Call() if _passed(node, inner) is not None:
+                yield from (ANY for one in node.keywords if one.arg is None and ast.unparse(one.value) != keywords)
+
+
+def _constant(key: ast.expr) -> str:
+    return key.value if isinstance(key, ast.Constant) and isinstance(key.value, str) else ANY
