@@ -706,6 +706,11 @@ int value_encode(PyObject *value, const struct value_rules *rules, PyObject **ou
     } else if (PyUnicode_CheckExact(value)) {
         type = PEERAGE_STR;
         *out = fits(rules, bytes_min(value)) ? encode_text(value) : NULL;
+        if (!*out && rules->pickle && PyErr_ExceptionMatches(PyExc_TypeError)) {    /* lone surrogates */
+            PyErr_Clear();
+            type = PEERAGE_PICKLE;
+            *out = pickled(value, rules);
+        }
     } else if (rules->pickle && !PyLong_CheckExact(value)) {    /* `incr` reads whole numbers */
         type = PEERAGE_PICKLE;
         *out = pickled(value, rules);

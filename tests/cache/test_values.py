@@ -75,6 +75,12 @@ def test_values_at_the_edges_come_back(cache, value):
     assert same(cache.get("k"), value)
 
 
+def test_text_with_a_lone_surrogate_is_pickled_where_that_is_allowed(peers):
+    cache = peers.cache("cut emoji", pickle=True)
+    cache.set("k", "cut \ud83d")
+    assert cache.get("k") == "cut \ud83d"
+
+
 def test_many_processes_read_what_one_wrote(cache):
     """The format is for ever: docs/PROTOCOL.md describes these bytes."""
     value = {"id": 300, "tags": ("a", None), "at": dt.date(2026, 12, 17)}
