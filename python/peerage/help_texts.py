@@ -13,7 +13,7 @@ TEXTS = {
     "loads_joined": "Lookups that waited for a load or lookup that was already under way",
     "loads_finished": "Loads that ended with a value",
     "loads_failed": "Functions that raised an exception. Above a few percent of the loads, look at what they call",
-    "loads_lost": "Loads that ended without a word, because their caller was cancelled or its process died",
+    "loads_lost": "Loads that ended without a result, because their caller was cancelled or its process died",
     "refreshes_early": "Popular values that their owner loaded again before they expired (early=)",
     "deadlocks": "Loads that waited for each other. If it rises, two cached functions call each other with the same keys",
     "flights": "Loads and lookups under way now",
@@ -54,7 +54,7 @@ TEXTS = {
     "entries_repaired": "Entries that a repair replaced or deleted",
     "under_replicated": "Values that were set and are not known to have their second replica. If it stays above 0, a "
                         "worker is unreachable, or this one is alone",
-    "replica_pairs_lost": "Times that two workers vanished before repair, so that values may have lost both replicas",
+    "replica_pairs_lost": "Times that a worker vanished while another was gone or stalled, so that writes may be lost",
     "sets_emptied": "Values that were set and are dropped after an absence beyond the horizon",
     "rebalancing": "1 while this worker waits for a handoff or repair. Reads of moved keys then ask other workers",
     "tombstones": "Deletes that this worker remembers now",

@@ -40,6 +40,16 @@ def test_evictions_of_set_values_show_in_log_status_and_dashboard(cluster):
     until(lambda: said in status(cluster))
 
 
+def test_a_worker_reports_a_crash_during_its_own_stall(cluster):
+    writer, absent = cluster.workers
+    writer("each", "sessions", "set", KEYS, 1)
+    with stalled([absent]):
+        until(lambda: len(writer("members")) == 1)
+        writer("each", "sessions", "delete", KEYS)
+        cluster.kill([writer])
+    until(lambda: absent("stats")["replica_pairs_lost"] == 1)
+
+
 def test_values_count_as_under_replicated_until_their_repair(cluster):
     writer, absent = cluster.workers
     with stalled([absent]):

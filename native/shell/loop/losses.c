@@ -28,8 +28,8 @@ void losses_log(struct peerage *p, struct losses *said, uint64_t now_ms)
                    " values that were set",
                    now.sets_emptied - said->emptied);
     if (now.replica_pairs_lost > said->pairs)
-        notice_log(&p->notices, LOG_WARNING, "Several workers are down at once: values that had both "
-                   "replicas there are lost, unless one of them returns");
+        notice_log(&p->notices, LOG_WARNING, "Several workers are down at once, or one died while this "
+                   "one stalled: writes that only they had are lost, unless one of them returns");
     said->times_emptied = now.times_emptied;
     said->emptied = now.sets_emptied;
     said->pairs = now.replica_pairs_lost;
