@@ -1,5 +1,6 @@
 """`cache_page` stores a page only where it can show that the page is public."""
 
+import functools
 import secrets
 import threading
 from contextvars import ContextVar
@@ -9,10 +10,12 @@ import django_site  # noqa: F401
 import pytest
 from asgiref.local import Local
 from csp.middleware import CSPMiddleware
+from django.contrib.messages.storage.cookie import CookieStorage
 from django.contrib.sessions.backends.signed_cookies import SessionStore
 from django.db import models
 from django.http import HttpResponse
 from django.test import RequestFactory
+from django.urls import ResolverMatch
 from django.utils.decorators import method_decorator
 from django.utils.functional import SimpleLazyObject, cached_property
 from django.views import View
@@ -210,11 +213,51 @@ def in_local(local, name="shop", make=str):
     return kept(lambda _, who: setattr(local, name, who and make(who)), lambda _: getattr(local, name))
 
 
-OF_THREAD, OF_TASK, SHOP = threading.local(), Local(), ContextVar("shop")
+def in_meta(show):
+    return kept(lambda request, who: who and request.META.update(SHOP=who), show)
+
+
+def in_query(request, who):
+    request.GET = request.GET.copy()
+    request.GET["shop"] = who
+
+
+def in_process_view(request):
+    """Django gives `process_view` the dict of the match."""
+    match = request.resolver_match = ResolverMatch(page, (), {}, captured_kwargs={}, extra_kwargs={})
+    match.kwargs["who"] = request.headers.get("x-user")
+    return cached(lambda request, who: page(who))(request, **match.kwargs)
+
+
+def in_urlconf(request):
+    who = request.headers.get("x-user")
+    if who:
+        request.urlconf = f"{who}.urls"
+    return cached(lambda request: page(who))(request)
+
+
+class Current:
+    def __init__(self):
+        self.local = threading.local()
+
+
+OF_THREAD, OF_TASK, SHOP, CURRENT = threading.local(), Local(), ContextVar("shop"), Current()
 PERSONAL_INPUTS = {
     "thread-local": in_local(OF_THREAD),
     "model in asgiref's Local": in_local(OF_TASK, make=lambda who: Cart(pk=who)),
     "context variable": kept(lambda _, who: SHOP.set(who), lambda _: SHOP.get()),
+    "thread-local in an object": in_local(CURRENT.local),
+    "short id": in_local(OF_THREAD, "cid"),
+    "process_view": in_process_view,
+    "urlconf": in_urlconf,
+    "rewritten query": kept(in_query, lambda request: request.GET["shop"]),
+    "META of middleware": in_meta(lambda request: request.META.get("SHOP")),
+    "items of META": in_meta(lambda request: dict(request.META.items()).get("SHOP")),
+    "copy of META": in_meta(lambda request: request.META.copy().get("SHOP")),
+    "unpacked META": in_meta(lambda request: {**request.META}.get("SHOP")),
+    "all headers": cached(lambda request: page(dict(request.headers).get("X-User"))),
+    "helper of the request": kept(lambda request, _: setattr(request, "htmx", SimpleNamespace(request=request)),
+                                  lambda request: request.htmx.request.headers.get("x-user")),
     "underscore": kept(lambda request, who: setattr(request, "_shop", who), lambda request: request._shop),
     "request.id": kept(lambda request, who: setattr(request, "id", who), lambda request: request.id),
     "view.id": in_view("id"),
@@ -275,6 +318,8 @@ def test_a_view_that_changes_its_input_stores_no_page_for_each_request():
 @pytest.mark.parametrize("view,is_shared", [
     (in_local(OF_THREAD, "request_id"), True), (in_local(OF_THREAD, "db", lambda who: [who, object()]), True),
     (in_local(OF_THREAD, "shop", lambda who: [who, object()]), False),
+    (in_local(OF_THREAD, "client", lambda who: Current()), False),
+    (in_local(OF_THREAD, "cid", lambda who: secrets.token_hex(16)), True),
     (kept(lambda request, _: setattr(request, "id", secrets.token_hex(16)), lambda request: request.id), True),
     (kept(lambda request, who: setattr(request, "who", lambda: who), lambda request: request.who()), False),
 ])  # fmt: skip
@@ -290,3 +335,32 @@ def test_a_page_of_an_older_release_is_not_served_where_middleware_may_have_made
 
 def test_proxies_learn_which_headers_a_view_has_read():
     assert [PERSONAL_INPUTS["META"](RequestFactory().get("/"))["Vary"] for _ in range(2)] == ["X-User"] * 2
+
+
+def test_a_page_that_lists_messages_is_shared_by_those_who_have_none():
+    view = cached(lambda request: page([str(message) for message in request._messages]))
+
+    def respond(request):
+        request._messages = CookieStorage(request)
+        return view(request)
+
+    storage, response = CookieStorage(RequestFactory().get("/")), HttpResponse()
+    storage.add(20, "saved")
+    storage.update(response)
+    cookie = f"messages={response.cookies['messages'].value}"
+    first, told, again, other = (get(respond, HTTP_COOKIE=one) for one in ("", cookie, cookie, "_ga=1"))
+    assert first == other and "saved" in told and told != again
+    assert respond(RequestFactory().get("/"))["Vary"] == "Cookie"
+
+
+def test_tags_take_defaults_and_ignore_what_a_decorator_supplies():
+    def listing(request, shop, number=1):
+        return page(number)
+
+    view = cache_page(60, tags=["list:{number}"])(functools.wraps(listing)(lambda request: listing(request, "shop")))
+    first = get(view)
+    assert get(view) == first
+    results().invalidate_tag("list:1")
+    assert get(view) != first
+    with pytest.raises(ValueError, match="'pk'"):
+        get(cache_page(60, tags=["{pk}"])(page))

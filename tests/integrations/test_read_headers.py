@@ -39,6 +39,10 @@ def client(cache, **options):
     async def tenant(request: Request):
         return request.state.tenant, next(runs)
 
+    @app.get("/address")
+    async def address(request: Request):
+        return request.client.host, next(runs)
+
     @app.middleware("http")
     async def identify(request, call_next):
         request.state.id = request.headers.get("x-request-id")
@@ -50,9 +54,9 @@ def client(cache, **options):
     app.add_middleware(ResponseCache, cache=cache, **options)
     ids = map(str, itertools.count())
 
-    async def get(path, token, method="GET", root_path="", **further):
+    async def get(path, token, method="GET", root_path="", address="127.0.0.1", **further):
         headers = {"x-request-id": next(ids), "user-agent": next(ids)} | ({"x-token": token} if token else {})
-        transport = httpx.ASGITransport(app, root_path=root_path)
+        transport = httpx.ASGITransport(app, root_path=root_path, client=(address, int(next(ids))))
         async with httpx.AsyncClient(transport=transport, base_url="http://site") as http:
             return await http.request(method, path, headers=headers | further)
 
@@ -65,6 +69,13 @@ def test_each_value_of_a_header_that_was_read_has_its_own_page(cache, path, toke
     get = client(cache)
     assert [get(path, token).json() for token in tokens * 2] == [[token, run] for run, token in enumerate(tokens)] * 2
     assert get(path).headers["vary"] == "x-token"
+
+
+def test_each_address_has_its_own_page_if_it_was_read(cache):
+    get, addresses = client(cache), ["127.0.0.1", "127.0.0.2"] * 2
+    assert [get("/address", address=one).json() for one in addresses] == [["127.0.0.1", 0], ["127.0.0.2", 1]] * 2
+    assert {get("/direct", address=one).json()[1] for one in addresses} == {2}
+    assert "vary" not in get("/address").headers
 
 
 def test_a_stored_page_does_not_bypass_an_api_key(cache):

@@ -3,13 +3,14 @@
 Starlette, and with it FastAPI's `Header()` and security schemes, copy the list of headers and compare each name with
 the wanted one. So the names do the recording, and they also notice a lookup of a header that is absent. `items()`
 compares nothing, so the values record that they are decoded. Whoever lists the names may also miss one, so such a
-page varies on which headers a request has.
+page varies on which headers a request has. The client's address counts like a header.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase
+from typing import Any
 
 from ._http_caching import Headers, names_in, selected
 
@@ -17,7 +18,8 @@ from ._http_caching import Headers, names_in, selected
 TRACING = (
     "x-request-id", "x-correlation-id", "traceparent", "tracestate", "baggage", "sentry-trace", "x-amzn-trace-id",
 )
-ALL_NAMES = b":names"       # in place of a header
+# In place of headers.
+ALL_NAMES, CLIENT = b":names", b":client"
 
 
 class _Name(bytes):
@@ -46,6 +48,24 @@ class _Value(bytes):
         return super().decode(encoding, errors)
 
 
+class _Client(tuple[Any, ...]):
+    read: set[bytes]
+
+    def __iter__(self) -> Iterator[Any]:
+        self.read.add(CLIENT)
+        return super().__iter__()
+
+    def __getitem__(self, at: Any) -> Any:
+        self.read.add(CLIENT)
+        return super().__getitem__(at)
+
+
+def with_client(scope: Mapping[str, Any]) -> Headers:
+    """The headers of a request, and its client's address."""
+    client = scope.get("client")
+    return [*scope["headers"], (CLIENT, str(client[0]).encode())] if client else scope["headers"]
+
+
 class ReadHeaders:
     """The lookups of one request. `ignored`: patterns of names in lower case."""
 
@@ -60,17 +80,23 @@ class ReadHeaders:
         watched_value.name = name
         return watched_name, watched_value
 
+    def watch_client(self, client: Iterable[Any]) -> tuple[Any, ...]:
+        watched = _Client(client)
+        watched.read = set() if self._is_ignored(CLIENT) else self._names
+        return watched
+
     def with_vary(self, headers: Headers) -> Headers:
         """A response's headers, whose `Vary` also names what was looked up."""
         stated = list(names_in(headers, b"vary"))
-        further = sorted(name for name in self._names.difference(stated, [ALL_NAMES]) if not self._is_ignored(name))
+        unstated = self._names.difference(stated, [ALL_NAMES, CLIENT])
+        further = sorted(name for name in unstated if not self._is_ignored(name))
         if not further:
             return headers
         return [*(header for header in headers if header[0] != b"vary"), (b"vary", b", ".join(stated + further))]
 
     def varied(self, headers: Headers, names: Iterable[bytes]) -> Headers:
-        """The values that a request has for these names, and for the list of its headers if that was read."""
-        wanted = sorted({*names, *self._names & {ALL_NAMES}})
+        """The values that a request has for these names, and for its address and the list of its headers if read."""
+        wanted = sorted({*names, *self._names & {ALL_NAMES, CLIENT}})
         if ALL_NAMES in wanted:
             present = sorted({name for name, _ in headers if not self._is_ignored(name)})
             headers = [*headers, (ALL_NAMES, b",".join(present))]

@@ -40,7 +40,7 @@ from ._http_caching import (
     BODY_BYTES_MAX, Headers, directives, end_to_end, headers_of, initial_age, is_for_one_visitor, is_unmodified,
     length_of, lifetime, names_in, stated_age, value_of, with_age,
 )  # fmt: skip
-from ._read_headers import TRACING, ReadHeaders
+from ._read_headers import TRACING, ReadHeaders, with_client
 from .asgi import Application, Message, Receive, Scope, Send
 
 IS_SHARED = "peerage.shared"    # in the scope of a request whose response others may get
@@ -82,7 +82,8 @@ class ResponseCache:
     - `ignore_cookies`: names of cookies that change no page, such as "_ga*". A request with any other cookie gets an
       answer of its own.
     - `ignore_headers`: names of request headers that the application reads, but that change no page, such as
-      "User-Agent" for a log. Any other that it looks up through Starlette or FastAPI is added to `Vary`."""
+      "User-Agent" for a log. Any other that it looks up through Starlette or FastAPI is added to `Vary`. A page also
+      varies on the client's address if that was read, unless ":client" is among these names."""
 
     def __init__(
         self, app: Application, cache: Cache | None = None, *, ignore_cookies: Iterable[str] = (),
@@ -120,7 +121,7 @@ class ResponseCache:
             if not response.is_whole:       # an older release stored it
                 await self.cache.adelete(request.key)
                 continue
-            varied = ReadHeaders(self._unvaried).varied(scope["headers"], [name for name, _ in response.varied])
+            varied = ReadHeaders(self._unvaried).varied(with_client(scope), [name for name, _ in response.varied])
             if varied == response.varied:
                 await request.answer(response, hit.age_ms // 1000)
                 return True
@@ -170,7 +171,7 @@ class Request(Work):
     other, and raises afterwards. So the response is shared when the application has returned, or after SETTLE_S."""
 
     __slots__ = ("cache", "key", "has_run", "has_answered", "_asgi", "_headers", "_running", "_start", "_body", "_length",
-                 "_whole", "_timer", "_read", "_ttl_max")
+                 "_whole", "_timer", "_read", "_ttl_max", "_inputs")
 
     def __init__(
         self, of: ResponseCache, scope: Scope, receive: Receive, send: Send, varied: Headers, ttl_max: float = math.inf
@@ -196,8 +197,11 @@ class Request(Work):
         self.has_run, self._running = True, running
         scope = self._asgi[0]
         scope[IS_SHARED] = True
+        self._inputs = with_client(scope)
         # The others need the whole response, even if this client has it already.
         scope["headers"] = [self._read.watch(name, value) for name, value in self._headers if name not in CONDITIONS]
+        if scope.get("client"):
+            scope["client"] = self._read.watch_client(scope["client"])
         try:
             with self.terms.usage.run():
                 await self.function(scope, self.receive, self.send)
@@ -263,7 +267,7 @@ class Request(Work):
             headers.append((b"content-length", b"%d" % len(body)))
         # All cookies that could matter are absent here. Middleware for CORS may not name the origin if there is none.
         names = {*names_in(headers, b"vary"), b"origin"} - {b"cookie"}
-        response = Response(start["status"], headers, body, self._read.varied(self._headers, names))
+        response = Response(start["status"], headers, body, self._read.varied(self._inputs, names))
         if not response.is_whole:
             self._tell(None)
             await self._release(start, more_body=False)

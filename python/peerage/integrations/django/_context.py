@@ -15,16 +15,19 @@ import threading
 from collections.abc import Iterator
 from contextvars import ContextVar
 from datetime import datetime
-from types import FunctionType, MethodType, ModuleType
+from types import FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any
+from uuid import UUID
 
 from asgiref.local import Local
 
 OF_TENANT_LIBRARIES = re.compile("tenant|^django_scopes")
 # These differ for each request, and are kept for logs and metrics.
 OF_TELEMETRY = re.compile(
-    r"req(uest)?.?(uu)?id|correlation|(^|[\W_])(rid|cid|trace|span|log|logger|logging|start|started|time|timer|timings?"
+    r"req(uest)?.?(uu)?id|correlation|(^|[\W_])(trace|span|log|logger|logging|start|started|time|timer|timings?"
     r"|count|counter|queries|metrics|stats)([\W_]|$)", re.IGNORECASE)
+MAY_BE_REQUEST_ID = re.compile(r"(^|[\W_])[rc]id$", re.IGNORECASE)
+RANDOM_ID_MIN = 16      # characters
 OF_TOOLS = re.compile(
     r"(^|[\W_])(db|conn|connections?|cursor|engine|pool|client|http|session|lock|loop|cache|parser)([\W_]|$)",
     re.IGNORECASE)
@@ -36,13 +39,21 @@ def variables(view_module: str) -> Iterator[tuple[str, Any]]:
         for name, value in _contents(holder).items():
             parts = [(f"{name}.{key}", one) for key, one in value.items()] if type(value) is dict else [(name, value)]
             for path, one in parts:
-                if type(one) not in (type(None), datetime, FunctionType, MethodType) and not OF_TELEMETRY.search(path):
+                if type(one) not in (type(None), datetime, FunctionType, MethodType) and not _is_telemetry(path, one):
                     yield path, one
 
 
-def names_tool(name: str) -> bool:
-    """Is an object of this name a means to make any page, such as a connection?"""
-    return bool(OF_TOOLS.search(name))
+def _is_telemetry(name: str, value: Any) -> bool:
+    return bool(OF_TELEMETRY.search(name) or (is_random_id(value) and MAY_BE_REQUEST_ID.search(name)))
+
+
+def is_random_id(value: Any) -> bool:
+    return type(value) is UUID or (type(value) is str and len(value) >= RANDOM_ID_MIN)
+
+
+def is_tool(name: str, value: Any) -> bool:
+    """Is it a library's means to make any page, such as a connection? The application's `client` may be a person."""
+    return bool(OF_TOOLS.search(name)) and not _is_of_application(type(value).__module__)
 
 
 def _contents(holder: Any) -> dict[str, Any]:
@@ -67,18 +78,31 @@ def _names_in(local: Any) -> list[str]:
 @functools.lru_cache(maxsize=256)
 def _holders(package: str, module_count: int) -> list[Any]:
     """`module_count` makes it search again after an import."""
-    found = {}
+    found: dict[int, Any] = {}
     for name, module in list(sys.modules.items()):
-        if type(module) is ModuleType and _is_of_application(name, vars(module).get("__file__") or "", package):
+        if _is_of_application(name, package):
             values = list(vars(module).values())
             classes = [one for one in values if issubclass(type(one), type) and one.__module__ == name]
             values += [value for cls in classes for value in list(vars(cls).values())]
+            values += [value for one in values for value in _attributes(one, package)]
             found |= {id(one): one for one in values if issubclass(type(one), ContextVar | threading.local | Local)}
     return list(found.values())
 
 
-def _is_of_application(name: str, file: str, package: str) -> bool:
-    top = name.partition(".")[0]
+def _attributes(value: Any, package: str) -> list[Any]:
+    """Those of an object of the application's own classes, or of a namespace."""
+    cls = type(value)
+    if not issubclass(cls, type) and (cls is SimpleNamespace or _is_of_application(cls.__module__, package)):
+        with contextlib.suppress(AttributeError):
+            return list(object.__getattribute__(value, "__dict__").values())
+    return []
+
+
+def _is_of_application(name: str, package: str = "") -> bool:
+    module = sys.modules.get(name)
+    if type(module) is not ModuleType:
+        return False
+    top, file = name.partition(".")[0], vars(module).get("__file__") or ""
     if top in ("django", "peerage") or file.startswith(os.path.dirname(os.__file__)) and "-packages" not in file:
         return False
     settings_package = os.environ.get("DJANGO_SETTINGS_MODULE", "").partition(".")[0]

@@ -12,31 +12,34 @@ import hashlib
 from collections.abc import Iterable, Iterator, Mapping
 from types import FunctionType, MethodType
 from typing import Any
-from uuid import UUID
 
 from django.db.models import Model, QuerySet
 from django.http import HttpRequest
-from django.http.request import HttpHeaders
 from django.utils.functional import LazyObject, Promise, SimpleLazyObject, empty
 
 from ...key_values import text
 from .._read_headers import TRACING
 from . import _context
+from ._noting import ALL, Headers, Meta, noting_attributes, unwatched
 
 OPAQUE = "?"                # in place of a digest: nothing tells such objects apart
 VISITOR = "visitor known"
 CONTEXT = "context variables"
+URLCONF = "request urlconf"     # with another one, the URL has another view
 # Set by Django and REST framework. They follow from the URL and the headers, or `Watch` looks after them.
 OF_FRAMEWORKS = {
-    "META", "COOKIES", "GET", "POST", "environ", "scope", "headers", "method", "path", "path_info", "script_name",
+    "META", "COOKIES", "POST", "environ", "scope", "headers", "method", "path", "path_info", "script_name",
     "content_type", "content_params", "resolver_match", "session", "user", "auth", "csp_nonce", "request", "args",
     "kwargs", "parsers", "parser_context", "authenticators", "negotiator", "accepted_renderer", "versioning_scheme",
     "auser", "accepted_types", "accepted_types_by_precedence", "_current_scheme_host", "_messages", "_cached_user",
     "_acached_user", "_stream", "_read_started", "_body", "_post", "_files", "_upload_handlers", "_request", "_user",
     "_auth", "_authenticator", "_data", "_full_data", "_content_type", "_negotiator", "_csp_nonce", "_peerage_read",
 }  # fmt: skip
+# What servers and Django put into META for each request. Names with a dot are theirs too.
+OF_SERVERS = (
+    "SERVER_", "REQUEST_", "PATH_", "SCRIPT_", "CONTENT_", "QUERY_STRING", "RAW_URI", "CSRF_", "HTTP_IF_", "UNIQUE_ID",
+)  # fmt: skip
 IDS = {"request_id", "correlation_id", *(f"HTTP_{name.upper().replace('-', '_')}" for name in TRACING)}
-REQUEST_ID_MIN = 16         # characters. Logging middleware sets `request.id`
 
 
 class Inputs:
@@ -49,7 +52,8 @@ class Inputs:
         view = vars(request).get("parser_context", {}).get("view", getattr(method, "__self__", None))
         holders = {"request": self._plain, "api": None if request is self._plain else request, "view": view}
         self._holders = {kind: one for kind, one in holders.items() if isinstance(getattr(one, "__dict__", 0), dict)}
-        self._before = {"meta": dict(request.META)} | {kind: dict(vars(one)) for kind, one in self._holders.items()}
+        self._before = {kind: dict(vars(one)) for kind, one in self._holders.items()}
+        self._before["meta"] = unwatched(request.META)
         self._read: dict[str, set[str]] = {kind: set() for kind in self._before}
         module = getattr(method, "__module__", None) or ""
         self._context = sorted(self._digests_of(_context.variables(module)))
@@ -62,7 +66,7 @@ class Inputs:
                 continue
             if not issubclass(type(value), HttpRequest):
                 digest = _digest({name: value})
-                if digest != OPAQUE or not _context.names_tool(name):
+                if digest != OPAQUE or not _context.is_tool(name, value):
                     yield name, digest
 
     def opaque(self, values: Mapping[str, str | None]) -> list[str]:
@@ -73,7 +77,8 @@ class Inputs:
     def arguments(self) -> str:
         """A digest of the arguments that do not come from the URL; empty if there are none."""
         match = self._plain.resolver_match
-        args, kwargs = (match.args, match.kwargs) if match else ((), {})
+        # Not `match.kwargs`, which middleware changes in `process_view`.
+        args, kwargs = (match.args, (match.captured_kwargs or {}) | (match.extra_kwargs or {})) if match else ((), {})
         further: dict[Any, Any] = {at: one for at, one in enumerate(self._call.args[1:]) if args[at : at + 1] != (one,)}
         further |= {name: one for name, one in self._call.keywords.items() if kwargs.get(name, ...) is not one}
         return _digest(further) if further else ""
@@ -91,6 +96,11 @@ class Inputs:
         if not attribute:
             header: str | None = self._request.headers.get(name)
             return header
+        if kind == "cookie":
+            return "sent" if attribute in self._plain.COOKIES else None
+        if attribute == ALL:
+            meta = self._before["meta"]
+            return _digest({one: meta[one] for one in meta.keys() - IDS - {"REMOTE_PORT"} if self._is_input(kind, one)})
         found = self._before.get(kind, {}).get(attribute)
         return None if found is None or self._is_impersonal(kind, attribute, found) else _digest({attribute: found})
 
@@ -100,10 +110,12 @@ class Inputs:
             return True
         if cls is MethodType and value.__self__ is self._holders.get(kind):
             return True
+        if (held := getattr(value, "__dict__", None)) and all(one is self._plain for one in held.values()):
+            return True         # such as `request.htmx`, which asks the request each time
         if kind == "view":      # an option of `as_view` in the URLconf
             routed = getattr(self._plain.resolver_match, "func", None)
             return getattr(routed, "view_initkwargs", getattr(routed, "initkwargs", {})).get(name) is value
-        return name == "id" and (cls is UUID or (cls is str and len(value) >= REQUEST_ID_MIN))
+        return name == "id" and _context.is_random_id(value)        # logging middleware sets `request.id`
 
     def knows_visitor(self) -> bool:
         session, user = getattr(self._request, "session", None), getattr(self._request, "user", None)
@@ -112,7 +124,7 @@ class Inputs:
 
     def has_state(self) -> bool:
         """Has the application's middleware left something that a view may read? Each language has its own pages."""
-        names = self._before.get("request", {}).keys() - IDS - {"LANGUAGE_CODE"}
+        names = self._before.get("request", {}).keys() - IDS - {"LANGUAGE_CODE", "GET"}
         return bool(self._context) or any(
             self._is_input("request", name) and self._value(f"request {name}") for name in names)
 
@@ -122,7 +134,7 @@ class Inputs:
 
     def _is_input(self, kind: str, name: str) -> bool:
         if kind == "meta":
-            return name.startswith(("HTTP_", "REMOTE_", "SSL_CLIENT_")) and not name.startswith("HTTP_IF_")
+            return "." not in name and not name.startswith(OF_SERVERS)
         of_class = getattr(type(self._holders[kind]), name, None)
         is_code = type(of_class) in (FunctionType, MethodType, property) and name not in self._before[kind]
         return not is_code and not name.startswith("__") and name not in OF_FRAMEWORKS
@@ -131,15 +143,15 @@ class Inputs:
     def watched(self) -> Iterator[None]:
         """Note what the block reads."""
         plain = self._plain
-        meta, headers = plain.META, plain.headers
-        plain.META, plain.headers = _Meta(meta, self._read["meta"]), _Headers(meta, self._read["meta"])
+        meta, headers, copy = plain.META, plain.headers, unwatched(plain.META)
+        plain.META, plain.headers = Meta(copy, self._read["meta"]), Headers(copy, self._read["meta"])
         try:
             with contextlib.ExitStack() as stack:
                 for kind, holder in self._holders.items():
-                    stack.enter_context(_noting_attributes(holder, self._read[kind]))
+                    stack.enter_context(noting_attributes(holder, self._read[kind]))
                 yield
         finally:
-            meta.update(plain.META)
+            meta.update(unwatched(plain.META))
             plain.META, plain.headers = meta, headers
 
     def report_to_outer(self, names: Iterable[str]) -> None:
@@ -147,6 +159,8 @@ class Inputs:
         for kind, _, name in (one.partition(" ") for one in names):
             if kind == "meta":
                 self._plain.META.get(name)
+            elif kind == "cookie":
+                self._plain.COOKIES.get(name)
             elif kind == "request":
                 getattr(self._plain, name, None)
 
@@ -154,64 +168,9 @@ class Inputs:
 def headers_among(names: Iterable[str]) -> list[str]:
     """The request headers among these inputs that a proxy must know of."""
     prefix = "meta HTTP_"
-    found = (name.removeprefix(prefix).replace("_", "-").title() for name in names if name.startswith(prefix))
+    names = {f"{prefix}COOKIE" if name.startswith("cookie ") else name for name in names}
+    found = (name.removeprefix(prefix).replace("_", "-").title() for name in sorted(names) if name.startswith(prefix))
     return [name for name in found if name != "Host" and not name.startswith("X-Forwarded-")]
-
-
-class _Meta(dict[str, Any]):
-    def __init__(self, meta: Mapping[str, Any], read: set[str]) -> None:
-        super().__init__(meta)
-        self._read = read
-
-    def __getitem__(self, name: str) -> Any:
-        self._read.add(str(name))
-        return super().__getitem__(name)
-
-    def __contains__(self, name: object) -> bool:
-        self._read.add(str(name))
-        return super().__contains__(name)
-
-    def get(self, name: str, default: Any = None) -> Any:
-        self._read.add(str(name))
-        return super().get(name, default)
-
-
-class _Headers(HttpHeaders):
-    def __init__(self, meta: Mapping[str, Any], read: set[str]) -> None:
-        super().__init__(meta)
-        self._read = read
-
-    def __getitem__(self, name: str) -> str:
-        self._read.add(f"HTTP_{name.upper().replace('-', '_')}")
-        return super().__getitem__(name)
-
-
-@contextlib.contextmanager
-def _noting_attributes(holder: Any, read: set[str]) -> Iterator[None]:
-    cls: type = type(holder)
-    if type(cls) is not type or any("__init_subclass__" in vars(base) for base in cls.__mro__[:-1]):
-        read.update(vars(holder))       # a subclass might be refused or registered, so all count as read
-        yield
-        return
-    outer = vars(holder).get("_peerage_read")
-    vars(holder)["_peerage_read"] = read
-    if outer is None:
-        holder.__class__ = _noting_class(cls)
-    try:
-        yield
-    finally:
-        holder.__class__ = cls
-        vars(holder)["_peerage_read"] = outer
-
-
-@functools.lru_cache(maxsize=1024)
-def _noting_class(cls: Any) -> Any:
-    def read(holder: Any, name: str) -> Any:
-        if (names := object.__getattribute__(holder, "__dict__").get("_peerage_read")) is not None:
-            names.add(name)
-        return cls if name == "__class__" else cls.__getattribute__(holder, name)
-
-    return type(cls.__name__, (cls,), {"__getattribute__": read, "__module__": cls.__module__, "__slots__": ()})
 
 
 def _identity(value: Any) -> Any:

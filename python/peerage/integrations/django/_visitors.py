@@ -28,12 +28,26 @@ def _noting(method: Any) -> Any:
     return read
 
 
-class _Cookies(dict[str, str]):
-    was_read = False
+def _noting_name(method: Any) -> Any:
+    def read(cookies: _Cookies, name: str, *default: Any) -> Any:
+        if dict.__contains__(cookies, name):
+            cookies.was_read = True
+        else:
+            cookies.missed.add(name)
+        return method(cookies, name, *default)
 
-    __getitem__, __contains__, __iter__, __len__, __repr__, get, items, keys, values, copy, pop = map(_noting, (
-        dict.__getitem__, dict.__contains__, dict.__iter__, dict.__len__, dict.__repr__, dict.get, dict.items,
-        dict.keys, dict.values, dict.copy, dict.pop))  # fmt: skip
+    return read
+
+
+class _Cookies(dict[str, str]):
+    def __init__(self, cookies: dict[str, str]) -> None:
+        super().__init__(cookies)
+        self.was_read = False
+        self.missed: set[str] = set()
+
+    __getitem__, __contains__, get, pop = map(_noting_name, (dict.__getitem__, dict.__contains__, dict.get, dict.pop))
+    __iter__, __len__, __repr__, items, keys, values, copy = map(_noting, (
+        dict.__iter__, dict.__len__, dict.__repr__, dict.items, dict.keys, dict.values, dict.copy))  # fmt: skip
 
 
 class Watch:
@@ -62,6 +76,10 @@ class Watch:
     def has_looked(self) -> bool:
         """Has the view read the user, or has the view or any middleware read the session?"""
         return self._has_looked or getattr(self._session, "accessed", False)
+
+    def missed_cookies(self) -> list[str]:
+        """As inputs. The page is the same for all who lack them, as `messages` for all who have no message."""
+        return sorted(f"cookie {name}" for name in self._cookies.missed)
 
     def is_personal(self, response: Any) -> bool:
         request = self._request

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import inspect
 import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
@@ -26,12 +27,12 @@ from django.utils.http import parse_http_date_safe
 from ... import checks
 from ..._config.environment import warn_once
 from ..._native import MISS, Error
-from ..._values.signatures import signature_of
+from ..._values.wrappers import POSITIONAL, outer_signature
 from ...asking import achange, alookup, change, lookup
 from ...checks import Seconds
 from ...keys import Key, place
 from ...terms import Loaded
-from ._inputs import CONTEXT, OPAQUE, VISITOR, Inputs, headers_among
+from ._inputs import CONTEXT, OPAQUE, URLCONF, VISITOR, Inputs, headers_among
 from ._visitors import Watch, names_visitor
 from .results import has_invalidated, results
 
@@ -60,12 +61,11 @@ def cache_page(
     tags = tuple(checks.several("tags", tags))
 
     def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
-        signature = signature_of(view)
+        signature = outer_signature(view).signature
 
         def visit(request: HttpRequest, args: Any, kwargs: Any) -> _Visit:
             run = functools.partial(view, request, *args, **kwargs)
-            named = {**signature.bind(request, *args, **kwargs).arguments, **kwargs} if tags else {}
-            return _Visit(request, run, key_prefix or "", seconds, [tag.format(**named) for tag in tags])
+            return _Visit(request, run, key_prefix or "", seconds, _filled(tags, signature, run) if tags else [])
 
         @functools.wraps(view)
         def respond(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
@@ -90,6 +90,16 @@ def cache_page(
         return arespond if iscoroutinefunction(view) else respond
 
     return decorate
+
+
+def _filled(tags: tuple[str, ...], signature: inspect.Signature, run: functools.partial[Any]) -> list[str]:
+    parameters = signature.parameters.values()
+    named = {one.name: one.default for one in parameters if one.default is not one.empty}
+    named.update(zip((one.name for one in parameters if one.kind in POSITIONAL), run.args), **run.keywords)
+    try:
+        return [tag.format(**named) for tag in tags]
+    except KeyError as error:
+        raise ValueError(f"cache_page: a tag names {error}, which the view does not get from its URL") from None
 
 
 def _share_again(key: Key, channel: bytes) -> None:
@@ -218,7 +228,7 @@ class _Visit:
         response = self.response
         if response is None:
             return Loaded(None, ttl=FAILED_S, shared=False)
-        names_read = self.inputs.names_read()
+        names_read = self.inputs.names_read() + self.watch.missed_cookies()
         self.inputs.report_to_outer(names_read)
         varies = self._varies(names_read) if _is_public(response) and not has_invalidated() else None
         if varies is None:
@@ -248,7 +258,7 @@ class _Visit:
                 self._warn(opaque[0])
                 return None
             names.append(CONTEXT)
-        return self.inputs.values([*names, CHECKED]) | read
+        return self.inputs.values([*names, URLCONF, CHECKED]) | read
 
 
 def _is_unrendered(response: Any) -> bool:
