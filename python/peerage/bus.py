@@ -75,7 +75,7 @@ class Bus:
         never waits; a guest, which may end at any time, waits until the message has arrived.
 
         A message is plain data of at most 1 MiB: text, numbers, lists, dicts, dates and so on. Any other object
-        is a TypeError, and a larger message a TooBigError. A FullError says that there are more than 257 workers, and a
+        is a TypeError, and a larger message a TooBigError. A FullError says that there are more than 257 members, and a
         ClosedError that this one has closed its peer layer."""
         self._node.start_soon()
         self._node.native.publish(self._topic(topic), message)
