@@ -19,6 +19,7 @@ from typing import Any
 from .._native import ClosedError, UnsupportedError
 from ..greenlets import Wakeup
 from ..node import Node
+from ..processes._serving import is_starting
 from . import _jobs
 from ._runs import Run, Runs
 from ._schedule_status import OVERDUE_S, ask, utc
@@ -30,6 +31,7 @@ log = logging.getLogger("peerage")
 
 LOOK_S = 10.0       # clocks may be set, and machines sleep
 STARTUP_S = 2.0     # for the application to finish starting, before a run is made up
+APPLICATION_S = 30.0        # at most, for a server to load the application, which may itself wait for a run
 LOAD_S = 0.5        # between looks for the arbiter's first answer
 YIELD_S = 2.0       # a guest leaves this time to workers that it can't ask
 FORKED_S = 60.0     # a forked guest ends by os._exit, which waits for no run. One that is older is a daemon
@@ -93,7 +95,15 @@ class Schedule:
 
     # -- the thread -------------------------------------------------------------------------------
 
+    def _await_application(self) -> None:
+        """A lookup at import starts the node, but a run may need what is defined or connected later."""
+        until = time.monotonic() + APPLICATION_S
+        while not self._is_stopped and time.monotonic() < until and is_starting():
+            self._wakeup.wait(LOAD_S / 2)
+            self._started = self._since = time.time()
+
     def _run(self) -> None:
+        self._await_application()
         handled = self._started
         while not self._is_stopped:
             now = time.time()

@@ -18,7 +18,7 @@ from typing import Any, Protocol
 
 from .. import _native, greenlets
 from . import _exits, _uwsgi
-from ._recognition import embedded, is_pool_child, is_tool, recognise
+from ._recognition import is_pool_child, is_tool, recognise
 from ._serving import serving
 from ._stacks import local, place_of, search
 
@@ -100,12 +100,12 @@ class Autostart:
         kind = recognise().kind
         if kind == "worker":
             _exits.close_with_server(self._close, self._aclose)
-            if found := serving(embedded() is not None):
+            if found := serving():
                 self._join(token, found.loop)
                 return True
-        elif kind != "other" or is_tool() or not any(node.is_unstarted for node in self._nodes()):
+        elif kind != "other" or not any(node.is_unstarted for node in self._nodes()):
             return True
-        if waited_s > WARN_S and (kind == "worker" or not is_pool_child()):
+        if waited_s > WARN_S and (kind == "worker" or not (is_pool_child() or is_tool())):
             for node in self._nodes():
                 if node.is_unstarted:
                     node.warn_of_due_runs()

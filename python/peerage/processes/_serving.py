@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 from ..greenlets import Wakeup
 from . import _uwsgi
-from ._recognition import MARKERS
+from ._recognition import MARKERS, embedded, recognise
 from ._stacks import local, package_of, place_of, search
 
 LOOP_WAIT_S = 5.0
@@ -32,11 +32,17 @@ class Serving(NamedTuple):
     loop: asyncio.AbstractEventLoop | None = None
 
 
-def serving(is_embedded: bool) -> Serving | None:
-    """None: not yet. `is_embedded`: the server is written in C, and has no frames."""
+def is_starting() -> bool:
+    """Is this a process of a known server, and does it not serve yet?"""
+    kind = recognise().kind
+    return kind == "master" or (kind == "worker" and serving() is None)
+
+
+def serving() -> Serving | None:
+    """Call it in a server's worker. None: not yet."""
     if uwsgi := _uwsgi.module():
         return Serving() if uwsgi.workers()[uwsgi.worker_id() - 1]["apps"] else None
-    if is_embedded:
+    if embedded():      # the server is written in C, and has no frames
         return None if search(lambda stack: any(frame.f_code.co_name in LOADING for frame in stack)) else Serving()
     found = search(_of_stack)
     return None if found and found.loop and not _is_past_startup(found.loop) else found
