@@ -27,6 +27,8 @@ PATCHED = ("thread", "threading", "select", "socket", "os")
 READ = 1        # an event of gevent's loops
 T = TypeVar("T")
 
+_main_hub: Any = None
+
 
 def refuse() -> None:
     """UnsupportedError if eventlet has patched this process, or if trio runs this thread."""
@@ -45,18 +47,44 @@ def refuse() -> None:
 
 def are_used() -> bool:
     """Has gevent patched this process?"""
-    monkey = sys.modules.get("gevent.monkey")
-    return monkey is not None and any(map(monkey.is_module_patched, PATCHED))
+    is_patched = getattr(sys.modules.get("gevent.monkey"), "is_module_patched", None)      # another thread may import it
+    return is_patched is not None and any(map(is_patched, PATCHED))
+
+
+def _hub() -> Any:
+    """That of this thread."""
+    global _main_hub
+    import gevent  # type: ignore[import-untyped]
+
+    hub = gevent.get_hub()
+    if hub.main_hub:
+        _main_hub = hub
+    return hub
 
 
 def in_main_hub() -> bool:
-    import gevent  # type: ignore[import-untyped]
+    return bool(_hub().main_hub)
 
-    return bool(gevent.get_hub().main_hub)
+
+def call_in_main(function: Callable[..., Any], *arguments: Any) -> None:
+    """Now, or soon if gevent's main hub is in another thread: a greenlet runs only while the thread that made it waits
+    in its own hub."""
+    if not are_used() or in_main_hub() or _main_hub is None:
+        function(*arguments)
+    else:
+        _main_hub.loop.run_callback_threadsafe(sys.modules["gevent"].spawn, function, *arguments)
+
+
+def renew_hub() -> None:
+    """After a fork that gevent has not seen. Else parent and child share the hub's descriptors."""
+    if _main_hub is not None:
+        sys.modules["gevent"].reinit(_main_hub)
 
 
 def main_frame() -> FrameType | None:
-    """Where this thread's first greenlet waits, if another one runs."""
+    """Where the main thread's first greenlet waits, or else this thread's, if another one runs."""
+    if _main_hub is not None and _main_hub.parent is not None:
+        return _main_hub.parent.gr_frame  # type: ignore[no-any-return]
     greenlet = sys.modules.get("greenlet")
     first = greenlet.getcurrent() if greenlet else None
     while first is not None and first.parent is not None:
@@ -68,9 +96,7 @@ def run_blocking(function: Callable[..., T], *arguments: Any) -> T:
     """Call a function that blocks its thread. With gevent, other greenlets run meanwhile."""
     if not are_used():
         return function(*arguments)
-    import gevent
-
-    result: T = gevent.get_hub().threadpool.apply(function, arguments)
+    result: T = _hub().threadpool.apply(function, arguments)
     return result
 
 
@@ -115,10 +141,10 @@ class RealThread:
     """For `start_thread`. gevent turns a `threading.Thread` into a greenlet."""
 
     def __init__(self, target: Callable[..., None], args: tuple[Any, ...], name: str, daemon: bool) -> None:
-        from gevent import get_hub, monkey
+        from gevent import monkey
 
         # The thread may need a hub too. If two threads load what a hub needs, they can wait for each other for ever.
-        get_hub()
+        _hub()
         self.name, self._target, self._args = name, target, args
         self._start_new = monkey.get_original("_thread", "start_new_thread")
         self._running = monkey.get_original("_thread", "allocate_lock")()
@@ -167,6 +193,10 @@ class HubNode:
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._node, name)
+
+    def disown(self) -> None:
+        """In a forked child, which has closed the descriptor. libev would abort."""
+        self._watcher.stop()
 
     def end(self) -> None:
         """After close: tell those who wait, then leave the hub alone."""

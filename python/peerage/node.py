@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import contextvars
 import logging
+import os
 import secrets
 import threading
 import weakref
@@ -451,4 +452,11 @@ def _end(native: _native.Node, restart: WarmRestart, threads: Threads) -> None:
         threads.join()
 
 
+def _disown_hubs() -> None:
+    for node in list(_of_process):
+        if node._hub_node is not None:
+            node._hub_node.disown()
+
+
+os.register_at_fork(after_in_child=_disown_hubs)
 _autostart = Autostart(lambda: list(_of_process), close_all, aclose_all)

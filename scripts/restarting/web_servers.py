@@ -43,6 +43,7 @@ KINDS = {
                     "--workers 2 --limit-max-requests 100"),
     "uWSGI": Kind(UWSGI, "--max-requests 100 --min-worker-lifetime 1"),
     "uWSGI --lazy-apps": Kind(UWSGI + " --lazy-apps", "--max-requests 100 --min-worker-lifetime 1"),
+    "uWSGI --gevent": Kind(UWSGI + " --gevent 10", "--max-requests 100 --min-worker-lifetime 1"),
     "granian": Kind("{python} -m granian --port {port} --workers {workers} --interface wsgi --blocking-threads 4 "
                     "{site}:wsgi", "--workers-max-rss 1 --rss-sample-interval 3"),
     "hypercorn": Kind("{python} -m hypercorn -b 127.0.0.1:{port} -w {workers} {site}:asgi", "--max-requests 100"),

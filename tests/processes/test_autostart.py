@@ -8,7 +8,7 @@ from workers import until
 
 # Its startup takes longer than an interval. A run says whether that was over, and whether it is on the server's loop.
 APPLICATION = """
-import asyncio, pathlib, time, peerage
+import asyncio, os, time, peerage
 state = {}
 
 def note(is_right):
@@ -18,7 +18,9 @@ def note(is_right):
 def make_wsgi():
     import flask
     peerage.every(1, name="job")(lambda: note("ready" in state))
-    time.sleep(2)
+    if "LOOKUP" in os.environ:
+        peerage.cache().get("settings")
+    time.sleep(4)
     state["ready"] = True
     return flask.Flask(__name__)
 
@@ -29,7 +31,9 @@ def make_asgi():
 
     async def respond(scope, receive, send):
         await receive()
-        await asyncio.sleep(2)
+        if "LOOKUP" in os.environ:
+            await peerage.cache().aget("settings")
+        await asyncio.sleep(4)
         state["loop"] = asyncio.get_running_loop()
         await send({"type": "lifespan.startup.complete"})
         await receive()
@@ -42,22 +46,29 @@ def __getattr__(name):
     return globals().setdefault(name, globals()["make_" + name]())
 """
 COMMANDS = {
-    **{name: KINDS[name].command for name in ("gunicorn", "gunicorn -k uvicorn", "uvicorn", "hypercorn")},
+    **{name: KINDS[name].command for name in ("gunicorn", "gunicorn -k uvicorn", "uvicorn")},
+    "hypercorn": KINDS["hypercorn"].command.replace(":asgi", ":make_asgi()"),
     "gevent, preloaded": GUNICORN + "-k gevent --preload {site}:wsgi",
     "uWSGI": KINDS["uWSGI --lazy-apps"].command.replace(":wsgi", ":make_wsgi()"),
+    "uWSGI alone": "{bin}/uwsgi -H {prefix} --http-socket 127.0.0.1:{port} -w {site}:make_wsgi()",
     "granian": "{python} -m granian --port {port} --interface asgi {site}:asgi",
     "flask run": "{python} -m flask --app {site}:wsgi run --port {port}",
     "script": "{python} -c 'import {site}; {site}.wsgi.run(port={port})'",
 }
 
 
-@pytest.mark.parametrize("name", COMMANDS)
-def test_a_schedule_begins_when_the_server_serves(name, tmp_path, monkeypatch):
+@pytest.mark.parametrize("name,settings", [
+    *((name, {}) for name in COMMANDS),
+    *((name, {"LOOKUP": "1"}) for name in ("gunicorn", "uvicorn", "gevent, preloaded")),
+])  # fmt: skip
+def test_a_schedule_begins_when_the_server_serves(name, settings, tmp_path, monkeypatch):
     (tmp_path / "scheduling.py").write_text(APPLICATION)
     monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=":")
-    with serving(COMMANDS[name].replace("{site}", "scheduling"), workers=1, PEER_ARBITER="host") as server:
+    command = COMMANDS[name].replace("{site}", "scheduling")
+    with serving(command, workers=1, PEER_ARBITER="host", **settings) as server:
         runs = server.log.with_name("runs")
-        until(lambda: runs.exists() and runs.read_text(), 60)
+        until(lambda: (runs.exists() and runs.read_text()) or server.process.poll() is not None)
+        assert runs.exists(), server.log.read_text()
         assert set(runs.read_text().split()) == {"True"}, server.log.read_text()
 
 

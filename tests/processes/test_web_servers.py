@@ -1,5 +1,8 @@
 """Real servers without any hook. scripts/restarts.py does more of this, under load."""
 
+import os
+import signal
+
 import pytest
 from environment import PATIENT_S
 from restarting.web_servers import KINDS, serving
@@ -18,7 +21,7 @@ with peerage.lease("migrate").hold():
 """
 
 
-@pytest.mark.parametrize("name", ["gunicorn -k gevent", "uvicorn", "uWSGI", "granian", "hypercorn"])
+@pytest.mark.parametrize("name", ["gunicorn -k gevent", "uvicorn", "uWSGI", "uWSGI --gevent", "granian", "hypercorn"])
 def test_a_reload_keeps_the_cache(name):
     with serving(KINDS[name].command, workers=2 if name == "uvicorn" else 1, **SETTINGS) as server:
         assert server.get("/role") == "worker"
@@ -62,3 +65,53 @@ def test_the_cache_and_a_lease_may_be_used_at_import(name):
     with serving(KINDS[name].command, AT_IMPORT=BUSY_IMPORT, **SETTINGS) as server:
         assert server.get("/role") == "worker"
         assert server.get("/check/2/3") == [0, 0]
+
+
+PATCHED_IMPORT = """
+from gevent import monkey
+monkey.patch_all()
+peerage.every("1d", name="job")(lambda: None)
+with peerage.lease("migrate").hold():
+    CACHES[0].set("2", 2)
+"""
+
+
+@pytest.mark.parametrize("name,more", [
+    ("gunicorn -k gevent", ""), ("gunicorn -k gevent", " --preload"), ("gunicorn --preload, hooks", " -k gevent"),
+    ("uWSGI --gevent", ""),
+])  # fmt: skip
+def test_an_application_may_patch_for_gevent_and_use_everything_at_import(name, more):
+    with serving(KINDS[name].command + more, AT_IMPORT=PATCHED_IMPORT, **SETTINGS) as server:
+        assert server.get("/role") == "worker"
+        assert server.get("/check/2/3") == [0, 0]
+        server.stop()
+        assert "Traceback" not in (log := server.log.read_text()) and "libev" not in log
+
+
+def test_uwsgi_may_patch_for_gevent_after_the_fork():
+    with serving(KINDS["uWSGI --gevent"].command + " --gevent-monkey-patch", **SETTINGS) as server:
+        assert server.get("/role") == "worker"
+        server.stop()
+        assert "Traceback" not in server.log.read_text()
+
+
+def test_ctrl_c_keeps_the_cache_of_a_uvicorn_worker():
+    with serving(KINDS["gunicorn -k uvicorn"].command, workers=1, PEER_STATE_DIR="state", **SETTINGS) as server:
+        server.fill(KEYS)
+        os.killpg(server.process.pid, signal.SIGINT)
+        server.process.wait(60)
+        server.start()
+        assert server.check(KEYS) == (0, 0)
+
+
+def test_uwsgi_stops_while_its_workers_are_joining():
+    at_import = """
+import os, signal, time
+def start_all():
+    os.kill(os.getppid(), signal.SIGINT)
+    time.sleep(3600)
+peerage.node._starting = start_all
+"""
+    with serving(KINDS["uWSGI"].command, workers=1, AT_IMPORT=at_import, **SETTINGS) as server:
+        server.process.wait(30)
+        assert "Traceback" not in (log := server.log.read_text()) and "NO MERCY" not in log

@@ -17,6 +17,7 @@ from typing import Any, TypeVar
 from .. import checks
 from .._native import Error
 from ..checks import Seconds
+from ..greenlets import call_in_main
 from ..loops import in_loop
 from ..node import DRAIN_S
 from . import _job_names, _jobs
@@ -68,10 +69,10 @@ class Schedules:
         self._fresh.add(plan.name)
         if started := self._started.get((os.getpid(), plan.name)):
             started.change(plan)
-        self._node.at_start((self, plan.name), self._start, plan.name)
+        self._node.at_start((self, plan.name), call_in_main, self._start, plan.name)
 
     def _start(self, name: str) -> None:
-        if not self._node.runs_schedules:
+        if not self._node.runs_schedules or not self._node.is_running:
             return
         try:
             schedule = Schedule(self._node, self._leases, self._plans[name])

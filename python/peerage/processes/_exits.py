@@ -24,7 +24,24 @@ def close_with_server(close: Callable[[], None], aclose: Callable[[], Awaitable[
     if "granian" in sys.modules:
         _close_with_granian(close, os.getpid())
     if _uwsgi.module():
-        _guard_uwsgi_exit(os.getpid())
+        if _uwsgi.uses_gevent():
+            _close_with_uwsgi_gevent(close)
+        else:
+            _guard_uwsgi_exit(os.getpid())
+
+
+@functools.cache
+def _close_with_uwsgi_gevent(close: Callable[[], None]) -> None:
+    """That loop skips Python's `atexit`, but calls uWSGI's own hook."""
+    own_hook = getattr(_uwsgi.module(), "atexit", lambda: None)
+
+    def at_exit() -> None:
+        try:
+            own_hook()
+        finally:
+            close()
+
+    _uwsgi.module().atexit = at_exit
 
 
 @functools.cache
@@ -49,14 +66,16 @@ def _guard_uwsgi_exit(pid: int) -> None:
 
 @functools.cache
 def _close_with_uvicorn(aclose: Callable[[], Awaitable[None]]) -> None:
-    """uvicorn raises SIGTERM again after its shutdown, and has no hook but the application's lifespan."""
+    """uvicorn raises its signal again after its shutdown, and has no hook but the application's lifespan. SIGTERM then
+    kills the process, and under gunicorn so does SIGINT."""
     server = sys.modules["uvicorn.server"].Server
     own_shutdown = server.shutdown
 
     @functools.wraps(own_shutdown)
     async def shutdown(self: Any, *args: Any, **kwargs: Any) -> None:
         await own_shutdown(self, *args, **kwargs)
-        if signal.SIGTERM in getattr(self, "_captured_signals", ()):
+        signals = getattr(self, "_captured_signals", ())
+        if signal.SIGTERM in signals or (signals and "gunicorn.workers.base" in sys.modules):
             await aclose()
 
     server.shutdown = shutdown

@@ -6,14 +6,16 @@ safe as `os.fork`. The master's nodes also leave before it, because a reload clo
 
 from __future__ import annotations
 
+import atexit
 import functools
+import importlib
 import logging
 import os
 import sys
 from collections.abc import Callable
 from typing import Any
 
-from .. import _native
+from .. import _native, greenlets
 
 log = logging.getLogger("peerage")
 
@@ -65,6 +67,7 @@ def guard_forks(leave: Callable[[], None], start: Callable[[], None]) -> None:
     """In uWSGI's master, call `leave` before each fork, and `start` in each new worker."""
     if not module() or not is_master():
         return
+    _start_after_fork(start)        # a single process does not fork, and pyuwsgi forks unnoticed
 
     def before_fork() -> None:
         if os.getpid() == master_pid():
@@ -79,14 +82,27 @@ def guard_forks(leave: Callable[[], None], start: Callable[[], None]) -> None:
         _native.Node.guard_forks(before_fork)
 
 
-@functools.cache
 def _start_after_fork(start: Callable[[], None]) -> None:
-    """Called once the application is loaded, so that it keeps its own hook."""
-    own_hook = getattr(module(), "post_fork_hook", lambda: None)
+    """The application may replace the hook while it loads, so call this again afterwards."""
+    own_hook = getattr(module(), "post_fork_hook", None)
+    if getattr(own_hook, "__module__", None) == __name__:
+        return
 
     def post_fork_hook() -> None:
-        own_hook()
-        if module().worker_id():
-            start()
+        greenlets.renew_hub()
+        if own_hook:
+            own_hook()
+        try:
+            if module().worker_id() and _has_option("gevent-monkey-patch"):
+                importlib.import_module("gevent").spawn(start)      # the patch follows this hook
+            elif module().worker_id():
+                start()
+        except KeyboardInterrupt:       # the master stops its workers, and this one has no handler yet
+            atexit._run_exitfuncs()
+            os._exit(0)
 
     module().post_fork_hook = post_fork_hook
+
+
+def uses_gevent() -> bool:
+    return _has_option("gevent")
