@@ -354,7 +354,17 @@ def title_in(language="en", page=1):
 def test_the_default_of_a_decorator_is_not_that_of_the_function(cache, wrap):
     title = cache.cached(wrap(title_in))
     assert [title(), title(language="en"), title.lookup().tier] == ["cs", "en", "local"]
-    assert (title.key() == title.key(page=1)) is (wrap is not in_czech_unless_told)
+    assert title.key() == title.key(page=1)
+
+
+@quick
+def test_an_injector_changes_no_key(cache):
+    @functools.wraps(title_in)
+    def injected(*args, **kwargs):
+        kwargs.update({})
+        return title_in(*args, **{name: value for name, value in kwargs.items()})
+
+    assert cache.cached(name="title")(injected).key() == cache.cached(name="title")(title_in).key("en", 1)
 
 
 @quick

@@ -353,6 +353,14 @@ def test_a_page_that_lists_messages_is_shared_by_those_who_have_none():
     assert respond(RequestFactory().get("/"))["Vary"] == "Cookie"
 
 
+def test_an_object_from_the_url_before_an_include_is_no_visitor():
+    def respond(request):
+        match = request.resolver_match = ResolverMatch(page, (), {"region": object()}, route="<place:region>/news")
+        return cached(lambda request, region: page("all"))(request, **match.kwargs)
+
+    assert get(respond) == get(respond)
+
+
 def test_tags_take_defaults_and_ignore_what_a_decorator_supplies():
     def listing(request, shop, number=1):
         return page(number)

@@ -78,6 +78,11 @@ def test_each_address_has_its_own_page_if_it_was_read(cache):
     assert "vary" not in get("/address").headers
 
 
+def test_an_ignored_address_does_not_count(cache):
+    get = client(cache, ignore_headers=[":client"])
+    assert get("/address").json() == get("/address", address="127.0.0.2").json()
+
+
 def test_a_stored_page_does_not_bypass_an_api_key(cache):
     get = client(cache)
     assert get("/guarded", "ann").status_code == 200

@@ -11,7 +11,7 @@ import contextlib
 import functools
 import inspect
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from enum import Enum
 from inspect import Parameter
 from types import CodeType, FunctionType
@@ -22,7 +22,6 @@ from .signatures import signature_of
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 # These call a function with the arguments that follow it.
 CALLERS = {"partial", "to_thread", "run_in_executor", "run_in_threadpool", "run_sync", "submit"}
-ANY = "*"       # in place of a name
 
 
 class Outer(NamedTuple):
@@ -44,11 +43,8 @@ def outer_signature(function: Any) -> Outer:
         for at, one in enumerate(inner.signature.parameters.values())
         if at not in (supplied or ()) or one.kind not in POSITIONAL
     ]  # fmt: skip
-    filled |= inner.filled
-    if ANY in filled:
-        filled = frozenset(inner.signature.parameters)
     is_certain = inner.is_certain and supplied is not None
-    return Outer(inner.signature.replace(parameters=kept), is_certain, filled.difference(defaults))
+    return Outer(inner.signature.replace(parameters=kept), is_certain, (filled | inner.filled).difference(defaults))
 
 
 def _defaults(wrapper: FunctionType) -> dict[str, Any]:
@@ -83,7 +79,7 @@ def _read(wrapper: CodeType, inner: str) -> tuple[frozenset[int] | None, frozens
         return None, frozenset()
     if not isinstance(tree, ast.FunctionDef | ast.AsyncFunctionDef):
         return None, frozenset()
-    return _supplied(tree, inner), frozenset(_filled(tree, tree.args.kwarg.arg, inner) if tree.args.kwarg else ())
+    return _supplied(tree, inner), frozenset(_filled(tree, tree.args.kwarg.arg) if tree.args.kwarg else ())
 
 
 def _supplied(tree: ast.FunctionDef | ast.AsyncFunctionDef, inner: str) -> frozenset[int] | None:
@@ -115,19 +111,20 @@ def _added(own: list[str], passed: list[str]) -> frozenset[int] | None:
     return frozenset(at for at, one in enumerate(passed) if one not in own)
 
 
-def _filled(tree: ast.AST, keywords: str, inner: str) -> Iterator[str]:
-    """The names that it changes in its `**keywords`."""
+def _filled(tree: ast.AST, keywords: str) -> Iterator[str]:
+    """The names that it spells out when it changes its `**keywords`. Others are mostly those of a dependency injector,
+    and to count all would hide `f(1)` from `f.invalidate(1, page=1)`."""
     for node in ast.walk(tree):
         match node:
             case ast.Subscript(ast.Name(name), key, ast.Store()) if name == keywords:
-                yield _constant(key)
+                yield from _texts([key])
             case ast.Call(ast.Attribute(ast.Name(name), "setdefault" | "pop"), [key, *_]) if name == keywords:
-                yield _constant(key)
-            case ast.Call(ast.Attribute(ast.Name(name), "update")) | ast.Name(name, ast.Store()) if name == keywords:
-                yield ANY
-            case ast.Call() if _passed(node, inner) is not None:
-                yield from (ANY for one in node.keywords if one.arg is None and ast.unparse(one.value) != keywords)
+                yield from _texts([key])
+            case ast.Call(ast.Attribute(ast.Name(name), "update"), _, given) if name == keywords:
+                yield from (one.arg for one in given if one.arg)
+            case ast.Dict(keys, values) if keywords in map(ast.unparse, values) and None in keys:
+                yield from _texts(keys)
 
 
-def _constant(key: ast.expr) -> str:
-    return key.value if isinstance(key, ast.Constant) and isinstance(key.value, str) else ANY
+def _texts(nodes: Iterable[ast.expr | None]) -> list[str]:
+    return [one.value for one in nodes if isinstance(one, ast.Constant) and isinstance(one.value, str)]

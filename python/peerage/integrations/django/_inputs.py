@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import hashlib
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from types import FunctionType, MethodType
 from typing import Any
@@ -77,8 +78,7 @@ class Inputs:
     def arguments(self) -> str:
         """A digest of the arguments that do not come from the URL; empty if there are none."""
         match = self._plain.resolver_match
-        # Not `match.kwargs`, which middleware changes in `process_view`.
-        args, kwargs = (match.args, (match.captured_kwargs or {}) | (match.extra_kwargs or {})) if match else ((), {})
+        args, kwargs = (match.args, _of_url(match)) if match else ((), {})
         further: dict[Any, Any] = {at: one for at, one in enumerate(self._call.args[1:]) if args[at : at + 1] != (one,)}
         further |= {name: one for name, one in self._call.keywords.items() if kwargs.get(name, ...) is not one}
         return _digest(further) if further else ""
@@ -163,6 +163,12 @@ class Inputs:
                 self._plain.COOKIES.get(name)
             elif kind == "request":
                 getattr(self._plain, name, None)
+
+
+def _of_url(match: Any) -> dict[str, Any]:
+    """Middleware changes `match.kwargs` in `process_view`. `captured_kwargs` lacks those from before an `include`."""
+    routed = {name: one for name, one in match.kwargs.items() if re.search(f"[<:]{name}>", match.route or "")}
+    return routed | (match.captured_kwargs or {}) | (match.extra_kwargs or {})
 
 
 def headers_among(names: Iterable[str]) -> list[str]:
