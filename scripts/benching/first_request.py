@@ -1,7 +1,7 @@
 """The row about the first requests after a web server has started: gunicorn with three workers.
 
 `ours` has the hooks of peerage.integrations.gunicorn, so the workers look for others before they take requests. Without
-them, the first request waits for that. Without peers, there is nothing to wait for."""
+them, idle workers join by themselves. Without peers, there is nothing to wait for."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from .nodes import settings
 
 SCRIPTS = Path(__file__).resolve().parents[1]
 HOOKS = "--config", "python:peerage.integrations.gunicorn"
-START_S = 2                     # then all workers are ready, and none has joined from idleness
+START_S = 2                     # then all workers are ready
 REQUESTS = 30                   # so many that each worker gets some
 
 
@@ -54,4 +54,4 @@ def first_request(size: Size) -> Iterator[Row]:
         slowest["no hooks"].append(slowest_ms((), settings()))
         slowest["no peers"].append(slowest_ms((), {"ENABLE_PEERS": "0"}))
     others = {who: statistics.median(found) for who, found in slowest.items()}
-    yield Row("first_request", "ms", others.pop("ours"), others, "no hooks", 0.1)
+    yield Row("first_request", "ms", others.pop("ours"), others, "no peers", 3.0)
