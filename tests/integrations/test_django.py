@@ -251,7 +251,7 @@ def test_a_deployment_without_peers_is_warned_of_sessions_that_outlive_a_logout(
 
 def test_a_site_that_runs_no_checks_finds_the_warning_in_its_log(caplog):
     PeerageCache("seldom checked", {})
-    assert "users are logged out. Set SESSION_ENGINE" in caplog.text
+    assert "only for a day. Set SESSION_ENGINE" in caplog.text
 
 
 def test_results_of_functions_push_no_session_out_of_a_full_memory():
