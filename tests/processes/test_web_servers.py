@@ -104,14 +104,21 @@ def test_ctrl_c_keeps_the_cache_of_a_uvicorn_worker():
         assert server.check(KEYS) == (0, 0)
 
 
-def test_uwsgi_stops_while_its_workers_are_joining():
-    at_import = """
-import os, signal, time
-def start_all():
-    os.kill(os.getppid(), signal.SIGINT)
-    time.sleep(3600)
-peerage.node._starting = start_all
+JOINING_IMPORT = """
+import os, time
+def stop_master():
+    while "master-start" not in open("log").read():
+        time.sleep(0.05)
+    time.sleep(0.5)
+    os.kill(os.getppid(), int(os.environ["STOP_SIGNAL"]))
+    time.sleep(5)
+    return []
+peerage.node._starting = stop_master
 """
-    with serving(KINDS["uWSGI"].command, workers=1, AT_IMPORT=at_import, **SETTINGS) as server:
-        server.process.wait(30)
+
+
+@pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGTERM])
+def test_uwsgi_stops_while_its_workers_are_joining(stop):
+    with serving(KINDS["uWSGI"].command, 1, AT_IMPORT=JOINING_IMPORT, STOP_SIGNAL=f"{stop:d}", **SETTINGS) as server:
+        server.process.wait(50)
         assert "Traceback" not in (log := server.log.read_text()) and "NO MERCY" not in log

@@ -7,10 +7,12 @@ safe as `os.fork`. The master's nodes also leave before it, because a reload clo
 from __future__ import annotations
 
 import atexit
+import contextlib
 import functools
 import importlib
 import logging
 import os
+import signal
 import sys
 from collections.abc import Callable
 from typing import Any
@@ -92,16 +94,34 @@ def _start_after_fork(start: Callable[[], None]) -> None:
         greenlets.renew_hub()
         if own_hook:
             own_hook()
-        try:
-            if module().worker_id() and _has_option("gevent-monkey-patch"):
-                importlib.import_module("gevent").spawn(start)      # the patch follows this hook
-            elif module().worker_id():
-                start()
-        except KeyboardInterrupt:       # the master stops its workers, and this one has no handler yet
-            atexit._run_exitfuncs()
-            os._exit(0)
+        if module().worker_id() and _has_option("gevent-monkey-patch"):
+            importlib.import_module("gevent").spawn(start)      # the patch follows this hook
+        elif module().worker_id():
+            _obeying_master(start)
 
     module().post_fork_hook = post_fork_hook
+
+
+def _obeying_master(start: Callable[[], None]) -> None:
+    """A worker gets its signal handlers after the hook. So a stop or a reload during a slow start would be lost."""
+    def handle(handler: Callable[[int, Any], None]) -> None:
+        with contextlib.suppress(ValueError):       # not the main interpreter
+            for number in signal.SIGINT, signal.SIGHUP:
+                signal.signal(number, handler)
+
+    received: dict[int, Any] = {}
+    handle(received.__setitem__)
+    try:
+        start()
+    finally:
+        handle(_end_worker)     # until uWSGI replaces it
+        if received:
+            _end_worker()
+
+
+def _end_worker(*said: Any) -> None:
+    atexit._run_exitfuncs()
+    os._exit(0)
 
 
 def uses_gevent() -> bool:
