@@ -36,7 +36,7 @@ def outer_signature(function: Any) -> Outer:
     if type(function) is not FunctionType:
         return Outer(signature_of(function), False)
     inner = outer_signature(vars(function)["__wrapped__"])
-    supplied, filled = _read(function.__code__, _name_of_inner(function))
+    supplied, filled = _read_source(function.__code__, _name_of_inner(function))
     defaults = _defaults(function)
     kept = [
         one.replace(default=defaults[one.name]) if one.name in defaults and one.default is not one.empty else one
@@ -71,8 +71,9 @@ def _variables(wrapper: FunctionType) -> list[tuple[str, Any]]:
 
 
 @functools.lru_cache(maxsize=256)
-def _read(wrapper: CodeType, inner: str) -> tuple[frozenset[int] | None, frozenset[str]]:
-    """The positions that it fills in each of its calls of `inner` (None: unknown), and the keywords that it may."""
+def _read_source(wrapper: CodeType, inner: str) -> tuple[frozenset[int] | None, frozenset[str]]:
+    """Returns the positions that the wrapper fills when it calls `inner` (None: unknown), and the keywords that it
+    may fill."""
     try:
         tree = ast.parse(textwrap.dedent(inspect.getsource(wrapper))).body[0]
     except (OSError, SyntaxError, IndexError):
@@ -112,8 +113,8 @@ def _added(own: list[str], passed: list[str]) -> frozenset[int] | None:
 
 
 def _filled(tree: ast.AST, keywords: str) -> Iterator[str]:
-    """The names that it spells out when it changes its `**keywords`. Others are mostly those of a dependency injector,
-    and to count all would hide `f(1)` from `f.invalidate(1, page=1)`."""
+    """The literal names that a wrapper sets or pops in its `**keywords`. Computed names mostly come from a dependency
+    injector. If those counted as any parameter, `f.invalidate(1, page=1)` would miss the result of `f(1)`."""
     for node in ast.walk(tree):
         match node:
             case ast.Subscript(ast.Name(name), key, ast.Store()) if name == keywords:

@@ -52,7 +52,7 @@ def is_random_id(value: Any) -> bool:
 
 
 def is_tool(name: str, value: Any) -> bool:
-    """Is it a library's means to make any page, such as a connection? The application's `client` may be a person."""
+    """Is this a library's connection, pool or the like? An application's own `client` may be a customer."""
     return bool(OF_TOOLS.search(name)) and not _is_of_application(type(value).__module__)
 
 

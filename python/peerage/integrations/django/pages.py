@@ -61,11 +61,11 @@ def cache_page(
     tags = tuple(checks.several("tags", tags))
 
     def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
-        signature = outer_signature(view).signature
+        signature = outer_signature(view).signature if tags else None
 
         def visit(request: HttpRequest, args: Any, kwargs: Any) -> _Visit:
             run = functools.partial(view, request, *args, **kwargs)
-            return _Visit(request, run, key_prefix or "", seconds, _filled(tags, signature, run) if tags else [])
+            return _Visit(request, run, key_prefix or "", seconds, _fill_tags(tags, signature, run) if signature else [])
 
         @functools.wraps(view)
         def respond(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
@@ -92,7 +92,7 @@ def cache_page(
     return decorate
 
 
-def _filled(tags: tuple[str, ...], signature: inspect.Signature, run: functools.partial[Any]) -> list[str]:
+def _fill_tags(tags: tuple[str, ...], signature: inspect.Signature, run: functools.partial[Any]) -> list[str]:
     parameters = signature.parameters.values()
     named = {one.name: one.default for one in parameters if one.default is not one.empty}
     named.update(zip((one.name for one in parameters if one.kind in POSITIONAL), run.args), **run.keywords)
