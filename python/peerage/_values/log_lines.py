@@ -3,6 +3,11 @@
 from __future__ import annotations
 
 import logging
+import re
+import traceback
+
+# How a traceback begins the lines of a frame, also within a group of exceptions.
+_FRAME = re.compile(r'[ |]*  File "')
 
 
 def printable(text: str) -> str:
@@ -12,6 +17,8 @@ def printable(text: str) -> str:
 
 def escape_record(record: logging.LogRecord) -> bool:
     """A filter for a logger. Harmless records keep their template, by which error trackers group them."""
+    if record.exc_info and record.exc_info[1] is not None and not record.exc_text:
+        record.exc_text = _escaped_traceback(record.exc_info[1])
     try:
         message = record.getMessage()
     except Exception:       # the handler reports that, and the caller goes on
@@ -19,3 +26,13 @@ def escape_record(record: logging.LogRecord) -> bool:
     if not message.isprintable():
         record.msg, record.args = printable(message), ()
     return True
+
+
+def _escaped_traceback(error: BaseException) -> str | None:
+    """With the text of each exception on one line. None if it needs no escapes: a handler may have its own format."""
+    parts = traceback.format_exception(error)
+    escaped = [
+        "\n".join(map(printable, part.split("\n"))) if _FRAME.match(part) or not part.strip(" |\n")
+        else part.replace(line := part.strip("\n"), printable(line), 1) for part in parts
+    ]  # fmt: skip
+    return "".join(escaped).removesuffix("\n") if escaped != parts else None
