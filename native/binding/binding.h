@@ -201,6 +201,7 @@ struct call_key {
     PyObject *vary;             /* vary() -> bytes, the end of the key; or None */
     PyObject *text;             /* text(value) -> bytes */
     PyObject *write;            /* write(*args, **kwargs) -> bytes, the key of any call */
+    PyObject *spelt;            /* bytes that follow an argument which equals its default */
 };
 int call_key_read(PyObject *plan, struct call_key *);
 /* Write the key of a call into `out`; returns its length. */

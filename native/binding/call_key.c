@@ -87,6 +87,23 @@ static bool put_value(const struct call_key *k, struct writer *w, PyObject *valu
     return put_bytes(w, PyObject_CallOneArg(k->text, value));
 }
 
+static bool put_argument(const struct call_key *k, struct writer *w, PyObject *value, PyObject *standard)
+{
+    size_t from = writer_bytes(w);
+
+    if (!value)
+        return put_bytes(w, Py_NewRef(standard));
+    if (!put_value(k, w, value))
+        return false;
+    if (PyBytes_GET_SIZE(k->spelt) == 0 || standard == Py_None || w->failed)
+        return true;
+    size_t bytes = writer_bytes(w) - from;
+    if (span_equal(span_of(w->at - bytes, bytes),
+                   span_of(PyBytes_AS_STRING(standard), (size_t)PyBytes_GET_SIZE(standard))))
+        put_bytes(w, Py_NewRef(k->spelt));
+    return true;
+}
+
 static Py_ssize_t find(const struct call_key *k, PyObject *name)
 {
     Py_ssize_t count = PyTuple_GET_SIZE(k->names);
@@ -131,11 +148,9 @@ static bool put_call(const struct call_key *k, PyObject *const *args, Py_ssize_t
         return false;
     put_bytes(w, Py_NewRef(k->prefix));
     for (Py_ssize_t i = 0; i < PyBytes_GET_SIZE(k->chosen); i++) {
-        PyObject *value = bound[chosen[i]];
         if (i)
             put_u8(w, '/');
-        if (value ? !put_value(k, w, value)
-                  : !put_bytes(w, Py_NewRef(PyTuple_GET_ITEM(k->defaults, chosen[i]))))
+        if (!put_argument(k, w, bound[chosen[i]], PyTuple_GET_ITEM(k->defaults, chosen[i])))
             return false;
     }
     return k->vary == Py_None || put_bytes(w, PyObject_CallNoArgs(k->vary));
@@ -161,9 +176,9 @@ Py_ssize_t call_key_write(const struct call_key *k, PyObject *const *args, Py_ss
 
 int call_key_read(PyObject *plan, struct call_key *k)
 {
-    if (!PyArg_ParseTuple(plan, "SO!O!SnnOOO", &k->prefix, &PyTuple_Type, &k->names, &PyTuple_Type,
+    if (!PyArg_ParseTuple(plan, "SO!O!SnnOOOS", &k->prefix, &PyTuple_Type, &k->names, &PyTuple_Type,
                           &k->defaults, &k->chosen, &k->positional_only, &k->positional, &k->vary,
-                          &k->text, &k->write))
+                          &k->text, &k->write, &k->spelt))
         return -1;
     if (PyTuple_GET_SIZE(k->defaults) > PARAMETERS_MAX)
         k->positional = -1;     /* leaves every call to write() */

@@ -12,6 +12,7 @@ from . import _native, checks
 from ._listing.search import Search, in_thread
 from ._compat import arguments
 from ._native import MISS, ClosedError, Hit, encode
+from ._values.braces import spellings
 from .asking import (
     Change, Report, Verb, achange, achange_many, aget_many, aload, alookup, aupdate, change, change_many, get_many,
     load, lookup, update,
@@ -381,13 +382,13 @@ class Cache:
 
     def invalidate_channel(self, channel: str | bytes) -> Report:
         """Delete all keys of a channel, also those of other caches."""
-        name = channel_name(channel)
-        return change(self._node, name, name, None, by_channel=True)
+        names = map(channel_name, spellings(channel))
+        return Report.merged(change(self._node, name, name, None, by_channel=True) for name in names)
 
     async def ainvalidate_channel(self, channel: str | bytes) -> Report:
         """`invalidate_channel`, from an event loop."""
-        name = channel_name(channel)
-        return await achange(self._node, name, name, None, by_channel=True)
+        names = map(channel_name, spellings(channel))
+        return Report.merged([await achange(self._node, name, name, None, by_channel=True) for name in names])
 
     # -- all keys, and tags ----------------------------------------------------------------------
 
@@ -402,11 +403,13 @@ class Cache:
 
     def invalidate_tag(self, tag: str) -> Report:
         """Delete all values of this cache that have the tag, as `clear` does."""
-        return change(self._node, self._names.tag(tag), MARKS, None, by_channel=True)
+        names = map(self._names.tag, spellings(tag))
+        return Report.merged(change(self._node, name, MARKS, None, by_channel=True) for name in names)
 
     async def ainvalidate_tag(self, tag: str) -> Report:
         """`invalidate_tag`, from an event loop."""
-        return await achange(self._node, self._names.tag(tag), MARKS, None, by_channel=True)
+        names = map(self._names.tag, spellings(tag))
+        return Report.merged([await achange(self._node, name, MARKS, None, by_channel=True) for name in names])
 
     # -- patterns --------------------------------------------------------------------------------
 

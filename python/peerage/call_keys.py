@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import contextlib
 import inspect
+import itertools
 import secrets
 import string
 from collections.abc import Callable, Iterable
@@ -12,11 +13,14 @@ from inspect import Parameter
 from typing import Any
 
 from . import checks, key_values, keys
+from ._values.braces import in_order
 from ._values.signatures import signature_of
 from ._values.wrappers import POSITIONAL, outer_signature
+from .key_values import VARIANT, VARIANTS
 
 VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
+SPELT_MAX = 8       # defaults of a call whose spellings are deleted one by one; with more, their channel is deleted
 
 
 class Signature:
@@ -32,7 +36,7 @@ class Signature:
         self._prefix = name + b":"
         self._vary = vary
         self.varies = vary is not None
-        self._signature, self._is_certain, filled = outer_signature(function)
+        self._signature, self._is_certain, may_fill = outer_signature(function)
         self._parameters = dict(self._signature.parameters)
         self._supplied = signature_of(function).parameters.keys() - self._parameters.keys()
         ignore = tuple(name for name in ignore if name not in self._supplied)
@@ -43,12 +47,6 @@ class Signature:
         # A decorator below this one may supply arguments, so that the signature does not describe the calls.
         self._is_wrapped = hasattr(function, "__wrapped__")
         self._takes_any_call = self._is_wrapped and (self._is_certain or (channel is None and not self._tags))
-        # If it may fill a parameter, a call without that one differs from a call that passes the default.
-        self._declared = self._parameters
-        self._parameters = {
-            name: p.replace(default=object()) if name in filled and name in self._chosen and p.default is not p.empty else p
-            for name, p in self._declared.items()}
-        self._signature = self._signature.replace(parameters=list(self._parameters.values()))
         ignored = [self._parameters[name] for name in ignore]
         # If it supplies one of these, the caller's argument in that position is not the ignored one.
         self._doubtful = [] if self._is_certain else sorted(
@@ -59,6 +57,13 @@ class Signature:
         # Stands for a default that has no text, such as a sentinel or FastAPI's Query(1). Each function that another
         # function makes may have a default of its own.
         self._opaque_default = b"default=" + (secrets.token_hex(8).encode() if "<" in self._called else b"")
+        # If a decorator may have other defaults, a call that spells out a default is a variant of one that omits it.
+        self._fillable = {
+            name: self._default(p) for name, p in self._parameters.items()
+            if may_fill and name in self._chosen and p.default is not p.empty}
+        self.has_spellings = bool(self._fillable)
+        self._takes_keywords = bool(self._fillable) and (
+            not inspect.isfunction(function) or bool(function.__code__.co_flags & inspect.CO_VARKEYWORDS))
         self.plan = self._plan()
 
     def _choose(self, template: str | None, ignore: tuple[str, ...]) -> list[str]:
@@ -100,12 +105,12 @@ class Signature:
 
     def _plan(self) -> tuple[Any, ...]:
         ordered = sorted(self._parameters.values(), key=lambda p: p.kind in VARIABLE)
-        names = [p.name for p in ordered]
+        numbers = {p.name: at % 256 for at, p in enumerate(ordered)}        # C leaves so many parameters to `write`
         return (
             self._prefix, tuple(p.name for p in ordered if p.kind not in VARIABLE),
-            tuple(map(self._default, ordered)), bytes(map(names.index, self._chosen)),
+            tuple(map(self._default, ordered)), bytes(numbers[name] for name in self._chosen),
             sum(p.kind is Parameter.POSITIONAL_ONLY for p in ordered), min(self._doubtful, default=len(self._positional)),
-            self._vary, key_values.text, self.write,
+            self._vary, key_values.text, self.write, VARIANT if self._fillable else b"",
         )  # fmt: skip
 
     def _default(self, parameter: Parameter) -> bytes | None:
@@ -119,7 +124,7 @@ class Signature:
         try:
             return key_values.text(value)
         except TypeError as error:
-            if value is self._parameters[name].default or value is self._declared[name].default:
+            if value is self._parameters[name].default:
                 return b"default=" if type(value) is object else self._opaque_default
             raise TypeError(
                 f"{self._called}(): {name!r} can't be part of a key: {error}. Only if the result does not depend on "
@@ -139,16 +144,25 @@ class Signature:
 
     def _write(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
         """Without the end that varies, and of any length."""
+        return self._prefix + b"/".join(text + mark for text, _, mark in self._texts(args, kwargs))
+
+    def _texts(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[tuple[bytes, bool, bytes]]:
+        """For each part of the key: its text, whether that is a default with two spellings, and the mark of this one."""
         bind = self._signature.bind_partial if self._is_wrapped and self._is_certain else self._signature.bind
         try:
             given = bind(*args, **kwargs)
         except TypeError as error:
             if self._takes_any_call:
-                return self._prefix + b"call=" + key_values.text((args, kwargs))
+                return [(b"call=" + key_values.text((args, kwargs)), False, b"")]
             raise TypeError(f"{self._called}(): {checks.line(str(error))}") from None
+        spelt = set(given.arguments)
         given.apply_defaults()
-        texts = [self._text(name, given.arguments[name]) if name in given.arguments else b"absent=" for name in self._chosen]
-        return self._prefix + b"/".join(texts + self._doubtful_texts(args, kwargs))
+        found = []
+        for name in self._chosen:
+            text = self._text(name, given.arguments[name]) if name in given.arguments else b"absent="
+            is_default = text == self._fillable.get(name)
+            found.append((text, is_default, VARIANT if is_default and name in spelt else b""))
+        return found + [(text, False, b"") for text in self._doubtful_texts(args, kwargs)]
 
     def _doubtful_texts(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[bytes]:
         """Plain values in the place of ignored arguments, if the call leaves room for one that a decorator supplies."""
@@ -159,14 +173,33 @@ class Signature:
                 texts.append(b"at=" + key_values.text(value))
         return texts
 
-    def channel(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
-        """The channel of a call that has a key; b"" if the key itself decides who owns it."""
-        if self._channel_parts is None:
-            if self._vary is None:
-                return b""
-            return keys.shortened(self._write(args, kwargs), keys.CHANNEL_BYTES_MAX)
-        found = self._fill(self._channel_parts, args, kwargs)
-        return keys.channel_name(found) if found else b""
+    def channel(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+        """The channel of the call with this key; b"" if the key itself decides who owns it. Variants share a channel."""
+        if self._channel_parts is not None:
+            found = self._fill(self._channel_parts, args, kwargs)
+            return keys.channel_name(found) if found else b""
+        if not (self.varies or self._fillable or VARIANT in key or b"/=" in key):       # the latter: it is hashed
+            return b""
+        texts = self._texts(args, kwargs)
+        common, marks = VARIANTS.subn(b"", self._prefix + b"/".join(text for text, _, _ in texts))
+        has_variants = self.varies or marks or any(is_default for _, is_default, _ in texts)
+        return keys.shortened(common, keys.CHANNEL_BYTES_MAX) if has_variants else b""
+
+    def full_key(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> keys.Key:
+        channel = self.channel(key, args, kwargs)
+        return keys.Key.of(key, channel, self.varies or (bool(channel) and self._channel_parts is None))
+
+    def deletions(self, key: keys.Key, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[list[bytes], bool]:
+        """The keys that an invalidation of this call deletes, and whether it then deletes their channel. A channel
+        that the application has named may hold other values."""
+        if self.varies:
+            return [], True
+        if self._channel_parts is None or not self._fillable:
+            return [key], key.varies
+        choices = [(text, text + VARIANT) if is_default else (text,) for text, is_default, _ in self._texts(args, kwargs)]
+        if sum(len(one) - 1 for one in choices) > SPELT_MAX:
+            return [key], bool(key.channel)
+        return [keys.shortened(self._prefix + b"/".join(texts)) for texts in itertools.product(*choices)], False
 
     def tags(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
         """The tags of a call's result."""
@@ -177,10 +210,11 @@ class Signature:
     ) -> str:
         given = dict(zip(self._positional, args))
         given.update(kwargs)
-        return "".join([
-            literal + (self._spoken(name, given.get(name, self._declared[name].default)) if name else "")
-            for literal, name in parts
-        ])  # fmt: skip
+        values = {name: given.get(name, self._parameters[name].default) for _, name in parts if name}
+        texts = {name: self._spoken(name, value) for name, value in values.items()}
+        filled = "".join([literal + texts.get(name, "") for literal, name in parts])
+        has_braces = "{" in filled and any("{" in texts[name] and not isinstance(values[name], str) for name in texts)
+        return in_order(filled) if has_braces else filled
 
     def _spoken(self, name: str, value: Any) -> str:
         try:
@@ -191,15 +225,30 @@ class Signature:
     def arguments(self, key: bytes) -> Arguments:
         """The call that has this key; what is not in the key has its default."""
         try:
-            values = key_values.read(key.removeprefix(self._prefix))
-            call = inspect.BoundArguments(
-                self._signature, dict(zip(self._chosen, values, strict=True)))
-            call.apply_defaults()
-            if self.write(*call.args, **call.kwargs) == key:
-                return call.args, call.kwargs
+            texts = key.removeprefix(self._prefix)
+            given = dict(zip(self._chosen, key_values.read(texts.replace(VARIANT, b"")), strict=True))
+            omitted = [name for name, text in zip(self._chosen, texts.split(b"/")) if text == self._fillable.get(name)]
+            args, kwargs = self._call(given, omitted)
+            if self.write(*args, **kwargs) == key:
+                return args, kwargs
         except Exception:
             pass
         raise ValueError(f"{checks.shown(key)} does not say which call of {self._called}() it is")
+
+    def _call(self, given: dict[str, Any], omitted: list[str]) -> Arguments:
+        call = inspect.BoundArguments(self._signature, given)
+        call.apply_defaults()
+        if not self._fillable:
+            return call.args, call.kwargs
+        for name in omitted:
+            del call.arguments[name]
+        named = {}
+        if self._takes_keywords and len(call.args) <= len(self._positional):
+            # A decorator looks for optional arguments among the keywords, and adds those that it misses there.
+            named = {name: call.arguments.pop(name) for name, p in self._parameters.items()
+                     if p.kind is p.POSITIONAL_OR_KEYWORD and p.default is not p.empty and name not in omitted}
+        ignored = self._parameters.keys() - self._chosen
+        return call.args, {name: value for name, value in (call.kwargs | named).items() if name not in ignored}
 
 
 def _standard(parameter: Parameter) -> Any:

@@ -19,10 +19,10 @@ from typing import Any, ClassVar, NamedTuple
 from . import checks
 from ._native import FRESH, LOADS, MISS, CachedFunction, Hit
 from ._values.wrappers import settings_of
-from .asking import Report, achange, aload, change, load
+from .asking import Report, achange, achange_many, aload, change, change_many, load
 from .call_keys import Signature
-from .key_values import module_name
-from .keys import Key, Names, deletion, is_readable, named
+from .key_values import VARIANT, module_name
+from .keys import Key, Names, is_readable, named
 from .loads import Work, loaded
 from .node import Node
 from .terms import Terms
@@ -77,9 +77,12 @@ class Definition:
                              f"{LOADER_BYTES_MAX} bytes; use name=")  # fmt: skip
         self.signature = Signature(prefix, self.function, template, channel, ignore, names.vary, tags)
         self.at_owner, self.around, self.loader = at_owner, around, b""
+        self.spelt_loader = b""     # for calls that spell out a default: an owner of f43e0bc could not read their keys
         if at_owner:
             self._check_at_owner(*self.origin, name is not None, is_alone)
             self.loader = prefix
+            if self.signature.has_spellings and len(prefix) < LOADER_BYTES_MAX:
+                self.spelt_loader = prefix + b"="
         elif around is not None or terms.early_ms:
             raise ValueError(
                 f"{self.origin[1]}(): {'around=' if around is not None else 'early='} needs at_owner=True")
@@ -130,7 +133,7 @@ class Definition:
 
     def _work(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Work:
         # The owner can't call the function if the key does not say all about the arguments.
-        loader = self.loader if is_readable(key) else b""
+        loader = self.loader if is_readable(key) else self.spelt_loader if is_readable(key.replace(VARIANT, b"")) else b""
         return Work(self.terms, self.function, args, kwargs, loader, self.at_owner, self.around,
                     self.signature.tags(args, kwargs))  # fmt: skip
 
@@ -146,7 +149,7 @@ class Definition:
             if self.signature.is_alone(key):
                 hit = loaded(work.call())
             else:
-                hit = load(self._node, key, self.signature.channel(args, kwargs), work, flags)
+                hit = load(self._node, key, self.signature.channel(key, args, kwargs), work, flags)
         except Exception:
             self.usage.errors += 1
             raise
@@ -164,7 +167,7 @@ class Definition:
             if self.signature.is_alone(key):
                 hit = loaded(await work.acall())
             else:
-                hit = await aload(self._node, key, self.signature.channel(args, kwargs), work, flags)
+                hit = await aload(self._node, key, self.signature.channel(key, args, kwargs), work, flags)
         except Exception:
             self.usage.errors += 1
             raise
@@ -194,8 +197,7 @@ class Definition:
 
     def key(self, /, *args: Any, **kwargs: Any) -> Key:
         """The key of a call, for the methods of `Cache`."""
-        return Key.of(self.cached.call_key(*args, **kwargs), self.signature.channel(args, kwargs),
-                      self.signature.varies)  # fmt: skip
+        return self.signature.full_key(self.cached.call_key(*args, **kwargs), args, kwargs)
 
     def lookup(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call the function, and get a Hit: the value, where it came from, and its age. If the function is async,
@@ -228,11 +230,21 @@ class Definition:
 
     def invalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """Delete the result of this call on every node."""
-        return change(self._node, *deletion(self.key(*args, **kwargs)))
+        places, channel = self._deletions(args, kwargs)
+        reports = [change_many(self._node, places, [])[0]] if places else []
+        return Report.merged([*reports, change(self._node, channel, channel, None, True)] if channel else reports)
 
     async def ainvalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """`invalidate`, from an event loop."""
-        return await achange(self._node, *deletion(self.key(*args, **kwargs)))
+        places, channel = self._deletions(args, kwargs)
+        reports = [(await achange_many(self._node, places, []))[0]] if places else []
+        return Report.merged([*reports, await achange(self._node, channel, channel, None, True)] if channel else reports)
+
+    def _deletions(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[list[tuple[bytes, bytes]], bytes]:
+        """Keys with their channel, and a channel to delete whole, if any."""
+        key = self.key(*args, **kwargs)
+        names, is_whole = self.signature.deletions(key, args, kwargs)
+        return [(bytes(name), key.channel) for name in names], key.channel if is_whole else b""
 
     def cache_info(self) -> CacheInfo:
         """How many calls in this process were answered from where."""

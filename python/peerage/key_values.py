@@ -7,7 +7,6 @@ import datetime
 import decimal
 import functools
 import itertools
-import pathlib
 import re
 import sys
 import uuid
@@ -17,10 +16,17 @@ from typing import Any
 
 from . import checks
 from ._native import TooBigError
-from ._values.arguments import state_of
+from ._values.arguments import WithDerived, state_of
+from ._values.braces import in_order
+from ._values.held import digest
+from ._values.modules import module_name as module_name
 from ._values.zones import zone_name
 
 VALUES_MAX = 1 << 20        # in one argument
+# Behind a value, with or without a digest: keys that differ only in this are variants, which are invalidated together.
+VARIANT = b"=~"
+VARIANTS = re.compile(VARIANT + b"[0-9a-f]*")
+_ADDRESS = re.compile(r" at 0x[0-9a-f]+>")
 
 _SPECIALS = b"%" + bytes(range(0x21)) + b"\x7f/:=(),"        # "%" first, because the others bring it in
 _SPECIAL = re.compile(b"[%s]" % re.escape(_SPECIALS))
@@ -94,12 +100,12 @@ def text(value: Any) -> bytes:
 
 
 def spoken(value: Any) -> str:
-    """A value as an f-string writes it, for a tag or channel. Its text for keys takes the place of what would differ
-    between equal values: the address of an object, or the order of a set or dict."""
-    if isinstance(value, (set, frozenset, dict)):
-        return text(value).decode()
+    """A value as an f-string writes it, for a tag or channel. Sets and dicts are in order. Its text for keys takes the
+    place of an f-string with an address, which would differ between equal values."""
     written = format(value)
-    return text(value).decode() if not isinstance(value, (str, bytes)) and " at 0x" in written else written
+    if isinstance(value, (str, bytes)):
+        return written
+    return VARIANTS.sub(b"", text(value)).decode() if _ADDRESS.search(written) else in_order(written)
 
 
 class _Writer:
@@ -155,31 +161,24 @@ class _Writer:
             return b"C=" + _class_name(value)
         if isinstance(value, (str, bytes)) and len(value) > checks.KEY_TEXT_MAX:     # before it is copied
             raise _too_big()
-        return b"o" + _class_name(kind) + b"=" + self.write(_plain(value))
+        state, variant = _plain(value), b""
+        if type(state) is WithDerived:
+            state, variant = state.state, digest(value, state.derived, self.write, self._count)
+        return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and VARIANT + variant)
 
     def _write_each(self, members: Iterable[Any], count: int) -> Iterator[bytes]:
-        self._values += count
+        self._count(count)
+        return map(self.write, members)
+
+    def _count(self, values: int) -> None:
+        self._values += values
         if self._values > VALUES_MAX:
             raise _too_big()
-        return map(self.write, members)
 
 
 def _too_big() -> TooBigError:
     return TooBigError(
         f"too big: an argument in a key has at most {checks.KEY_TEXT_MAX >> 20} MiB and {VALUES_MAX:,} values")
-
-
-def module_name(named: Any) -> str:
-    """The module from which other processes import a function or class. The script that was started is
-    `__main__`, and so is every other script, so it goes by its file's name: `app` for `python app.py`."""
-    name: str = named.__module__
-    if name not in ("__main__", "__mp_main__"):     # the latter in a process of multiprocessing
-        return name
-    main = sys.modules.get(name)
-    spec, file = getattr(main, "__spec__", None), getattr(main, "__file__", None)
-    if spec is not None:                            # python -m app
-        return str(spec.name)
-    return pathlib.Path(file).stem if file else "__main__"
 
 
 def _class_name(kind: type) -> bytes:

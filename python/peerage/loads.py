@@ -218,6 +218,7 @@ class Registered(Protocol):
     origin: tuple[str, str]     # its module and name
     name: str
     loader: bytes
+    spelt_loader: bytes
     is_async: bool
     terms: Terms
 
@@ -237,17 +238,17 @@ class Registry:
             raise ValueError(
                 f"two functions named {checks.shown(function.name)} in one cache; use name=")
         self._functions[prefix] = function
-        self._tell(prefix, function)
+        self._tell(function)
 
-    def _tell(self, prefix: bytes, function: Registered) -> None:
-        if function.loader:
+    def _tell(self, function: Registered) -> None:
+        for loader in filter(None, (function.loader, function.spelt_loader)):
             # With gevent, the event loop gets all loads, and a thread none.
-            self._node.register(prefix, function.is_async or greenlets.are_used(), function.terms.early_ms)
+            self._node.register(loader, function.is_async or greenlets.are_used(), function.terms.early_ms)
 
     def tell_all(self) -> None:
         """The native node is a new one and knows none of them."""
-        for prefix, function in self._functions.items():
-            self._tell(prefix, function)
+        for function in self._functions.values():
+            self._tell(function)
 
     def names(self) -> list[str]:
         return [function.name for function in self._functions.values()]
@@ -264,7 +265,7 @@ class Registry:
     def work_of(self, load: Load) -> Work | None:
         """The call that another node asks for. None: it can't be made, and the node knows."""
         try:
-            return self._functions[load.loader].work_of(load.key)
+            return self._functions[load.loader.removesuffix(b"=")].work_of(load.key)
         except Exception as error:
             self._node.fail(load.load_id, errors.encode(error), error, 0)
             return None

@@ -172,7 +172,8 @@ class Level(enum.IntEnum):
 
 @quick
 @pytest.mark.parametrize("plan", [
-    Plan.PRO, Level.TWO, Slug("a b"), pathlib.Path("a/b.txt"), ipaddress.ip_address("::1"), (1, "a"), Search("a")])
+    Plan.PRO, Level.TWO, Slug("a b"), pathlib.Path("a/b.txt"), ipaddress.ip_address("::1"), (1, "a"), Search("a"),
+    {"b": 1, "a": [{3: 0, 2: "}, '"}]}, {"x", "y", "z"}, frozenset({9, 1}), MultiDict({"b": 1, "a": 2}), ["a at 0x1"]])
 def test_tags_and_channels_equal_the_f_string(cache, plan):
     price = cache.cached(tags=["plan:{plan}"], channel="plan:{plan}")(lambda plan: 1)
     for invalidate in cache.invalidate_tag, cache.invalidate_channel:
@@ -180,6 +181,34 @@ def test_tags_and_channels_equal_the_f_string(cache, plan):
         assert price.lookup(plan).tier == "local"
         invalidate(f"plan:{plan}")
         assert price.lookup(plan).tier == "load"
+
+
+@quick
+@pytest.mark.parametrize("one, other", [
+    ({"a": 1, "b": {2: 0, 1: 0}}, {"b": {1: 0, 2: 0}, "a": 1}), ({0, 8}, {8, 0}),
+    ([{"it's, ": '"{', "a": 0}], [{"a": 0, "it's, ": '"{'}])])
+def test_equal_sets_and_dicts_fill_one_tag_and_one_channel(cache, one, other):
+    assert f"{one}" != f"{other}"
+    rows = cache.cached(tags=["{{z, a}}:{by}"], channel="it's {by}")(lambda by: 1)
+    assert rows.key(one).channel == rows.key(other).channel
+    for invalidate, name in (cache.invalidate_tag, f"{{z, a}}:{other}"), (cache.invalidate_channel, f"it's {other}"):
+        rows(one), rows({"a": 2})
+        invalidate(name)
+        assert (rows.lookup(one).tier, rows.lookup({"a": 2}).tier) == ("load", "local")
+
+
+@quick
+@pytest.mark.parametrize("tag", ['{"b": 1, "a": 2}', "{" * 50_000, "{'" + "\\'" * 50_000, "}{(}"], ids=range(4))
+def test_a_tag_with_braces_is_found_as_it_was_written(cache, tag):
+    cache.set("k", 1, tags=[tag])
+    asyncio.run(cache.ainvalidate_tag(tag))
+    assert cache.get("k") is None
+
+
+@quick
+def test_a_function_may_have_hundreds_of_parameters(cache):
+    wide = cache.cached(name="wide")(eval(f"lambda {', '.join(f'p{at}=0' for at in range(300))}: p299", globals()))
+    assert [wide(), wide(p299=1), wide(p43=1), wide.lookup(p299=1).tier] == [0, 1, 0, "local"]
 
 
 @quick
@@ -318,53 +347,6 @@ def test_enums_that_one_function_makes_differ_by_their_values(key):
         return Price.PRO
 
     assert key(plan(1)) == key(plan(1)) != key(plan(2))
-
-
-def in_czech(function):
-    @functools.wraps(function)
-    def call(*args, **kwargs):
-        kwargs.setdefault("language", "cs")
-        return function(*args, **kwargs)
-
-    return call
-
-
-def in_czech_by_default(function):
-    @functools.wraps(function)
-    def call(language="cs", page=1):
-        return function(language, page)
-
-    return call
-
-
-def in_czech_unless_told(function):
-    @functools.wraps(function)
-    def call(*args, **kwargs):
-        return function(*args, **{"language": "cs", **kwargs})
-
-    return call
-
-
-def title_in(language="en", page=1):
-    return language
-
-
-@quick
-@pytest.mark.parametrize("wrap", [in_czech, in_czech_by_default, in_czech_unless_told])
-def test_the_default_of_a_decorator_is_not_that_of_the_function(cache, wrap):
-    title = cache.cached(wrap(title_in))
-    assert [title(), title(language="en"), title.lookup().tier] == ["cs", "en", "local"]
-    assert title.key() == title.key(page=1)
-
-
-@quick
-def test_an_injector_changes_no_key(cache):
-    @functools.wraps(title_in)
-    def injected(*args, **kwargs):
-        kwargs.update({})
-        return title_in(*args, **{name: value for name, value in kwargs.items()})
-
-    assert cache.cached(name="title")(injected).key() == cache.cached(name="title")(title_in).key("en", 1)
 
 
 @quick

@@ -12,12 +12,10 @@ import functools
 import inspect
 from collections import OrderedDict, defaultdict
 from collections.abc import Container
-from datetime import date, time, timedelta
-from decimal import Decimal
-from types import FunctionType, SimpleNamespace
-from typing import Any
-from uuid import UUID
+from types import FunctionType
+from typing import Any, NamedTuple
 
+from .held import DATA, own_attributes
 from .library_types import form_of
 from .plain import CONTENTS, attributes_of, base_of
 
@@ -25,9 +23,14 @@ from .plain import CONTENTS, attributes_of, base_of
 TOLD_BY_TEXT = {"fractions", "ipaddress", "pathlib"}
 # Where the multi-dicts of Werkzeug, Django and Starlette keep their items and their settings.
 OF_MULTI_DICTS = {"dicts", "_hash_cache", "_mutable", "_encoding", "_dict", "_list"}
-# What `typing`, attrs and SQLAlchemy note in an object.
-BOOKKEEPING = {"__orig_class__", "_attrs_cached_hash", "_sa_instance_state"}
-DATA = (type(None), str, bytes, int, float, Decimal, UUID, date, time, timedelta, enum.Enum)
+CONSTRUCTORS = "__post_init__", "__attrs_post_init__", "model_post_init"
+
+
+class WithDerived(NamedTuple):
+    """The state of a record whose constructor has added attributes. Those may be anything, also locks and clients."""
+
+    state: Any
+    derived: dict[str, Any]
 
 
 def state_of(value: Any) -> Any:
@@ -50,10 +53,14 @@ def state_of(value: Any) -> Any:
 
 
 def _of_model(value: Any) -> Any:
-    fields = {name: getattr(value, name) for name in type(value).model_fields} | (value.model_extra or {})
-    fields |= _beside_fields(value, fields, derived=attributes_of(value))
-    private = getattr(value, "__pydantic_private__", None)
-    return (fields, private) if private else fields
+    cls: Any = type(value)
+    fields = {name: getattr(value, name) for name in cls.model_fields} | (value.model_extra or {})
+    private = getattr(value, "__pydantic_private__", None) or {}
+    made = {name for name in private if getattr(cls.__private_attributes__.get(name), "default_factory", None)}
+    private, derived = _split(private, made | _names_in(cls, (*CONSTRUCTORS, "__init__"))) if private else ({}, {})
+    derived |= _beside(value, fields)
+    state = (fields, private) if private else fields
+    return WithDerived(state, derived) if derived else state
 
 
 def _field_names(cls: Any) -> list[str] | None:
@@ -67,38 +74,20 @@ def _field_names(cls: Any) -> list[str] | None:
 def _of_record(value: Any, names: list[str]) -> Any:
     cls: type = type(value)
     state = {name: getattr(value, name) for name in names}
-    state |= _beside_fields(value, state, derived=_derived_attributes(cls, tuple(names)))
+    gained, derived = _split(_beside(value, state), _derived_attributes(cls, tuple(names)))
     base = base_of(cls)
-    return state if base is None or base is tuple else (state, _contents(value, base))
+    whole = state | gained if base is None or base is tuple else (state | gained, _contents(value, base))
+    return WithDerived(whole, derived) if derived else whole
 
 
-def _beside_fields(value: Any, fields: dict[str, Any], *, derived: Container[str]) -> dict[str, Any]:
-    """Those in `derived` count only if they are data: they are often locks or clients."""
-    return {
-        name: held for name, held in attributes_of(value).items()
-        if name not in fields and name not in BOOKKEEPING and not name.startswith("__pydantic")
-        and type(getattr(type(value), name, None)).__name__ != "cached_property"
-        and (name not in derived or _is_data(held, value))
-    }  # fmt: skip
+def _beside(value: Any, fields: dict[str, Any]) -> dict[str, Any]:
+    return {name: held for name, held in own_attributes(value).items() if name not in fields}
 
 
-def _is_data(value: Any, owner: Any) -> bool:
-    pending, seen = [value], set()
-    while pending:
-        one = pending.pop()
-        cls = type(one)
-        if issubclass(cls, DATA) or id(one) in seen or cls.__module__.partition(".")[0] in TOLD_BY_TEXT:
-            continue
-        seen.add(id(one))
-        if one is owner or hasattr(cls, "_sa_class_manager"):       # SQLAlchemy loads relations at any time
-            return False
-        if cls in (dict, OrderedDict, list, tuple, set, frozenset):
-            pending += [*one, *one.values()] if isinstance(one, dict) else one
-        elif not hasattr(cls, "__cache_key__"):
-            if not (cls is SimpleNamespace or hasattr(cls, "model_fields") or _field_names(cls)):
-                return False
-            pending += [*attributes_of(one).values(), *(one if isinstance(one, tuple) else ())]
-    return True
+def _split(attributes: dict[str, Any], names: Container[str]) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Those with other names, and those with these."""
+    named = {name: held for name, held in attributes.items() if name in names}
+    return {name: held for name, held in attributes.items() if name not in named}, named
 
 
 @functools.lru_cache(maxsize=1024)
@@ -108,7 +97,12 @@ def _derived_attributes(cls: Any, fields: tuple[str, ...]) -> frozenset[str]:
     code = getattr(cls.__init__, "__code__", None)
     if code is None or not set(code.co_varnames[1:]) <= {*fields, *(name.lstrip("_") for name in fields)}:
         return frozenset()
-    pending, names = ["__post_init__", "__attrs_post_init__"], set()
+    return _names_in(cls, CONSTRUCTORS)
+
+
+@functools.lru_cache(maxsize=1024)
+def _names_in(cls: Any, methods: tuple[str, ...]) -> frozenset[str]:
+    pending, names = list(methods), set()
     while pending:
         if (name := pending.pop()) not in names:
             names.add(name)

@@ -11,7 +11,6 @@ import contextlib
 import functools
 import inspect
 import textwrap
-from collections.abc import Iterable, Iterator
 from enum import Enum
 from inspect import Parameter
 from types import CodeType, FunctionType
@@ -22,21 +21,22 @@ from .signatures import signature_of
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 # These call a function with the arguments that follow it.
 CALLERS = {"partial", "to_thread", "run_in_executor", "run_in_threadpool", "run_sync", "submit"}
+LOGGERS = {"print", "log", "debug", "info", "warning", "error", "exception"}
 
 
 class Outer(NamedTuple):
     signature: inspect.Signature            # without the positional parameters that wrappers supply
     is_certain: bool = True                 # that they supply no others
-    filled: frozenset[str] = frozenset()    # parameters that a wrapper may fill if the caller leaves them out
+    may_fill: bool = False                  # a wrapper may put in another default for what the caller leaves out
 
 
 def outer_signature(function: Any) -> Outer:
-    if not hasattr(function, "__wrapped__") or hasattr(function, "__signature__"):
+    if not hasattr(function, "__wrapped__"):
         return Outer(signature_of(function))
-    if type(function) is not FunctionType:
-        return Outer(signature_of(function), False)
+    if hasattr(function, "__signature__") or type(function) is not FunctionType:
+        return Outer(signature_of(function), hasattr(function, "__signature__"), may_fill=True)
     inner = outer_signature(vars(function)["__wrapped__"])
-    supplied, filled = _read_source(function.__code__, _name_of_inner(function))
+    supplied, passes_on = _read_source(function.__code__, _name_of_inner(function))
     defaults = _defaults(function)
     kept = [
         one.replace(default=defaults[one.name]) if one.name in defaults and one.default is not one.empty else one
@@ -44,7 +44,9 @@ def outer_signature(function: Any) -> Outer:
         if at not in (supplied or ()) or one.kind not in POSITIONAL
     ]  # fmt: skip
     is_certain = inner.is_certain and supplied is not None
-    return Outer(inner.signature.replace(parameters=kept), is_certain, (filled | inner.filled).difference(defaults))
+    has_other_names = not defaults.keys() - (function.__kwdefaults__ or ()) <= inner.signature.parameters.keys()
+    may_fill = inner.may_fill or not is_certain or not passes_on or has_other_names
+    return Outer(inner.signature.replace(parameters=kept), is_certain, may_fill)
 
 
 def _defaults(wrapper: FunctionType) -> dict[str, Any]:
@@ -71,16 +73,16 @@ def _variables(wrapper: FunctionType) -> list[tuple[str, Any]]:
 
 
 @functools.lru_cache(maxsize=256)
-def _read_source(wrapper: CodeType, inner: str) -> tuple[frozenset[int] | None, frozenset[str]]:
-    """Returns the positions that the wrapper fills when it calls `inner` (None: unknown), and the keywords that it
-    may fill."""
+def _read_source(wrapper: CodeType, inner: str) -> tuple[frozenset[int] | None, bool]:
+    """Returns the positions that the wrapper fills when it calls `inner` (None: unknown), and whether it passes on the
+    other arguments as they are."""
     try:
         tree = ast.parse(textwrap.dedent(inspect.getsource(wrapper))).body[0]
     except (OSError, SyntaxError, IndexError):
-        return None, frozenset()
+        return None, False
     if not isinstance(tree, ast.FunctionDef | ast.AsyncFunctionDef):
-        return None, frozenset()
-    return _supplied(tree, inner), frozenset(_filled(tree, tree.args.kwarg.arg) if tree.args.kwarg else ())
+        return None, False
+    return _supplied(tree, inner), _only_passes_on(tree, inner)
 
 
 def _supplied(tree: ast.FunctionDef | ast.AsyncFunctionDef, inner: str) -> frozenset[int] | None:
@@ -112,20 +114,16 @@ def _added(own: list[str], passed: list[str]) -> frozenset[int] | None:
     return frozenset(at for at, one in enumerate(passed) if one not in own)
 
 
-def _filled(tree: ast.AST, keywords: str) -> Iterator[str]:
-    """The literal names that a wrapper sets or pops in its `**keywords`. Computed names mostly come from a dependency
-    injector. If those counted as any parameter, `f.invalidate(1, page=1)` would miss the result of `f(1)`."""
+def _only_passes_on(tree: ast.FunctionDef | ast.AsyncFunctionDef, inner: str) -> bool:
+    """Does it do nothing with its `*args` and `**kwargs` but to log them and to give them to `inner`?"""
+    variable = {one.arg for one in (tree.args.vararg, tree.args.kwarg) if one}
+    harmless: set[ast.AST] = set()
     for node in ast.walk(tree):
-        match node:
-            case ast.Subscript(ast.Name(name), key, ast.Store()) if name == keywords:
-                yield from _texts([key])
-            case ast.Call(ast.Attribute(ast.Name(name), "setdefault" | "pop"), [key, *_]) if name == keywords:
-                yield from _texts([key])
-            case ast.Call(ast.Attribute(ast.Name(name), "update"), _, given) if name == keywords:
-                yield from (one.arg for one in given if one.arg)
-            case ast.Dict(keys, values) if keywords in map(ast.unparse, values) and None in keys:
-                yield from _texts(keys)
-
-
-def _texts(nodes: Iterable[ast.expr | None]) -> list[str]:
-    return [one.value for one in nodes if isinstance(one, ast.Constant) and isinstance(one.value, str)]
+        if isinstance(node, ast.Call) and _passed(node, inner) is not None:
+            unpacked = [one.value for one in node.keywords if one.arg is None]
+            if not variable.issuperset(map(ast.unparse, unpacked)):
+                return False
+            harmless.update(unpacked, (one.value for one in node.args if isinstance(one, ast.Starred)))
+        elif isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] in LOGGERS:
+            harmless.update(ast.walk(node))
+    return all(node in harmless for node in ast.walk(tree) if isinstance(node, ast.Name) and node.id in variable)

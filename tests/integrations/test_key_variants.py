@@ -1,0 +1,287 @@
+"""Calls that look alike but may differ in their result: they have a key each, and are invalidated together."""
+
+import argparse
+import asyncio
+import collections
+import dataclasses
+import functools
+import logging
+import operator
+import random
+import re
+import sqlite3
+import threading
+
+import django_site  # noqa: F401
+import httpx
+import numpy
+import pydantic
+import pytest
+import requests
+import sqlalchemy.orm
+from django.db import models
+from django.utils.functional import SimpleLazyObject
+
+import peerage
+
+pytestmark = pytest.mark.quick
+
+# -- decorators with defaults of their own ---------------------------------------------------------
+
+CZECH = {"language": "cs"}
+
+
+def by_setdefault(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        kwargs.setdefault("language", "cs")
+        return function(*args, **kwargs)
+
+    return call
+
+
+def by_own_default(function):
+    @functools.wraps(function)
+    def call(pk, language="cs", page=1):
+        return function(pk, language, page)
+
+    return call
+
+
+def by_merging(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        return function(*args, **{**CZECH, **kwargs})
+
+    return call
+
+
+def by_helper(function):
+    def complete(given):
+        given.update(CZECH | given)
+
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        complete(kwargs)
+        return function(*args, **kwargs)
+
+    return call
+
+
+def by_partial(function):
+    return functools.update_wrapper(functools.partial(function, **CZECH), function)
+
+
+def by_lambda(function):
+    return functools.wraps(function)(lambda *args, **kwargs: function(*args, **CZECH | kwargs))
+
+
+def logged(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        logging.getLogger("shop").debug(f"{function.__name__} %s {kwargs}", args)
+        return function(*args, **kwargs)
+
+    return call
+
+
+def title_in(pk, language="en", page=1):
+    return language
+
+
+FILLING = [by_setdefault, by_merging, by_helper, by_partial, by_lambda, lambda inner: logged(by_merging(inner))]
+
+
+@pytest.mark.parametrize("wrap", [*FILLING, by_own_default])
+def test_the_default_of_a_decorator_is_not_that_of_the_function(cache, wrap):
+    title = cache.cached(wrap(title_in))
+    assert [title(7), title(7, language="en"), title(7, page=1), title.lookup(7).tier] == ["cs", "en", "cs", "local"]
+
+
+def test_a_decorator_may_have_its_default_under_another_name(cache):
+    @cache.cached
+    @functools.wraps(title_in)
+    def title(pk, lang="cs"):
+        return title_in(pk, lang)
+
+    assert [title(7), title(7, "en")] == ["cs", "en"]
+
+
+@pytest.mark.parametrize("wrap", [lambda inner: inner, logged])
+def test_below_a_decorator_that_only_passes_on_all_spellings_share_a_result(cache, wrap):
+    title = cache.cached(wrap(title_in))
+    assert title.key(7) == title.key(7, "en") == title.key(page=1, pk=7)
+
+
+SPELLINGS = [{}, {"language": "en"}, {"page": 1}, {"language": "en", "page": 1}]
+
+
+@pytest.mark.parametrize("options", [{}, {"channel": "titles"}])
+@pytest.mark.parametrize("pk", [7, "long" * 100, "hashed" * 300], ids=["short", "long", "hashed"])
+@pytest.mark.parametrize("spelling", SPELLINGS)
+def test_an_invalidation_reaches_each_spelling_and_nothing_else(cache, options, pk, spelling):
+    title = cache.cached(**options)(by_merging(title_in))
+    cache.set("motd", "stays", **options)
+    for invalidate in title.invalidate, lambda *args, **kwargs: asyncio.run(title.ainvalidate(*args, **kwargs)):
+        for kwargs in (*SPELLINGS, {"page": 2}):
+            title(pk, **kwargs)
+        assert invalidate(pk, **spelling).existed
+        assert [title.lookup(pk, **kwargs).tier for kwargs in (*SPELLINGS, {"page": 2})] == ["load"] * 4 + ["local"]
+    assert cache.get("motd", **options) == "stays"
+
+
+@pytest.mark.parametrize("options", [{}, {"channel": "all"}])
+def test_a_call_with_many_defaults_is_invalidated_too(cache, options):
+    wide = eval(f"lambda language='en', {', '.join(f'p{at}=0' for at in range(40))}: 1", globals())
+    cached = cache.cached(name="wide", **options)(by_merging(wide))
+    cached(p3=0, p39=0)
+    cached.invalidate(p20=0)
+    assert cached.lookup(p3=0, p39=0).tier == "load"
+
+
+def test_deleting_the_key_of_one_spelling_deletes_all(cache):
+    title = cache.cached(by_merging(title_in))
+    title(7, page=1)
+    cache.delete(title.key(7))
+    assert title.lookup(7, page=1).tier == "load"
+
+
+def test_c_and_python_write_the_same_spellings(cache):
+    title = cache.cached(by_merging(title_in))
+    for kwargs in (*SPELLINGS, {"page": True}, {"page": 1.0}, {"page": 10}, {"language": ""}):
+        assert title.key(7, **kwargs) == title.definition.signature.write(7, **kwargs)
+
+
+# -- what a record keeps beside its fields ---------------------------------------------------------
+
+
+@dataclasses.dataclass
+class Search:
+    text: str = "x"
+
+    def __post_init__(self):
+        self.filters = []
+        self.lock = threading.Lock()
+
+
+class Query(pydantic.BaseModel):
+    _filters: list = pydantic.PrivateAttr(default_factory=list)
+    _lock: object = pydantic.PrivateAttr(default_factory=threading.Lock)
+
+    @property
+    def filters(self):
+        return self._filters
+
+
+class Rule:
+    def __init__(self, limit):
+        self.limit = limit
+
+    def allows(self, value):
+        return value < self.limit
+
+
+class SlottedRule:
+    __slots__ = ("limit",)
+    __init__ = Rule.__init__
+
+
+class Rules(list): ...
+
+
+class Buyer(models.Model):
+    class Meta:
+        app_label = "variants"
+
+
+class Base(sqlalchemy.orm.DeclarativeBase): ...
+
+
+class Shop(Base):
+    __tablename__ = "shop"
+    id = sqlalchemy.orm.mapped_column(sqlalchemy.Integer, primary_key=True)
+
+
+def cyclic(value):
+    child = Rule(value)
+    child.parent = Rule([child])
+    return child
+
+
+def searching(value, make=Search):
+    made = make()
+    made.filters.append(value)
+    return made
+
+
+HOLDERS = [
+    Rule, SlottedRule, cyclic, searching, lambda x: Rule(x).allows, lambda x: lambda: x, lambda x: lambda y=x: y,
+    lambda x: functools.partial(max, x), lambda x: functools.partial(min, x), lambda x: Rules([x]), lambda x: [x],
+    lambda x: {Rule(x)}, lambda x: {Rule(x): 0}, lambda x: collections.deque([x]),
+    lambda x: argparse.Namespace(by=x), lambda x: collections.UserDict(by=x), operator.itemgetter,
+    lambda x: searching(x, Query),
+]  # fmt: skip
+LEAVES = [
+    lambda n: n, str, lambda n: re.compile(str(n)), lambda n: re.compile("a", n * re.IGNORECASE), complex,
+    lambda n: numpy.arange(3) * n, numpy.float32, lambda n: Buyer(pk=n), lambda n: Buyer.objects.filter(pk=n),
+    lambda n: SimpleLazyObject(lambda: Rule(Rule(Rule(Rule(n))))), lambda n: Shop(id=n), lambda n: (int, str)[n],
+    lambda n: (lambda x: x > 1, lambda x: x > 2)[n], lambda n: (str.lower, str.upper)[n], lambda n: (min, max)[n],
+]  # fmt: skip
+
+
+@pytest.mark.parametrize("make", [Search, Query])
+def test_records_that_hold_different_objects_have_different_keys(cache, make):
+    key, seeded = cache.cached(lambda record: None).key, random.Random(40)
+    for _ in range(400):
+        leaf, holders = seeded.choice(LEAVES), seeded.choices(HOLDERS, k=seeded.randint(0, 3))
+        one, same, other = (key(searching(functools.reduce(lambda x, hold: hold(x), holders, leaf(n)), make))
+                            for n in (0, 0, 1))
+        assert one == same != other, (LEAVES.index(leaf), [*map(HOLDERS.index, holders)])
+
+
+def test_a_tool_does_not_hide_its_neighbours(cache):
+    key = cache.cached(lambda record: None).key
+    assert len({key(searching({"lock": threading.Lock(), "rules": [iter([]), Rule(n)]})) for n in (0, 1)}) == 2
+
+
+def test_a_later_change_of_a_held_object_counts(cache):
+    limit_of, search = cache.cached(lambda search: search.filters[0].limit), searching(Rule(1))
+    assert limit_of(search) == 1
+    search.filters[0].limit = 2
+    assert limit_of(search) == 2
+
+
+TOOLS = [
+    threading.Event, asyncio.Lock, random.Random, httpx.Client, requests.Session, lambda: sqlite3.connect(":memory:"),
+    lambda: sqlalchemy.create_engine("sqlite://"), lambda: iter([1]), lambda: numpy.zeros(1 << 20),
+]  # fmt: skip
+
+
+@dataclasses.dataclass
+class Service:
+    def __post_init__(self):
+        self.tool = None
+
+
+@pytest.mark.parametrize("tool", TOOLS)
+def test_a_tool_of_a_record_changes_no_key(cache, tool):
+    key, service = cache.cached(lambda record: None).key, Service()
+    service.tool = tool()
+    assert key(service) == key(Service()) and key(searching(service.tool)) == key(Search())
+    getattr(service.tool, "close", bool)()
+
+
+def test_an_invalidation_reaches_records_with_the_same_fields(cache):
+    found = cache.cached(lambda search: 1)
+    searches = searching(Rule(1)), searching(Rule(2)), Search("other")
+    assert [found.lookup(search).tier for search in searches] == ["load"] * 3
+    found.invalidate(Search())
+    assert [found.lookup(search).tier for search in searches] == ["load", "load", "local"]
+
+
+def test_what_a_record_holds_is_read_once_and_within_the_limit(cache):
+    key = cache.cached(lambda record: None).key
+    shared = [functools.reduce(lambda child, _: Rule([child, child]), range(50), leaf) for leaf in (0, 1)]
+    assert key(searching(shared[0])) != key(searching(shared[1]))
+    with pytest.raises(peerage.TooBigError):
+        key(searching([None] * (1 << 21)))

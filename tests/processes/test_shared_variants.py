@@ -1,0 +1,85 @@
+"""The variants of a call, among processes and in Redis."""
+
+import pytest
+from redis_server import PROGRAM, RedisServer
+from workers import until
+
+APP = """
+import dataclasses, functools, os, re, peerage
+
+def in_czech(function):
+    @functools.wraps(function)
+    def call(*args, **kwargs):
+        return function(*args, **{"language": "cs"} | kwargs)
+    return call
+
+@peerage.cache(ttl="1h").cached(at_owner=True)
+@in_czech
+def title(pk, language="en", page=1):
+    return language, os.getpid(), os.urandom(8)
+
+@dataclasses.dataclass
+class Search:
+    def __post_init__(self):
+        self.rules = {re.compile(word) for word in ("a", "b", "c", "d")}
+
+@peerage.cache(ttl="1h").cached(tags=["colours:{colours}"])
+def found(search, colours):
+    return os.urandom(8)
+
+COLOURS = {"red", "green", "blue", "black", "white"}
+"""
+TITLES = "[app.title(pk, **how) for pk in range(20) for how in ({}, {'language': 'en'}, {'language': 'de', 'page': 1})]"
+
+
+@pytest.fixture
+def start(shell, tmp_path):
+    (tmp_path / "app.py").write_text(APP)
+
+    def make(**changes):
+        made = shell(**changes)
+        made(f"sys.path.append({str(tmp_path)!r}); import app; peers.start()")
+        return made
+
+    return make
+
+
+@pytest.fixture
+def pair(start):
+    pair = start(PYTHONHASHSEED=1), start(PYTHONHASHSEED=2)
+    until(lambda: all(one("len(peers.members()), peers.stats()['rebalancing']") == (2, 0) for one in pair))
+    return pair
+
+
+def test_the_owner_repeats_a_call_as_it_was_spelt(pair):
+    one, other = pair
+    titles = one(TITLES)
+    assert [language for language, _, _ in titles] == ["cs", "en", "de"] * 20
+    assert {pid for _, pid, _ in titles[1::3]} == {one.pid, other.pid} and other(TITLES) == titles
+    other("for pk in range(20): app.title.invalidate(pk, page=1); None")
+    assert [old == new for old, new in zip(titles, one(TITLES), strict=True)] == [False, False, True] * 20
+
+
+def test_processes_agree_on_sets_in_keys_and_tags(pair):
+    one, other = pair
+    call = "app.found(app.Search(), app.COLOURS)"
+    result = one(call)
+    assert other(call) == result and one("f'{app.COLOURS}'") != other("f'{app.COLOURS}'")
+    other("cache.invalidate_tag(f'colours:{app.COLOURS}')")
+    assert one(call) != result
+
+
+@pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
+def test_redis_forgets_each_spelling(start, base_port, tmp_path):
+    server = RedisServer(base_port + 20, tmp_path)
+    try:
+        alone = {"ENABLE_PEERS": "false", "PEER_REDIS_URL": f"redis://127.0.0.1:{base_port + 20}"}
+        writer = start(**alone)
+        titles = writer(TITLES)
+        writer.exit()
+        assert start(**alone)(TITLES) == titles
+        start(**alone)("for pk in range(20): app.title.invalidate(pk, page=1); None")
+        again = start(**alone)(TITLES)
+        assert [old == new for old, new in zip(titles, again, strict=True)] == [False, False, True] * 20
+    finally:
+        server.close()
