@@ -116,7 +116,7 @@ TABLES = {
     "leases": Table("lease", {"holder killed": "lease_killed_{}:ours", "graceful shutdown": "lease_ended_{}:ours"}, {
         "host": "host", "Redis, TTL of 3 s": "redis", "best effort": "workers"}),
     "relays": Table("relay", beside("httpx", "direct"), {
-        "a page of 1 KB": "relay_request", "websocket: added round-trip time": "relay_websocket"}),
+        "a page of 1 KB": "relay_request", "websocket: added to the direct RTT": "relay_websocket"}),
     "entries": Table("grow_get", beside("dict"), {
         f"{10**power:,} entries": f"grow_get_{10**power}" for power in (3, 5, 6, 7)}),
     "members": Table("grow_owner", {"new key": "ours", "repeated key": "{}_remembered:ours"}, {
