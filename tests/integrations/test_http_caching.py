@@ -196,3 +196,51 @@ def test_half_a_body_of_an_older_release_is_replaced(counting, cache):
     cache.set(b"http\n\n/?", (200, [(b"content-length", b"10")], b"01234", []))
     app = counting()
     assert get(app)[2] == get(app)[2] == cache.get(b"http\n\n/?")[2] == b"1"
+
+
+def test_a_page_that_was_being_rendered_during_a_put_is_not_stored(cache):
+    data, has_read, may_end = [b"old"], asyncio.Event(), asyncio.Event()
+
+    async def site(scope, receive, send):
+        if scope["method"] == "PUT":
+            data[0] = b"new"
+        body = data[0]
+        if body == b"old":
+            has_read.set()
+            await may_end.wait()
+        await Response(body, headers=PUBLIC)(scope, receive, send)
+
+    async def main():
+        slow = asyncio.create_task(aget(app))
+        await has_read.wait()
+        await aget(app, method="PUT")
+        may_end.set()
+        return (await slow)[2], (await aget(app))[2]
+
+    app = ResponseCache(site, cache)
+    assert asyncio.run(main()) == (b"old", b"new")
+
+
+def test_those_who_wait_get_no_half_stream_while_the_application_cleans_up(cache, monkeypatch):
+    monkeypatch.setattr(responses, "STREAM_S", 100)
+    runs, has_ended = [], asyncio.Event()
+
+    async def site(scope, receive, send):
+        runs.append(1)
+        said = encoded(PUBLIC | {"content-encoding": "gzip"})
+        await send({"type": "http.response.start", "status": 200, "headers": said})
+        await send({"type": "http.response.body", "body": PART * len(runs)})
+        if len(runs) == 1:
+            has_ended.set()
+            await asyncio.sleep(4 * responses.SETTLE_S)
+            raise ConnectionError("the source is gone")
+
+    async def main():
+        first = asyncio.create_task(aget(app, GZIP))
+        await has_ended.wait()
+        second = await aget(app, GZIP)
+        await asyncio.gather(first, return_exceptions=True)
+        return second[2]
+
+    app = ResponseCache(site, cache)
+    assert asyncio.run(main()) == PART * 2

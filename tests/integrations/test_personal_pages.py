@@ -1,6 +1,7 @@
 """`cache_page` stores a page only where it can show that the page is public."""
 
 import functools
+import io
 import secrets
 import threading
 from contextvars import ContextVar
@@ -12,6 +13,7 @@ from asgiref.local import Local
 from csp.middleware import CSPMiddleware
 from django.contrib.messages.storage.cookie import CookieStorage
 from django.contrib.sessions.backends.signed_cookies import SessionStore
+from django.core.handlers.asgi import ASGIRequest
 from django.db import models
 from django.http import HttpResponse
 from django.test import RequestFactory
@@ -21,6 +23,8 @@ from django.utils.functional import SimpleLazyObject, cached_property
 from django.views import View
 from django.views.decorators.cache import cache_control
 from django.views.decorators.vary import vary_on_cookie
+from ninja import NinjaAPI
+from ninja.decorators import decorate_view
 from rest_framework import authentication, permissions
 from rest_framework.response import Response
 from rest_framework.views import APIView
@@ -372,3 +376,76 @@ def test_tags_take_defaults_and_ignore_what_a_decorator_supplies():
     assert get(view) != first
     with pytest.raises(ValueError, match="'pk'"):
         get(cache_page(60, tags=["{pk}"])(page))
+
+
+@pytest.mark.parametrize("name", ["user", "session", "auth", "scope", "headers", "args", "kwargs"])
+def test_a_view_may_give_its_attributes_any_name(name):
+    class Account(View):
+        def dispatch(self, request):
+            who = dict.get(request.META, "HTTP_X_USER")
+            setattr(self, name, {"args": (who,), "kwargs": {"who": who}}.get(name, who))
+            return super().dispatch(request)
+
+        @method_decorator(cached)
+        def get(self, request):
+            return HttpResponse(f"{getattr(self, name)} {secrets.token_hex(8)}")
+
+    ann, bob, again = (get(Account.as_view(), HTTP_X_USER=who) for who in ("ann", "bob", "ann"))
+    assert "ann" in ann and "bob" in bob and again == ann
+
+
+def test_a_page_that_reads_the_user_through_its_view_is_not_stored():
+    class Account(View):
+        def dispatch(self, request):
+            self.customer = request.user = SimpleNamespace(name="ann")
+            return super().dispatch(request)
+
+        @method_decorator(cached)
+        def get(self, request):
+            return HttpResponse(self.customer.name)
+
+    assert "Cache-Control" not in Account.as_view()(RequestFactory().get("/"))
+
+
+def test_a_url_that_middleware_routes_elsewhere_has_a_page_for_each_route():
+    def me(request, who):
+        request.path_info = f"/users/{who}"
+        request.resolver_match = ResolverMatch(print, (), {"name": who}, route="users/<name>")
+        return cached(lambda request, name: HttpResponse(name))(request, name=who)
+
+    assert [get(functools.partial(me, who=who)) for who in ("ann", "bob")] == ["ann", "bob"]
+
+
+def test_the_environ_counts_like_meta():
+    view = cached(lambda request: HttpResponse(request.environ["HTTP_X_USER"] + secrets.token_hex(8)))
+    ann, bob, again = (get(view, HTTP_X_USER=who) for who in ("ann", "bob", "ann"))
+    assert (ann[:3], bob[:3], again) == ("ann", "bob", ann)
+
+
+@pytest.mark.parametrize("read", [
+    lambda scope: scope["headers"], lambda scope: scope.get("tenant"), lambda scope: scope["client"][0], dict])
+def test_a_page_varies_on_what_it_reads_in_the_asgi_scope(read):
+    def ask(who, port):
+        scope = {"type": "http", "method": "GET", "path": "/", "tenant": who, "client": (who, port),
+                 "headers": [(b"host", b"testserver"), (b"x-user", who.encode())]}
+        request = ASGIRequest(scope, io.BytesIO())
+        page = view(request).content.decode()
+        assert request.scope is scope
+        return page
+
+    view = cached(lambda request: HttpResponse(f"{read(request.scope)} {secrets.token_hex(8)}"))
+    ann, bob, again = ask("ann", 1), ask("bob", 2), ask("ann", 3)
+    assert "ann" in ann and "bob" in bob and again == ann
+
+
+def test_an_operation_of_ninja_is_shared_unless_it_authenticates():
+    def page(auth):
+        ninja = NinjaAPI(urls_namespace=secrets.token_hex(8), docs_url=None, openapi_url=None)
+        ninja.get("page", auth=auth)(decorate_view(cached)(lambda request: secrets.token_hex(8)))
+        return ninja.urls[0][0].callback
+
+    guarded = page(lambda request: request.META["REMOTE_ADDR"] == "127.0.0.1")
+    assert get(guarded) != get(guarded) and "Unauthorized" in get(guarded, REMOTE_ADDR="127.0.0.2")
+    peerage.testing.clean()
+    public = page(None)
+    assert get(public) == get(public)

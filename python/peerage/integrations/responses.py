@@ -29,7 +29,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, unquote
 
 from .. import checks
-from .._native import MISS, SKIP_LOADS, STALE, Error
+from .._native import MISS, STALE, Error
 from ..asking import aload, alookup
 from ..cache import Cache
 from ..default import cache as cache_named
@@ -47,6 +47,7 @@ IS_SHARED = "peerage.shared"    # in the scope of a request whose response other
 UNSTORED_S = 120
 STREAM_S = 2.0                  # a body without a length that takes longer is a stream
 SETTLE_S = 0.05                 # an application that goes on for longer after its response runs background tasks
+LOOKUP_S = 0.05                 # a lookup that takes longer may wait for a page that is being rendered
 VARIANTS_MAX = 3                # each response may name other headers in `Vary` than the one before it
 
 # A request with one of these has an answer of its own.
@@ -132,12 +133,18 @@ class ResponseCache:
         """A successful POST, PUT or DELETE ends what is stored for its URL (RFC 9111, 4.4). Mostly nothing is, and a
         lookup costs less than a tag, which reaches all workers."""
         if message["type"] == "http.response.start" and message["status"] < 400:
-            cache = self.cache
             with contextlib.suppress(Error):
-                where = place(key_of(cache, scope, []), None)
-                if await alookup(cache._node, cache._terms, *where, SKIP_LOADS | STALE) is not MISS:
-                    await cache.ainvalidate_tag(scope["path"] or "/")
+                if await self._is_stored(key_of(self.cache, scope, [])):
+                    await self.cache.ainvalidate_tag(scope["path"] or "/")
         await send(message)
+
+    async def _is_stored(self, key: Key) -> bool:
+        """A page that is being rendered may have read the old data, so it is kept from being stored."""
+        cache = self.cache
+        try:
+            return await asyncio.wait_for(alookup(cache._node, cache._terms, *place(key, None), STALE), LOOKUP_S) is not MISS
+        except asyncio.TimeoutError:
+            return (await cache.adelete(key)).existed
 
     def _is_personal(self, scope: Scope) -> bool:
         headers = scope["headers"]
@@ -168,7 +175,8 @@ class Request(Work):
     a response that may be stored. One with a length is held back until it is complete. Any other passes at once.
 
     The last message does not prove that a body is whole: Starlette's `BaseHTTPMiddleware` ends a broken one like any
-    other, and raises afterwards. So the response is shared when the application has returned, or after SETTLE_S."""
+    other, and raises afterwards. So the response is shared when the application has returned, or else after SETTLE_S,
+    or STREAM_S if no length shows that it is whole."""
 
     __slots__ = ("cache", "key", "has_run", "has_answered", "_asgi", "_headers", "_running", "_start", "_body", "_length",
                  "_whole", "_timer", "_read", "_ttl_max", "_inputs")
@@ -278,7 +286,8 @@ class Request(Work):
             fresh_s, stale = lifetime(start) or (0, 0)
             ttl = min(fresh_s, self._ttl_max)
             self._whole = Loaded(tuple(response._replace(headers=end_to_end(headers))), ttl=ttl, stale=stale)
-            self._timer = asyncio.get_running_loop().call_later(SETTLE_S, self._tell, self._whole)
+            settle_s = STREAM_S if self._length is None else SETTLE_S
+            self._timer = asyncio.get_running_loop().call_later(settle_s, self._tell, self._whole)
         if self._length is not None:
             await self.answer(response)
 

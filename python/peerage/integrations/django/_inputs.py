@@ -30,11 +30,16 @@ URLCONF = "request urlconf"     # with another one, the URL has another view
 # Set by Django and REST framework. They follow from the URL and the headers, or `Watch` looks after them.
 OF_FRAMEWORKS = {
     "META", "COOKIES", "POST", "environ", "scope", "headers", "method", "path", "path_info", "script_name",
-    "content_type", "content_params", "resolver_match", "session", "user", "auth", "csp_nonce", "request", "args",
-    "kwargs", "parsers", "parser_context", "authenticators", "negotiator", "accepted_renderer", "versioning_scheme",
+    "content_type", "content_params", "resolver_match", "session", "user", "auth", "csp_nonce",
+    "parsers", "parser_context", "authenticators", "negotiator", "accepted_renderer", "versioning_scheme",
     "auser", "accepted_types", "accepted_types_by_precedence", "_current_scheme_host", "_messages", "_cached_user",
     "_acached_user", "_stream", "_read_started", "_body", "_post", "_files", "_upload_handlers", "_request", "_user",
     "_auth", "_authenticator", "_data", "_full_data", "_content_type", "_negotiator", "_csp_nonce", "_peerage_read",
+}  # fmt: skip
+OF_VISITOR = "user", "_user", "auth", "_auth", "session"
+OF_VIEWS = {"request", "_negotiator", "_peerage_read"}
+OF_ASGI = {
+    "type", "asgi", "http_version", "method", "scheme", "path", "raw_path", "query_string", "root_path", "server",
 }  # fmt: skip
 # What servers and Django put into META for each request. Names with a dot are theirs too.
 OF_SERVERS = (
@@ -51,10 +56,14 @@ class Inputs:
         self._plain = getattr(request, "_request", request)     # REST framework wraps Django's
         method = getattr(call.func, "func", call.func)          # `method_decorator` wraps it in a partial
         view = vars(request).get("parser_context", {}).get("view", getattr(method, "__self__", None))
+        if type(view).__module__.partition(".")[0] in ("ninja", "ninja_extra"):     # all requests share an operation
+            view = None
         holders = {"request": self._plain, "api": None if request is self._plain else request, "view": view}
         self._holders = {kind: one for kind, one in holders.items() if isinstance(getattr(one, "__dict__", 0), dict)}
         self._before = {kind: dict(vars(one)) for kind, one in self._holders.items()}
         self._before["meta"] = unwatched(request.META)
+        if isinstance(scope := self._before.get("request", {}).get("scope"), dict):
+            self._before["scope"] = unwatched(scope)
         self._read: dict[str, set[str]] = {kind: set() for kind in self._before}
         module = getattr(method, "__module__", None) or ""
         self._context = sorted(self._digests_of(_context.variables(module)))
@@ -77,11 +86,16 @@ class Inputs:
 
     def arguments(self) -> str:
         """A digest of the arguments that do not come from the URL; empty if there are none."""
-        match = self._plain.resolver_match
-        args, kwargs = (match.args, _of_url(match)) if match else ((), {})
-        further: dict[Any, Any] = {at: one for at, one in enumerate(self._call.args[1:]) if args[at : at + 1] != (one,)}
-        further |= {name: one for name, one in self._call.keywords.items() if kwargs.get(name, ...) is not one}
+        further = self._beside_url(self._call.args[1:], self._call.keywords)
+        if not self._plain.path.endswith(self._plain.path_info):        # middleware has routed it elsewhere
+            further["path info"] = self._plain.path_info
         return _digest(further) if further else ""
+
+    def _beside_url(self, args: Any, kwargs: Mapping[str, Any]) -> dict[Any, Any]:
+        match = self._plain.resolver_match
+        of_path, named = (match.args, _of_url(match)) if match else ((), {})
+        further: dict[Any, Any] = {at: one for at, one in enumerate(args) if of_path[at : at + 1] != (one,)}
+        return further | {name: one for name, one in kwargs.items() if named.get(name, ...) is not one}
 
     def values(self, names: Iterable[str]) -> dict[str, str | None]:
         """The values that these inputs had before the view ran."""
@@ -98,10 +112,17 @@ class Inputs:
             return header
         if kind == "cookie":
             return "sent" if attribute in self._plain.COOKIES else None
-        if attribute == ALL:
+        if attribute == ALL or name == "scope headers":
             meta = self._before["meta"]
-            return _digest({one: meta[one] for one in meta.keys() - IDS - {"REMOTE_PORT"} if self._is_input(kind, one)})
+            names = meta.keys() - IDS - {"REMOTE_PORT"}
+            return _digest({one: meta[one] for one in names if self._is_input("meta", one)})
         found = self._before.get(kind, {}).get(attribute)
+        if name == "view args" and type(found) is tuple:
+            found = self._beside_url(found, {}) or None
+        elif name == "view kwargs" and type(found) is dict:
+            found = self._beside_url((), found) or None
+        elif name == "scope client" and found:
+            found = found[0]        # without the port
         return None if found is None or self._is_impersonal(kind, attribute, found) else _digest({attribute: found})
 
     def _is_impersonal(self, kind: str, name: str, value: Any) -> bool:
@@ -112,6 +133,8 @@ class Inputs:
             return True
         if (held := getattr(value, "__dict__", None)) and all(one is self._plain for one in held.values()):
             return True         # such as `request.htmx`, which asks the request each time
+        if (kind, name, cls) == ("view", "headers", dict) and "Allow" in value:     # REST framework's, for the response
+            return True
         if kind == "view":      # an option of `as_view` in the URLconf
             routed = getattr(self._plain.resolver_match, "func", None)
             return getattr(routed, "view_initkwargs", getattr(routed, "initkwargs", {})).get(name) is value
@@ -122,6 +145,12 @@ class Inputs:
         return bool(getattr(session, "session_key", None) or getattr(session, "modified", False)
                     or getattr(user, "is_authenticated", user) or getattr(self._request, "auth", None))
 
+    def has_read_visitor(self) -> bool:
+        """Has it read the user or the session through an attribute of the view, such as `self.user`?"""
+        own = [self._before.get(kind, {}).get(name) for kind in ("request", "api") for name in OF_VISITOR]
+        read = [self._before["view"].get(name) for name in self._read.get("view", ())]
+        return any(one is other is not None for one in read for other in own)
+
     def has_state(self) -> bool:
         """Has the application's middleware left something that a view may read? Each language has its own pages."""
         names = self._before.get("request", {}).keys() - IDS - {"LANGUAGE_CODE", "GET"}
@@ -129,15 +158,19 @@ class Inputs:
             self._is_input("request", name) and self._value(f"request {name}") for name in names)
 
     def names_read(self) -> list[str]:
+        if ALL in self._read.get("scope", ()):
+            self._read["scope"].update(self._before["scope"])
         return sorted(f"{kind} {name}" for kind, names in self._read.items() for name in names - IDS
                       if self._is_input(kind, name))
 
     def _is_input(self, kind: str, name: str) -> bool:
         if kind == "meta":
             return "." not in name and not name.startswith(OF_SERVERS)
+        if kind == "scope":
+            return name not in OF_ASGI
         of_class = getattr(type(self._holders[kind]), name, None)
         is_code = type(of_class) in (FunctionType, MethodType, property) and name not in self._before[kind]
-        return not is_code and not name.startswith("__") and name not in OF_FRAMEWORKS
+        return not is_code and not name.startswith("__") and name not in (OF_VIEWS if kind == "view" else OF_FRAMEWORKS)
 
     @contextlib.contextmanager
     def watched(self) -> Iterator[None]:
@@ -145,6 +178,9 @@ class Inputs:
         plain = self._plain
         meta, headers, copy = plain.META, plain.headers, unwatched(plain.META)
         plain.META, plain.headers = Meta(copy, self._read["meta"]), Headers(copy, self._read["meta"])
+        raw = {name: vars(plain)[name] for name in ("environ", "scope") if isinstance(vars(plain).get(name), dict)}
+        vars(plain).update({name: Meta(unwatched(one), self._read["scope"]) if name == "scope" else plain.META
+                            for name, one in raw.items()})
         try:
             with contextlib.ExitStack() as stack:
                 for kind, holder in self._holders.items():
@@ -153,6 +189,9 @@ class Inputs:
         finally:
             meta.update(unwatched(plain.META))
             plain.META, plain.headers = meta, headers
+            if "scope" in raw:
+                raw["scope"].update(unwatched(plain.scope))
+            vars(plain).update(raw)
 
     def report_to_outer(self, names: Iterable[str]) -> None:
         """Read these inputs, so that a `cache_page` around this one varies on them too."""
@@ -161,6 +200,8 @@ class Inputs:
                 self._plain.META.get(name)
             elif kind == "cookie":
                 self._plain.COOKIES.get(name)
+            elif kind == "scope":
+                getattr(self._plain, "scope", {}).get(name)
             elif kind == "request":
                 getattr(self._plain, name, None)
 

@@ -245,7 +245,7 @@ class _Visit:
         """None: the page may be for this visitor alone."""
         response = self.response
         names = sorted({name.strip().lower() for name in response.get("Vary", "").split(",")} - {""})
-        if self.watch.has_looked():
+        if self.watch.has_looked() or self.inputs.has_read_visitor():
             # REST framework asks for the user of every request. Strangers still share their pages.
             if not hasattr(response, "accepted_renderer") or self.inputs.knows_visitor():
                 return None
