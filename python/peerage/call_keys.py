@@ -10,17 +10,26 @@ import secrets
 import string
 from collections.abc import Callable, Iterable
 from inspect import Parameter
-from typing import Any
+from typing import Any, NamedTuple
 
 from . import checks, key_values, keys
 from ._values.braces import in_order
 from ._values.signatures import signature_of
 from ._values.wrappers import POSITIONAL, outer_signature
-from .key_values import VARIANT, VARIANTS
+from .key_values import VARIANT
 
 VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
 SPELT_MAX = 8       # defaults of a call whose spellings are deleted one by one; with more, their channel is deleted
+
+
+class _Part(NamedTuple):
+    """One argument in a key."""
+
+    text: bytes
+    value: Any
+    is_default: bool = False        # and it has two spellings
+    is_spelt: bool = False
 
 
 class Signature:
@@ -62,8 +71,7 @@ class Signature:
             name: self._default(p) for name, p in self._parameters.items()
             if may_fill and name in self._chosen and p.default is not p.empty}
         self.has_spellings = bool(self._fillable)
-        self._takes_keywords = bool(self._fillable) and (
-            not inspect.isfunction(function) or bool(function.__code__.co_flags & inspect.CO_VARKEYWORDS))
+        self._takes_keywords = not inspect.isfunction(function) or bool(function.__code__.co_flags & inspect.CO_VARKEYWORDS)
         self.plan = self._plan()
 
     def _choose(self, template: str | None, ignore: tuple[str, ...]) -> list[str]:
@@ -144,16 +152,15 @@ class Signature:
 
     def _write(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
         """Without the end that varies, and of any length."""
-        return self._prefix + b"/".join(text + mark for text, _, mark in self._texts(args, kwargs))
+        return self._prefix + b"/".join(part.text + VARIANT * part.is_spelt for part in self._parts(args, kwargs))
 
-    def _texts(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[tuple[bytes, bool, bytes]]:
-        """For each part of the key: its text, whether that is a default with two spellings, and the mark of this one."""
+    def _parts(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[_Part]:
         bind = self._signature.bind_partial if self._is_wrapped and self._is_certain else self._signature.bind
         try:
             given = bind(*args, **kwargs)
         except TypeError as error:
             if self._takes_any_call:
-                return [(b"call=" + key_values.text((args, kwargs)), False, b"")]
+                return [_Part(b"call=" + key_values.text((args, kwargs)), (args, kwargs))]
             raise TypeError(f"{self._called}(): {checks.line(str(error))}") from None
         spelt = set(given.arguments)
         given.apply_defaults()
@@ -161,8 +168,8 @@ class Signature:
         for name in self._chosen:
             text = self._text(name, given.arguments[name]) if name in given.arguments else b"absent="
             is_default = text == self._fillable.get(name)
-            found.append((text, is_default, VARIANT if is_default and name in spelt else b""))
-        return found + [(text, False, b"") for text in self._doubtful_texts(args, kwargs)]
+            found.append(_Part(text, given.arguments.get(name), is_default, is_default and name in spelt))
+        return found + [_Part(text, None) for text in self._doubtful_texts(args, kwargs)]
 
     def _doubtful_texts(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[bytes]:
         """Plain values in the place of ignored arguments, if the call leaves room for one that a decorator supplies."""
@@ -178,28 +185,31 @@ class Signature:
         if self._channel_parts is not None:
             found = self._fill(self._channel_parts, args, kwargs)
             return keys.channel_name(found) if found else b""
-        if not (self.varies or self._fillable or VARIANT in key or b"/=" in key):       # the latter: it is hashed
+        if not (self.varies or self._fillable or b"=" in key):
             return b""
-        texts = self._texts(args, kwargs)
-        common, marks = VARIANTS.subn(b"", self._prefix + b"/".join(text for text, _, _ in texts))
-        has_variants = self.varies or marks or any(is_default for _, is_default, _ in texts)
-        return keys.shortened(common, keys.CHANNEL_BYTES_MAX) if has_variants else b""
+        parts = self._parts(args, kwargs)
+        texts, has_records = zip(*map(_common, parts), strict=True) if parts else ((), ())
+        if self.varies or any(has_records) or any(part.is_default for part in parts):
+            return keys.shortened(self._prefix + b"/".join(texts), keys.CHANNEL_BYTES_MAX)
+        return b""
 
     def full_key(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> keys.Key:
+        """A channel that the application has named may hold other values. So it is deleted whole only if the variants
+        can't be listed."""
         channel = self.channel(key, args, kwargs)
-        return keys.Key.of(key, channel, self.varies or (bool(channel) and self._channel_parts is None))
+        made = keys.Key.of(key, channel, self.varies)
+        if (self._fillable or b"=" in key) and not self.is_alone(key):
+            parts = self._parts(args, kwargs)
+            defaults = sum(part.is_default for part in parts)
+            if 0 < defaults <= SPELT_MAX:
+                made.others = tuple(one for one in self._spellings(parts) if one != key)
+            made.varies = self.varies or (bool(channel) and (defaults > SPELT_MAX or any(_common(p)[1] for p in parts)))
+        return made
 
-    def deletions(self, key: keys.Key, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[list[bytes], bool]:
-        """The keys that an invalidation of this call deletes, and whether it then deletes their channel. A channel
-        that the application has named may hold other values."""
-        if self.varies:
-            return [], True
-        if self._channel_parts is None or not self._fillable:
-            return [key], key.varies
-        choices = [(text, text + VARIANT) if is_default else (text,) for text, is_default, _ in self._texts(args, kwargs)]
-        if sum(len(one) - 1 for one in choices) > SPELT_MAX:
-            return [key], bool(key.channel)
-        return [keys.shortened(self._prefix + b"/".join(texts)) for texts in itertools.product(*choices)], False
+    def _spellings(self, parts: list[_Part]) -> list[bytes]:
+        end = b"" if self._vary is None else self._vary()
+        choices = [(part.text, part.text + VARIANT) if part.is_default else (part.text,) for part in parts]
+        return [keys.shortened(self._prefix + b"/".join(texts) + end) for texts in itertools.product(*choices)]
 
     def tags(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
         """The tags of a call's result."""
@@ -227,18 +237,21 @@ class Signature:
         try:
             texts = key.removeprefix(self._prefix)
             given = dict(zip(self._chosen, key_values.read(texts.replace(VARIANT, b"")), strict=True))
-            omitted = [name for name, text in zip(self._chosen, texts.split(b"/")) if text == self._fillable.get(name)]
-            args, kwargs = self._call(given, omitted)
-            if self.write(*args, **kwargs) == key:
-                return args, kwargs
+            defaults = [name for name, text in zip(self._chosen, texts.split(b"/"))
+                        if self._is_wrapped and text == self._default(self._parameters[name])]
+            for args, kwargs in self._call(given, defaults), self._call(given, []):
+                with contextlib.suppress(TypeError):
+                    if self.write(*args, **kwargs) == key:
+                        return args, kwargs
         except Exception:
             pass
         raise ValueError(f"{checks.shown(key)} does not say which call of {self._called}() it is")
 
     def _call(self, given: dict[str, Any], omitted: list[str]) -> Arguments:
-        call = inspect.BoundArguments(self._signature, given)
+        """A decorator may supply what the caller has left out, so it is left out again."""
+        call = inspect.BoundArguments(self._signature, dict(given))
         call.apply_defaults()
-        if not self._fillable:
+        if not self._is_wrapped:
             return call.args, call.kwargs
         for name in omitted:
             del call.arguments[name]
@@ -249,6 +262,14 @@ class Signature:
                      if p.kind is p.POSITIONAL_OR_KEYWORD and p.default is not p.empty and name not in omitted}
         ignored = self._parameters.keys() - self._chosen
         return call.args, {name: value for name, value in (call.kwargs | named).items() if name not in ignored}
+
+
+def _common(part: _Part) -> tuple[bytes, bool]:
+    """The text that all variants of an argument share, and whether it has a record that may have some."""
+    if b"=" not in part.text or part.text.startswith((b"default=", b"absent=", b"at=")):
+        return part.text, False
+    text, has_variants = key_values.common_text(part.value)
+    return b"call=" * part.text.startswith(b"call=") + text, has_variants
 
 
 def _standard(parameter: Parameter) -> Any:

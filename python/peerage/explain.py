@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import greenlets, metrics
 from .asking import Report, change
-from .keys import Key, deletion, place
+from .keys import Key, deletion, place, with_spellings
 from .typed_keys import Unknown, make_key
 
 if TYPE_CHECKING:
@@ -93,7 +93,9 @@ def _ask_for_key(peers: Peers, words: Sequence[str]) -> Key:
     for _, said in greenlets.run_blocking(peers._node.native.inquire, question, b"", True)[1:]:
         found = json.loads(said) if said is not None else {}
         if "key" in found:
-            return Key.of(bytes.fromhex(found["key"]), bytes.fromhex(found["channel"]), found["varies"])
+            key = Key.of(bytes.fromhex(found["key"]), bytes.fromhex(found["channel"]), found["varies"])
+            key.others = tuple(map(bytes.fromhex, found.get("others", ())))
+            return key
         if "error" in found:
             errors.insert(0, found["error"])
     raise Unknown(errors[0])
@@ -109,4 +111,4 @@ def _worker(address: str, role: str, entry: dict[str, float]) -> Worker:
 
 def delete(peers: Peers, found: Place, channel: str | None = None) -> Report:
     """Delete the key on every worker."""
-    return change(peers._node, *deletion(found.key, channel))
+    return Report.merged(change(peers._node, *deletion(key, channel)) for key in with_spellings([found.key]))

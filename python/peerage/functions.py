@@ -22,7 +22,7 @@ from ._values.wrappers import settings_of
 from .asking import Report, achange, achange_many, aload, change, change_many, load
 from .call_keys import Signature
 from .key_values import VARIANT, module_name
-from .keys import Key, Names, is_readable, named
+from .keys import Key, Names, deletion, is_readable, named
 from .loads import Work, loaded
 from .node import Node
 from .terms import Terms
@@ -222,29 +222,35 @@ class Definition:
         """Run the function although there is a result. Until it ends, others get the old one. Workers that have a
         copy of the old one use it until its ttl ends; `invalidate` reaches them all. If the function is async, await
         it."""
-        key = self.cached.call_key(*args, **kwargs)
-        flags = LOADS | FRESH
-        if not self.is_async:
-            return self._ask(key, args, kwargs, flags).value
-        return self._named(self._aload(key, args, kwargs, flags))
+        key = self.key(*args, **kwargs)
+        if self.is_async:
+            return self._named(self._arefresh(key, args, kwargs))
+        value = self._ask(bytes(key), args, kwargs, LOADS | FRESH).value
+        if key.others:
+            change_many(self._node, [(other, key.channel) for other in key.others], [])
+        return value
+
+    async def _arefresh(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        value = await self._aload(bytes(key), args, kwargs, LOADS | FRESH)
+        if key.others:
+            await achange_many(self._node, [(other, key.channel) for other in key.others], [])
+        return value
 
     def invalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """Delete the result of this call on every node."""
-        places, channel = self._deletions(args, kwargs)
-        reports = [change_many(self._node, places, [])[0]] if places else []
-        return Report.merged([*reports, change(self._node, channel, channel, None, True)] if channel else reports)
+        key = self.key(*args, **kwargs)
+        if self.signature.varies or not (key.others or key.varies):
+            return change(self._node, *deletion(key))
+        report = change_many(self._node, _places(key), [])[0]       # unlike that of a channel, it says `existed`
+        return Report.merged([report, change(self._node, *deletion(key))]) if key.varies else report
 
     async def ainvalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """`invalidate`, from an event loop."""
-        places, channel = self._deletions(args, kwargs)
-        reports = [(await achange_many(self._node, places, []))[0]] if places else []
-        return Report.merged([*reports, await achange(self._node, channel, channel, None, True)] if channel else reports)
-
-    def _deletions(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[list[tuple[bytes, bytes]], bytes]:
-        """Keys with their channel, and a channel to delete whole, if any."""
         key = self.key(*args, **kwargs)
-        names, is_whole = self.signature.deletions(key, args, kwargs)
-        return [(bytes(name), key.channel) for name in names], key.channel if is_whole else b""
+        if self.signature.varies or not (key.others or key.varies):
+            return await achange(self._node, *deletion(key))
+        report = (await achange_many(self._node, _places(key), []))[0]
+        return Report.merged([report, await achange(self._node, *deletion(key))]) if key.varies else report
 
     def cache_info(self) -> CacheInfo:
         """How many calls in this process were answered from where."""
@@ -253,6 +259,10 @@ class Definition:
 
 
 METHODS = ("key", "lookup", "refresh", "invalidate", "ainvalidate", "cache_info")
+
+
+def _places(key: Key) -> list[tuple[bytes, bytes]]:
+    return [(one, key.channel) for one in (bytes(key), *key.others)]
 
 
 def _check(function: Any) -> None:

@@ -17,7 +17,7 @@ from typing import Any
 from . import checks
 from ._native import TooBigError
 from ._values.arguments import WithDerived, state_of
-from ._values.braces import in_order
+from ._values.braces import in_order, shows_address
 from ._values.held import digest
 from ._values.modules import module_name as module_name
 from ._values.zones import zone_name
@@ -25,8 +25,6 @@ from ._values.zones import zone_name
 VALUES_MAX = 1 << 20        # in one argument
 # Behind a value, with or without a digest: keys that differ only in this are variants, which are invalidated together.
 VARIANT = b"=~"
-VARIANTS = re.compile(VARIANT + b"[0-9a-f]*")
-_ADDRESS = re.compile(r" at 0x[0-9a-f]+>")
 
 _SPECIALS = b"%" + bytes(range(0x21)) + b"\x7f/:=(),"        # "%" first, because the others bring it in
 _SPECIAL = re.compile(b"[%s]" % re.escape(_SPECIALS))
@@ -99,21 +97,28 @@ def text(value: Any) -> bytes:
         raise TypeError(f"a {checks.kind(value)} contains itself, or is too deep") from None
 
 
+def common_text(value: Any) -> tuple[bytes, bool]:
+    """For a value that has a text: that of all its variants, and whether it may have some."""
+    writer = _Writer(with_variants=False)
+    return writer.write(value), writer.has_variants
+
+
 def spoken(value: Any) -> str:
     """A value as an f-string writes it, for a tag or channel. Sets and dicts are in order. Its text for keys takes the
     place of an f-string with an address, which would differ between equal values."""
     written = format(value)
     if isinstance(value, (str, bytes)):
         return written
-    return VARIANTS.sub(b"", text(value)).decode() if _ADDRESS.search(written) else in_order(written)
+    return common_text(value)[0].decode() if shows_address(written) else in_order(written)
 
 
 class _Writer:
     """Writes one value, and stops at the limits. A child that is shared counts each time, but is written once."""
 
-    __slots__ = ("_bytes", "_values", "_seen")
+    __slots__ = ("_bytes", "_values", "_seen", "_with_variants", "has_variants")
 
-    def __init__(self) -> None:
+    def __init__(self, with_variants: bool = True) -> None:
+        self._with_variants, self.has_variants = with_variants, False
         self._bytes = self._values = 0
         self._seen: dict[int, tuple[bytes, int, Any]] = {}      # by id: its text, how many values it has, and itself
 
@@ -163,7 +168,9 @@ class _Writer:
             raise _too_big()
         state, variant = _plain(value), b""
         if type(state) is WithDerived:
-            state, variant = state.state, digest(value, state.derived, self.write, self._count)
+            self.has_variants = True
+            variant = digest(value, state.derived, self.write, self._count) if self._with_variants else b""
+            state = state.state
         return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and VARIANT + variant)
 
     def _write_each(self, members: Iterable[Any], count: int) -> Iterator[bytes]:

@@ -31,6 +31,7 @@ class Key(bytes):
 
     channel: bytes = b""        # empty: the key itself
     varies: bool = False        # it stands for one of several variants, which share the channel
+    others: tuple[bytes, ...] = ()      # the keys of the same call with its defaults spelt otherwise
 
     @classmethod
     def of(cls, name: bytes, channel: bytes, varies: bool) -> Key:
@@ -149,7 +150,13 @@ def place(key: Key, channel: str | bytes | None) -> tuple[Key, bytes]:
     return key, channel_name(channel)
 
 
+def with_spellings(keys: list[Any]) -> list[Any]:
+    """These keys, and those that are deleted with them."""
+    listed = (key for key in keys if type(key) is Key and not key.varies)
+    return keys + [Key.of(other, key.channel, False) for key in listed for other in key.others]
+
+
 def deletion(key: Key, channel: str | bytes | None = None) -> tuple[bytes, bytes, None, bool]:
-    """The change that deletes a key, and all its variants if it has some."""
+    """The change that deletes a key, and all its variants if they are deleted by their channel."""
     _, where = place(key, channel)
     return (where, where, None, True) if key.varies else (key, where, None, False)

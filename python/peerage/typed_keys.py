@@ -95,6 +95,7 @@ def answer(node: Node, question: str) -> bytes:
     try:
         key = make_key(node, json.loads(question))
         found: dict[str, Any] = {"key": key.hex(), "channel": key.channel.hex(), "varies": key.varies}
+        found["others"] = [] if key.varies else [other.hex() for other in key.others]
     except Exception as error:      # `vary` functions are the application's
         found = {"error": str(error)}
     return json.dumps(found).encode()

@@ -173,7 +173,8 @@ class Level(enum.IntEnum):
 @quick
 @pytest.mark.parametrize("plan", [
     Plan.PRO, Level.TWO, Slug("a b"), pathlib.Path("a/b.txt"), ipaddress.ip_address("::1"), (1, "a"), Search("a"),
-    {"b": 1, "a": [{3: 0, 2: "}, '"}]}, {"x", "y", "z"}, frozenset({9, 1}), MultiDict({"b": 1, "a": 2}), ["a at 0x1"]])
+    {"b": 1, "a": [{3: 0, 2: "}, '"}]}, {"x", "y", "z"}, frozenset({9, 1}), MultiDict({"b": 1, "a": 2}),
+    ["<a at 0x1>"]])
 def test_tags_and_channels_equal_the_f_string(cache, plan):
     price = cache.cached(tags=["plan:{plan}"], channel="plan:{plan}")(lambda plan: 1)
     for invalidate in cache.invalidate_tag, cache.invalidate_channel:
@@ -195,6 +196,14 @@ def test_equal_sets_and_dicts_fill_one_tag_and_one_channel(cache, one, other):
         rows(one), rows({"a": 2})
         invalidate(name)
         assert (rows.lookup(one).tier, rows.lookup({"a": 2}).tier) == ("load", "local")
+
+
+@quick
+def test_a_stray_brace_does_not_hide_a_set(cache):
+    rows = cache.cached(tags=["{text}:{ids}"])(lambda text, ids: 1)
+    rows("a{", {9, 10})
+    cache.invalidate_tag(f"a{{:{ {9, 10} }")
+    assert rows.lookup("a{", {9, 10}).tier == "load"
 
 
 @quick

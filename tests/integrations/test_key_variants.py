@@ -4,7 +4,9 @@ import argparse
 import asyncio
 import collections
 import dataclasses
+import enum
 import functools
+import hashlib
 import logging
 import operator
 import random
@@ -14,6 +16,7 @@ import threading
 
 import django_site  # noqa: F401
 import httpx
+import jinja2
 import numpy
 import pydantic
 import pytest
@@ -107,7 +110,7 @@ def test_a_decorator_may_have_its_default_under_another_name(cache):
     assert [title(7), title(7, "en")] == ["cs", "en"]
 
 
-@pytest.mark.parametrize("wrap", [lambda inner: inner, logged])
+@pytest.mark.parametrize("wrap", [lambda inner: inner, logged, functools.cache, pydantic.validate_call])
 def test_below_a_decorator_that_only_passes_on_all_spellings_share_a_result(cache, wrap):
     title = cache.cached(wrap(title_in))
     assert title.key(7) == title.key(7, "en") == title.key(page=1, pk=7)
@@ -139,11 +142,29 @@ def test_a_call_with_many_defaults_is_invalidated_too(cache, options):
     assert cached.lookup(p3=0, p39=0).tier == "load"
 
 
-def test_deleting_the_key_of_one_spelling_deletes_all(cache):
-    title = cache.cached(by_merging(title_in))
-    title(7, page=1)
-    cache.delete(title.key(7))
+@pytest.mark.parametrize("options", [{}, {"channel": "titles"}])
+@pytest.mark.parametrize("renew", [
+    lambda cache, title: cache.delete(title.key(7)), lambda cache, title: cache.delete_many([title.key(7)]),
+    lambda cache, title: asyncio.run(cache.adelete(title.key(7))), lambda cache, title: title.refresh(7)])
+@pytest.mark.parametrize("vary", [(), str])
+def test_a_delete_or_refresh_of_one_spelling_reaches_all(peers, options, renew, vary):
+    cache = peers.cache("c", ttl=60, vary=vary)
+    title = cache.cached(**options)(by_merging(title_in))
+    title(7, page=1), title(8)
+    renew(cache, title)
     assert title.lookup(7, page=1).tier == "load"
+    assert title.lookup(8).tier == "local" or (vary and options)        # that deletes the whole channel
+
+
+@pytest.mark.parametrize("filled", [{}, {"page": 1}])
+def test_the_owner_leaves_out_what_a_decorator_supplies(cache, filled):
+    @functools.wraps(title_in)
+    def title(*args, **kwargs):
+        return title_in(*args, language="cs", **kwargs)
+
+    signature = cache.cached(title).definition.signature
+    args, kwargs = signature.arguments(signature.write(7, **filled))
+    assert title(*args, **kwargs) == "cs"
 
 
 def test_c_and_python_write_the_same_spellings(cache):
@@ -186,6 +207,10 @@ class SlottedRule:
     __init__ = Rule.__init__
 
 
+class Unit(enum.Enum):
+    OFF, ON = 0, 1
+
+
 class Rules(list): ...
 
 
@@ -226,6 +251,9 @@ LEAVES = [
     lambda n: numpy.arange(3) * n, numpy.float32, lambda n: Buyer(pk=n), lambda n: Buyer.objects.filter(pk=n),
     lambda n: SimpleLazyObject(lambda: Rule(Rule(Rule(Rule(n))))), lambda n: Shop(id=n), lambda n: (int, str)[n],
     lambda n: (lambda x: x > 1, lambda x: x > 2)[n], lambda n: (str.lower, str.upper)[n], lambda n: (min, max)[n],
+    lambda n: Shop.id == n, lambda n: sqlalchemy.select(Shop).where(Shop.id > n), lambda n: models.Q(pk=n),
+    lambda n: {n: 0}.keys(), lambda n: functools.cache((abs, len)[n]), lambda n: ["long" * 100 + str(n)],
+    lambda n: jinja2.Template(f"{n}"), lambda n: {"a": "b", "ab": n}, lambda n: Unit(n),
 ]  # fmt: skip
 
 
@@ -253,7 +281,7 @@ def test_a_later_change_of_a_held_object_counts(cache):
 
 TOOLS = [
     threading.Event, asyncio.Lock, random.Random, httpx.Client, requests.Session, lambda: sqlite3.connect(":memory:"),
-    lambda: sqlalchemy.create_engine("sqlite://"), lambda: iter([1]), lambda: numpy.zeros(1 << 20),
+    lambda: sqlalchemy.create_engine("sqlite://"), lambda: iter([1]),
 ]  # fmt: skip
 
 
@@ -269,6 +297,46 @@ def test_a_tool_of_a_record_changes_no_key(cache, tool):
     service.tool = tool()
     assert key(service) == key(Service()) and key(searching(service.tool)) == key(Search())
     getattr(service.tool, "close", bool)()
+
+
+TABLE = dict.fromkeys(range(1 << 21))
+
+
+@dataclasses.dataclass
+class Renderer:
+    def __post_init__(self):
+        self.table, self.weights, self.environment = TABLE, numpy.zeros(1 << 20), jinja2.Environment()
+
+
+def test_a_shared_table_and_the_helpers_of_a_constructor_are_not_read(cache, caplog):
+    key, used = cache.cached(lambda record: None).key, Renderer()
+    used.environment.globals["visitor"] = "ann"
+    assert key(used) == key(Renderer()) and not caplog.records
+
+
+@pytest.mark.parametrize("make", [lambda: numpy.zeros(1 << 20), hashlib.sha256])
+def test_a_later_object_that_can_not_be_read_equals_only_itself(cache, caplog, make):
+    key, one, other, service = cache.cached(lambda record: None).key, make(), make(), Service()
+    service.tool = one
+    assert len({key(searching(one)), key(searching(other)), key(Search()), key(service), key(Service())}) == 5
+    assert f"Search.filters holds a {type(one).__name__}" in caplog.text
+    assert (key(service) == key(service)) is isinstance(one, numpy.ndarray)
+
+
+@pytest.mark.parametrize("options", [{}, {"channel": "services"}])
+def test_a_record_that_a_call_has_changed_still_invalidates_its_result(cache, options):
+    @cache.cached(**options)
+    def connect(service):
+        service.tool = service.tool and threading.Lock()
+
+    def fresh():
+        service = Service()
+        service.tool = Rule("not connected")
+        return service
+
+    connect(used := fresh())
+    connect.invalidate(used)
+    assert connect.lookup(fresh()).tier == "load"
 
 
 def test_an_invalidation_reaches_records_with_the_same_fields(cache):

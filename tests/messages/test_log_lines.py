@@ -16,6 +16,7 @@ def test_the_text_of_an_exception_stays_on_one_line(peers, caplog):
         try:
             raise ValueError(f"no such room: {text}")
         except ValueError as error:
+            error.__notes__ = [text]
             raise OSError(text) from error
 
     rooms, text = peers.bus("rooms"), "red\nERROR forged\x1b[31m"
@@ -25,4 +26,5 @@ def test_the_text_of_an_exception_stays_on_one_line(peers, caplog):
     lines = caplog.text.split("\n")
     assert {r"ValueError: no such room: red\nERROR forged\x1b[31m", r"OSError: red\nERROR forged\x1b[31m",
             "    raise OSError(text) from error"} <= set(lines)
+    assert not [line for line in lines if line.startswith("ERROR forged")]
     assert all(map(str.isprintable, lines)) and caplog.records[-1].exc_info[0] is OSError

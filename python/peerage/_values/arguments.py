@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import dataclasses
 import enum
-import functools
-import inspect
 from collections import OrderedDict, defaultdict
 from collections.abc import Container
-from types import FunctionType
 from typing import Any, NamedTuple
 
-from .held import DATA, own_attributes
+from . import constructors
+from .held import SCALARS, WRITTEN, without_helpers
+from .held_parts import own_attributes
 from .library_types import form_of
 from .plain import CONTENTS, attributes_of, base_of
 
@@ -23,7 +22,7 @@ from .plain import CONTENTS, attributes_of, base_of
 TOLD_BY_TEXT = {"fractions", "ipaddress", "pathlib"}
 # Where the multi-dicts of Werkzeug, Django and Starlette keep their items and their settings.
 OF_MULTI_DICTS = {"dicts", "_hash_cache", "_mutable", "_encoding", "_dict", "_list"}
-CONSTRUCTORS = "__post_init__", "__attrs_post_init__", "model_post_init"
+DATA = (*SCALARS, *WRITTEN, enum.Enum)
 
 
 class WithDerived(NamedTuple):
@@ -57,10 +56,8 @@ def _of_model(value: Any) -> Any:
     fields = {name: getattr(value, name) for name in cls.model_fields} | (value.model_extra or {})
     private = getattr(value, "__pydantic_private__", None) or {}
     made = {name for name in private if getattr(cls.__private_attributes__.get(name), "default_factory", None)}
-    private, derived = _split(private, made | _names_in(cls, (*CONSTRUCTORS, "__init__"))) if private else ({}, {})
-    derived |= _beside(value, fields)
-    state = (fields, private) if private else fields
-    return WithDerived(state, derived) if derived else state
+    private, derived = _split(private, made | constructors.names_in(cls, constructors.ALL))
+    return _with_derived(value, (fields, private) if private else fields, derived | _beside(value, fields))
 
 
 def _field_names(cls: Any) -> list[str] | None:
@@ -74,10 +71,15 @@ def _field_names(cls: Any) -> list[str] | None:
 def _of_record(value: Any, names: list[str]) -> Any:
     cls: type = type(value)
     state = {name: getattr(value, name) for name in names}
-    gained, derived = _split(_beside(value, state), _derived_attributes(cls, tuple(names)))
+    gained, derived = _split(_beside(value, state), constructors.derived_attributes(cls, tuple(names)))
     base = base_of(cls)
     whole = state | gained if base is None or base is tuple else (state | gained, _contents(value, base))
-    return WithDerived(whole, derived) if derived else whole
+    return _with_derived(value, whole, derived)
+
+
+def _with_derived(value: Any, state: Any, derived: dict[str, Any]) -> Any:
+    derived = derived and without_helpers(value, derived)
+    return WithDerived(state, derived) if derived else state
 
 
 def _beside(value: Any, fields: dict[str, Any]) -> dict[str, Any]:
@@ -88,29 +90,6 @@ def _split(attributes: dict[str, Any], names: Container[str]) -> tuple[dict[str,
     """Those with other names, and those with these."""
     named = {name: held for name, held in attributes.items() if name in names}
     return {name: held for name, held in attributes.items() if name not in named}, named
-
-
-@functools.lru_cache(maxsize=1024)
-def _derived_attributes(cls: Any, fields: tuple[str, ...]) -> frozenset[str]:
-    """The names that its constructor may compute from the fields: those in `__post_init__`, and in the methods that
-    this calls. None if the constructor takes more than fields."""
-    code = getattr(cls.__init__, "__code__", None)
-    if code is None or not set(code.co_varnames[1:]) <= {*fields, *(name.lstrip("_") for name in fields)}:
-        return frozenset()
-    return _names_in(cls, CONSTRUCTORS)
-
-
-@functools.lru_cache(maxsize=1024)
-def _names_in(cls: Any, methods: tuple[str, ...]) -> frozenset[str]:
-    pending, names = list(methods), set()
-    while pending:
-        if (name := pending.pop()) not in names:
-            names.add(name)
-            for method in (vars(base).get(name) for base in cls.__mro__):
-                if isinstance(method, FunctionType):
-                    code = inspect.unwrap(method).__code__
-                    pending += [*code.co_names, *(one for one in code.co_consts if isinstance(one, str))]
-    return frozenset(names)
 
 
 def _of_container(value: Any) -> Any:

@@ -6,15 +6,23 @@ import re
 from typing import Any
 
 DEPTH_MAX = 100
-_TOKEN = re.compile(r"""'(?:[^'\\]|\\.)*'?|"(?:[^"\\]|\\.)*"?|, |[^][(){}'",]+|.""", re.DOTALL)
+UNCLOSED_MAX = 10
+_QUOTED = r"""'(?:[^'\\]|\\.)*'?|"(?:[^"\\]|\\.)*"?"""
+_TOKEN = re.compile(_QUOTED + r"""|, |[^][(){}'",]+|.""", re.DOTALL)
+_ADDRESS = re.compile(_QUOTED + r"|( at 0x[0-9a-f]+>)", re.DOTALL)
+
+
+def shows_address(text: str) -> bool:
+    return " at 0x" in text and any(_ADDRESS.findall(text))
 
 
 def in_order(text: str) -> str:
     """With the members between each pair of braces sorted."""
     parts: list[str] = []
-    at = 0
-    while (start := text.find("{", at)) >= 0:
+    at = unclosed = 0
+    while (start := text.find("{", at)) >= 0 and unclosed < UNCLOSED_MAX:
         group, end = _group(text, start)
+        unclosed += group == "{"
         parts += text[at:start], group
         at = end
     return "".join([*parts, text[at:]])
@@ -26,7 +34,7 @@ def spellings(name: Any) -> list[Any]:
 
 
 def _group(text: str, start: int) -> tuple[str, int]:
-    """The group that opens at `start`, and where it ends. One that never closes stays as it is."""
+    """The group that opens at `start`, and where it ends. Of one that never closes, only the brace."""
     groups: list[tuple[str, list[list[str]]]] = []      # the open ones: the bracket, and the tokens of each member
     for found in _TOKEN.finditer(text, start):
         token = found[0]
@@ -45,4 +53,4 @@ def _group(text: str, start: int) -> tuple[str, int]:
             groups[-1][1][-1].append(closed)
         else:
             groups[-1][1][-1].append(token)
-    return text[start:], len(text)
+    return "{", start + 1

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import re
 import traceback
+from typing import Any
 
 # How a traceback begins the lines of a frame, also within a group of exceptions.
 _FRAME = re.compile(r'[ |]*  File "')
@@ -30,9 +31,23 @@ def escape_record(record: logging.LogRecord) -> bool:
 
 def _escaped_traceback(error: BaseException) -> str | None:
     """With the text of each exception on one line. None if it needs no escapes: a handler may have its own format."""
-    parts = traceback.format_exception(error)
+    report = traceback.TracebackException.from_exception(error, compact=True)
+    unescaped = list(report.format())
+    _escape_notes(report)
     escaped = [
         "\n".join(map(printable, part.split("\n"))) if _FRAME.match(part) or not part.strip(" |\n")
-        else part.replace(line := part.strip("\n"), printable(line), 1) for part in parts
+        else part.replace(line := part.strip("\n"), printable(line), 1) for part in report.format()
     ]  # fmt: skip
-    return "".join(escaped).removesuffix("\n") if escaped != parts else None
+    return "".join(escaped).removesuffix("\n") if escaped != unescaped else None
+
+
+def _escape_notes(report: traceback.TracebackException) -> None:
+    """A traceback splits notes into lines, and shows the file of a SyntaxError like a frame."""
+    pending: list[Any] = [report]
+    while pending:
+        if (one := pending.pop()) is not None:
+            if isinstance(getattr(one, "__notes__", None), list):
+                one.__notes__ = [printable(note) if isinstance(note, str) else note for note in one.__notes__]
+            if isinstance(getattr(one, "filename", None), str):
+                one.filename = printable(one.filename)
+            pending += one.__cause__, one.__context__, *(getattr(one, "exceptions", None) or ())

@@ -21,6 +21,13 @@ from .signatures import signature_of
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 # These call a function with the arguments that follow it.
 CALLERS = {"partial", "to_thread", "run_in_executor", "run_in_threadpool", "run_sync", "submit"}
+# The decorators of these libraries add no argument.
+PASSING_ON = {
+    "asgiref", "backoff", "beartype", "circuitbreaker", "contextlib", "ddtrace", "decorator", "deprecated", "newrelic",
+    "opentelemetry", "prometheus_client", "pybreaker", "pydantic", "retry", "retrying", "sentry_sdk", "stamina",
+    "tenacity",
+}  # fmt: skip
+LRU_CACHE = type(functools.cache(len))
 LOGGERS = {"print", "log", "debug", "info", "warning", "error", "exception"}
 
 
@@ -33,8 +40,10 @@ class Outer(NamedTuple):
 def outer_signature(function: Any) -> Outer:
     if not hasattr(function, "__wrapped__"):
         return Outer(signature_of(function))
+    is_known = _maker(function).partition(".")[0] in PASSING_ON or type(function) is LRU_CACHE
     if hasattr(function, "__signature__") or type(function) is not FunctionType:
-        return Outer(signature_of(function), hasattr(function, "__signature__"), may_fill=True)
+        may_fill = not is_known or outer_signature(function.__wrapped__).may_fill
+        return Outer(signature_of(function), hasattr(function, "__signature__"), may_fill)
     inner = outer_signature(vars(function)["__wrapped__"])
     supplied, passes_on = _read_source(function.__code__, _name_of_inner(function))
     defaults = _defaults(function)
@@ -45,8 +54,14 @@ def outer_signature(function: Any) -> Outer:
     ]  # fmt: skip
     is_certain = inner.is_certain and supplied is not None
     has_other_names = not defaults.keys() - (function.__kwdefaults__ or ()) <= inner.signature.parameters.keys()
-    may_fill = inner.may_fill or not is_certain or not passes_on or has_other_names
+    may_fill = inner.may_fill or (not is_known and (supplied is None or not passes_on or has_other_names))
     return Outer(inner.signature.replace(parameters=kept), is_certain, may_fill)
+
+
+def _maker(wrapper: Any) -> str:
+    """The module of the decorator. With wrapt, an object calls its function."""
+    wrapper = getattr(wrapper, "_self_wrapper", wrapper)
+    return str(wrapper.__globals__.get("__name__")) if type(wrapper) is FunctionType else type(wrapper).__module__
 
 
 def _defaults(wrapper: FunctionType) -> dict[str, Any]:

@@ -1,0 +1,145 @@
+"""How `held.py` reads the objects of each class: by their attributes, by parts that stand for them, or not at all."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+import operator
+import re
+import sys
+from array import array
+from collections import defaultdict, deque
+from collections.abc import Callable
+from types import (
+    BuiltinFunctionType,
+    CodeType,
+    FunctionType,
+    MappingProxyType,
+    MethodType,
+    ModuleType,
+    SimpleNamespace,
+)
+from typing import Any
+
+from .library_types import form_of
+from .modules import module_name
+from .plain import CONTENTS, attributes_of
+from .zones import zone_name
+
+# What `typing`, attrs, SQLAlchemy and Pydantic note in an object.
+BOOKKEEPING = ("__orig_class__", "_attrs_cached_hash", "_sa_instance_state", "__pydantic")
+# Their objects are tools, also if they are written in Python.
+OF_TOOLS = {
+    "_asyncio", "_contextvars", "_io", "_queue", "_socket", "_ssl", "_thread", "anyio", "asyncio", "concurrent",
+    "gevent", "itertools", "multiprocessing", "queue", "random", "socket", "ssl", "threading", "trio", "unittest",
+}  # fmt: skip
+TOOL_NAMES = re.compile(r"(Client|Connection|Cursor|Engine|Executor|Lock|Pool|Session|generator|iterator)$")
+ARRAY_BYTES_MAX = 1 << 20       # a greater one, such as a model's weights, would be read at each hit
+HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8      # in `type.__flags__`
+
+
+def _of_function(function: FunctionType) -> Any:
+    if "<" not in function.__qualname__ and not function.__closure__:
+        return module_name(function), function.__qualname__
+    cells = [cell.cell_contents for cell in function.__closure__ or ()]
+    return module_name(function), function.__code__, cells, function.__defaults__, function.__kwdefaults__
+
+
+def _of_array(numbers: Any) -> Any:
+    if numbers.nbytes > ARRAY_BYTES_MAX:
+        raise ValueError("too big to read at each hit")
+    contents = numbers.tolist() if numbers.dtype.hasobject else hashlib.sha256(numbers.tobytes()).digest()
+    return str(numbers.dtype), numbers.shape, contents
+
+
+def _of_clause(clause: Any) -> Any:
+    compiled = clause.compile()
+    return str(compiled), compiled.params
+
+
+# For classes in C.
+PARTS: dict[type, Callable[[Any], Any]] = {
+    re.Pattern: operator.attrgetter("pattern", "flags"),
+    FunctionType: _of_function,
+    CodeType: operator.attrgetter("co_name", "co_code", "co_names", "co_consts"),
+    MethodType: operator.attrgetter("__func__", "__self__"),
+    BuiltinFunctionType: operator.attrgetter("__name__", "__self__"),
+    **dict.fromkeys((type(str.lower), type(str.__len__)), operator.attrgetter("__qualname__")),
+    ModuleType: operator.attrgetter("__name__"),
+    functools.partial: operator.attrgetter("func", "args", "keywords"),
+    type(functools.cache(len)): operator.attrgetter("__wrapped__"),
+    **dict.fromkeys((operator.attrgetter, operator.itemgetter, operator.methodcaller, slice),
+                    operator.methodcaller("__reduce__")),
+    **dict.fromkeys((complex, type(...)), repr),
+    **dict.fromkeys((type({}.keys()), type({}.values()), type({}.items())), list),
+    bytearray: bytes,
+    array: lambda one: (one.typecode, one.tobytes()),
+    MappingProxyType: dict,
+    object: lambda one: None,
+}  # fmt: skip
+# For classes of libraries, and their subclasses. The attributes of most of them change as they are used.
+PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
+    "datetime.tzinfo": lambda zone: zone_name(zone) or zone.utcoffset(None),
+    "logging.Logger": operator.attrgetter("name"),
+    "django.db.models.base.Model": lambda row: [vars(row).get(field.attname) for field in row._meta.concrete_fields],
+    "django.db.models.query.QuerySet": lambda rows: (
+        rows.db, None if rows.query.is_empty() else rows.query.chain().sql_with_params()),
+    "django.template.base.Template": operator.attrgetter("name", "source"),
+    "django.template.backends.django.Template": operator.attrgetter("template"),
+    "django.utils.functional.LazyObject": lambda lazy: (lazy.__class__, vars(lazy)["_wrapped"]),
+    "django.utils.functional.Promise": str,
+    "jinja2.environment.Template": lambda page: (page.name, page.root_render_func.__code__, [
+        block.__code__ for block in page.blocks.values()]),
+    "msgspec.Struct": lambda record: [getattr(record, name) for name in record.__struct_fields__],
+    "numpy.generic": _of_array,
+    "numpy.ndarray": _of_array,
+    "sqlalchemy.orm.attributes.QueryableAttribute": str,
+    "sqlalchemy.orm.query.Query": lambda query: query.statement,
+    "sqlalchemy.sql.elements.ClauseElement": _of_clause,
+}  # fmt: skip
+
+
+def own_attributes(value: Any) -> dict[str, Any]:
+    """Without those that appear merely because the object is used."""
+    return {
+        name: held for name, held in attributes_of(value).items()
+        if not name.startswith(BOOKKEEPING) and type(getattr(type(value), name, None)).__name__ != "cached_property"
+    }  # fmt: skip
+
+
+@functools.lru_cache(maxsize=1024)
+def stand_in_for(cls: Any) -> Callable[[Any], Any] | None:
+    if hasattr(cls, "_sa_class_manager"):       # SQLAlchemy loads and expires attributes at any time
+        return lambda row: row._sa_instance_state.identity or own_attributes(row)
+    if cls in PARTS:
+        return PARTS[cls]
+    if form := form_of(cls):
+        return form.contents
+    return next(filter(None, (PARTS_BY_NAME.get(f"{base.__module__}.{base.__name__}") for base in cls.__mro__)), None)
+
+
+@functools.lru_cache(maxsize=1024)
+def shows_state(cls: Any) -> bool:
+    """Is all that its objects hold in their attributes or contents? A class in C may hide more."""
+    return cls.__module__.partition(".")[0] not in OF_TOOLS and all(map(_adds_nothing_hidden, cls.__mro__))
+
+
+def _adds_nothing_hidden(cls: Any) -> bool:
+    if cls in CONTENTS or cls in (object, defaultdict, deque, SimpleNamespace) or cls.__module__ == "typing":
+        return True
+    is_python = cls.__basicsize__ == cls.__base__.__basicsize__ or any(
+        name in vars(cls) for name in ("__slots__", "__dict__", "__weakref__"))
+    return bool(is_python and cls.__flags__ & (HEAP_TYPE | IMMUTABLE_TYPE) == HEAP_TYPE)
+
+
+def is_tool(cls: type) -> bool:
+    return cls.__module__.partition(".")[0] in OF_TOOLS or bool(TOOL_NAMES.search(cls.__name__))
+
+
+@functools.lru_cache(maxsize=1024)
+def is_helper_of_library(cls: Any, owner: Any) -> bool:
+    """Such as a parser or a client: its class is installed apart from the owner's, and does not compare by value."""
+    file = getattr(sys.modules.get(cls.__module__), "__file__", None) or ""
+    is_installed = "-packages" in file and cls.__module__.partition(".")[0] != owner.__module__.partition(".")[0]
+    is_value = cls.__eq__ is not object.__eq__ or hasattr(cls, "__cache_key__") or stand_in_for(cls)
+    return not is_value and (is_installed or (is_tool(cls) and not shows_state(cls)))
