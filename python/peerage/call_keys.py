@@ -49,6 +49,7 @@ class Signature:
         self._parameters = dict(self._signature.parameters)
         self._supplied = signature_of(function).parameters.keys() - self._parameters.keys()
         ignore = tuple(name for name in ignore if name not in self._supplied)
+        self.parameter_names = list(self._parameters)
         self._positional = [name for name, p in self._parameters.items() if p.kind in POSITIONAL]
         self._chosen = self._choose(template, ignore)
         self._channel_parts = self._read(channel, "channel") if channel is not None else None
@@ -205,6 +206,9 @@ class Signature:
                 made.others = tuple(one for one in self._spellings(parts) if one != key)
             made.varies = self.varies or (bool(channel) and (defaults > SPELT_MAX or any(_common(p)[1] for p in parts)))
         return made
+
+    def has_unlisted_spellings(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
+        return len(self._fillable) > SPELT_MAX and sum(part.is_default for part in self._parts(args, kwargs)) > SPELT_MAX
 
     def _spellings(self, parts: list[_Part]) -> list[bytes]:
         end = b"" if self._vary is None else self._vary()

@@ -225,12 +225,16 @@ class Definition:
         key = self.key(*args, **kwargs)
         if self.is_async:
             return self._named(self._arefresh(key, args, kwargs))
+        if self.signature.has_unlisted_spellings(args, kwargs):
+            change(self._node, *deletion(key))
         value = self._ask(bytes(key), args, kwargs, LOADS | FRESH).value
         if key.others:
             change_many(self._node, [(other, key.channel) for other in key.others], [])
         return value
 
     async def _arefresh(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        if self.signature.has_unlisted_spellings(args, kwargs):
+            await achange(self._node, *deletion(key))
         value = await self._aload(bytes(key), args, kwargs, LOADS | FRESH)
         if key.others:
             await achange_many(self._node, [(other, key.channel) for other in key.others], [])

@@ -19,7 +19,6 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
-from ._values.signatures import signature_of
 from .keys import Key
 
 if TYPE_CHECKING:
@@ -56,7 +55,7 @@ def make_key(node: Node, words: Sequence[str]) -> Key:
 
 
 def _key_of_call(function: Definition, words: Sequence[str]) -> Key:
-    parameters = signature_of(function.function).parameters
+    parameters = function.signature.parameter_names
     try:
         hints = inspect.get_annotations(function.function, eval_str=True)
     except Exception:       # a name that only type checkers know

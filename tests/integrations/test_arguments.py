@@ -339,12 +339,14 @@ def test_a_decorator_that_supplies_nothing_changes_no_key(cache):
 
 
 @quick
-def test_an_object_that_a_record_gains_later_counts_or_is_refused(key):
+def test_an_object_that_a_record_gains_later_counts(key):
     ann, bob = Service("a"), Service("a")
     ann.lock, bob.lock = Search("ann"), Search("bob")
     assert key(ann) != key(bob)
-    with pytest.raises(TypeError, match="__cache_key__"):
-        key(holding(Service("a"), object()))
+    for make in object, threading.Lock:
+        one, other = make(), make()
+        assert key(holding(Service("a"), one)) != key(holding(Service("a"), other))
+        assert key(Scoped(one)) != key(Scoped(other))
 
 
 @quick

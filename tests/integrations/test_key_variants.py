@@ -13,7 +13,9 @@ import random
 import re
 import sqlite3
 import threading
+import typing
 
+import attrs
 import django_site  # noqa: F401
 import httpx
 import jinja2
@@ -24,8 +26,10 @@ import requests
 import sqlalchemy.orm
 from django.db import models
 from django.utils.functional import SimpleLazyObject
+from werkzeug.local import LocalProxy
 
 import peerage
+from peerage.typed_keys import make_key
 
 pytestmark = pytest.mark.quick
 
@@ -138,8 +142,9 @@ def test_a_call_with_many_defaults_is_invalidated_too(cache, options):
     wide = eval(f"lambda language='en', {', '.join(f'p{at}=0' for at in range(40))}: 1", globals())
     cached = cache.cached(name="wide", **options)(by_merging(wide))
     cached(p3=0, p39=0)
-    cached.invalidate(p20=0)
-    assert cached.lookup(p3=0, p39=0).tier == "load"
+    for renew in cached.invalidate, cached.refresh:
+        renew(p20=0)
+        assert cached.lookup(p3=0, p39=0).tier == "load"
 
 
 @pytest.mark.parametrize("options", [{}, {"channel": "titles"}])
@@ -227,6 +232,9 @@ class Shop(Base):
     id = sqlalchemy.orm.mapped_column(sqlalchemy.Integer, primary_key=True)
 
 
+DATABASE = sqlalchemy.create_engine("sqlite://").connect()
+
+
 def cyclic(value):
     child = Rule(value)
     child.parent = Rule([child])
@@ -254,6 +262,10 @@ LEAVES = [
     lambda n: Shop.id == n, lambda n: sqlalchemy.select(Shop).where(Shop.id > n), lambda n: models.Q(pk=n),
     lambda n: {n: 0}.keys(), lambda n: functools.cache((abs, len)[n]), lambda n: ["long" * 100 + str(n)],
     lambda n: jinja2.Template(f"{n}"), lambda n: {"a": "b", "ab": n}, lambda n: Unit(n),
+    lambda n: DATABASE.execute(sqlalchemy.text(f"select {n} as id")).one(), lambda n: re.compile(str(n)).search,
+    lambda n: sqlalchemy.select(Shop).execution_options(schema_translate_map={None: str(n)}),
+    lambda n: Buyer.objects.values_list("pk", flat=bool(n)), lambda n: numpy.ma.array([1], mask=[n]),
+    lambda n: jinja2.Environment().from_string("{{ n }}", {"n": n}), lambda n: LocalProxy(lambda: n),
 ]  # fmt: skip
 
 
@@ -269,7 +281,7 @@ def test_records_that_hold_different_objects_have_different_keys(cache, make):
 
 def test_a_tool_does_not_hide_its_neighbours(cache):
     key = cache.cached(lambda record: None).key
-    assert len({key(searching({"lock": threading.Lock(), "rules": [iter([]), Rule(n)]})) for n in (0, 1)}) == 2
+    assert len({key(searching({"lock": threading.Lock(), "rules": [asyncio.Lock(), Rule(n)]})) for n in (0, 1)}) == 2
 
 
 def test_a_later_change_of_a_held_object_counts(cache):
@@ -281,7 +293,7 @@ def test_a_later_change_of_a_held_object_counts(cache):
 
 TOOLS = [
     threading.Event, asyncio.Lock, random.Random, httpx.Client, requests.Session, lambda: sqlite3.connect(":memory:"),
-    lambda: sqlalchemy.create_engine("sqlite://"), lambda: iter([1]),
+    lambda: sqlalchemy.create_engine("sqlite://"),
 ]  # fmt: skip
 
 
@@ -299,13 +311,13 @@ def test_a_tool_of_a_record_changes_no_key(cache, tool):
     getattr(service.tool, "close", bool)()
 
 
-TABLE = dict.fromkeys(range(1 << 21))
+TABLE, WEIGHTS = dict.fromkeys(range(1 << 21)), numpy.zeros(1 << 20)
 
 
 @dataclasses.dataclass
 class Renderer:
     def __post_init__(self):
-        self.table, self.weights, self.environment = TABLE, numpy.zeros(1 << 20), jinja2.Environment()
+        self.table, self.weights, self.environment = TABLE, WEIGHTS, jinja2.Environment()
 
 
 def test_a_shared_table_and_the_helpers_of_a_constructor_are_not_read(cache, caplog):
@@ -325,18 +337,19 @@ def test_a_later_object_that_can_not_be_read_equals_only_itself(cache, caplog, m
 
 @pytest.mark.parametrize("options", [{}, {"channel": "services"}])
 def test_a_record_that_a_call_has_changed_still_invalidates_its_result(cache, options):
-    @cache.cached(**options)
-    def connect(service):
-        service.tool = service.tool and threading.Lock()
+    @dataclasses.dataclass
+    class Lazy:
+        def __post_init__(self):
+            self.link = Rule("not connected")
 
-    def fresh():
-        service = Service()
-        service.tool = Rule("not connected")
-        return service
+        @cache.cached(**options)
+        def connect(self):
+            self.link = threading.Lock()
 
-    connect(used := fresh())
-    connect.invalidate(used)
-    assert connect.lookup(fresh()).tier == "load"
+    used = Lazy()
+    used.connect()
+    used.connect.invalidate()
+    assert Lazy().connect.lookup().tier == "load"
 
 
 def test_an_invalidation_reaches_records_with_the_same_fields(cache):
@@ -353,3 +366,116 @@ def test_what_a_record_holds_is_read_once_and_within_the_limit(cache):
     assert key(searching(shared[0])) != key(searching(shared[1]))
     with pytest.raises(peerage.TooBigError):
         key(searching([None] * (1 << 21)))
+
+
+CONTEXT = {}
+
+
+class Filled:
+    """A constructor that takes one value from its context, and makes a pattern and a lock."""
+
+    def fill(self):
+        for name, value in ("_own", CONTEXT["visitor"]), ("_pattern", re.compile("a")), ("_lock", threading.Lock()):
+            if isinstance(self, pydantic.BaseModel):
+                setattr(self, name, value)
+            else:
+                object.__setattr__(self, name, value)
+        return self
+
+
+@pydantic.dataclasses.dataclass
+class Validated(Filled):
+    def __post_init__(self):
+        self.fill()
+
+
+@attrs.frozen(slots=False)
+class Frozen(Filled):
+    size: int = attrs.field(default=1, converter=int)
+
+    def __attrs_post_init__(self):
+        self.fill()
+
+
+@dataclasses.dataclass
+class WithOption(Filled):
+    option: dataclasses.InitVar[int] = 0
+
+    def __post_init__(self, option):
+        self.fill()
+
+
+class Checked(Filled, pydantic.BaseModel):
+    _own: object = None
+    _pattern: object = None
+    _lock: object = None
+
+    @pydantic.model_validator(mode="after")
+    def check(self):
+        return self.fill()
+
+
+@pytest.mark.parametrize("make", [Validated, Frozen, WithOption, Checked])
+def test_each_kind_of_record_counts_what_its_constructor_fetches(cache, make):
+    def of(visitor):
+        CONTEXT["visitor"] = visitor
+        return make()
+
+    found = cache.cached(lambda record: 1)
+    hidden = [Rule(threading.Lock()), Rule(threading.Lock()), hashlib.sha256(), iter([])]
+    tiers = [found.lookup(of(visitor)).tier for visitor in ("ann", "bob", *hidden, "ann", hidden[0])]
+    assert tiers == ["load"] * 6 + ["local"] * 2
+    found.invalidate(of("bob"))
+    assert found.lookup(of("ann")).tier == "load"
+
+
+def test_an_array_as_an_argument_is_refused_clearly(cache):
+    with pytest.raises(TypeError, match="ndarray needs a method __cache_key__"):
+        cache.cached(lambda numbers: 1)(numpy.arange(3))
+
+
+def test_a_typed_key_skips_the_parameter_that_a_decorator_supplies(peers):
+    def stock(db, code: str): ...
+
+    @peers.cache().cached(name="stock")
+    @functools.wraps(stock)
+    def supplied(*args):
+        return stock(None, *args)
+
+    assert make_key(peers._node, ["stock", "123"]) == supplied.key("123")
+
+
+def test_a_model_has_a_cached_method_as_a_class_variable(cache):
+    class Store(pydantic.BaseModel):
+        number: int
+        offers: typing.ClassVar
+
+        @cache.cached
+        def offers(self):       # noqa: F811
+            return self.number
+
+    assert [Store(number=1).offers(), Store(number=2).offers(), Store(number=1).offers.lookup().tier] == [1, 2, "local"]
+
+
+CURRENT = LocalProxy(lambda: CONTEXT.get("visitor"))
+
+
+@dataclasses.dataclass
+class OfRequest:
+    def __post_init__(self):
+        self.request = CURRENT
+
+
+def test_a_proxy_does_not_count_by_its_name(cache):
+    key, keys = cache.cached(lambda record: None).key, set()
+    for visitor in "ann", "bob", iter("ann"), iter("bob"):
+        CONTEXT["visitor"] = visitor
+        keys.add(key(OfRequest()))
+    assert len(keys) == 4
+
+
+def test_a_text_has_one_key_whatever_python_has_noted_in_it(cache):
+    key, text = cache.cached(lambda record: None).key, "ž" * int("20")
+    before = key(searching(text))
+    cache.cached(lambda text: None)(text)       # it keeps the UTF-8
+    assert key(searching(text)) == before

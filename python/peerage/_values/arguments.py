@@ -9,10 +9,8 @@ from __future__ import annotations
 import dataclasses
 import enum
 from collections import OrderedDict, defaultdict
-from collections.abc import Container
 from typing import Any, NamedTuple
 
-from . import constructors
 from .held import SCALARS, WRITTEN, without_helpers
 from .held_parts import own_attributes
 from .library_types import form_of
@@ -26,7 +24,7 @@ DATA = (*SCALARS, *WRITTEN, enum.Enum)
 
 
 class WithDerived(NamedTuple):
-    """The state of a record whose constructor has added attributes. Those may be anything, also locks and clients."""
+    """The fields of a record, and the attributes that it has beside them. Those may be anything."""
 
     state: Any
     derived: dict[str, Any]
@@ -52,12 +50,8 @@ def state_of(value: Any) -> Any:
 
 
 def _of_model(value: Any) -> Any:
-    cls: Any = type(value)
-    fields = {name: getattr(value, name) for name in cls.model_fields} | (value.model_extra or {})
-    private = getattr(value, "__pydantic_private__", None) or {}
-    made = {name for name in private if getattr(cls.__private_attributes__.get(name), "default_factory", None)}
-    private, derived = _split(private, made | constructors.names_in(cls, constructors.ALL))
-    return _with_derived(value, (fields, private) if private else fields, derived | _beside(value, fields))
+    fields = {name: getattr(value, name) for name in type(value).model_fields} | (value.model_extra or {})
+    return _with_derived(value, fields, _beside(value, fields) | (getattr(value, "__pydantic_private__", None) or {}))
 
 
 def _field_names(cls: Any) -> list[str] | None:
@@ -69,12 +63,10 @@ def _field_names(cls: Any) -> list[str] | None:
 
 
 def _of_record(value: Any, names: list[str]) -> Any:
-    cls: type = type(value)
-    state = {name: getattr(value, name) for name in names}
-    gained, derived = _split(_beside(value, state), constructors.derived_attributes(cls, tuple(names)))
-    base = base_of(cls)
-    whole = state | gained if base is None or base is tuple else (state | gained, _contents(value, base))
-    return _with_derived(value, whole, derived)
+    fields = {name: getattr(value, name) for name in names}
+    base = base_of(type(value))
+    state = fields if base is None or base is tuple else (fields, _contents(value, base))
+    return _with_derived(value, state, _beside(value, fields))
 
 
 def _with_derived(value: Any, state: Any, derived: dict[str, Any]) -> Any:
@@ -86,15 +78,10 @@ def _beside(value: Any, fields: dict[str, Any]) -> dict[str, Any]:
     return {name: held for name, held in own_attributes(value).items() if name not in fields}
 
 
-def _split(attributes: dict[str, Any], names: Container[str]) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Those with other names, and those with these."""
-    named = {name: held for name, held in attributes.items() if name in names}
-    return {name: held for name, held in attributes.items() if name not in named}, named
-
-
 def _of_container(value: Any) -> Any:
-    cls, attributes = type(value), attributes_of(value).keys()
+    cls = type(value)
     base = base_of(cls)
+    attributes = attributes_of(value).keys() if base or hasattr(cls, "getlist") else set()
     if hasattr(cls, "getlist") and attributes <= OF_MULTI_DICTS:
         if hasattr(cls, "multi_items"):
             return list(value.multi_items())

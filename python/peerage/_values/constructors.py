@@ -9,42 +9,55 @@ from collections.abc import Iterator
 from types import FunctionType
 from typing import Any
 
-AFTER_FIELDS = "__post_init__", "__attrs_post_init__", "model_post_init"
-ALL = *AFTER_FIELDS, "__init__"
+from .._native import CachedFunction
+
+CONSTRUCTORS = "__init__", "__post_init__", "__attrs_post_init__", "model_post_init"
 
 
 @functools.lru_cache(maxsize=1024)
-def derived_attributes(cls: Any, fields: tuple[str, ...]) -> frozenset[str]:
-    """The names that its constructor may compute from the fields. None if the constructor takes more than fields."""
+def makes(cls: Any, attribute: str, kind: Any) -> bool:
+    """Does its constructor make an object of this kind for the attribute, and no other method set it?"""
+    factory = getattr(getattr(cls, "__private_attributes__", {}).get(attribute), "default_factory", None)
+    names = _names(cls) if attribute in _names(cls) else ()
+    is_named = kind.__name__.lower() in map(str.lower, (*names, getattr(factory, "__name__", "")))
+    return is_named and attribute not in set_later(cls)
+
+
+@functools.lru_cache(maxsize=1024)
+def looks_after(cls: Any, attribute: str) -> bool:
+    """Does the class itself fill this attribute, from nothing that its caller passes beside the fields?"""
+    fields = getattr(cls, "__dataclass_fields__", None) or getattr(cls, "model_fields", {})
+    if any(getattr(getattr(one, "_field_type", None), "name", "") == "_FIELD_INITVAR" for one in fields.values()):
+        return False
+    names = {name.lstrip("_") for name in (*fields, *(one.name for one in getattr(cls, "__attrs_attrs__", ())))}
     code = getattr(cls.__init__, "__code__", None)
-    if code is None or not set(code.co_varnames[1:]) <= {*fields, *(name.lstrip("_") for name in fields)}:
-        return frozenset()
-    return names_in(cls, AFTER_FIELDS)
+    parameters = code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount] if code else ()
+    is_known = attribute in _names(cls) | set_later(cls) or attribute in getattr(cls, "__private_attributes__", ())
+    return is_known and names.issuperset(name.lstrip("_") for name in parameters)
 
 
 @functools.lru_cache(maxsize=1024)
-def names_in(cls: Any, methods: tuple[str, ...]) -> frozenset[str]:
-    """The names in these methods, and in the methods that they call."""
-    pending, names = list(methods), set()
+def _names(cls: Any) -> frozenset[str]:
+    """The names in its constructors and validators, and in the methods that they call."""
+    validators = getattr(getattr(cls, "__pydantic_decorators__", None), "model_validators", ())
+    methods, pending, names = list(_methods(cls)), [*CONSTRUCTORS, *validators], set()
     while pending:
         if (name := pending.pop()) not in names:
             names.add(name)
-            for method in (vars(base).get(name) for base in cls.__mro__):
-                if isinstance(method, FunctionType):
-                    code = inspect.unwrap(method).__code__
-                    pending += [*code.co_names, *(one for one in code.co_consts if isinstance(one, str))]
+            for code in (method.__code__ for one, method in methods if one == name):
+                pending += [*code.co_names, *code.co_freevars, *(one for one in code.co_consts if isinstance(one, str))]
     return frozenset(names)
 
 
 @functools.lru_cache(maxsize=1024)
-def filled_later(cls: Any) -> frozenset[str]:
-    """The attributes that its constructor sets to None, or that another method sets."""
-    of_constructor, found = names_in(cls, ALL), set()
+def set_later(cls: Any) -> frozenset[str]:
+    """The attributes that a method sets which the application may call at any time."""
+    found = set()
     for name, method in _methods(cls):
-        steps = [step for step in dis.get_instructions(method) if step.opname != "EXTENDED_ARG"]
-        for value, store in zip(steps, steps[2:], strict=False):        # between them, `self` is loaded
-            if store.opname == "STORE_ATTR" and (name not in of_constructor or value.argrepr == "None"):
-                found.add(store.argval)
+        if name not in CONSTRUCTORS and not (name in _names(cls) and method.__code__.co_argcount == 1):
+            found |= {step.argval for step in dis.get_instructions(method) if step.opname == "STORE_ATTR"}
+            if "__setattr__" in method.__code__.co_names:       # of a frozen record
+                found |= {one for one in method.__code__.co_consts if isinstance(one, str)}
     return frozenset(found)
 
 
@@ -55,7 +68,7 @@ def shared_name(cls: Any, value: Any) -> str | None:
 
 @functools.lru_cache(maxsize=1024)
 def _variables(cls: Any) -> list[tuple[Any, str]]:
-    names = names_in(cls, ALL)
+    names = _names(cls)
     scopes = {id(method.__globals__): method.__globals__ for name, method in _methods(cls) if name in names}
     return [(scope, name) for scope in (*scopes.values(), *map(vars, cls.__mro__)) for name in sorted(names)]
 
@@ -63,6 +76,8 @@ def _variables(cls: Any) -> list[tuple[Any, str]]:
 def _methods(cls: Any) -> Iterator[tuple[str, Any]]:
     for base in cls.__mro__:
         for name, member in () if base.__module__.startswith("pydantic.") else list(vars(base).items()):
-            for one in (member.fget, member.fset) if type(member) is property else (member,):
+            function = member.__func__ if type(member) in (classmethod, staticmethod) else member
+            function = function.__wrapped__ if type(function) is CachedFunction else function
+            for one in (member.fget, member.fset) if type(member) is property else (function,):
                 if type(one) is FunctionType and type(method := inspect.unwrap(one)) is FunctionType:
                     yield name, method

@@ -31,9 +31,9 @@ BOOKKEEPING = ("__orig_class__", "_attrs_cached_hash", "_sa_instance_state", "__
 # Their objects are tools, also if they are written in Python.
 OF_TOOLS = {
     "_asyncio", "_contextvars", "_io", "_queue", "_socket", "_ssl", "_thread", "anyio", "asyncio", "concurrent",
-    "gevent", "itertools", "multiprocessing", "queue", "random", "socket", "ssl", "threading", "trio", "unittest",
+    "gevent", "multiprocessing", "queue", "random", "socket", "ssl", "threading", "trio", "unittest",
 }  # fmt: skip
-TOOL_NAMES = re.compile(r"(Client|Connection|Cursor|Engine|Executor|Lock|Pool|Session|generator|iterator)$")
+TOOL_NAMES = re.compile(r"(Client|Connection|Cursor|Engine|Executor|Lock|Pool|Redis|Session|sessionmaker)$")
 ARRAY_BYTES_MAX = 1 << 20       # a greater one, such as a model's weights, would be read at each hit
 HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8      # in `type.__flags__`
 
@@ -54,7 +54,31 @@ def _of_array(numbers: Any) -> Any:
 
 def _of_clause(clause: Any) -> Any:
     compiled = clause.compile()
-    return str(compiled), compiled.params
+    options = getattr(clause, "_execution_options", {})
+    return str(compiled) or str(clause), compiled.params, dict(options)
+
+
+def _of_django_row(row: Any) -> Any:
+    loaded = "_state", "_prefetched_objects_cache"
+    return row._state.db, {name: one for name, one in own_attributes(row).items() if name not in loaded}
+
+
+def _of_queryset(rows: Any) -> Any:
+    sql = None if rows.query.is_empty() else rows.query.chain().sql_with_params()
+    return rows.db, sql, rows._iterable_class, rows._prefetch_related_lookups
+
+
+def _of_mapped_row(row: Any) -> Any:
+    """SQLAlchemy loads and expires attributes at any time, so only the changed ones count."""
+    state = row._sa_instance_state
+    if state.identity is None:
+        return own_attributes(row)
+    return state.identity, {name: vars(row).get(name) for name in state.committed_state}
+
+
+def _of_jinja(page: Any) -> Any:
+    code = [function.__code__ for function in (page.root_render_func, *page.blocks.values())]
+    return page.name, code, dict(page.globals), page.environment.loader
 
 
 # For classes in C.
@@ -75,27 +99,30 @@ PARTS: dict[type, Callable[[Any], Any]] = {
     bytearray: bytes,
     array: lambda one: (one.typecode, one.tobytes()),
     MappingProxyType: dict,
-    object: lambda one: None,
 }  # fmt: skip
 # For classes of libraries, and their subclasses. The attributes of most of them change as they are used.
 PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
     "datetime.tzinfo": lambda zone: zone_name(zone) or zone.utcoffset(None),
     "logging.Logger": operator.attrgetter("name"),
-    "django.db.models.base.Model": lambda row: [vars(row).get(field.attname) for field in row._meta.concrete_fields],
-    "django.db.models.query.QuerySet": lambda rows: (
-        rows.db, None if rows.query.is_empty() else rows.query.chain().sql_with_params()),
+    "django.db.models.base.Model": _of_django_row,
+    "django.db.models.manager.BaseManager": lambda manager: manager.all(),
+    "django.db.models.query.QuerySet": _of_queryset,
     "django.template.base.Template": operator.attrgetter("name", "source"),
     "django.template.backends.django.Template": operator.attrgetter("template"),
     "django.utils.functional.LazyObject": lambda lazy: (lazy.__class__, vars(lazy)["_wrapped"]),
     "django.utils.functional.Promise": str,
-    "jinja2.environment.Template": lambda page: (page.name, page.root_render_func.__code__, [
-        block.__code__ for block in page.blocks.values()]),
+    "jinja2.environment.Template": _of_jinja,
     "msgspec.Struct": lambda record: [getattr(record, name) for name in record.__struct_fields__],
     "numpy.generic": _of_array,
+    "numpy.ma.MaskedArray": operator.attrgetter("data", "mask"),
+    "numpy.ma.core.MaskedArray": operator.attrgetter("data", "mask"),
     "numpy.ndarray": _of_array,
+    "sqlalchemy.engine.row.Row": lambda row: (row._fields, tuple(row)),
+    "sqlalchemy.engine.row.RowMapping": dict,
     "sqlalchemy.orm.attributes.QueryableAttribute": str,
     "sqlalchemy.orm.query.Query": lambda query: query.statement,
     "sqlalchemy.sql.elements.ClauseElement": _of_clause,
+    "werkzeug.local.LocalProxy": lambda proxy: proxy._get_current_object(),
 }  # fmt: skip
 
 
@@ -109,19 +136,24 @@ def own_attributes(value: Any) -> dict[str, Any]:
 
 @functools.lru_cache(maxsize=1024)
 def stand_in_for(cls: Any) -> Callable[[Any], Any] | None:
-    if hasattr(cls, "_sa_class_manager"):       # SQLAlchemy loads and expires attributes at any time
-        return lambda row: row._sa_instance_state.identity or own_attributes(row)
-    if cls in PARTS:
-        return PARTS[cls]
+    if hasattr(cls, "_sa_class_manager"):
+        return _of_mapped_row
+    if issubclass(cls, BuiltinFunctionType) or cls in PARTS:
+        return PARTS.get(cls, PARTS[BuiltinFunctionType])
     if form := form_of(cls):
         return form.contents
-    return next(filter(None, (PARTS_BY_NAME.get(f"{base.__module__}.{base.__name__}") for base in cls.__mro__)), None)
+    return next(filter(None, (PARTS_BY_NAME.get(_name(base)) for base in cls.__mro__)), None)
+
+
+def _name(cls: type) -> str:
+    return f"{cls.__module__}.{cls.__name__}"
 
 
 @functools.lru_cache(maxsize=1024)
 def shows_state(cls: Any) -> bool:
     """Is all that its objects hold in their attributes or contents? A class in C may hide more."""
-    return cls.__module__.partition(".")[0] not in OF_TOOLS and all(map(_adds_nothing_hidden, cls.__mro__))
+    is_plain = cls is not object and cls.__module__.partition(".")[0] not in OF_TOOLS
+    return is_plain and all(map(_adds_nothing_hidden, cls.__mro__))
 
 
 def _adds_nothing_hidden(cls: Any) -> bool:
@@ -132,14 +164,17 @@ def _adds_nothing_hidden(cls: Any) -> bool:
     return bool(is_python and cls.__flags__ & (HEAP_TYPE | IMMUTABLE_TYPE) == HEAP_TYPE)
 
 
-def is_tool(cls: type) -> bool:
-    return cls.__module__.partition(".")[0] in OF_TOOLS or bool(TOOL_NAMES.search(cls.__name__))
+@functools.lru_cache(maxsize=1024)
+def is_tool(cls: Any) -> bool:
+    """A lock, a connection or a client, by its name. Flask's session is none."""
+    is_named = any(TOOL_NAMES.search(base.__name__) for base in cls.__mro__) and not issubclass(cls, dict)
+    return is_named or cls.__module__.partition(".")[0] in OF_TOOLS
 
 
 @functools.lru_cache(maxsize=1024)
 def is_helper_of_library(cls: Any, owner: Any) -> bool:
-    """Such as a parser or a client: its class is installed apart from the owner's, and does not compare by value."""
+    """Such as a parser: its class is installed apart from the owner's, and does not compare by value."""
     file = getattr(sys.modules.get(cls.__module__), "__file__", None) or ""
     is_installed = "-packages" in file and cls.__module__.partition(".")[0] != owner.__module__.partition(".")[0]
     is_value = cls.__eq__ is not object.__eq__ or hasattr(cls, "__cache_key__") or stand_in_for(cls)
-    return not is_value and (is_installed or (is_tool(cls) and not shows_state(cls)))
+    return not is_value and (is_installed or not shows_state(cls))
