@@ -346,7 +346,7 @@ def test_an_object_that_a_record_gains_later_counts(key):
     for make in object, threading.Lock:
         one, other = make(), make()
         assert key(holding(Service("a"), one)) != key(holding(Service("a"), other))
-        assert key(Scoped(one)) != key(Scoped(other))
+    assert key(Scoped(object())) != key(Scoped(object()))
 
 
 @quick

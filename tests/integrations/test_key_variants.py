@@ -281,7 +281,8 @@ def test_records_that_hold_different_objects_have_different_keys(cache, make):
 
 def test_a_tool_does_not_hide_its_neighbours(cache):
     key = cache.cached(lambda record: None).key
-    assert len({key(searching({"lock": threading.Lock(), "rules": [asyncio.Lock(), Rule(n)]})) for n in (0, 1)}) == 2
+    keys = [key(searching({"lock": threading.Lock(), "rules": [asyncio.Lock(), Rule(n)]})) for n in (0, 1, 1)]
+    assert keys[0] != keys[1] == keys[2]
 
 
 def test_a_later_change_of_a_held_object_counts(cache):
@@ -305,10 +306,16 @@ class Service:
 
 @pytest.mark.parametrize("tool", TOOLS)
 def test_a_tool_of_a_record_changes_no_key(cache, tool):
-    key, service = cache.cached(lambda record: None).key, Service()
-    service.tool = tool()
-    assert key(service) == key(Service()) and key(searching(service.tool)) == key(Search())
-    getattr(service.tool, "close", bool)()
+    @dataclasses.dataclass
+    class Equipped:
+        def __post_init__(self):
+            self.tool, self.tools, self.rule = tool(), [tool()], Rule(tool())
+
+    key, services = cache.cached(lambda record: None).key, (Equipped(), Equipped())
+    assert key(services[0]) == key(services[1])
+    for one in services:
+        for made in one.tool, *one.tools, one.rule.limit:
+            getattr(made, "close", bool)()
 
 
 TABLE, WEIGHTS = dict.fromkeys(range(1 << 21)), numpy.zeros(1 << 20)
@@ -422,7 +429,7 @@ def test_each_kind_of_record_counts_what_its_constructor_fetches(cache, make):
         return make()
 
     found = cache.cached(lambda record: 1)
-    hidden = [Rule(threading.Lock()), Rule(threading.Lock()), hashlib.sha256(), iter([])]
+    hidden = [Rule(numpy.zeros(1 << 20)), Rule(numpy.zeros(1 << 20)), hashlib.sha256(), iter([])]
     tiers = [found.lookup(of(visitor)).tier for visitor in ("ann", "bob", *hidden, "ann", hidden[0])]
     assert tiers == ["load"] * 6 + ["local"] * 2
     found.invalidate(of("bob"))
@@ -479,3 +486,45 @@ def test_a_text_has_one_key_whatever_python_has_noted_in_it(cache):
     before = key(searching(text))
     cache.cached(lambda text: None)(text)       # it keeps the UTF-8
     assert key(searching(text)) == before
+
+
+@dataclasses.dataclass
+class Orders:
+    db: dataclasses.InitVar[object]
+
+    def __post_init__(self, db):
+        self.repository, self.lock = Rule(db), threading.Lock()
+
+
+@dataclasses.dataclass
+class OfTenant:
+    def __post_init__(self):
+        self.repository = Rule([requests.Session(), CONTEXT["visitor"]])
+
+
+class Bound(pydantic.BaseModel):
+    _db: object = None
+
+    def using(self, db):
+        self._db = db
+        return self
+
+
+def given(db):
+    service = Service()
+    service.tool = db
+    return service
+
+
+@pytest.mark.parametrize("make", [Orders, given, lambda db: Bound().using(db)])
+def test_a_connection_from_the_caller_counts(cache, make):
+    key = cache.cached(lambda record: None).key
+    with requests.Session() as one, requests.Session() as other:
+        assert key(make(one)) == key(make(one)) != key(make(other))
+
+
+def test_the_data_beside_a_client_counts_in_an_object_of_the_application(cache):
+    key, keys = cache.cached(lambda record: None).key, []
+    for CONTEXT["visitor"] in "ann", "bob", "bob":
+        keys.append(key(OfTenant()))
+    assert keys[0] != keys[1] == keys[2]

@@ -1,10 +1,12 @@
 """`cache_page` stores a page only where it can show that the page is public."""
 
+import dataclasses
 import functools
 import io
 import secrets
 import threading
-from contextvars import ContextVar
+import time
+from contextvars import ContextVar, copy_context
 from types import SimpleNamespace
 
 import django_site  # noqa: F401
@@ -16,7 +18,7 @@ from django.contrib.sessions.backends.signed_cookies import SessionStore
 from django.core.handlers.asgi import ASGIRequest
 from django.db import models
 from django.http import HttpResponse
-from django.test import RequestFactory
+from django.test import RequestFactory, override_settings
 from django.urls import ResolverMatch
 from django.utils.decorators import method_decorator
 from django.utils.functional import SimpleLazyObject, cached_property
@@ -30,6 +32,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 import peerage.testing
+from peerage.integrations import django as integration
 from peerage.integrations.django import cache_page
 from peerage.integrations.django.results import results
 
@@ -449,3 +452,34 @@ def test_an_operation_of_ninja_is_shared_unless_it_authenticates():
     peerage.testing.clean()
     public = page(None)
     assert get(public) == get(public)
+
+
+def test_a_key_function_keeps_the_pages_and_results_of_tenants_apart():
+    def page(request):
+        return HttpResponse(f"{schema} {secrets.token_hex(8)} {result()}")
+
+    seen, result = [], integration.cached(name="schema")(lambda: schema)
+    backend = {"BACKEND": "django.core.cache.backends.locmem.LocMemCache", "KEY_FUNCTION": lambda key, *_: schema + key}
+    with override_settings(CACHES={"default": backend}):
+        for schema in "aba":        # noqa: B007
+            seen.append(get(cached(page)))
+    assert [one[0] + one[-1] for one in seen] == ["aa", "bb", "aa"] and seen[0] == seen[2]
+
+
+@dataclasses.dataclass
+class Visit:
+    tenant: str
+    request_id: str
+
+
+VISIT, BEGAN = ContextVar("visit"), ContextVar("t0")
+
+
+def test_a_request_id_in_a_record_and_a_reading_of_the_clock_are_no_obstacle():
+    def visit(tenant):
+        VISIT.set(Visit(tenant, secrets.token_hex(8)))
+        BEGAN.set(round(time.time(), 2) - 1.123456)
+        return get(cached(lambda request: HttpResponse(VISIT.get().tenant + secrets.token_hex(8))))
+
+    one, other, again = (copy_context().run(visit, tenant) for tenant in "aba")
+    assert (one[0], other[0], again) == ("a", "b", one)

@@ -24,16 +24,24 @@ def makes(cls: Any, attribute: str, kind: Any) -> bool:
 
 
 @functools.lru_cache(maxsize=1024)
-def looks_after(cls: Any, attribute: str) -> bool:
-    """Does the class itself fill this attribute, from nothing that its caller passes beside the fields?"""
+def takes_only_fields(cls: Any) -> bool:
+    """Then all that its constructor makes follows from them, or from the context."""
     fields = getattr(cls, "__dataclass_fields__", None) or getattr(cls, "model_fields", {})
     if any(getattr(getattr(one, "_field_type", None), "name", "") == "_FIELD_INITVAR" for one in fields.values()):
         return False
     names = {name.lstrip("_") for name in (*fields, *(one.name for one in getattr(cls, "__attrs_attrs__", ())))}
     code = getattr(cls.__init__, "__code__", None)
     parameters = code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount] if code else ()
-    is_known = attribute in _names(cls) | set_later(cls) or attribute in getattr(cls, "__private_attributes__", ())
-    return is_known and names.issuperset(name.lstrip("_") for name in parameters)
+    return names.issuperset(name.lstrip("_") for name in parameters)
+
+
+@functools.lru_cache(maxsize=1024)
+def looks_after(cls: Any, attribute: str) -> bool:
+    """Does the class itself fill this attribute, from nothing that a caller passes?"""
+    fillers = [method for _, method in _methods(cls) if (attribute, False) in _stores(method)]
+    has_factory = getattr(getattr(cls, "__private_attributes__", {}).get(attribute), "default_factory", None)
+    return bool(fillers or has_factory) and all(
+        method.__name__ in CONSTRUCTORS or not _takes_arguments(method) for method in fillers)
 
 
 @functools.lru_cache(maxsize=1024)
@@ -52,13 +60,26 @@ def _names(cls: Any) -> frozenset[str]:
 @functools.lru_cache(maxsize=1024)
 def set_later(cls: Any) -> frozenset[str]:
     """The attributes that a method sets which the application may call at any time."""
-    found = set()
-    for name, method in _methods(cls):
-        if name not in CONSTRUCTORS and not (name in _names(cls) and method.__code__.co_argcount == 1):
-            found |= {step.argval for step in dis.get_instructions(method) if step.opname == "STORE_ATTR"}
-            if "__setattr__" in method.__code__.co_names:       # of a frozen record
-                found |= {one for one in method.__code__.co_consts if isinstance(one, str)}
-    return frozenset(found)
+    return frozenset(
+        attribute for name, method in _methods(cls) for attribute, _ in _stores(method)
+        if name not in CONSTRUCTORS and (name not in _names(cls) or _takes_arguments(method)))
+
+
+def _stores(method: FunctionType) -> Iterator[tuple[str, bool]]:
+    """The attributes that it may set, and whether it sets them to None."""
+    steps = [step for step in dis.get_instructions(method) if step.opname != "EXTENDED_ARG"]
+    sets_by_name = not {"__setattr__", "setattr"}.isdisjoint(method.__code__.co_names)      # as in a frozen record
+    for before, step, after in zip([steps[0], steps[0], *steps], steps, steps[1:], strict=False):
+        if step.opname == "STORE_ATTR":
+            yield step.argval, before.argrepr == "None"     # between them, `self` is loaded
+        elif sets_by_name and step.opname == "LOAD_CONST" and isinstance(step.argval, str):
+            yield step.argval, after.argrepr == "None"
+
+
+def _takes_arguments(method: FunctionType) -> bool:
+    code = method.__code__
+    has_variable = code.co_flags & (inspect.CO_VARARGS | inspect.CO_VARKEYWORDS)
+    return code.co_argcount + code.co_kwonlyargcount > 1 or bool(has_variable)
 
 
 def shared_name(cls: Any, value: Any) -> str | None:

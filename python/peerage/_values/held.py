@@ -1,7 +1,7 @@
 """A digest of what a record keeps beside its fields, such as the filters that `__post_init__` has prepared.
 
 These objects need no `__cache_key__`: their attributes stand for them. One that can't be read equals only itself. It is
-left out only if the class itself provides it: a tool, such as a lock or a client, or what the constructor makes.
+left out only if the class itself provides it: a lock, a client, or a library's helper that the constructor makes.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from uuid import UUID
 
 from .._config.environment import warn_once
 from . import constructors
-from .held_parts import is_helper_of_library, is_tool, own_attributes, shows_state, stand_in_for
+from .held_parts import is_helper_of_library, is_of_runtime, is_tool, own_attributes, shows_state, stand_in_for
 from .modules import module_name
 from .plain import CONTENTS, base_of
 
@@ -50,10 +50,13 @@ def without_helpers(owner: Any, held: dict[str, Any]) -> dict[str, Any]:
 
 
 def _is_helper(cls: Any, name: str, kind: Any) -> bool:
-    return is_helper_of_library(kind, cls) and _provides(cls, name, kind) and name not in constructors.set_later(cls)
+    return _provides(cls, name, kind) and name not in constructors.set_later(cls)
 
 
 def _provides(cls: Any, name: str, kind: Any) -> bool:
+    """Is this a library's tool or helper that the class comes by without its caller?"""
+    if not is_helper_of_library(kind, cls) or not (is_of_runtime(kind) or constructors.takes_only_fields(cls)):
+        return False
     return constructors.makes(cls, name, kind) or (is_tool(kind) and constructors.looks_after(cls, name))
 
 
@@ -65,8 +68,8 @@ def digest(owner: Any, held: dict[str, Any], write: Callable[[Any], bytes], coun
 
 
 class _Reader:
-    """A `place` is a record's class and the name of its attribute. It is None if another object than a collection lies
-    between that record and the value: such an object can be read whole or not at all."""
+    """A `place` is a record's class and the name of its attribute. It is None inside an object of a library, which can
+    be read whole or not at all."""
 
     def __init__(self, owner: Any, write: Callable[[Any], bytes], count: Callable[[int], None]) -> None:
         self._write, self._count = write, count
@@ -158,7 +161,8 @@ class _Reader:
             attributes |= (value.model_extra or {}) | (value.__pydantic_private__ or {})
         if is_model or hasattr(cls, "__dataclass_fields__") or hasattr(cls, "__attrs_attrs__"):
             return [_hash(self.record(value, without_helpers(value, attributes))), *self._contents(value, None)]
-        place = place if issubclass(cls, COLLECTIONS) else None
+        if place and not issubclass(cls, COLLECTIONS) and is_helper_of_library(cls, place[0]):
+            place = None
         named = sorted(self._pairs(attributes.items(), place)) if attributes else []
         return [_hash(named), *self._contents(value, place)]
 

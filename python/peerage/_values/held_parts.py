@@ -28,11 +28,10 @@ from .zones import zone_name
 
 # What `typing`, attrs, SQLAlchemy and Pydantic note in an object.
 BOOKKEEPING = ("__orig_class__", "_attrs_cached_hash", "_sa_instance_state", "__pydantic")
+OF_RUNTIME = {"_asyncio", "_queue", "_thread", "anyio", "asyncio", "concurrent", "gevent", "queue", "threading", "trio"}
 # Their objects are tools, also if they are written in Python.
-OF_TOOLS = {
-    "_asyncio", "_contextvars", "_io", "_queue", "_socket", "_ssl", "_thread", "anyio", "asyncio", "concurrent",
-    "gevent", "multiprocessing", "queue", "random", "socket", "ssl", "threading", "trio", "unittest",
-}  # fmt: skip
+OF_TOOLS = OF_RUNTIME | {
+    "_contextvars", "_io", "_socket", "_ssl", "multiprocessing", "random", "socket", "ssl", "unittest"}
 TOOL_NAMES = re.compile(r"(Client|Connection|Cursor|Engine|Executor|Lock|Pool|Redis|Session|sessionmaker)$")
 ARRAY_BYTES_MAX = 1 << 20       # a greater one, such as a model's weights, would be read at each hit
 HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8      # in `type.__flags__`
@@ -169,6 +168,11 @@ def is_tool(cls: Any) -> bool:
     """A lock, a connection or a client, by its name. Flask's session is none."""
     is_named = any(TOOL_NAMES.search(base.__name__) for base in cls.__mro__) and not issubclass(cls, dict)
     return is_named or cls.__module__.partition(".")[0] in OF_TOOLS
+
+
+def is_of_runtime(cls: type) -> bool:
+    """Such as a lock or an event, which says nothing about a result."""
+    return cls.__module__.partition(".")[0] in OF_RUNTIME
 
 
 @functools.lru_cache(maxsize=1024)

@@ -12,6 +12,7 @@ import os
 import re
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from contextvars import ContextVar
 from datetime import datetime
@@ -21,11 +22,14 @@ from uuid import UUID
 
 from asgiref.local import Local
 
+from ..._values.held_parts import own_attributes
+
 OF_TENANT_LIBRARIES = re.compile("tenant|^django_scopes")
 # These differ for each request, and are kept for logs and metrics.
 OF_TELEMETRY = re.compile(
     r"req(uest)?.?(uu)?id|correlation|(^|[\W_])(trace|span|log|logger|logging|start|started|time|timer|timings?"
     r"|count|counter|queries|metrics|stats)([\W_]|$)", re.IGNORECASE)
+REQUEST_ID = re.compile(r"(req(uest)?|correlation|trace|span).?(uu)?id$", re.IGNORECASE)
 MAY_BE_REQUEST_ID = re.compile(r"(^|[\W_])[rc]id$", re.IGNORECASE)
 RANDOM_ID_MIN = 16      # characters
 OF_TOOLS = re.compile(
@@ -38,12 +42,31 @@ def variables(view_module: str) -> Iterator[tuple[str, Any]]:
     for holder in _holders(view_module.partition(".")[0], len(sys.modules)):
         for name, value in _contents(holder).items():
             parts = [(f"{name}.{key}", one) for key, one in value.items()] if type(value) is dict else [(name, value)]
+            parts = [(path, _without_request_id(one)) for path, one in parts]
             for path, one in parts:
                 if type(one) not in (type(None), datetime, FunctionType, MethodType) and not _is_telemetry(path, one):
                     yield path, one
 
 
+def _without_request_id(value: Any) -> Any:
+    """Of a dataclass or namespace that has one, the other attributes."""
+    cls = type(value)
+    if (cls is SimpleNamespace or hasattr(cls, "__dataclass_fields__")) and not hasattr(cls, "__cache_key__"):
+        held = own_attributes(value)
+        others = {name: one for name, one in held.items() if not REQUEST_ID.search(name) and not _is_now(one)}
+        return value if len(others) == len(held) else others
+    return value
+
+
+def _is_now(value: Any) -> bool:
+    """Has a clock just said this? Its numbers are greater than a coordinate, and finer than a price."""
+    return type(value) is float and value > 1000 and round(value, 4) != value and any(
+        0 <= clock() - value < 10 for clock in (time.time, time.monotonic, time.perf_counter))
+
+
 def _is_telemetry(name: str, value: Any) -> bool:
+    if _is_now(value):
+        return True
     return bool(OF_TELEMETRY.search(name) or (is_random_id(value) and MAY_BE_REQUEST_ID.search(name)))
 
 

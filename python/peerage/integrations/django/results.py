@@ -13,6 +13,8 @@ import functools
 from collections.abc import Callable
 from typing import Any
 
+from django.conf import settings
+from django.core.cache.backends.base import get_key_func
 from django.db import connections
 from django.utils.timezone import get_current_timezone_name
 from django.utils.translation import get_language
@@ -51,13 +53,22 @@ def now_and_on_commit(invalidate: Callable[..., Report]) -> Callable[..., Report
     return both
 
 
-def _transaction() -> object:
-    return ALONE if has_invalidated() else None
+def _scope() -> object:
+    """A `KEY_FUNCTION` may tell tenants apart, as it does for Django's own `cache_page`."""
+    if has_invalidated():
+        return ALONE
+    options = settings.CACHES.get(settings.CACHE_MIDDLEWARE_ALIAS, {})
+    if function := options.get("KEY_FUNCTION"):
+        return str(_key_function(function)("peerage", options.get("KEY_PREFIX", ""), options.get("VERSION", 1)))
+    return None
+
+
+_key_function = functools.cache(get_key_func)
 
 
 @functools.cache
 def results() -> Cache:
-    return of_process.cache("django.results", vary=(get_language, get_current_timezone_name, _transaction))
+    return of_process.cache("django.results", vary=(get_language, get_current_timezone_name, _scope))
 
 
 def cached(template: Any = None, /, **options: Any) -> Any:
