@@ -244,8 +244,9 @@ class Signature:
             defaults = [name for name, text in zip(self._chosen, texts.split(b"/"))
                         if self._is_wrapped and text == self._default(self._parameters[name])]
             for args, kwargs in self._call(given, defaults), self._call(given, []):
+                fits = self._takes_keywords or self._fillable or kwargs.keys().isdisjoint(self._positional)
                 with contextlib.suppress(TypeError):
-                    if self.write(*args, **kwargs) == key:
+                    if fits and self.write(*args, **kwargs) == key:
                         return args, kwargs
         except Exception:
             pass

@@ -172,6 +172,17 @@ def test_the_owner_leaves_out_what_a_decorator_supplies(cache, filled):
     assert title(*args, **kwargs) == "cs"
 
 
+@pytest.mark.parametrize("call", [(7,), (7, "en"), (7, "en", 2), (7, "de")])
+def test_the_owner_passes_no_keyword_to_a_decorator_that_takes_none(cache, call):
+    @functools.wraps(title_in)
+    def title(*args):
+        return title_in(*args)
+
+    signature = cache.cached(title).definition.signature
+    args, kwargs = signature.arguments(signature.write(*call))
+    assert title(*args, **kwargs) == title(*call)
+
+
 def test_c_and_python_write_the_same_spellings(cache):
     title = cache.cached(by_merging(title_in))
     for kwargs in (*SPELLINGS, {"page": True}, {"page": 1.0}, {"page": 10}, {"language": ""}):
