@@ -283,6 +283,7 @@ class Owned:
             said = FAILED
         visitor.end()
         connection.send(said)
+        connection.is_answering = False
         while visitor.asks and await connection.receive() != END:
             pass
 

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from .. import _native
-from .._native import UnreachableError
+from .._native import Error, UnreachableError
 from ..bus import Subscription
 from ..node import Node
 
@@ -24,6 +24,7 @@ QUEUED_BYTES = 1 << 18      # then `drain` waits
 IDLE_MAX = 32               # for each worker
 IDLE_S = 30.0
 DIAL_S = 1.0
+LATE_S = 2.0                # for relays that others open before they have heard that this worker ends
 LAST_S = 1.0                # between two messages of a worker that is gone
 
 
@@ -48,6 +49,7 @@ class Connection:
         self._later: deque[Any] = deque()       # messages for which the native part has no room
         self._is_last = False
         self.used_at = 0.0
+        self.is_answering = False       # a request has come on it, and its answer has not ended
         self.loop.add_reader(native.fileno(), self._read)
 
     @property
@@ -152,6 +154,7 @@ class Connection:
                 self._native.send(self._later.popleft())
                 self._waiting = self._native.flush()
         except UnreachableError:
+            self._messages.extend(self._native.read()[0])       # its last message may say that nothing has begun
             self.close()
             return
         except (TypeError, _native.TooBigError):        # of a message that waited: its request can't go on without it
@@ -223,13 +226,15 @@ class Relays:
         self._answers.pop(name, None)
         if self._answers or self._loop is None:
             return
-        self._subscription.close()
+        self._loop.call_later(LATE_S, self._subscription.close)
         with contextlib.suppress(asyncio.TimeoutError):
             await asyncio.wait_for(asyncio.gather(*(connection.written() for connection in self._served)), patience)
         if self._sweeps is not None:
             self._sweeps.cancel()
         for task in self._served.values():
             task.cancel()
+        for connection in self._served:
+            _turn_away(connection)
         for connection in [*self._served, *self._used, *(one for idle in self._idle.values() for one in idle)]:
             connection.close()
         self._reset()
@@ -259,6 +264,7 @@ class Relays:
             if connection.is_idle:
                 self._used.add(connection)
                 return connection
+            connection.close()
         connection = Connection(self._node.native.open_relay(address, node_id))
         timer = asyncio.get_running_loop().call_later(DIAL_S, connection.close)
         try:
@@ -295,20 +301,34 @@ class Relays:
     # -- from other workers ----------------------------------------------------------------------------
 
     def _accept(self) -> None:
-        while (native := self._node.native.accept_relay()) is not None:
-            connection = Connection(native)
-            connection._read()          # something may have come before the loop watches it
-            self._served[connection] = asyncio.create_task(self._serve(connection))
+        with contextlib.suppress(Error):        # the node has closed
+            while (native := self._node.native.accept_relay()) is not None:
+                connection = Connection(native)
+                connection._read()          # something may have come before the loop watches it
+                if self._loop is None:
+                    _turn_away(connection)
+                else:
+                    self._served[connection] = asyncio.create_task(self._serve(connection))
 
     async def _serve(self, connection: Connection) -> None:
         try:
             with contextlib.suppress(UnreachableError):
                 while True:
                     name, question = await connection.receive()
+                    connection.is_answering = True
                     await self._answers.get(name, _refuse)(connection, question)
+                    connection.is_answering = False
         finally:
             connection.close()
             self._served.pop(connection, None)
+
+
+def _turn_away(connection: Connection) -> None:
+    """Close it, and refuse the request that may be on its way. Otherwise its client could not tell whether it has run."""
+    if not connection.is_answering:
+        with contextlib.suppress(UnreachableError):
+            connection.send(REFUSED)
+    connection.close()
 
 
 async def _refuse(connection: Connection, question: Any) -> None:

@@ -8,6 +8,7 @@ them. Most requests are one message there, and one write back.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Iterator
 from typing import Any
@@ -119,7 +120,8 @@ async def answer_there(connection: Connection, question: Any, client: Client) ->
                     connection.close()
                     return True
         if sending is not None:
-            connection.send(END)
+            with contextlib.suppress(UnreachableError):     # what it has said stands
+                connection.send(END)
     except UnreachableError:
         said = MOVED
     except BaseException:
