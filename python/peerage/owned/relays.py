@@ -35,6 +35,7 @@ MORE = 1            # send what the client sends
 END = 2
 FAILED = 3          # the application raised an exception
 MOVED = 4           # the name has left this worker in the middle of it
+PROBE = "", None    # a question for no set of names
 
 
 class Connection:
@@ -72,10 +73,14 @@ class Connection:
         return self._waiting + sum(map(len, self._later))
 
     async def begin(self) -> None:
-        """Both workers prove themselves."""
+        """Both workers prove themselves. A node also does that while it shuts down, so its application must then refuse
+        a question: only a relay that it has taken tells whether a request has begun."""
         while not self._native.is_open:
             self._check()
             await _next(self._came)
+        self.send(PROBE, now=True)
+        if await self.receive() != REFUSED or not self.is_idle:
+            raise UnreachableError("the other worker takes no requests")
 
     def _check(self) -> None:
         if not self._is_open:
@@ -250,7 +255,7 @@ class Relays:
         live = {member.node_id for member in self._node.native.members()}
         for connection in list(self._served):
             if connection.node_id not in live:
-                connection.close()
+                _turn_away(connection)
         for connection in self._used:
             if connection.node_id not in live:
                 connection.expect_end()
@@ -328,6 +333,7 @@ def _turn_away(connection: Connection) -> None:
     if not connection.is_answering:
         with contextlib.suppress(UnreachableError):
             connection.send(REFUSED)
+            connection.send(REFUSED)        # the first may pass for the answer to PROBE
     connection.close()
 
 
