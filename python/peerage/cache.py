@@ -12,6 +12,7 @@ from . import _native, checks
 from ._listing.search import Search, in_thread
 from ._compat import arguments
 from ._native import MISS, ClosedError, Hit, encode
+from ._values import deletions
 from ._values.braces import spellings
 from .asking import (
     Change, Report, Verb, achange, achange_many, aget_many, aload, alookup, aupdate, change, change_many, get_many,
@@ -19,7 +20,7 @@ from .asking import (
 )  # fmt: skip
 from .checks import Seconds
 from .functions import BoundFunction, Definition, OfClass, cached_result
-from .keys import MARKS, Key, Names, channel_name, deletion, with_spellings
+from .keys import MARKS, Key, Names, channel_name, deletion, with_others
 from .loads import Work
 from .node import Node
 from .options import STANDARD, Options, check
@@ -262,14 +263,14 @@ class Cache:
 
     def delete(self, key: str | bytes, *, channel: str | bytes | None = None) -> Report:
         """Delete a key on every node. The Report says which of them confirmed it."""
-        if type(key) is Key and key.others and not key.varies:
-            return self.delete_many([key], channel=channel)
+        if type(key) is Key and (key.others or key.group):
+            return deletions.delete(self._node, key, channel)
         return change(self._node, *self._deletion(key, channel))
 
     async def adelete(self, key: str | bytes, *, channel: str | bytes | None = None) -> Report:
         """`delete`, from an event loop."""
-        if type(key) is Key and key.others and not key.varies:
-            return await self.adelete_many([key], channel=channel)
+        if type(key) is Key and (key.others or key.group):
+            return await deletions.adelete(self._node, key, channel)
         return await achange(self._node, *self._deletion(key, channel))
 
     def _deletion(self, key: str | bytes, channel: str | bytes | None) -> tuple[bytes, bytes, None, bool]:
@@ -501,7 +502,7 @@ class Cache:
         keys = list(checks.several("keys", keys))
         if self._any_varies(keys):
             return Report.merged(self.delete(key, channel=channel) for key in keys)
-        return change_many(self._node, self._names.places(with_spellings(keys), channel), [])[0]
+        return change_many(self._node, self._names.places(with_others(keys), channel), [])[0]
 
     async def adelete_many(
         self, keys: Iterable[str | bytes], *, channel: str | bytes | None = None
@@ -510,11 +511,11 @@ class Cache:
         keys = list(checks.several("keys", keys))
         if self._any_varies(keys):
             return Report.merged(await asyncio.gather(*(self.adelete(key, channel=channel) for key in keys)))
-        return (await achange_many(self._node, self._names.places(with_spellings(keys), channel), []))[0]
+        return (await achange_many(self._node, self._names.places(with_others(keys), channel), []))[0]
 
     def _any_varies(self, keys: list[Any]) -> bool:
         """To delete such a key is to delete the channel of its variants."""
-        return self._names.vary is not None or any(type(key) is Key and key.varies for key in keys)
+        return self._names.vary is not None or any(type(key) is Key and (key.varies or key.group) for key in keys)
 
 
 def _sum(key: Any, done: bool, sum: int) -> int:

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import contextlib
 import inspect
-import itertools
 import secrets
 import string
 from collections.abc import Callable, Iterable
@@ -13,21 +12,20 @@ from inspect import Parameter
 from typing import Any, NamedTuple
 
 from . import checks, key_values, keys
+from ._values import variants
 from ._values.braces import in_order
 from ._values.signatures import signature_of
+from ._values.variants import VARIANT
 from ._values.wrappers import POSITIONAL, outer_signature
-from .key_values import VARIANT
 
 VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
-SPELT_MAX = 8       # defaults of a call whose spellings are deleted one by one; with more, their channel is deleted
 
 
 class _Part(NamedTuple):
     """One argument in a key."""
 
     text: bytes
-    value: Any
     is_default: bool = False        # and it has two spellings
     is_spelt: bool = False
 
@@ -161,7 +159,7 @@ class Signature:
             given = bind(*args, **kwargs)
         except TypeError as error:
             if self._takes_any_call:
-                return [_Part(b"call=" + key_values.text((args, kwargs)), (args, kwargs))]
+                return [_Part(b"call=" + key_values.text((args, kwargs)))]
             raise TypeError(f"{self._called}(): {checks.line(str(error))}") from None
         spelt = set(given.arguments)
         given.apply_defaults()
@@ -169,8 +167,8 @@ class Signature:
         for name in self._chosen:
             text = self._text(name, given.arguments[name]) if name in given.arguments else b"absent="
             is_default = text == self._fillable.get(name)
-            found.append(_Part(text, given.arguments.get(name), is_default, is_default and name in spelt))
-        return found + [_Part(text, None) for text in self._doubtful_texts(args, kwargs)]
+            found.append(_Part(text, is_default, is_default and name in spelt))
+        return found + [_Part(text) for text in self._doubtful_texts(args, kwargs)]
 
     def _doubtful_texts(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[bytes]:
         """Plain values in the place of ignored arguments, if the call leaves room for one that a decorator supplies."""
@@ -181,39 +179,50 @@ class Signature:
                 texts.append(b"at=" + key_values.text(value))
         return texts
 
-    def channel(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
-        """The channel of the call with this key; b"" if the key itself decides who owns it. Variants share a channel."""
-        if self._channel_parts is not None:
-            found = self._fill(self._channel_parts, args, kwargs)
-            return keys.channel_name(found) if found else b""
-        if not (self.varies or self._fillable or b"=" in key):
-            return b""
-        parts = self._parts(args, kwargs)
-        texts, has_records = zip(*map(_common, parts), strict=True) if parts else ((), ())
-        if self.varies or any(has_records) or any(part.is_default for part in parts):
-            return keys.shortened(self._prefix + b"/".join(texts), keys.CHANNEL_BYTES_MAX)
-        return b""
+    def unhashed(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+        """The key of a call, without the end that varies."""
+        return self._write(args, kwargs) if self.varies or b"/=" in key else key
 
-    def full_key(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> keys.Key:
-        """A channel that the application has named may hold other values. So it is deleted whole only if the variants
-        can't be listed."""
-        channel = self.channel(key, args, kwargs)
-        made = keys.Key.of(key, channel, self.varies)
-        if (self._fillable or b"=" in key) and not self.is_alone(key):
-            parts = self._parts(args, kwargs)
-            defaults = sum(part.is_default for part in parts)
-            if 0 < defaults <= SPELT_MAX:
-                made.others = tuple(one for one in self._spellings(parts) if one != key)
-            made.varies = self.varies or (bool(channel) and (defaults > SPELT_MAX or any(_common(p)[1] for p in parts)))
+    def channel(self, text: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+        """The channel of the call with this unhashed key; b"" if the key itself decides who owns it."""
+        return self._named_channel(args, kwargs) or self._own_channel(text)
+
+    def _named_channel(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
+        found = self._channel_parts and self._fill(self._channel_parts, args, kwargs)
+        return keys.channel_name(found) if found else b""
+
+    def _own_channel(self, text: bytes) -> bytes:
+        if self.varies:
+            return keys.shortened(variants.plain(text), keys.CHANNEL_BYTES_MAX)
+        return _group_channel(text) if VARIANT in text else b""
+
+    def group_tags(self, text: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
+        """The tag that the result of a call needs, if it is a variant that can't be listed."""
+        if VARIANT not in text or self.varies or not self._named_channel(args, kwargs):
+            return []
+        has_group = variants.has_record(text) or self.has_unlisted_spellings(args, kwargs)
+        return [variants.tag_of(text)] if has_group else []
+
+    def full_key(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any], names: keys.Names) -> keys.Key:
+        text, named = self.unhashed(key, args, kwargs), self._named_channel(args, kwargs)
+        made = keys.Key.of(key, named or self._own_channel(text), self.varies)
+        if not (self._fillable or b"=" in text) or self.is_alone(key):
+            return made
+        parts = self._parts(args, kwargs) if self._fillable else []
+        listed, defaults = {variants.plain(text)}, _count_defaults(parts)
+        if 0 < defaults <= variants.SPELT_MAX:
+            listed.update(self._prefix + one for one in variants.spellings(part[:2] for part in parts))
+        listed.discard(text)
+        end = self._vary() if self._vary and listed else b""
+        made.others = tuple(keys.Key.of(keys.shortened(one + end), named or self._own_channel(one), self.varies)
+                            for one in sorted(listed))
+        made.is_variant = VARIANT in text
+        if not self.varies and (variants.has_record(text) or defaults > variants.SPELT_MAX):
+            made.group = (names.tag(variants.tag_of(text)), keys.MARKS) if named else (_group_channel(text),) * 2
         return made
 
     def has_unlisted_spellings(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
-        return len(self._fillable) > SPELT_MAX and sum(part.is_default for part in self._parts(args, kwargs)) > SPELT_MAX
-
-    def _spellings(self, parts: list[_Part]) -> list[bytes]:
-        end = b"" if self._vary is None else self._vary()
-        choices = [(part.text, part.text + VARIANT) if part.is_default else (part.text,) for part in parts]
-        return [keys.shortened(self._prefix + b"/".join(texts) + end) for texts in itertools.product(*choices)]
+        return bool(self._fillable) and _count_defaults(self._parts(args, kwargs)) > variants.SPELT_MAX
 
     def tags(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
         """The tags of a call's result."""
@@ -269,12 +278,12 @@ class Signature:
         return call.args, {name: value for name, value in (call.kwargs | named).items() if name not in ignored}
 
 
-def _common(part: _Part) -> tuple[bytes, bool]:
-    """The text that all variants of an argument share, and whether it has a record that may have some."""
-    if b"=" not in part.text or part.text.startswith((b"default=", b"absent=", b"at=")):
-        return part.text, False
-    text, has_variants = key_values.common_text(part.value)
-    return b"call=" * part.text.startswith(b"call=") + text, has_variants
+def _count_defaults(parts: list[_Part]) -> int:
+    return sum(part.is_default for part in parts)
+
+
+def _group_channel(text: bytes) -> bytes:
+    return keys.shortened(variants.plain(text) + VARIANT, keys.CHANNEL_BYTES_MAX)
 
 
 def _standard(parameter: Parameter) -> Any:

@@ -8,9 +8,10 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import greenlets, metrics
-from .asking import Report, change
-from .keys import Key, deletion, place, with_spellings
-from .typed_keys import Unknown, make_key
+from ._values import deletions
+from .asking import Report
+from .keys import Key, place
+from .typed_keys import Unknown, key_of_answer, make_key
 
 if TYPE_CHECKING:
     from .node import Node
@@ -93,9 +94,7 @@ def _ask_for_key(peers: Peers, words: Sequence[str]) -> Key:
     for _, said in greenlets.run_blocking(peers._node.native.inquire, question, b"", True)[1:]:
         found = json.loads(said) if said is not None else {}
         if "key" in found:
-            key = Key.of(bytes.fromhex(found["key"]), bytes.fromhex(found["channel"]), found["varies"])
-            key.others = tuple(map(bytes.fromhex, found.get("others", ())))
-            return key
+            return key_of_answer(found)
         if "error" in found:
             errors.insert(0, found["error"])
     raise Unknown(errors[0])
@@ -111,4 +110,4 @@ def _worker(address: str, role: str, entry: dict[str, float]) -> Worker:
 
 def delete(peers: Peers, found: Place, channel: str | None = None) -> Report:
     """Delete the key on every worker."""
-    return Report.merged(change(peers._node, *deletion(key, channel)) for key in with_spellings([found.key]))
+    return deletions.delete(peers._node, found.key, channel)

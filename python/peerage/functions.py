@@ -18,11 +18,13 @@ from typing import Any, ClassVar, NamedTuple
 
 from . import checks
 from ._native import FRESH, LOADS, MISS, CachedFunction, Hit
+from ._values import deletions
+from ._values.variants import VARIANT, Churn
 from ._values.wrappers import settings_of
-from .asking import Report, achange, achange_many, aload, change, change_many, load
+from .asking import Report, aload, load
 from .call_keys import Signature
-from .key_values import VARIANT, module_name
-from .keys import Key, Names, deletion, is_readable, named
+from .key_values import module_name
+from .keys import Key, Names, is_readable, named
 from .loads import Work, loaded
 from .node import Node
 from .terms import Terms
@@ -92,6 +94,7 @@ class Definition:
         self.usage = self.terms.usage
         self.usage.quick.append(self.cached)
         node.figures.watch(self.usage)
+        self._churn = Churn(self.origin[1])
         self._dress()
         if not is_alone:        # it may be one of many, made for a request each
             node.registry.add(prefix, self)
@@ -131,29 +134,30 @@ class Definition:
             if marker is not None:
                 cached._is_coroutine = marker
 
-    def _work(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Work:
+    def _work(self, key: bytes, text: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Work:
         # The owner can't call the function if the key does not say all about the arguments.
         loader = self.loader if is_readable(key) else self.spelt_loader if is_readable(key.replace(VARIANT, b"")) else b""
         return Work(self.terms, self.function, args, kwargs, loader, self.at_owner, self.around,
-                    self.signature.tags(args, kwargs))  # fmt: skip
+                    self.signature.tags(args, kwargs) + self.signature.group_tags(text, args, kwargs))  # fmt: skip
 
     def work_of(self, key: bytes) -> Work:
         """For another node: the call that has this key."""
-        return self._work(key, *self.signature.arguments(key))
+        return self._work(key, key, *self.signature.arguments(key))
 
     # -- asking ----------------------------------------------------------------------------
 
     def _ask(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any], flags: int) -> Hit:
-        work = self._work(key, args, kwargs)
+        text = self.signature.unhashed(key, args, kwargs)
+        work = self._work(key, text, args, kwargs)
         try:
             if self.signature.is_alone(key):
                 hit = loaded(work.call())
             else:
-                hit = load(self._node, key, self.signature.channel(key, args, kwargs), work, flags)
+                hit = load(self._node, key, self.signature.channel(text, args, kwargs), work, flags)
         except Exception:
             self.usage.errors += 1
             raise
-        self.usage.count(hit)
+        self._count(hit, text)
         verifier = Definition.verifier
         if verifier is not None and hit.tier != "load":
             verifier(work, hit, work.call())
@@ -162,20 +166,27 @@ class Definition:
     async def _aask(
         self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any], flags: int
     ) -> Hit:
-        work = self._work(key, args, kwargs)
+        text = self.signature.unhashed(key, args, kwargs)
+        work = self._work(key, text, args, kwargs)
         try:
             if self.signature.is_alone(key):
                 hit = loaded(await work.acall())
             else:
-                hit = await aload(self._node, key, self.signature.channel(key, args, kwargs), work, flags)
+                hit = await aload(self._node, key, self.signature.channel(text, args, kwargs), work, flags)
         except Exception:
             self.usage.errors += 1
             raise
-        self.usage.count(hit)
+        self._count(hit, text)
         verifier = Definition.verifier
         if verifier is not None and hit.tier != "load":
             verifier(work, hit, await work.acall())
         return hit
+
+    def _count(self, hit: Hit, text: bytes) -> None:
+        self.usage.count(hit)
+        if VARIANT in text and hit.tier == "load":
+            info = self.cache_info()
+            self._churn.note_run(text, info.local + info.owner + info.backup + info.redis < info.load)
 
     def _miss(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         return self._ask(key, args, kwargs, LOADS).value
@@ -197,7 +208,7 @@ class Definition:
 
     def key(self, /, *args: Any, **kwargs: Any) -> Key:
         """The key of a call, for the methods of `Cache`."""
-        return self.signature.full_key(self.cached.call_key(*args, **kwargs), args, kwargs)
+        return self.signature.full_key(self.cached.call_key(*args, **kwargs), args, kwargs, self.terms.names)
 
     def lookup(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call the function, and get a Hit: the value, where it came from, and its age. If the function is async,
@@ -225,36 +236,30 @@ class Definition:
         key = self.key(*args, **kwargs)
         if self.is_async:
             return self._named(self._arefresh(key, args, kwargs))
-        if self.signature.has_unlisted_spellings(args, kwargs):
-            change(self._node, *deletion(key))
+        if self._drops_group_first(key, args, kwargs):
+            deletions.delete(self._node, key)
         value = self._ask(bytes(key), args, kwargs, LOADS | FRESH).value
-        if key.others:
-            change_many(self._node, [(other, key.channel) for other in key.others], [])
+        deletions.delete_others(self._node, key)
         return value
 
     async def _arefresh(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        if self.signature.has_unlisted_spellings(args, kwargs):
-            await achange(self._node, *deletion(key))
+        if self._drops_group_first(key, args, kwargs):
+            await deletions.adelete(self._node, key)
         value = await self._aload(bytes(key), args, kwargs, LOADS | FRESH)
-        if key.others:
-            await achange_many(self._node, [(other, key.channel) for other in key.others], [])
+        await deletions.adelete_others(self._node, key)
         return value
+
+    def _drops_group_first(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
+        """Afterwards, the new result would go with it."""
+        return key.is_variant and not key.varies and self.signature.has_unlisted_spellings(args, kwargs)
 
     def invalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """Delete the result of this call on every node."""
-        key = self.key(*args, **kwargs)
-        if self.signature.varies or not (key.others or key.varies):
-            return change(self._node, *deletion(key))
-        report = change_many(self._node, _places(key), [])[0]       # unlike that of a channel, it says `existed`
-        return Report.merged([report, change(self._node, *deletion(key))]) if key.varies else report
+        return deletions.delete(self._node, self.key(*args, **kwargs))
 
     async def ainvalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """`invalidate`, from an event loop."""
-        key = self.key(*args, **kwargs)
-        if self.signature.varies or not (key.others or key.varies):
-            return await achange(self._node, *deletion(key))
-        report = (await achange_many(self._node, _places(key), []))[0]
-        return Report.merged([report, await achange(self._node, *deletion(key))]) if key.varies else report
+        return await deletions.adelete(self._node, self.key(*args, **kwargs))
 
     def cache_info(self) -> CacheInfo:
         """How many calls in this process were answered from where."""
@@ -263,10 +268,6 @@ class Definition:
 
 
 METHODS = ("key", "lookup", "refresh", "invalidate", "ainvalidate", "cache_info")
-
-
-def _places(key: Key) -> list[tuple[bytes, bytes]]:
-    return [(one, key.channel) for one in (bytes(key), *key.others)]
 
 
 def _check(function: Any) -> None:

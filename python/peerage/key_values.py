@@ -16,15 +16,14 @@ from typing import Any
 
 from . import checks
 from ._native import TooBigError
-from ._values.arguments import WithDerived, state_of
+from ._values import variants
+from ._values.arguments import Record, state_of
 from ._values.braces import in_order, shows_address
 from ._values.held import digest
 from ._values.modules import module_name as module_name
 from ._values.zones import zone_name
 
 VALUES_MAX = 1 << 20        # in one argument
-# Behind a value, with or without a digest: keys that differ only in this are variants, which are invalidated together.
-VARIANT = b"=~"
 
 _SPECIALS = b"%" + bytes(range(0x21)) + b"\x7f/:=(),"        # "%" first, because the others bring it in
 _SPECIAL = re.compile(b"[%s]" % re.escape(_SPECIALS))
@@ -97,28 +96,21 @@ def text(value: Any) -> bytes:
         raise TypeError(f"a {checks.kind(value)} contains itself, or is too deep") from None
 
 
-def common_text(value: Any) -> tuple[bytes, bool]:
-    """For a value that has a text: that of all its variants, and whether it may have some."""
-    writer = _Writer(with_variants=False)
-    return writer.write(value), writer.has_variants
-
-
 def spoken(value: Any) -> str:
     """A value as an f-string writes it, for a tag or channel. Sets and dicts are in order. Its text for keys takes the
     place of an f-string with an address, which would differ between equal values."""
     written = format(value)
     if isinstance(value, (str, bytes)):
         return written
-    return common_text(value)[0].decode() if shows_address(written) else in_order(written)
+    return variants.plain(text(value)).decode() if shows_address(written) else in_order(written)
 
 
 class _Writer:
     """Writes one value, and stops at the limits. A child that is shared counts each time, but is written once."""
 
-    __slots__ = ("_bytes", "_values", "_seen", "_with_variants", "has_variants")
+    __slots__ = ("_bytes", "_values", "_seen")
 
-    def __init__(self, with_variants: bool = True) -> None:
-        self._with_variants, self.has_variants = with_variants, False
+    def __init__(self) -> None:
         self._bytes = self._values = 0
         self._seen: dict[int, tuple[bytes, int, Any]] = {}      # by id: its text, how many values it has, and itself
 
@@ -167,11 +159,16 @@ class _Writer:
         if isinstance(value, (str, bytes)) and len(value) > checks.KEY_TEXT_MAX:     # before it is copied
             raise _too_big()
         state, variant = _plain(value), b""
-        if type(state) is WithDerived:
-            self.has_variants = True
-            variant = digest(value, state.derived, self.write, self._count) if self._with_variants else b""
-            state = state.state
-        return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and VARIANT + variant)
+        if type(state) is Record:
+            state, variant = state.fields, self._digest(value, state.beside)
+        return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and variants.VARIANT + variant)
+
+    def _digest(self, record: Any, beside: dict[str, Any]) -> bytes:
+        try:
+            return digest(record, beside, self.write, self._count)
+        except TooBigError:
+            raise TooBigError(f"{_too_big()}, with all that a {type(record).__name__} keeps beside its fields. Give it "
+                              "a __cache_key__()") from None
 
     def _write_each(self, members: Iterable[Any], count: int) -> Iterator[bytes]:
         self._count(count)

@@ -31,7 +31,10 @@ class Key(bytes):
 
     channel: bytes = b""        # empty: the key itself
     varies: bool = False        # it stands for one of several variants, which share the channel
-    others: tuple[bytes, ...] = ()      # the keys of the same call with its defaults spelt otherwise
+    # Of a call (_values/variants.py):
+    is_variant: bool = False
+    others: tuple[Key, ...] = ()        # the variants that can be listed, and the plain key
+    group: tuple[bytes, bytes] | None = None    # the key and channel whose deletion drops the rest, unless it varies
 
     @classmethod
     def of(cls, name: bytes, channel: bytes, varies: bool) -> Key:
@@ -150,10 +153,9 @@ def place(key: Key, channel: str | bytes | None) -> tuple[Key, bytes]:
     return key, channel_name(channel)
 
 
-def with_spellings(keys: list[Any]) -> list[Any]:
-    """These keys, and those that are deleted with them."""
-    listed = (key for key in keys if type(key) is Key and not key.varies)
-    return keys + [Key.of(other, key.channel, False) for key in listed for other in key.others]
+def with_others(keys: list[Any]) -> list[Any]:
+    """These keys, and the listed ones that are deleted with them."""
+    return keys + [other for key in keys if type(key) is Key for other in key.others]
 
 
 def deletion(key: Key, channel: str | bytes | None = None) -> tuple[bytes, bytes, None, bool]:

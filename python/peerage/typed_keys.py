@@ -92,9 +92,22 @@ def _read(word: str, hint: Any) -> Any:
 def answer(node: Node, question: str) -> bytes:
     """To another worker: the key, its channel, and whether it varies; or why there is none."""
     try:
-        key = make_key(node, json.loads(question))
-        found: dict[str, Any] = {"key": key.hex(), "channel": key.channel.hex(), "varies": key.varies}
-        found["others"] = [] if key.varies else [other.hex() for other in key.others]
+        found = _as_answer(make_key(node, json.loads(question)))
     except Exception as error:      # `vary` functions are the application's
         found = {"error": str(error)}
     return json.dumps(found).encode()
+
+
+def _as_answer(key: Key) -> dict[str, Any]:
+    return {"key": key.hex(), "channel": key.channel.hex(), "varies": key.varies,
+            "listed": [[other.hex(), other.channel.hex()] for other in key.others],
+            "group": [part.hex() for part in key.group or ()]}  # fmt: skip
+
+
+def key_of_answer(found: dict[str, Any]) -> Key:
+    key = Key.of(bytes.fromhex(found["key"]), bytes.fromhex(found["channel"]), found["varies"])
+    key.others = tuple(Key.of(bytes.fromhex(name), bytes.fromhex(channel), key.varies)
+                       for name, channel in found.get("listed", ()))
+    if group := found.get("group"):
+        key.group = bytes.fromhex(group[0]), bytes.fromhex(group[1])
+    return key

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import functools
 from collections import OrderedDict, defaultdict
 from typing import Any, NamedTuple
 
@@ -23,11 +24,11 @@ OF_MULTI_DICTS = {"dicts", "_hash_cache", "_mutable", "_encoding", "_dict", "_li
 DATA = (*SCALARS, *WRITTEN, enum.Enum)
 
 
-class WithDerived(NamedTuple):
-    """The fields of a record, and the attributes that it has beside them. Those may be anything."""
+class Record(NamedTuple):
+    """One that has attributes beside its fields. Those may be anything."""
 
-    state: Any
-    derived: dict[str, Any]
+    fields: Any
+    beside: dict[str, Any]
 
 
 def state_of(value: Any) -> Any:
@@ -51,9 +52,10 @@ def state_of(value: Any) -> Any:
 
 def _of_model(value: Any) -> Any:
     fields = {name: getattr(value, name) for name in type(value).model_fields} | (value.model_extra or {})
-    return _with_derived(value, fields, _beside(value, fields) | (getattr(value, "__pydantic_private__", None) or {}))
+    return _record(value, fields, own_attributes(value, fields) | (getattr(value, "__pydantic_private__", None) or {}))
 
 
+@functools.lru_cache(maxsize=1024)
 def _field_names(cls: Any) -> list[str] | None:
     if issubclass(cls, tuple):
         return getattr(cls, "_fields", None)
@@ -66,16 +68,12 @@ def _of_record(value: Any, names: list[str]) -> Any:
     fields = {name: getattr(value, name) for name in names}
     base = base_of(type(value))
     state = fields if base is None or base is tuple else (fields, _contents(value, base))
-    return _with_derived(value, state, _beside(value, fields))
+    return _record(value, state, own_attributes(value, fields))
 
 
-def _with_derived(value: Any, state: Any, derived: dict[str, Any]) -> Any:
-    derived = derived and without_helpers(value, derived)
-    return WithDerived(state, derived) if derived else state
-
-
-def _beside(value: Any, fields: dict[str, Any]) -> dict[str, Any]:
-    return {name: held for name, held in own_attributes(value).items() if name not in fields}
+def _record(value: Any, fields: Any, beside: dict[str, Any]) -> Any:
+    beside = beside and without_helpers(value, beside)
+    return Record(fields, beside) if beside else fields
 
 
 def _of_container(value: Any) -> Any:

@@ -22,6 +22,8 @@ from typing import Any
 from uuid import UUID
 
 from .._config.environment import warn_once
+from .._native import encode
+from ..checks import KEY_TEXT_MAX
 from . import constructors
 from .held_parts import is_helper_of_library, is_of_runtime, is_tool, own_attributes, shows_state, stand_in_for
 from .modules import module_name
@@ -31,6 +33,8 @@ SCALARS = {type(None), bool, str, bytes, int, float}
 WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)
 COLLECTIONS = (list, tuple, set, frozenset, dict, deque, SimpleNamespace)
 TABLE_MIN = 100     # members of a collection that counts by its name, if it has one
+PACKED_MIN = 1000   # members of a collection that is read in C, if all are plain
+PACKED_BYTES = 32   # of these count as one value
 SHORT_BYTES = 128   # a million of these fit into memory several times
 COST = 4            # reading an object takes as long as writing so many values
 
@@ -173,8 +177,19 @@ class _Reader:
         contents: Any = value if type(value) is base else CONTENTS[base](value)
         if base in SCALARS:
             return [self._write(contents)]
+        if len(contents) >= PACKED_MIN and (packed := self._packed(contents)):
+            return [packed]
         found = self._pairs(contents.items(), place) if base in (dict, OrderedDict) else self._members(contents, place)
         return sorted(found) if base in (dict, set, frozenset) else found
+
+    def _packed(self, table: Any) -> bytes | None:
+        """A dict keeps its order here, since sorting takes longer than all the rest."""
+        try:
+            packed = encode(sorted(table) if isinstance(table, set | frozenset) else table, False, {}, KEY_TEXT_MAX)[1]
+        except TypeError:
+            return None
+        self._count(len(packed) // PACKED_BYTES)
+        return b"$" + hashlib.sha256(packed).digest()
 
 
 def _token(value: Any) -> bytes:

@@ -9,7 +9,7 @@ import re
 import sys
 from array import array
 from collections import defaultdict, deque
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from types import (
     BuiltinFunctionType,
     CodeType,
@@ -34,6 +34,7 @@ OF_TOOLS = OF_RUNTIME | {
     "_contextvars", "_io", "_socket", "_ssl", "multiprocessing", "random", "socket", "ssl", "unittest"}
 TOOL_NAMES = re.compile(r"(Client|Connection|Cursor|Engine|Executor|Lock|Pool|Redis|Session|sessionmaker)$")
 ARRAY_BYTES_MAX = 1 << 20       # a greater one, such as a model's weights, would be read at each hit
+FRAME_CELLS_MAX = 100_000
 HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8      # in `type.__flags__`
 
 
@@ -49,6 +50,22 @@ def _of_array(numbers: Any) -> Any:
         raise ValueError("too big to read at each hit")
     contents = numbers.tolist() if numbers.dtype.hasobject else hashlib.sha256(numbers.tobytes()).digest()
     return str(numbers.dtype), numbers.shape, contents
+
+
+def _of_frame(frame: Any) -> Any:
+    """A DataFrame or Series."""
+    if frame.size > FRAME_CELLS_MAX:
+        raise ValueError("too big to read at each hit")
+    columns = [frame] if frame.ndim == 1 else [column for _, column in frame.items()]
+    return [list(axis.names) for axis in frame.axes], list(map(_of_column, (*frame.axes, *columns))), frame.attrs
+
+
+def _of_column(column: Any) -> Any:
+    """As an array if it can be one. `asi8` has times as numbers."""
+    dtype = column.dtype
+    cells = column.to_numpy() if hasattr(dtype, "hasobject") else getattr(column.array, "asi8", None)
+    order = (list(dtype.categories), dtype.ordered) if hasattr(dtype, "categories") else None
+    return column.name, str(dtype), order, column.tolist() if cells is None else cells
 
 
 def _of_clause(clause: Any) -> Any:
@@ -116,6 +133,7 @@ PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
     "numpy.ma.MaskedArray": operator.attrgetter("data", "mask"),
     "numpy.ma.core.MaskedArray": operator.attrgetter("data", "mask"),
     "numpy.ndarray": _of_array,
+    "pandas.core.generic.NDFrame": _of_frame,
     "sqlalchemy.engine.row.Row": lambda row: (row._fields, tuple(row)),
     "sqlalchemy.engine.row.RowMapping": dict,
     "sqlalchemy.orm.attributes.QueryableAttribute": str,
@@ -125,11 +143,12 @@ PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
 }  # fmt: skip
 
 
-def own_attributes(value: Any) -> dict[str, Any]:
-    """Without those that appear merely because the object is used."""
+def own_attributes(value: Any, fields: Container[str] = ()) -> dict[str, Any]:
+    """Without these fields, and those attributes that appear merely because the object is used."""
     return {
         name: held for name, held in attributes_of(value).items()
-        if not name.startswith(BOOKKEEPING) and type(getattr(type(value), name, None)).__name__ != "cached_property"
+        if name not in fields and not name.startswith(BOOKKEEPING)
+        and type(getattr(type(value), name, None)).__name__ != "cached_property"
     }  # fmt: skip
 
 

@@ -57,14 +57,17 @@ def stand_in(value: Any) -> Any:
 
 def base_of(cls: type) -> type | None:
     """The nearest base that `CONTENTS` can read."""
-    return next((base for base in cls.__mro__ if base in CONTENTS), None)
+    return next(filter(CONTENTS.__contains__, cls.__mro__), None)
 
 
 def attributes_of(value: Any) -> dict[str, Any]:
     """What an object holds beside the contents of its base: its `__dict__`, slots, and fields of a class in C."""
     cls: type = type(value)
-    slots = {name: getattr(value, name) for name in _slots(cls) if hasattr(value, name)}
-    return {**getattr(value, "__dict__", {}), **slots}
+    found = dict(getattr(value, "__dict__", ()))
+    for name in _slots(cls):
+        if hasattr(value, name):
+            found[name] = getattr(value, name)
+    return found
 
 
 @functools.lru_cache(maxsize=1024)

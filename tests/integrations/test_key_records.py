@@ -1,4 +1,4 @@
-"""Calls that look alike but may differ in their result: they have a key each, and are invalidated together."""
+"""What a record keeps beside its fields is in its key. Records with equal fields are invalidated together."""
 
 import argparse
 import asyncio
@@ -7,19 +7,21 @@ import dataclasses
 import enum
 import functools
 import hashlib
-import logging
 import operator
 import random
 import re
 import sqlite3
 import threading
+import time
 import typing
+import uuid
 
 import attrs
 import django_site  # noqa: F401
 import httpx
 import jinja2
 import numpy
+import pandas
 import pydantic
 import pytest
 import requests
@@ -29,167 +31,8 @@ from django.utils.functional import SimpleLazyObject
 from werkzeug.local import LocalProxy
 
 import peerage
-from peerage.typed_keys import make_key
 
 pytestmark = pytest.mark.quick
-
-# -- decorators with defaults of their own ---------------------------------------------------------
-
-CZECH = {"language": "cs"}
-
-
-def by_setdefault(function):
-    @functools.wraps(function)
-    def call(*args, **kwargs):
-        kwargs.setdefault("language", "cs")
-        return function(*args, **kwargs)
-
-    return call
-
-
-def by_own_default(function):
-    @functools.wraps(function)
-    def call(pk, language="cs", page=1):
-        return function(pk, language, page)
-
-    return call
-
-
-def by_merging(function):
-    @functools.wraps(function)
-    def call(*args, **kwargs):
-        return function(*args, **{**CZECH, **kwargs})
-
-    return call
-
-
-def by_helper(function):
-    def complete(given):
-        given.update(CZECH | given)
-
-    @functools.wraps(function)
-    def call(*args, **kwargs):
-        complete(kwargs)
-        return function(*args, **kwargs)
-
-    return call
-
-
-def by_partial(function):
-    return functools.update_wrapper(functools.partial(function, **CZECH), function)
-
-
-def by_lambda(function):
-    return functools.wraps(function)(lambda *args, **kwargs: function(*args, **CZECH | kwargs))
-
-
-def logged(function):
-    @functools.wraps(function)
-    def call(*args, **kwargs):
-        logging.getLogger("shop").debug(f"{function.__name__} %s {kwargs}", args)
-        return function(*args, **kwargs)
-
-    return call
-
-
-def title_in(pk, language="en", page=1):
-    return language
-
-
-FILLING = [by_setdefault, by_merging, by_helper, by_partial, by_lambda, lambda inner: logged(by_merging(inner))]
-
-
-@pytest.mark.parametrize("wrap", [*FILLING, by_own_default])
-def test_the_default_of_a_decorator_is_not_that_of_the_function(cache, wrap):
-    title = cache.cached(wrap(title_in))
-    assert [title(7), title(7, language="en"), title(7, page=1), title.lookup(7).tier] == ["cs", "en", "cs", "local"]
-
-
-def test_a_decorator_may_have_its_default_under_another_name(cache):
-    @cache.cached
-    @functools.wraps(title_in)
-    def title(pk, lang="cs"):
-        return title_in(pk, lang)
-
-    assert [title(7), title(7, "en")] == ["cs", "en"]
-
-
-@pytest.mark.parametrize("wrap", [lambda inner: inner, logged, functools.cache, pydantic.validate_call])
-def test_below_a_decorator_that_only_passes_on_all_spellings_share_a_result(cache, wrap):
-    title = cache.cached(wrap(title_in))
-    assert title.key(7) == title.key(7, "en") == title.key(page=1, pk=7)
-
-
-SPELLINGS = [{}, {"language": "en"}, {"page": 1}, {"language": "en", "page": 1}]
-
-
-@pytest.mark.parametrize("options", [{}, {"channel": "titles"}])
-@pytest.mark.parametrize("pk", [7, "long" * 100, "hashed" * 300], ids=["short", "long", "hashed"])
-@pytest.mark.parametrize("spelling", SPELLINGS)
-def test_an_invalidation_reaches_each_spelling_and_nothing_else(cache, options, pk, spelling):
-    title = cache.cached(**options)(by_merging(title_in))
-    cache.set("motd", "stays", **options)
-    for invalidate in title.invalidate, lambda *args, **kwargs: asyncio.run(title.ainvalidate(*args, **kwargs)):
-        for kwargs in (*SPELLINGS, {"page": 2}):
-            title(pk, **kwargs)
-        assert invalidate(pk, **spelling).existed
-        assert [title.lookup(pk, **kwargs).tier for kwargs in (*SPELLINGS, {"page": 2})] == ["load"] * 4 + ["local"]
-    assert cache.get("motd", **options) == "stays"
-
-
-@pytest.mark.parametrize("options", [{}, {"channel": "all"}])
-def test_a_call_with_many_defaults_is_invalidated_too(cache, options):
-    wide = eval(f"lambda language='en', {', '.join(f'p{at}=0' for at in range(40))}: 1", globals())
-    cached = cache.cached(name="wide", **options)(by_merging(wide))
-    cached(p3=0, p39=0)
-    for renew in cached.invalidate, cached.refresh:
-        renew(p20=0)
-        assert cached.lookup(p3=0, p39=0).tier == "load"
-
-
-@pytest.mark.parametrize("options", [{}, {"channel": "titles"}])
-@pytest.mark.parametrize("renew", [
-    lambda cache, title: cache.delete(title.key(7)), lambda cache, title: cache.delete_many([title.key(7)]),
-    lambda cache, title: asyncio.run(cache.adelete(title.key(7))), lambda cache, title: title.refresh(7)])
-@pytest.mark.parametrize("vary", [(), str])
-def test_a_delete_or_refresh_of_one_spelling_reaches_all(peers, options, renew, vary):
-    cache = peers.cache("c", ttl=60, vary=vary)
-    title = cache.cached(**options)(by_merging(title_in))
-    title(7, page=1), title(8)
-    renew(cache, title)
-    assert title.lookup(7, page=1).tier == "load"
-    assert title.lookup(8).tier == "local" or (vary and options)        # that deletes the whole channel
-
-
-@pytest.mark.parametrize("filled", [{}, {"page": 1}])
-def test_the_owner_leaves_out_what_a_decorator_supplies(cache, filled):
-    @functools.wraps(title_in)
-    def title(*args, **kwargs):
-        return title_in(*args, language="cs", **kwargs)
-
-    signature = cache.cached(title).definition.signature
-    args, kwargs = signature.arguments(signature.write(7, **filled))
-    assert title(*args, **kwargs) == "cs"
-
-
-@pytest.mark.parametrize("call", [(7,), (7, "en"), (7, "en", 2), (7, "de")])
-def test_the_owner_passes_no_keyword_to_a_decorator_that_takes_none(cache, call):
-    @functools.wraps(title_in)
-    def title(*args):
-        return title_in(*args)
-
-    signature = cache.cached(title).definition.signature
-    args, kwargs = signature.arguments(signature.write(*call))
-    assert title(*args, **kwargs) == title(*call)
-
-
-def test_c_and_python_write_the_same_spellings(cache):
-    title = cache.cached(by_merging(title_in))
-    for kwargs in (*SPELLINGS, {"page": True}, {"page": 1.0}, {"page": 10}, {"language": ""}):
-        assert title.key(7, **kwargs) == title.definition.signature.write(7, **kwargs)
-
-
-# -- what a record keeps beside its fields ---------------------------------------------------------
 
 
 @dataclasses.dataclass
@@ -277,6 +120,14 @@ LEAVES = [
     lambda n: sqlalchemy.select(Shop).execution_options(schema_translate_map={None: str(n)}),
     lambda n: Buyer.objects.values_list("pk", flat=bool(n)), lambda n: numpy.ma.array([1], mask=[n]),
     lambda n: jinja2.Environment().from_string("{{ n }}", {"n": n}), lambda n: LocalProxy(lambda: n),
+    lambda n: pandas.DataFrame({"a": [n], "b": ["x"]}), lambda n: pandas.DataFrame({"a": [0]}, index=[str(n)]),
+    lambda n: pandas.DataFrame({n: [0]}), lambda n: pandas.Series([0], name=n),
+    lambda n: pandas.Series([(1, "1")[n], ""]), lambda n: pandas.Series([0], index=[["a"], [n]]),
+    lambda n: pandas.Series(["a"], dtype=pandas.CategoricalDtype("a b".split(), bool(n))),
+    lambda n: pandas.Series(pandas.date_range("2026", periods=1, tz="UTC").tz_convert(("UTC", "Asia/Tokyo")[n])),
+    lambda n: [0] * 1000 + [(1, True)[n]], lambda n: {str(at) for at in range(1000 + n)},
+    lambda n: {*range(1000), str(n)}, lambda n: pandas.Series([n, None], dtype="Int64"),
+    lambda n: dict.fromkeys(range(1000), (Unit.ON, 1)[n]), lambda n: (list, tuple)[n](range(1000)),
 ]  # fmt: skip
 
 
@@ -370,20 +221,79 @@ def test_a_record_that_a_call_has_changed_still_invalidates_its_result(cache, op
     assert Lazy().connect.lookup().tier == "load"
 
 
-def test_an_invalidation_reaches_records_with_the_same_fields(cache):
-    found = cache.cached(lambda search: 1)
-    searches = searching(Rule(1)), searching(Rule(2)), Search("other")
-    assert [found.lookup(search).tier for search in searches] == ["load"] * 3
-    found.invalidate(Search())
-    assert [found.lookup(search).tier for search in searches] == ["load", "load", "local"]
+@dataclasses.dataclass
+class Bare:
+    text: str
+
+
+def noting(text, note):
+    record = Bare(text)
+    if note:
+        record.note = note
+    return record
+
+
+@pytest.mark.parametrize("options", [{}, {"channel": "shop"}])
+@pytest.mark.parametrize("text", ["x", "long" * 100, "hashed" * 300], ids=["short", "long", "hashed"])
+@pytest.mark.parametrize("note", [None, "a"])
+@pytest.mark.parametrize("delete", [
+    lambda cache, found, record: found.invalidate(record),
+    lambda cache, found, record: asyncio.run(found.ainvalidate(record)),
+    lambda cache, found, record: cache.delete(found.key(record)),
+    lambda cache, found, record: asyncio.run(cache.adelete(found.key(record))),
+    lambda cache, found, record: cache.delete_many([found.key(record)]),
+    lambda cache, found, record: asyncio.run(cache.adelete_many([found.key(record)]))])
+def test_an_invalidation_reaches_records_with_the_same_fields_and_nothing_else(cache, options, text, note, delete):
+    found = cache.cached(name="found", **options)(lambda record: 1)
+    records = noting(text, None), noting(text, "a"), noting(text, "b"), noting("other", None), noting("other", "a")
+    cache.set("motd", "stays", **options)
+    assert [found.lookup(record).tier for record in records] == ["load"] * 5
+    assert delete(cache, found, noting(text, note)).existed
+    assert [found.lookup(record).tier for record in records] == ["load"] * 3 + ["local"] * 2
+    assert cache.get("motd", **options) == "stays"
+
+
+def test_a_variant_belongs_to_its_channel(cache):
+    found, record = cache.cached(channel="shop")(lambda record: 1), noting("x", "a")
+    found(record), cache.invalidate_channel("shop")
+    assert found.lookup(record).tier == "load"
+
+
+@pytest.mark.parametrize("options", [{}, {"channel": "shop"}])
+def test_a_refresh_keeps_its_result_and_drops_the_others(cache, options):
+    found, bare, noted = cache.cached(**options)(lambda record: 1), noting("x", None), noting("x", "a")
+    for refreshed, other in (bare, noted), (noted, bare):
+        found(other), found.refresh(refreshed)
+        assert [found.lookup(refreshed).tier, found.lookup(other).tier] == ["local", "load"]
+
+
+@pytest.mark.parametrize("note, is_warned", [(uuid.uuid4, True), (time.perf_counter_ns, True), (lambda: "a", False)])
+def test_records_that_never_repeat_are_reported(cache, caplog, note, is_warned):
+    def price(record): ...
+
+    price.__qualname__ = f"price_by_{note.__name__.strip('<>')}"
+    cached = cache.cached(price)
+    for at in range(100):
+        cached(noting("x" if is_warned else str(at), note()))
+    assert caplog.text.count(f"{price.__qualname__}() keeps running for records with equal fields") == is_warned
+
+
+def test_a_big_table_and_a_frame_count_by_their_contents(cache):
+    key = cache.cached(lambda record: None).key
+    for make in lambda: dict.fromkeys(range(600_000), 0), lambda: pandas.DataFrame({0: [0]}):
+        changed = searching(make())
+        assert key(changed) == key(searching(make()))
+        changed.filters[0][0] = 1
+        assert key(changed) != key(searching(make()))
 
 
 def test_what_a_record_holds_is_read_once_and_within_the_limit(cache):
     key = cache.cached(lambda record: None).key
     shared = [functools.reduce(lambda child, _: Rule([child, child]), range(50), leaf) for leaf in (0, 1)]
     assert key(searching(shared[0])) != key(searching(shared[1]))
-    with pytest.raises(peerage.TooBigError):
-        key(searching([None] * (1 << 21)))
+    for huge in [Rule(0)] * (1 << 21), ["long" * 1000] * (1 << 21), [[b"x" * 20000] * 1000 for _ in range(10)]:
+        with pytest.raises(peerage.TooBigError, match="a Search keeps beside its fields"):
+            key(searching(huge))
 
 
 CONTEXT = {}
@@ -450,17 +360,6 @@ def test_each_kind_of_record_counts_what_its_constructor_fetches(cache, make):
 def test_an_array_as_an_argument_is_refused_clearly(cache):
     with pytest.raises(TypeError, match="ndarray needs a method __cache_key__"):
         cache.cached(lambda numbers: 1)(numpy.arange(3))
-
-
-def test_a_typed_key_skips_the_parameter_that_a_decorator_supplies(peers):
-    def stock(db, code: str): ...
-
-    @peers.cache().cached(name="stock")
-    @functools.wraps(stock)
-    def supplied(*args):
-        return stock(None, *args)
-
-    assert make_key(peers._node, ["stock", "123"]) == supplied.key("123")
 
 
 def test_a_model_has_a_cached_method_as_a_class_variable(cache):
@@ -539,3 +438,10 @@ def test_the_data_beside_a_client_counts_in_an_object_of_the_application(cache):
     for CONTEXT["visitor"] in "ann", "bob", "bob":
         keys.append(key(OfTenant()))
     assert keys[0] != keys[1] == keys[2]
+
+
+def test_a_variant_without_room_for_its_tag_is_never_stale(cache):
+    found = cache.cached(channel="shop", tags=[*"abcdefg"])(lambda record: 1)
+    assert found(noting("x", "a")) == 1
+    found.invalidate(noting("x", "b"))
+    assert found.lookup(noting("x", "a")).tier == "load"
