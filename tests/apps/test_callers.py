@@ -35,7 +35,7 @@ def test_fifty_callers_in_four_processes_get_the_exception_that_was_raised(peer_
 
 
 def test_the_others_get_the_value_if_the_caller_that_runs_the_function_is_cancelled(fleet):
-    workers = fleet(len(CALLERS))
+    workers = fleet(len(CALLERS), PEER_TIMEOUT=5)
     first = workers[0].ask("cancelled", "key", 2.0)
     until(lambda: workers[0]("loaded"))
     others = [w.ask("callers", "key", [60] * (n - (w is workers[0])), 0.2)

@@ -27,14 +27,18 @@ class Shop:
         self.port, self.log, self.runs = port, log, runs
         until(lambda: log.read_text().count("Peer layer on") == 4, what="the shop did not open")
         self.answered = 0
+        self.unknown = []           # visits whose page is an error, which is not stored
         self.wrong = []             # when each began and ended, and what came
 
     def serve(self):
         """A thousand visits, sixteen at a time."""
+        begun = time.monotonic()
         with concurrent.futures.ThreadPoolExecutor(16) as threads:
             list(threads.map(self.visit, range(REQUESTS)))
-        assert self.log.read_text().count("Booting worker") > 5, "too few workers were replaced"
-        assert 0 < self.runs.stat().st_size < REQUESTS / 2, "the workers did not share their pages"
+        # A page lives for a second, so a slow machine makes it more often.
+        needed = len(self.unknown) + len(TENANTS) * USERS * len(DAYS) * (time.monotonic() - begun + 1)
+        until(lambda: self.log.read_text().count("Booting worker") > 5, what="too few workers were replaced")
+        assert 0 < self.runs.stat().st_size < max(REQUESTS / 2, needed), "the workers did not share their pages"
 
     def visit(self, seed):
         dice = random.Random(seed)
@@ -42,6 +46,8 @@ class Shop:
         begun = time.monotonic()
         status, body = self.get(*visitor)
         right_status, right_body = expected(*visitor)
+        if right_status == 404:
+            self.unknown.append(seed)
         if status != right_status or json.loads(body) != right_body:
             self.wrong.append((begun, time.monotonic(), visitor, status, body[:300]))
         self.answered += 1

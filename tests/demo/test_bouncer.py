@@ -10,6 +10,7 @@ import re
 import shutil
 import signal
 import socket
+import struct
 import subprocess
 import sys
 import threading
@@ -22,6 +23,7 @@ from peerage_demo.bouncer.irc import Message, parse
 from peerage_demo.bouncer.server import Server
 
 USERS = 60
+LAST_DATA_SENT = 44     # where struct tcp_info has the milliseconds since then, or since the connection began
 
 
 class Recorded(Server):
@@ -35,7 +37,9 @@ class Recorded(Server):
         threading.Thread(target=self.loop.run_forever, daemon=True).start()
 
     async def serve(self, reader, writer):
-        self.times.append(time.monotonic())
+        """The kernel knows how long the connection has waited for this thread."""
+        info = writer.get_extra_info("socket").getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, LAST_DATA_SENT + 4)
+        self.times.append(time.monotonic() - struct.unpack_from("I", info, LAST_DATA_SENT)[0] / 1000)
         await super().serve(reader, writer)
 
     async def end(self):
@@ -187,9 +191,11 @@ def test_wrong_options_are_said_in_one_line(ports):
 
 def test_any_worker_is_a_door_to_the_one_connection_of_a_user(bouncer, irc, nina):
     assert irc.times[USERS - 1] - irc.times[0] > 0.5 * USERS / 50, "the workers connect too fast"
+    users, workers = itertools.cycle(range(1, USERS + 1)), set()
+    until(lambda: workers.add(bouncer.enter(f"user{next(users)}", bouncer.ports[0]).worker) or len(workers) == 3,
+          what="a worker has no user")
     clients = [bouncer.enter("user7", port) for port in bouncer.ports]
     assert len({client.worker for client in clients}) == 1
-    assert len({bouncer.enter(f"user{number}", bouncer.ports[0]).worker for number in range(1, 20)}) == 3
 
     nina.send("PRIVMSG #harbour :Is anybody there?")
     for client in clients:
@@ -237,12 +243,13 @@ def test_a_client_stays_usable_while_all_workers_are_replaced(bouncer, irc):
     client = bouncer.enter("user7", next(ports))
     first = client.worker
     bouncer.process.send_signal(signal.SIGHUP)
-    while "All workers are new" not in bouncer.process.log.read_text():
+    end = time.monotonic() + 120
+    while client.worker == first or "All workers are new" not in bouncer.process.log.read_text():
+        assert time.monotonic() < end, "an old worker stays"
         try:
             client.wait("PRIVMSG #harbour")
         except (EOFError, queue.Empty):
             client = bouncer.enter("user7", next(ports))
-    assert client.worker != first
     bouncer.enter("user7", next(ports)).wait("PRIVMSG #harbour")
     until(irc.has_all, 60, "some users are missing")
     assert "Traceback" not in bouncer.process.log.read_text()

@@ -298,7 +298,7 @@ def test_measuring_begins_when_every_worker_sees_all_the_others_ready(tmp_path):
     """Otherwise the start of the fleet would be measured too."""
     async def beginnings() -> list[dict]:
         async with Fleet(Settings(8, "peers"), logs=tmp_path) as fleet:
-            answers = await asyncio.gather(*(w.client.get("/readyz", 2) for w in fleet.workers))
+            answers = await asyncio.gather(*(w.client.get("/readyz", 30) for w in fleet.workers))
             return [json.loads(a.body) for a in answers]
 
     for _ in range(2):

@@ -244,7 +244,14 @@ def test_the_upstream_can_be_told_to_fail_and_to_hang(upstream):
 @pytest.fixture(scope="module")
 def worker(upstream: str) -> Iterator[str]:
     with serving("peerage_demo", free_ports(1), "/readyz", "--log-level", "warning",
-                 DEMO_UPSTREAM=upstream, DEMO_TTL="2", DEMO_WORKER="w0.0") as base:
+                 DEMO_UPSTREAM=upstream, DEMO_TTL="600", DEMO_WORKER="w0.0") as base:
+        yield base
+
+
+@pytest.fixture
+def forgetful(upstream: str) -> Iterator[str]:
+    with serving("peerage_demo", free_ports(1), "/readyz", "--log-level", "warning",
+                 DEMO_UPSTREAM=upstream, DEMO_TTL="2") as base:
         yield base
 
 
@@ -292,7 +299,7 @@ def test_loading_a_page_also_caches_what_is_made_from_it(worker, upstream):
     assert len(log_of(upstream)) == before
 
 
-def test_a_body_expires_with_its_page(worker):
+def test_a_body_expires_with_its_page(forgetful):
     """For three TTLs, no answer is older than one TTL."""
     end = time.monotonic() + 6
     ages: list[float] = []
@@ -300,7 +307,7 @@ def test_a_body_expires_with_its_page(worker):
     while time.monotonic() < end:
         for path in ("/body", "", "/feed.xml", "/preview"):
             asked_at = time.monotonic()
-            stamp = recorded.find_stamp(get(f"{worker}/c/chai_aur_kitab{path}")[2])
+            stamp = recorded.find_stamp(get(f"{forgetful}/c/chai_aur_kitab{path}")[2])
             assert stamp is not None
             ages.append(asked_at - stamp.at)
             serials.add(stamp.serial)

@@ -1,6 +1,7 @@
 """Somebody who records the network traffic sees keys and pages only without PEER_ENCRYPTION. The test records
 the loopback interface."""
 
+import ctypes
 import socket
 import struct
 import threading
@@ -8,6 +9,24 @@ import threading
 import pytest
 
 MARKER = "marked-page-that-nobody-else-may-read"
+SO_ATTACH_FILTER = 26
+
+
+def keep_only(sock, first, last):
+    """The kernel drops the packets of other ports. Those of other tests would fill the socket's buffer."""
+    program = [                     # classic BPF: operation, jump if true, jump if false, operand
+        (0xB1, 0, 0, 14),           # X = the length of the IP header
+        (0x48, 0, 0, 14),           # the source port
+        (0x35, 0, 1, first),
+        (0x25, 0, 3, last),
+        (0x48, 0, 0, 16),           # the destination port
+        (0x35, 0, 2, first),
+        (0x25, 1, 0, last),
+        (0x06, 0, 0, 1 << 17),      # keep
+        (0x06, 0, 0, 0),            # drop
+    ]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in program))
+    sock.setsockopt(socket.SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", len(program), ctypes.addressof(code)))
 
 
 class Capture:
@@ -18,16 +37,20 @@ class Capture:
         self.bytes = bytearray()
         self.socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(0x0003))
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 << 20)
+        keep_only(self.socket, first, last)
         self.socket.bind(("lo", 0))
         self.socket.settimeout(0.1)
         self.over = threading.Event()
         self.thread = threading.Thread(target=self.run)
 
     def run(self):
-        while not self.over.is_set():
+        while True:
+            is_over = self.over.is_set()
             try:
                 packet = self.socket.recv(1 << 17)
             except TimeoutError:
+                if is_over:
+                    return
                 continue
             header = 14 + (packet[14] & 15) * 4
             if packet[12:14] == b"\x08\x00" and packet[23] in (6, 17):

@@ -61,9 +61,11 @@ def test_options_of_flask_caching_reach_it():
 
 
 def test_four_workers_share_a_cached_view(spawn, ports, peer_env):
-    site = Site(spawn, ports, peer_env(), "limited_apps:flask_app")
-    answers = {site.get("/cached") for _ in range(20)}
-    assert len(answers) == 1
-    assert len({site.get("/clear") for _ in range(20)}) > 1, "one worker answered everything"
-    # whichever worker renders now, it is after the last clear
-    assert len({site.get("/cached") for _ in range(20)}) == 1
+    site = Site(spawn, ports, peer_env(PEER_TIMEOUT=5), "limited_apps:flask_app", "gthread")
+    pages = set()
+    with site.each_worker() as workers:
+        for clearing in workers:
+            ((status, page),) = {worker.get("/cached") for worker in workers}
+            assert status == 200 and page not in pages
+            pages.add(page)
+            assert clearing.get("/clear") == (200, clearing.pid)

@@ -6,9 +6,11 @@ import os
 import signal
 import sys
 import threading
+import time
 import urllib.request
 from contextlib import ExitStack
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from asgiref.sync import async_to_sync
@@ -30,6 +32,15 @@ LOST = {"type": "messages.lost"}
 @pytest.fixture(autouse=True)
 def clean():
     peerage.testing.clean()
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """The time of the layer and its mailboxes. It stands still until the test adds to `now`."""
+    made = SimpleNamespace(now=0.0, monotonic=lambda: made.now, sleep=time.sleep)
+    for module in "layer", "mailbox":
+        monkeypatch.setattr(f"peerage.integrations.channels.{module}.time", made)
+    return made
 
 
 def message(text):
@@ -116,12 +127,13 @@ def test_a_slow_consumer_is_told_where_messages_are_missing():
     asyncio.run(run())
 
 
-def test_old_messages_expire_and_the_consumer_is_told():
+def test_old_messages_expire_and_the_consumer_is_told(clock):
     async def run():
         layer = PeerageChannelLayer(expiry=2, lost=LOST)
         channel = await layer.new_channel()
         await layer.send(channel, message("old"))
-        await asyncio.sleep(2.5)
+        await asyncio.to_thread(until, lambda: len(layer.channels[channel]))
+        clock.now += 2.5
         await layer.send(channel, message("new"))
         assert await receive_all(layer, channel, 2) == [LOST, message("new")]
 
@@ -164,14 +176,14 @@ def test_nothing_stays_of_a_consumer_that_did_not_leave_its_groups():
     asyncio.run(run())
 
 
-def test_a_consumer_may_take_longer_than_messages_live():
+def test_a_consumer_may_take_longer_than_messages_live(clock):
     async def run():
         layer = PeerageChannelLayer(expiry=2)
         channel = await layer.new_channel()
         await layer.group_add("room", channel)
         await layer.send(channel, message("first"))
         await layer.receive(channel)
-        await asyncio.sleep(2.5)            # it works on the message
+        clock.now += 2.5                    # it works on the message
         await layer.new_channel()
         await layer.group_send("room", message("second"))
         assert await receive_all(layer, channel, 1) == [message("second")]

@@ -330,7 +330,7 @@ def server(spawn, peer_env, ports, root, tmp_path):
     runs.touch()
     env = peer_env(
         APPLICATION="django_site:app", WORKER_CLASS="gthread", WEB_LISTEN=f"127.0.0.1:{port}", WEB_CONCURRENCY="4",
-        GUNICORN_CMD_ARGS="--threads=32", TEST_RUNS=runs,
+        GUNICORN_CMD_ARGS="--threads=32", TEST_RUNS=runs, PEER_TIMEOUT=5,
         PYTHONPATH=os.pathsep.join([str(Path(__file__).parent), *filter(None, sys.path)]))
     process = spawn([sys.executable, "-m", "gunicorn", "-c", root / "deploy/gunicorn.conf.py"], env=env, cwd=tmp_path)
     until(lambda: process.log.read_text().count("Peer layer on") == 4, what="the site did not start")

@@ -30,7 +30,7 @@ sys.stdin.read()
 
 def test_one_of_three_workers_makes_a_value(peer_env):
     workers = [
-        subprocess.Popen([sys.executable, "-c", WORKER], env=peer_env(), text=True,
+        subprocess.Popen([sys.executable, "-c", WORKER], env=peer_env(PEER_TIMEOUT=5), text=True,
                          stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         for _ in range(3)]  # fmt: skip
     try:

@@ -44,7 +44,8 @@ def site(request, spawn, peer_env, ports, root, tmp_path):
     master = spawn(
         [sys.executable, "-m", "gunicorn", "-c", root / "deploy/gunicorn.conf.py", *request.param], cwd=tmp_path,
         env=peer_env(APPLICATION="gevent_app:app", WORKER_CLASS="gevent", WEB_CONCURRENCY="4", WEB_LISTEN=url,
-                     PYTHONPATH=root / "tests/support", TEST_RUNS=runs, PEER_LOAD_TIMEOUT=3600))  # fmt: skip
+                     PYTHONPATH=root / "tests/support", TEST_RUNS=runs, PEER_TIMEOUT=5,
+                     PEER_LOAD_TIMEOUT=3600))  # fmt: skip
     until(lambda: master.log.read_text().count("Peer layer on") == 4, what="gunicorn did not start")
     site = Site(master, f"http://{url}", runs)
     until(lambda: site.ask_all("/members") == [4] * 4)

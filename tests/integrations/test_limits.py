@@ -63,12 +63,11 @@ def test_an_address_or_an_option_is_refused(uri, options):
     ("fastapi_app", "uvicorn_worker.UvicornWorker", "fixed-window"),
 ])  # fmt: skip
 def test_four_workers_have_one_limit(spawn, ports, peer_env, application, kind, strategy):
-    site = Site(spawn, ports, peer_env(TEST_STRATEGY=strategy), f"limited_apps:{application}", kind)
-    answers = site.get_at_once("/", 80)
-    passed = [body for status, body in answers if status == 200]
-    assert len(passed) == 20
-    assert len(set(passed)) > 1, "one worker answered everything"
-    assert {status for status, _ in answers} == {200, 429}
+    site = Site(spawn, ports, peer_env(TEST_STRATEGY=strategy, PEER_TIMEOUT=5), f"limited_apps:{application}", kind)
+    with site.each_worker() as workers:
+        assert [worker.get("/") for worker in workers] == [(200, worker.pid) for worker in workers]
+        assert sorted(status for status, _ in site.get_at_once("/", 76)) == [200] * 16 + [429] * 60
+        assert [worker.get("/")[0] for worker in workers] == [429] * 4
 
 
 @pytest.mark.moves_clock

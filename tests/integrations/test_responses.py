@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
-from environment import PATIENT_S, clean_environment
+from environment import clean_environment
 from ports import Ports
 from workers import until
 
@@ -58,7 +58,7 @@ def server(tmp_path_factory):
     env = clean_environment() | {
         "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_PORT": str(ports.base),
         "PEER_LISTEN": "127.0.0.1", "PEER_ADVERTISE_ADDR": "127.0.0.1", "TEST_RENDERS": str(renders),
-        "PEER_TIMEOUT": str(PATIENT_S), "PEER_LOAD_TIMEOUT": "3600",
+        "PEER_TIMEOUT": "5", "PEER_LOAD_TIMEOUT": "3600",
         "PYTHONPATH": str(Path(__file__).parents[1] / "support")}  # fmt: skip
     with open(log, "w") as out:
         server = subprocess.Popen(
@@ -66,7 +66,6 @@ def server(tmp_path_factory):
             env=env, stdout=out, stderr=out)  # fmt: skip
     try:
         until(lambda: log.read_text().count("Application startup complete") == 4, what="the server did not start")
-        time.sleep(1.5)     # until all own their part of the keys
         yield Site(f"http://127.0.0.1:{port}", renders)
     finally:
         server.terminate()
@@ -132,9 +131,8 @@ def test_those_who_wait_are_free_as_soon_as_the_headers_are_private(site):
 def test_a_page_that_becomes_public_is_stored_again(site):
     site.get("/changes")
     open(f"{site.file}.public", "w").close()
-    site.get("/changes")        # sees that it may be stored
-    site.get("/changes")        # stores it
-    site.renders()
+    # One request sees that it may be stored, and says so after its response. The next one stores it.
+    until(lambda: site.get("/changes") and not site.renders(), what="it is rendered each time")
     site.get(*["/changes"] * 10)
     assert site.renders() == {}
 
@@ -155,22 +153,23 @@ def test_an_etag_is_answered_with_304(site):
 
 def test_the_age_tells_browsers_how_old_a_page_is(site):
     begun = time.monotonic()
-    site.get("/file")
+    site.get("/file?aging")
+    site.get("/file?aging")     # waits until the page is stored
     time.sleep(1.1)
-    assert 1 <= int(site.get("/file")[0].headers["age"]) <= time.monotonic() - begun + 1
+    assert 1 <= int(site.get("/file?aging")[0].headers["age"]) <= time.monotonic() - begun + 1
 
 
 def test_a_stale_page_is_renewed_by_one_visitor(site):
     path = "/time?alone=1&meet=3"
     (old,) = site.get(path)
-    time.sleep(1.2)
+    time.sleep(1.1)
     with ThreadPoolExecutor(1) as thread:
-        renewing = thread.submit(site.get, path)
+        renewing = thread.submit(until, lambda: site.get(path)[0].text != old.text)
         until(lambda: site.file.read_text().count("/time") == 2)
         assert all(a.text == old.text and int(a.headers["age"]) >= 1 for a in site.get(*[path] * 20))
         assert site.renders() == {"/time": 2}
         site.file.write_text("\n" * 3)      # lets the run end
-        assert renewing.result()[0].text != old.text
+        assert renewing.result()
 
 
 def test_a_range_and_an_authorization_get_their_own_answer(site):

@@ -68,8 +68,8 @@ def test_a_worker_of_gunicorn_joins_before_its_first_request_and_leaves_when_it_
         os.kill(min(ask_often()), signal.SIGTERM)
         until(lambda: len(ask_often()) == 4, what="no new worker answers")
     assert {state for _, state in answers} <= JOINED
-    log = master.log.read_text()
-    assert " left" in log and " is down" not in log
+    until(lambda: " left" in master.log.read_text(), what="nobody has heard it leave")
+    assert " is down" not in master.log.read_text()
 
 
 def test_the_main_process_of_gunicorn_leaves_if_it_has_used_a_cache(gunicorn):

@@ -6,6 +6,7 @@ import contextlib
 import pytest
 
 from peerage import UnreachableError
+from peerage.owned import relays
 from peerage.owned.relays import END, REFUSED, Relays
 from peerage.testing import fleet
 
@@ -21,7 +22,9 @@ def name_of(worker, known_to):
 
 @pytest.mark.parametrize("unix_sockets", [True, False])
 @pytest.mark.parametrize("relay", ["used before", "new"])
-def test_a_worker_that_ends_refuses_what_it_has_not_begun(relay, unix_sockets):
+def test_a_worker_that_ends_refuses_what_it_has_not_begun(relay, unix_sockets, monkeypatch):
+    monkeypatch.setattr(relays, "DIAL_S", 60)
+
     async def main():
         front, ending = Relays(one._node), Relays(other._node)
         await ending.begin("rooms", answer)

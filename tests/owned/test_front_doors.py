@@ -14,6 +14,18 @@ from workers import stop, until
 from websockets.sync.client import connect
 
 
+@pytest.fixture
+def site(site):
+    """No room moves unless a worker ends. A request waits for a stalled worker, unless `search_s` is None: the default."""
+
+    def make(doors=2, search_s=15, **env):
+        made = site(doors, OWNED_SEARCH_S=search_s, **env)
+        until(lambda: sum(door.ask("?staying")["staying"] for door in made.doors) == made.names, what="rooms still move")
+        return made
+
+    return make
+
+
 def test_requests_are_answered_where_their_name_runs(site):
     three = site(3)
     for room, pid in three.running().items():
@@ -117,7 +129,7 @@ def talk(door, room):
 
 
 def test_tcp_connections_are_spliced(site):
-    two = site()
+    two = site(search_s=None)
     for room, pid in two.running().items():
         connection, lines = talk(two.doors[0], room)
         with connection, lines:
@@ -134,7 +146,7 @@ def test_tcp_connections_are_spliced(site):
 
 
 def test_errors_of_the_application_and_unknown_names(site):
-    two = site()
+    two = site(search_s=None)
     door = two.doors[0]
     room = two.elsewhere(door)
     assert door.get(f"{room}/fail").status_code == 500
@@ -179,17 +191,17 @@ def test_a_request_is_not_repeated_if_its_worker_dies(site):
 
 def test_a_request_ends_if_its_worker_stands_still(site):
     """Its connections stay open, but the fleet says that it is dead."""
-    two = site()
+    two = site(search_s=None)
     door, other = two.doors
     room = two.elsewhere(door)
-    door.ask(room)
+    until(lambda: door.get(room).status_code == 200)
     stop(other.process)
     assert door.get(room).status_code in (502, 503)     # 503: no connection was idle, so nothing was sent
     until(lambda: door.get(room).status_code == 200)
 
 
 def test_a_worker_that_ends_finishes_relayed_requests_first(site):
-    two = site()
+    two = site(search_s=None)
     door, other = two.doors
     room = two.elsewhere(door)
 

@@ -76,7 +76,8 @@ def test_the_lock_file_of_the_host_frees_names_at_once(site):
 def test_an_arbiter_frees_names_after_the_ttl(site, servers, kind):
     two = site(2, 100, PEER_ARBITER=servers(kind).url, PEER_LEASE_TTL=TTL)
     killed, other = two.doors
-    at = killed.end()
+    at = time.monotonic()
+    killed.end()
     took = two.moved(killed.process.pid) - at
     assert took > TTL / 3       # its last renewal was at most two thirds of the ttl before the kill
     two.check_one_each([killed.process.pid])

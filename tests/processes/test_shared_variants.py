@@ -46,8 +46,9 @@ def start(shell, tmp_path):
 
 @pytest.fixture
 def pair(start):
-    pair = start(PYTHONHASHSEED=1), start(PYTHONHASHSEED=2)
-    until(lambda: all(one("len(peers.members()), peers.stats()['rebalancing']") == (2, 0) for one in pair))
+    pair = start(PYTHONHASHSEED=1, PEER_TIMEOUT=5), start(PYTHONHASHSEED=2, PEER_TIMEOUT=5)
+    state = "sum(member.owns for member in peers.members()), peers.stats()['rebalancing']"
+    until(lambda: all(one(state) == (2, 0) for one in pair))
     return pair
 
 

@@ -1,7 +1,8 @@
 """The web applications of tests/integrations/test_limits.py and test_cachelib.py: `flask_app` with Flask-Caching and
-Flask-Limiter, `fastapi_app` with slowapi. `/` may be asked 20 times a minute, and `/members` as often as one likes."""
+Flask-Limiter, `fastapi_app` with slowapi. `/` may be asked 20 times a year, and `/members` as often as one likes."""
 
 import os
+import secrets
 
 import flask
 import flask_caching
@@ -12,7 +13,7 @@ from web_workers import members
 
 import peerage.integrations.limits  # noqa: F401      makes peerage:// known
 
-LIMIT = "20/minute"
+LIMIT = "20/year"       # no window ends during a test
 
 
 def client():
@@ -31,15 +32,20 @@ def limited():
     return str(os.getpid())
 
 
+@flask_app.get("/pid")
+def pid():
+    return str(os.getpid())
+
+
 @flask_app.get("/members")
 def count_members():
     return str(members())
 
 
 @flask_app.get("/cached")
-@cache.cached(timeout=60)
+@cache.cached(timeout=600)
 def cached():
-    return str(os.getpid())
+    return secrets.token_hex(8)
 
 
 @flask_app.get("/clear")
@@ -57,6 +63,11 @@ fastapi_app.add_exception_handler(slowapi.errors.RateLimitExceeded, slowapi._rat
 @fastapi_app.get("/")
 @slow_limits.limit(LIMIT)
 async def alimited(request: Request):
+    return os.getpid()
+
+
+@fastapi_app.get("/pid")
+async def apid():
     return os.getpid()
 
 

@@ -10,7 +10,9 @@ import os
 import time
 
 import peerage
+from peerage.owned import owned
 
+owned.SEARCH_S = float(os.environ.get("OWNED_SEARCH_S", owned.SEARCH_S))
 peers = peerage.get_peers()
 names = [f"room-{i}" for i in range(int(os.environ["OWNED_NAMES"]))]
 rooms = peers.owned("rooms", names, best_effort="PEER_ARBITER" not in os.environ)
@@ -59,9 +61,17 @@ async def begin(send, length=None):
     await send({"type": "http.response.start", "status": 200, "headers": headers})
 
 
+def count_staying():
+    """The rooms here for which no other worker ranks first."""
+    workers = [peers.address, *(member.address for member in peers.members() if not member.self)]
+    return peers._node.native.ranks([room.encode() for room in rooms.here], workers).count(0)
+
+
 async def who(room, scope, receive, send):
     about = {"pid": os.getpid(), "here": len(rooms.here), "client": scope["client"], "state": scope["state"]["pid"],
              "rss": int(open("/proc/self/statm").read().split()[1]) * 4096}  # fmt: skip
+    if scope["query_string"] == b"staying":
+        about["staying"] = count_staying()
     body = json.dumps(about).encode()
     await begin(send, len(body))
     await send({"type": "http.response.body", "body": body})

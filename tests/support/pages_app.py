@@ -2,6 +2,7 @@
 TEST_RENDERS, and says in a header which process has answered."""
 
 import asyncio
+import contextlib
 import os
 import time
 from pathlib import Path
@@ -17,7 +18,19 @@ from peerage.integrations.fastapi import shared
 from peerage.integrations.responses import ResponseCache
 
 pages = peerage.cache("pages")
-app = FastAPI(lifespan=Lifespan)
+
+
+@contextlib.asynccontextmanager
+async def lifespan(app):
+    """The startup is complete when all four workers own their part of the keys."""
+    async with Lifespan(app):
+        peers = peerage.get_peers()
+        while sum(member.owns for member in peers.members()) < 4 or peers.stats()["rebalancing"]:
+            await asyncio.sleep(0.02)
+        yield
+
+
+app = FastAPI(lifespan=lifespan)
 app.add_middleware(SessionMiddleware, secret_key="a secret of the test")
 app.add_middleware(ResponseCache, cache=pages, ignore_cookies=["_ga*"])
 

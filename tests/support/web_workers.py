@@ -1,5 +1,7 @@
 """Four workers of gunicorn that have joined each other, for tests/integrations."""
 
+import contextlib
+import http.client
 import os
 import sys
 import urllib.error
@@ -20,13 +22,30 @@ def members():
     return 0 if any(member.joining for member in found) else len(found)
 
 
+class Line:
+    """A connection that stays open, so one worker answers all its requests."""
+
+    def __init__(self, port):
+        self.connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
+        self.pid = self.get("/pid")[1]
+
+    def get(self, path):
+        self.connection.request("GET", path)
+        answer = self.connection.getresponse()
+        assert not answer.will_close, "this class of workers keeps no connection"
+        return answer.status, answer.read().decode()
+
+    def close(self):
+        self.connection.close()
+
+
 class Site:
     """A web application with four workers. `kind` is their class for gunicorn."""
 
     def __init__(self, spawn, ports, env, application, kind="sync"):
         self.port = ports.base + ports.count - 1
         spawn([sys.executable, "-m", "gunicorn", "-w", "4", "-k", kind, "-b", f"127.0.0.1:{self.port}",
-               "-c", "python:peerage.integrations.gunicorn", application],
+               "--keep-alive", "600", "-c", "python:peerage.integrations.gunicorn", application],
               env=env | {"PYTHONPATH": os.pathsep.join([str(SUPPORT), *filter(None, sys.path)])})  # fmt: skip
         until(lambda: self.count_joined() >= 12, what="the workers did not meet")
 
@@ -44,6 +63,26 @@ class Site:
                 return answer.status, answer.read().decode()
         except urllib.error.HTTPError as error:
             return error.code, error.read().decode()
+
+    @contextlib.contextmanager
+    def each_worker(self):
+        """A Line to each of the four workers, when each knows all. The application must answer `/pid`."""
+        lines = {}
+
+        def reach_all():
+            for line in threads.map(Line, [self.port] * 8):
+                if lines.setdefault(line.pid, line) is not line:
+                    line.close()
+            return len(lines) == 4
+
+        try:
+            with ThreadPoolExecutor(8) as threads:
+                until(reach_all, what="a worker accepts no connection")
+            until(lambda: all(line.get("/members") == (200, "4") for line in lines.values()))
+            yield list(lines.values())
+        finally:
+            for line in lines.values():
+                line.close()
 
     def get_at_once(self, path, times):
         with ThreadPoolExecutor(8) as threads:
