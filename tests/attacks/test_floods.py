@@ -299,9 +299,8 @@ def test_unfinished_values_take_bounded_memory(fleet):
     """The memory for a value is taken when its header has arrived. Together they take at most
     PEER_CACHE_BYTES."""
     with contextlib.ExitStack() as open_, fleet.unharmed(mib=16, refused_full=15):
-        members = [open_.enter_context(fleet.client()) for _ in range(40)]
+        members = [open_.enter_context(fleet.client()).hello() for _ in range(40)]
         for member in members:
-            member.hello()
             fields = fields_of({"key": "endless", "ttl_ms": 60000})
             member.send(PUSH, fields=fields, request_id=3, value_bytes=8_000_000)
         ended = [closes_within(member.sock, 0.1) is not None for member in members]
@@ -350,6 +349,5 @@ def test_an_address_outside_the_allowed_networks_is_refused(tmp_path):
             with fleet.client() as c:
                 c.send(HELLO)
                 assert c.receive().kind == WELCOME, "this host's own address is allowed"
-        text = fleet.victim.log.read_text()
-        assert "outside PEER_ALLOW_CIDR" in text
-        assert text.count("\n") < 30
+        until(lambda: "outside PEER_ALLOW_CIDR" in fleet.victim.log.read_text())
+        assert fleet.victim.log.read_text().count("\n") < 30

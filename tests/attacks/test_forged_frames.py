@@ -194,7 +194,7 @@ def test_a_frame_replayed_on_another_connection_is_refused(fleet):
         other = fleet.honest("stats")["refused_tag"]
         with Client(fleet.identity(), fleet.port_of(fleet.honest)) as again:
             assert again.ends(hello) == b""
-        assert fleet.honest("stats")["refused_tag"] == other + 1
+        until(lambda: fleet.honest("stats")["refused_tag"] == other + 1)
 
 
 def test_a_replayed_datagram_is_refused(fleet):
@@ -204,7 +204,7 @@ def test_a_replayed_datagram_is_refused(fleet):
         assert d.ignored(data)
         before = fleet.honest("stats")["refused_receiver"]
         assert d.ignored(data, fleet.port_of(fleet.honest))
-        assert fleet.honest("stats")["refused_receiver"] == before + 1
+        until(lambda: fleet.honest("stats")["refused_receiver"] == before + 1)
         # too far behind the newest counter to know whether this one was seen
         assert d.answered(d.ping(counter=5000))
         assert d.ignored(d.ping(counter=5000 - 1025))

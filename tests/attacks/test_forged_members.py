@@ -70,7 +70,9 @@ def test_a_member_that_is_falsely_called_dead_comes_back(fleet, liar, state):
                                  lie, accusers=accusers))  # fmt: skip
         time.sleep(0.1)
         until(lambda: member_or_none(fleet, fleet.victim), what="the victim did not come back")
-    until(lambda: not member(fleet, fleet.victim)["suspect"])
+    if state != "suspect":
+        until(lambda: fleet.victim.log.read_text().count(emptied) > before)
+    until(lambda: [m["suspect"] for m in member_or_none(fleet, fleet.victim)] == [False])
     keeps_serving(fleet, 1)
     assert fleet.victim("state") == "ready"
     assert (fleet.victim.log.read_text().count(emptied) > before) == (state != "suspect")

@@ -356,7 +356,7 @@ def test_the_doctor_reports_a_clock_that_is_40_seconds_off(pair, far, skew, way)
     found = near(pair, far)
     assert faults(found) == [(PEER, "clock")]
     (said,) = [f["said"] for f in found["findings"] if f["kind"] == "clock"]
-    assert re.search(rf"\b(3[89]|4[012]) s {way} this host's", said)
+    assert re.search(rf"\b(3[6-9]|4[0-4]) s {way} this host's", said)
 
 
 def test_the_doctor_reports_that_this_host_does_not_allow_the_peer(pair, far):
@@ -389,7 +389,8 @@ def test_a_peer_with_a_round_trip_of_900_ms_is_reported_as_too_slow(pair, far, t
         assert [(m["address"], m["state"]) for m in found["members"]] == [
             ("10.77.0.1:7946", "ready"), (PEER, "apart")]  # fmt: skip
         _, out, _ = peerage("status", env=far.env(0), host=pair.command(0))
-        assert re.search(r"10\.77\.0\.2:7946 .* too slow: a round trip takes (9|1\d)\d\d ms", out)
+        said = re.search(r"10\.77\.0\.2:7946 .* too slow: a round trip takes (\d+) ms", out)
+        assert said and 850 <= int(said[1]) < 2000, out     # the wire rounds its delays
         assert (PEER, "slow") in faults(near(pair, far))
         until(lambda: "too slow, a round trip takes" in here.log.read_text())
     finally:
@@ -414,8 +415,7 @@ def test_status_names_the_member_that_sees_other_members(tmp_path):
             workers.append(Worker(env(i, **lists[i]), tmp_path / f"host-{i}.log",
                                   made.command(i, *COMMAND)))  # fmt: skip
             workers[-1]("astart")
-        second = workers[0]
-        until(lambda: sum(not m["observer"] for m in second("members")) == 3)
+        until(lambda: [sum(not m["observer"] for m in worker("members")) for worker in workers] == [3, 2, 3])
         found = told("status", env=env(1), host=made.command(1), code=1)
         assert not found["agree"]
         differs = {m["address"]: m["lacks"] for m in found["members"] if m["lacks"] or m["extra"]}

@@ -18,6 +18,7 @@ from peerage import fleet as fleets
 from peerage import testing
 from peerage.dashboard import Dashboard
 from peerage.explain import find
+from peerage.figures import NOW_STEPS
 from workers import gil_held, stop, until
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -180,7 +181,8 @@ def test_a_process_without_the_layer_shows_itself(peers):
 
     def seen():
         found = json.loads(ask(app, "/figures")[2])
-        return found["total"]["requests"] > 0 and found
+        hits = round(found["total"]["hits"] * NOW_STEPS * fleets.STEP_S)
+        return hits >= 20 and found     # a step may end between two of the calls
 
     found = until(seen)
     [member] = found["members"]

@@ -36,6 +36,7 @@ def test_explain_and_delete_the_result_of_a_function(fleet, command):
     workers = fleet(3)
     words = "peer_worker.plain", "home"
     assert "Nobody has a value, so the next caller loads it." in command("explain", *words)
+    began = time.monotonic()
     for worker in workers:
         worker("many", "plain", ["home"])
     found = json.loads(command("explain", *words, "--json"))
@@ -43,7 +44,7 @@ def test_explain_and_delete_the_result_of_a_function(fleet, command):
     owner, *others = found["workers"]
     assert owner["role"] == "owner" and owner["address"] == workers[0]("owner", "home")
     assert {one["address"] for one in found["workers"] if one["has"]} == {worker.address for worker in workers}
-    assert 50 < owner["ttl_s"] <= 60
+    assert 59 - (time.monotonic() - began) < owner["ttl_s"] <= 60
 
     # by a named argument, and by the whole key
     assert json.loads(command("explain", "peer_worker.plain", "key=home", "--json"))["key"] == found["key"]

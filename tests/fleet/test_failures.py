@@ -14,6 +14,7 @@ from hosts import Hosts, why_not
 from workers import COMMAND, Failed, Worker, a_key_of, gil_held, joined, loads_held, stop, until, until_waiting
 
 TIMEOUT = 1.0       # long enough for a busy machine, and several of them pass before a stopped node is declared dead
+PATIENT = 10        # for tests in which no node may look silent
 LOAD = 0.2
 
 
@@ -237,7 +238,7 @@ def test_one_caller_loads_for_all_when_the_owners_python_is_busy(fleet):
 
 @pytest.mark.both_ways
 def test_the_next_caller_loads_when_the_loading_process_is_killed(fleet):
-    workers = fleet(4)
+    workers = fleet(4, PEER_TIMEOUT=PATIENT)
     owner, backup, others = by_rank(workers, "killed")
     owner("shut_gate")
     asked = [w.ask("many", "value", ["killed"] * 5, 0, 1.0) for w in [backup, *others]]
@@ -249,7 +250,7 @@ def test_the_next_caller_loads_when_the_loading_process_is_killed(fleet):
 
 def test_the_next_caller_loads_when_the_caller_with_the_permit_is_killed(fleet):
     """A closure runs at its caller, which needs a permit from the owner."""
-    workers = fleet(3, PEER_LOAD_TIMEOUT=3600)
+    workers = fleet(3, PEER_LOAD_TIMEOUT=3600, PEER_TIMEOUT=PATIENT)
     owner, backup, (other,) = by_rank(workers, "permit")
     key = next(k for i in range(500) if workers[0]("owner", k := f"tests-{i}") == owner.address)
     first = other.ask("get_or_load", key, 300)
@@ -314,7 +315,7 @@ def test_a_new_node_on_a_killed_nodes_port_loads_nothing_again(fleet, worker):
 
 def test_no_entry_is_lost_when_two_nodes_are_killed_one_after_the_other(fleet):
     """After the first crash the remaining nodes make new copies."""
-    workers = fleet(4)
+    workers = fleet(4, PEER_TIMEOUT=PATIENT)
     keys = [f"twice{i}" for i in range(40)]
     for got in workers[0]("many", "value", keys):
         assert got["value"]
@@ -338,7 +339,7 @@ def test_no_entry_is_lost_when_two_nodes_are_killed_one_after_the_other(fleet):
 ])  # fmt: skip
 def test_a_node_of_another_fleet_never_joins(fleet, worker, change):
     """Its packets are dropped and counted, and both fleets go on working."""
-    workers = fleet(2)
+    workers = fleet(2, PEER_TIMEOUT=PATIENT)
     other = worker(**change, PEERS=workers[0].address)
     other("astart")
     until(lambda: sum(w("stats")["datagrams_refused"] for w in workers) > 0)
@@ -354,7 +355,7 @@ def test_a_node_of_another_fleet_never_joins(fleet, worker, change):
 
 def test_a_caller_that_times_out_does_not_disturb_the_others(fleet):
     """One caller waits 10 ms, fifty others wait a minute for the same load."""
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=PATIENT)
     key = "patience"
     with loads_held(*workers):
         asked = [w.ask("callers", key, [60] * 17, 0) for w in workers[1:]]
@@ -369,7 +370,7 @@ def test_a_caller_that_times_out_does_not_disturb_the_others(fleet):
 
 
 def test_the_others_get_the_value_when_the_first_caller_is_cancelled(fleet):
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=PATIENT)
     owner, backup, (other,) = by_rank(workers, "first")
     with loads_held(owner):
         first = other.ask("give_up", "avalue", ["first"], 1.5)
@@ -423,26 +424,28 @@ def test_an_owner_queues_more_loads_than_it_has_threads(fleet):
 
 
 def test_an_error_is_kept_only_with_a_negative_ttl(fleet):
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=PATIENT)
     owner, _, _ = by_rank(workers, "bad")
     for w in workers:
         with pytest.raises(Failed, match="no bad"):
             w("lookup", "boom", "bad", 0.0)
     assert total(workers, "bad") == 3, "each call loads again"
     owner, backup, others = by_rank(workers, "kept")
+    began = time.monotonic()
     for w in [*others, backup, owner] * 2:      # the first to ask is not the owner, which has to keep the error
         with pytest.raises(Failed, match="no kept"):
             w("lookup", "refused", "kept")
-    assert total(workers, "kept") == 1
+    loads = total(workers, "kept")
+    assert 1 <= loads <= 1 + (time.monotonic() - began) // 3, "the error is kept for 3 s"
     time.sleep(3.2)
     with pytest.raises(Failed, match="no kept"):
         workers[1]("lookup", "refused", "kept")
-    assert total(workers, "kept") == 2
+    assert total(workers, "kept") == loads + 1
 
 
 def test_a_value_that_is_too_large_to_share_still_reaches_its_caller(fleet):
     """It is counted, and the next caller loads for itself."""
-    workers = fleet(2)
+    workers = fleet(2, PEER_TIMEOUT=PATIENT)
     key = a_key_of(workers[0], "huge")
     size = 9 << 20
     assert workers[1]("lookup", "value", key, size)["value"].startswith(key)
@@ -454,7 +457,7 @@ def test_a_value_that_is_too_large_to_share_still_reaches_its_caller(fleet):
 
 def test_a_stale_value_is_returned_while_its_refresh_fails(fleet):
     """Nobody waits for the refresh. Once it succeeds, everybody gets the new value."""
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=PATIENT)
     owner, backup, (other,) = by_rank(workers, "old")
     assert other("lookup", "aging", "old")["value"] == f"old#1 by {owner.pid}"
     for w in workers:
@@ -465,7 +468,8 @@ def test_a_stale_value_is_returned_while_its_refresh_fails(fleet):
             got = w("lookup", "aging", "old")
             assert got["value"] == f"old#1 by {owner.pid}" and got["stale"]
         time.sleep(0.3)
-    assert owner("loaded")["old"] > 1 and total([backup, other], "old") == 0
+    until(lambda: owner("loaded")["old"] > 1)
+    assert total([backup, other], "old") == 0
     with loads_held(owner):
         assert all(w("lookup", "aging", "old")["stale"] for w in workers)
     for w in workers:
@@ -476,7 +480,7 @@ def test_a_stale_value_is_returned_while_its_refresh_fails(fleet):
 
 def test_a_popular_value_is_loaded_again_before_it_expires(fleet):
     """The function has `early=`. Nobody waits for these loads, and they end when nobody reads the key."""
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=PATIENT)
     owner, _, _ = by_rank(workers, "hot")
     for w in workers:
         w("lookup", "hot", "hot")
@@ -492,7 +496,7 @@ def test_a_popular_value_is_loaded_again_before_it_expires(fleet):
 
 def test_callers_that_waited_together_have_asked_for_it(fleet):
     """Each has a copy then, and the owner hears no more of them. Still it loads the value again before the end."""
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=PATIENT)
     owner, backup, (other,) = by_rank(workers, "hot")
     with loads_held(owner):
         calls = [worker.ask("lookup", "hot", "hot") for worker in (backup, other)]
@@ -504,7 +508,7 @@ def test_callers_that_waited_together_have_asked_for_it(fleet):
 
 def test_jitter_only_shortens_a_ttl(fleet):
     """So values that were loaded together do not all expire together."""
-    workers = fleet(2)
+    workers = fleet(2, PEER_TIMEOUT=PATIENT)
     keys = [f"jitter{i}" for i in range(60)]
     for worker in workers:
         ttls = worker("ttls_ms", "uneven", keys)
@@ -566,7 +570,7 @@ def test_the_backup_runs_a_delete_when_the_owner_is_silent(fleet):
 
 def test_a_load_that_began_before_a_delete_is_stored_on_no_node(fleet):
     """Neither at the owner, nor at the backup, nor at a node that waited for it."""
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=PATIENT)
     owner, backup, (other,) = by_rank(workers, "race")
     before = owner("stats")["served_loads"]
     owner("shut_gate")
@@ -587,7 +591,7 @@ def test_a_load_that_began_before_a_delete_is_stored_on_no_node(fleet):
 
 def test_related_entries_are_deleted_with_their_page(fleet):
     """Any node may delete the page, also after its owner has changed. Deleting a channel does the same."""
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=PATIENT)
     for w in workers:
         w("alookup", "page", "site")
         w("alookup", "body", "site")
@@ -617,7 +621,7 @@ def test_related_entries_are_deleted_with_their_page(fleet):
 
 def test_every_node_reads_a_value_that_was_set(fleet):
     """Owner and backup store the value, and all others drop their old one."""
-    workers = fleet(4)
+    workers = fleet(4, PEER_TIMEOUT=PATIENT)
     for i, setter in enumerate(workers):
         for w in workers:
             w("get_or_load", f"set{i}")
@@ -635,7 +639,7 @@ def test_an_owner_ignores_a_set_that_it_reads_too_late(fleet):
     setter, owner = workers[0], workers[1]
     keys = [key for i in range(100) if setter("owner_of", key := f"late{i}") == owner.address][:8]
     for key in keys:        # also opens the connections
-        assert setter("put", key, "first")["unreached"] == []
+        until(lambda key=key: setter("put", key, "first")["unreached"] == [])
     stop(owner)
     for said in ("second", "third"):
         for told in [setter.ask("put", key, said) for key in keys]:
@@ -653,7 +657,7 @@ def test_an_owner_ignores_a_set_that_it_reads_too_late(fleet):
 
 
 def test_sets_at_the_same_moment_leave_one_value_on_all_nodes(fleet):
-    workers = fleet(4)
+    workers = fleet(4, PEER_TIMEOUT=PATIENT)
     for i in range(40):
         key = f"moment{i}"
         changes = [w.ask("put", key, n) for n, w in enumerate(workers[:3])]
@@ -672,7 +676,7 @@ def test_a_node_does_not_accept_a_value_that_it_knows_to_be_deleted(fleet):
     owner, others = workers[0], workers[1:]
     keys = [key for i in range(200) if others[0]("owner_of", key := f"before{i}") == owner.address][:12]
     for key in keys:
-        assert others[0]("put", key, "old")["unreached"] == []
+        until(lambda key=key: others[0]("put", key, "old")["unreached"] == [])
     stop(owner)
     for told in [others[0].ask("delete", key) for key in keys]:
         assert owner.address in told.result(20)["unreached"]
@@ -715,7 +719,7 @@ def test_a_backup_ignores_a_copy_that_it_reads_too_late(fleet):
 def test_a_node_that_closes_hands_off_its_entries(fleet):
     """So nothing is loaded again, even if there were no copies at backups."""
     for backup in ("true", "false"):
-        workers = fleet(3, PEER_BACKUP=backup)
+        workers = fleet(3, PEER_BACKUP=backup, PEER_TIMEOUT=PATIENT)
         keys = workers[0]("owned", 30, f"leave-{backup}")
         for got in workers[0]("many", "value", keys, 2000):
             assert got["value"]
@@ -730,7 +734,7 @@ def test_a_node_that_closes_hands_off_its_entries(fleet):
 
 def test_an_owner_that_closes_finishes_its_loads(fleet):
     """Everybody who waits gets the value, and nobody loads it again."""
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=PATIENT)
     owner, backup, (other,) = by_rank(workers, "last")
     owner("shut_gate")
     asked = [w.ask("many", "value", ["last"] * 3) for w in (backup, other)]

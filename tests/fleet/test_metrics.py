@@ -95,7 +95,7 @@ def test_one_scrape_shows_every_worker_of_the_host(peer_env, fleet):
     workers = fleet(3)
     workers[0]("get_or_load", "key")
     with peerage.Peers.from_env(peer_env()) as peers:
-        until(lambda: health(peers)["members"] == 4)
+        until(lambda: health(peers)["members"] == 4 and all(one("stats")["members"] == 4 for one in workers))
         text = metrics.text(peers)
         own = peers._node.native.address().rpartition(":")[2]
         ports = sorted([own, *(one.address.rpartition(":")[2] for one in workers)])

@@ -19,7 +19,7 @@ import peerage
 import pytest
 from environment import PATIENT_S
 from redis_server import PROGRAM, RedisServer
-from workers import Worker, joined, until
+from workers import Worker, joined, stop, until
 
 pytestmark = pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
 UP, AWAY = 2, 3
@@ -69,7 +69,7 @@ def test_a_process_finds_in_redis_what_another_has_loaded(alone, redis):
     one, two = first.cache("t", ttl=20), second.cache("t", ttl=20)
     assert one.get_or_load("a", lambda: {"deep": [1, None, "ü"]}) == {"deep": [1, None, "ü"]}
     written(first)
-    time.sleep(0.3)
+    time.sleep(0.31)    # clocks round
     found = two.lookup("a")
     assert (found.value, found.tier) == ({"deep": [1, None, "ü"]}, "redis")
     assert 300 <= found.age_ms < 20000
@@ -432,7 +432,7 @@ def test_redis_is_asked_when_owner_and_backup_are_silent(fleet, redis):
     workers[0]("lookup", "value", key)
     until(lambda: len(redis.values()) == 1)
     for one in workers[:2]:
-        os.kill(one.pid, signal.SIGSTOP)
+        stop(one)
     try:
         found = workers[2]("lookup", "value", key)
         assert found["tier"] == "redis" and found["value"] == f"{key} by {workers[0].pid}"
@@ -452,7 +452,7 @@ def test_a_redis_that_has_not_heard_of_a_delete_gives_no_value_from_before(fleet
     redis("DEL", *redis.keys("*:gone*"))
     redis("SET", name, old, "PX", 60000)
     for one in workers[:2]:
-        os.kill(one.pid, signal.SIGSTOP)
+        stop(one)
     try:
         assert workers[2]("lookup", "value", key)["value"] == f"{key} by {workers[2].pid}"
     finally:
@@ -464,7 +464,7 @@ def test_the_lease_lets_one_caller_load_when_owner_and_backup_are_silent(fleet, 
     workers = fleet(4, REDIS_URL=redis.url)
     key = owned_by(workers, 0, backup=1)
     for one in workers[:2]:
-        os.kill(one.pid, signal.SIGSTOP)
+        stop(one)
     try:
         asked = [w.ask("lookup", "value", key, 0, 0.4) for w in workers[2:] for _ in range(4)]
         assert len({a.result(20)["value"] for a in asked}) == 1
@@ -484,12 +484,13 @@ def test_nodes_find_each_other_through_redis(worker, redis, base_port):
     for started in [w.ask("start") for w in workers]:
         started.result(20)
     joined(workers)
+    until(lambda: len(redis.keys("peerage:v1:node:*")) == 2)
     marks = {key: redis("GET", key) for key in redis.keys("peerage:v1:node:*")}
     assert {key.rpartition(b":")[2] for key in marks} == {str(w.pid).encode() for w in workers}
     assert all(f'"peer": "{w("start")}"'.encode() in b"".join(marks.values()) for w in workers)
     assert all(0 < redis("PTTL", key) <= 30000 for key in marks)
     workers[0]("close", 0)
-    assert len(redis.keys("peerage:v1:node:*")) == 1
+    until(lambda: len(redis.keys("peerage:v1:node:*")) == 1, 10)    # by itself, the entry would last 20 s or more
 
 
 def test_nodes_found_in_redis_are_not_asked_if_they_are_of_another_fleet(worker, redis, base_port):
@@ -583,6 +584,7 @@ def test_an_outage_is_logged_once_and_without_the_password(alone, redis, caplog)
     alone(redis_url=url)
     right = alone(redis_url=url.replace("wrong", "top"))
     assert stats(right)["redis_state"] == UP
+    until(lambda: "is away" in caplog.text and "is there" in caplog.text)
     time.sleep(1.5)
     lines = [r.getMessage() for r in caplog.records if f"127.0.0.1:{redis.port}" in r.getMessage()]
     assert len([line for line in lines if "is away" in line]) == 1
@@ -676,13 +678,15 @@ def test_rediss_trusts_the_authorities_that_python_trusts(ports, secret, tmp_pat
         "--tls-key-file", key, "--tls-auth-clients", "no")
 
     def state(options="", host="127.0.0.1"):
-        with peerage.Peers(redis_url=f"rediss://{host}:{port - 1}?{options}", secret=secret) as peers:
+        url = f"rediss://{host}:{port - 1}?{options}"
+        with peerage.Peers(redis_url=url, secret=secret, timeout=PATIENT_S) as peers:
             with contextlib.suppress(peerage.UnreachableError):
                 peers.start()
             return peers.stats()["redis_state"]
 
     try:
         untrusted = state()
+        until(lambda: "rediss:// is not used" in caplog.text or "certificate verify failed" in caplog.text)
         if "rediss:// is not used" in caplog.text:
             pytest.skip("this build has no TLS for Redis")
         assert untrusted == AWAY
@@ -712,9 +716,9 @@ def test_redis_is_reached_by_name_with_a_user_and_over_a_unix_socket(ports, secr
             f"redis://us%3Aer:p%40ss%2Fword@127.0.0.1:{server.port}/3",
             f"unix://{path}?db=2",
         ):
-            peers = peerage.Peers(enable_peers=False, redis_url=url, secret=secret).start()
+            peers = peerage.Peers(enable_peers=False, redis_url=url, secret=secret, timeout=PATIENT_S).start()
             assert peers.stats()["redis_state"] == UP, url
-            peers.cache("t", ttl=5).get_or_load("a", lambda: b"x")
+            peers.cache("t", ttl=60).get_or_load("a", lambda: b"x")
             written(peers)
             peers.close(0)
         assert "db2" in server("INFO", "keyspace").decode()
@@ -743,7 +747,7 @@ def test_a_forked_child_has_its_own_connection_to_redis(alone, redis):
             os._exit(status)
     assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0
     assert cache.get_or_load("b", lambda: b"still") == b"still"
-    assert len(redis("CLIENT", "LIST").splitlines()) == clients
+    until(lambda: len(redis("CLIENT", "LIST").splitlines()) == clients)
 
 
 def test_outages_of_redis_leak_no_descriptor(alone, redis):
@@ -754,14 +758,14 @@ def test_outages_of_redis_leak_no_descriptor(alone, redis):
         until(lambda: stats(peers)["redis_state"] == AWAY)
         redis.start()
         until(lambda: stats(peers)["redis_state"] == UP)
-    assert len(os.listdir("/proc/self/fd")) <= before
+    until(lambda: len(os.listdir("/proc/self/fd")) <= before, what="descriptors leak")
 
 
 def test_a_process_with_redis_exits_without_a_close(redis, secret):
     """atexit closes the node, while values are being sent and a load is running."""
     script = (
         "import peerage, threading, time\n"
-        f"peers = peerage.Peers(redis_url={redis.url!r}, secret={secret!r}).start()\n"
+        f"peers = peerage.Peers(redis_url={redis.url!r}, secret={secret!r}, timeout={PATIENT_S}).start()\n"
         "cache = peers.cache('t', ttl=9)\n"
         "cache.get_or_load('a', lambda: b'x' * 100000)\n"
         "threading.Thread(target=cache.get_or_load, args=('b', lambda: time.sleep(1)),\n"

@@ -27,16 +27,15 @@ def connections(worker):
     """(TCP connections, accepted Unix connections) of a worker."""
     inodes = set()
     for fd in os.scandir(f"/proc/{worker.pid}/fd"):
-        found = re.match(r"socket:\[(\d+)\]", os.readlink(fd.path))
-        if found:
-            inodes.add(found[1])
+        with contextlib.suppress(FileNotFoundError):    # it has just been closed
+            inodes.update(re.findall(r"^socket:\[(\d+)\]", os.readlink(fd.path)))
     with open("/proc/net/tcp") as lines:
         tcp = [line.split() for line in lines][1:]
     with open("/proc/net/unix") as lines:
         unix = [line.rstrip("\n").split(maxsplit=7) for line in lines][1:]
     established, listening = "01", "00010000"
     return (
-        sum(f[9] in inodes and f[3] == established for f in tcp),
+        len(inodes & {f[9] for f in tcp if f[3] == established}),   # a table that changes may repeat a line
         sum(f[6] in inodes and f[3] != listening and f[-1].startswith(str(unix_path(""))) for f in unix),
     )
 

@@ -91,9 +91,12 @@ def stop(worker):
     """Stop the process, and wait until all its threads stand still."""
     os.kill(worker.pid, signal.SIGSTOP)
     tasks = Path(f"/proc/{worker.pid}/task")
-    until(lambda: all(
-        stat.read_text().rpartition(")")[2].split()[0] == "T" for stat in tasks.glob("*/stat")
-    ), what="it was not stopped")  # fmt: skip
+
+    def stands_still():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):    # a thread has just ended
+            return all(stat.read_text().rpartition(")")[2].split()[0] == "T" for stat in tasks.glob("*/stat"))
+
+    until(stands_still, what="it was not stopped")
 
 
 @contextlib.contextmanager
