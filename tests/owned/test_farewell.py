@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import types
 
 import pytest
 
@@ -52,6 +53,55 @@ def test_no_request_is_sent_on_a_relay_that_no_application_takes(has_answered):
             await ending.end("rooms", 10)
         with pytest.raises(UnreachableError):
             await Relays(one._node).open(*name_of(other, one))
+
+    with fleet(2) as (one, other):
+        asyncio.run(main())
+
+
+def test_a_request_that_was_refused_never_runs(monkeypatch):
+    monkeypatch.setattr(relays, "DIAL_S", 60)
+    asked = []
+
+    async def note(connection, question):
+        asked.append(question)
+
+    async def main():
+        owner = Relays(other._node)
+        await owner.begin("rooms", note)
+        connection = await Relays(one._node).open(*name_of(other, one))
+        connection.send(("rooms", "pay"), now=True)
+        ((served, task),) = owner._served.items()
+        while not served._messages:
+            served._read()
+        relays._turn_away(served)
+        await task
+        with contextlib.closing(connection):
+            return await connection.receive()
+
+    with fleet(2) as (one, other):
+        assert asyncio.run(main()) == REFUSED and not asked
+
+
+def test_a_front_that_the_owner_does_not_know_yet_gets_its_answer(monkeypatch):
+    monkeypatch.setattr(relays, "DIAL_S", 60)
+    monkeypatch.setattr(relays, "UNKNOWN_S", 3600)
+
+    async def main():
+        async def answer_after_a_change(connection, question):
+            owner._node = types.SimpleNamespace(native=types.SimpleNamespace(members=list))
+            owner._close_dead()
+            await asyncio.sleep(0.01)
+            connection.send(END)
+
+        owner = Relays(other._node)
+        await owner.begin("rooms", answer_after_a_change)
+        connection = await Relays(one._node).open(*name_of(other, one))
+        connection.send(("rooms", "first"))
+        assert await connection.receive() == END
+        monkeypatch.setattr(relays, "UNKNOWN_S", 0.2)       # it stays unknown
+        owner._close_dead()
+        assert await connection.receive() == REFUSED
+        connection.close()
 
     with fleet(2) as (one, other):
         asyncio.run(main())

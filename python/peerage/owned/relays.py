@@ -26,6 +26,7 @@ IDLE_S = 30.0
 DIAL_S = 1.0
 LATE_S = 2.0                # for relays that others open before they have heard that this worker ends
 LAST_S = 1.0                # between two messages of a worker that is gone
+UNKNOWN_S = 5.0             # a new worker may ask before this one has heard of it
 
 
 # The side with the name sends these besides the events of the application. The other side ends with END, too, if it was
@@ -49,7 +50,7 @@ class Connection:
         self._waiting = 0           # bytes to write
         self._later: deque[Any] = deque()       # messages for which the native part has no room
         self._is_last = False
-        self.used_at = 0.0
+        self.opened_at, self.used_at = self.loop.time(), 0.0
         self.is_answering = False       # a request has come on it, and its answer has not ended
         self.loop.add_reader(native.fileno(), self._read)
 
@@ -255,10 +256,15 @@ class Relays:
         live = {member.node_id for member in self._node.native.members()}
         for connection in list(self._served):
             if connection.node_id not in live:
-                _turn_away(connection)
+                connection.loop.call_at(connection.opened_at + UNKNOWN_S, self._close_unknown, connection)
         for connection in self._used:
             if connection.node_id not in live:
                 connection.expect_end()
+
+    def _close_unknown(self, connection: Connection) -> None:
+        with contextlib.suppress(Error):        # the node has closed
+            if connection in self._served and all(one.node_id != connection.node_id for one in self._node.native.members()):
+                _turn_away(connection)
 
     # -- to other workers ---------------------------------------------------------------------------
 
@@ -334,6 +340,7 @@ def _turn_away(connection: Connection) -> None:
         with contextlib.suppress(UnreachableError):
             connection.send(REFUSED)
             connection.send(REFUSED)        # the first may pass for the answer to PROBE
+        connection._messages.clear()        # a request that has come must not run any more
     connection.close()
 
 
