@@ -10,7 +10,7 @@ import time
 
 import pytest
 from redis_server import PROGRAM, RedisServer
-from workers import joined, until_waiting
+from workers import joined, until, until_waiting
 
 import peerage
 
@@ -144,7 +144,8 @@ def test_nothing_from_before_comes_back(fleet, worker, shared, tmp_path):
     """A file has a number, and all nodes ask for it all the time. After the number has changed and the
     cache was cleared, or the tag dropped, nobody who asks gets an old number. Meanwhile two nodes join, which are
     asked at once, and another one leaves."""
-    workers = fleet(4, **shared)
+    shared = shared | {"PEER_TIMEOUT": 5}       # a stalled node would be `unreached`
+    workers, chance = fleet(4, **shared), random.Random(3)
     file, sure, over = tmp_path / "number", [0], threading.Event()
     file.write_text("0")
     asked = [0] * 3
@@ -168,7 +169,7 @@ def test_nothing_from_before_comes_back(fleet, worker, shared, tmp_path):
                 new = tmp_path / "new"
                 new.write_text(str(number))
                 os.replace(new, file)
-                report = random.choice(workers)("clear", number % 2 and f"file:{file}")
+                report = chance.choice(workers)("clear", number % 2 and f"file:{file}")
                 if not report["unreached"]:
                     sure[0] = number
                 if number in (20, 40):
@@ -177,6 +178,7 @@ def test_nothing_from_before_comes_back(fleet, worker, shared, tmp_path):
                     leaving = workers.pop(0)
                     gone = leaving.ask("aclose")
                 time.sleep(0.03)
+                until(lambda least=number // 7: min(asked) >= least or any(one.done() for one in asking))
             gone.result(20)
         finally:
             over.set()

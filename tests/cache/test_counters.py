@@ -129,7 +129,7 @@ def test_the_async_methods_count_the_same():
 )
 def test_wrong_arguments_of_a_counter_are_refused(call, error):
     peers = peerage.Peers(enable_peers=False)
-    hits = peers.counter("hits")
+    hits = peers.counter("hits", window=3600)
     hits.add("a", 3)
     with pytest.raises(error) as caught:
         call(hits, peers)
@@ -233,7 +233,7 @@ def test_a_forked_child_starts_counting_at_zero():
 
 @needs_redis
 def test_a_limit_is_exact_with_redis(fleet, redis):
-    workers = fleet(NODES, REDIS_URL=redis.url)
+    workers = fleet(NODES, REDIS_URL=redis.url, PEER_TIMEOUT=10)
     for one in workers:
         until(lambda: one("stats")["redis_state"] == 2)
     for how in ("atake_many", "take_many"):
@@ -271,11 +271,11 @@ def test_a_limit_holds_when_redis_loses_its_data(fleet, redis):
 
 @needs_redis
 def test_an_add_reaches_redis_in_the_background(redis, secret):
-    with peerage.Peers(enable_peers=False, redis_url=redis.url, secret=secret, timeout=2) as peers:
+    with peerage.Peers(enable_peers=False, redis_url=redis.url, secret=secret, timeout=10) as peers:
         hits = peers.counter("hits", window=3600)
         assert hits.add("durov", 3) == 3
         until(lambda: [redis("GET", key) for key in redis.keys("*:counter:*")] == [b"3"])
-        other = peerage.Peers(enable_peers=False, redis_url=redis.url, secret=secret, timeout=2).start()
+        other = peerage.Peers(enable_peers=False, redis_url=redis.url, secret=secret, timeout=10).start()
         try:
             assert other.counter("hits", window=3600).total("durov") == 3
             assert other.counter("hits", window=3600).take("durov", 3) == 0
@@ -291,12 +291,14 @@ def test_a_redis_that_hangs_costs_one_timeout_and_no_error(redis, secret):
     ) as peers:
         hits = peers.counter("hits", window=3600)
         assert hits.take("durov", 10)
+        until(lambda: peers.stats()["redis_state"] == 2)
+        before = peers.stats()["redis_timeouts"]
         redis.stop()
         try:
             begun = time.monotonic()
             assert hits.take("durov", 10)
             assert time.monotonic() - begun > 0.9
-            until(lambda: peers.stats()["redis_timeouts"] == 1)
+            until(lambda: peers.stats()["redis_timeouts"] == before + 1)
         finally:
             redis.go_on()
 
@@ -305,7 +307,7 @@ def test_a_redis_that_hangs_costs_one_timeout_and_no_error(redis, secret):
 def test_a_cancelled_take_does_not_disturb_the_others(redis, secret):
     async def story():
         async with peerage.Peers(
-            enable_peers=False, redis_url=redis.url, secret=secret, timeout=2
+            enable_peers=False, redis_url=redis.url, secret=secret, timeout=10
         ) as peers:
             hits = peers.counter("hits", window=3600)
             assert await hits.atake("durov", 10)

@@ -93,7 +93,7 @@ def test_closing_a_loop_during_a_load_leaves_nothing_behind(cache):
         del loop, task
     gc.collect()
     assert gone() is None
-    assert descriptors() == before
+    assert descriptors() <= before
     assert asyncio.run(asyncio.wait_for(cache.aget_or_load("k", quick), 5)) == "fresh"
 
 

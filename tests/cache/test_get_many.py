@@ -30,7 +30,7 @@ def filled(workers, count, size=100, prefix="k"):
 @pytest.mark.both_ways
 @pytest.mark.parametrize("size", [100, 4000], ids=["small", "in several frames"])
 def test_the_keys_of_several_owners_come_together(fleet, way, size, unix_sockets):
-    workers = fleet(4, PEER_BACKUP="false")
+    workers = fleet(4, PEER_BACKUP="false", PEER_TIMEOUT=5)
     keys = filled(workers, 100, size)
     mine = workers[3]("address")
     others = [key for key in keys if workers[3]("owner_of", key) != mine]
@@ -47,7 +47,7 @@ def test_the_keys_of_several_owners_come_together(fleet, way, size, unix_sockets
 
 
 def test_more_keys_than_are_asked_for_at_once(fleet, way):
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=5)
     keys = filled(workers, 500)
     asked = [f"k{n}" for n in range(10_000)]
     assert len(asked) > 10 * KEYS_AT_ONCE

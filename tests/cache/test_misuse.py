@@ -132,7 +132,7 @@ def test_a_key_can_be_loaded_after_its_loader_ended_the_event_loop(peers):
 @pytest.mark.parametrize("function", ["exits", "aexits"])
 def test_a_loader_that_exits_does_not_end_the_owner(fleet, function):
     """Otherwise one bad key could end one owner after the other."""
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=5)
     owner, caller = workers[:2]
     key = a_key_of(owner)
     with pytest.raises(Failed) as caught:

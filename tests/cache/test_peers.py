@@ -1,6 +1,8 @@
 """A fleet of real processes on loopback: they find each other and load each key once."""
 
+import asyncio
 import collections
+import functools
 import os
 import signal
 import subprocess
@@ -13,6 +15,12 @@ from environment import PATIENT_S
 from workers import Failed, a_key_of, gil_held, joined, loads_held, until, until_waiting
 
 import peerage
+
+
+@pytest.fixture
+def peer_env(peer_env):
+    """These tests count loads and requests. If a stalled node is taken for silent, there are more."""
+    return functools.partial(peer_env, PEER_TIMEOUT=5)
 
 
 def total(workers, key):
@@ -291,7 +299,7 @@ def test_the_owner_answers_hits_while_its_python_is_busy(fleet):
 
 def test_an_owner_is_not_called_silent_because_the_callers_event_loop_was_blocked(fleet):
     """The answer was there in time, but the loop could not read it."""
-    caller, owner = fleet(2, PEER_BACKUP="false")
+    caller, owner = fleet(2, PEER_BACKUP="false", PEER_TIMEOUT=PATIENT_S)
     keys = [a_key_of(owner, f"blocked{i}-") for i in range(2)]
     for key in keys:
         owner("alookup", "avalue", key)
@@ -303,7 +311,7 @@ def test_an_owner_is_not_called_silent_because_the_callers_event_loop_was_blocke
 
 def test_another_node_loads_while_the_owners_python_is_busy(fleet):
     """The owner does not begin in time. So the caller asks the backup, or loads itself."""
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=PATIENT_S)
     caller, owner = workers[:2]
     key = a_key_of(owner)
     with gil_held(owner):
@@ -384,11 +392,32 @@ def test_loaders_may_ask_for_keys_of_other_nodes(fleet):
 # -- giving up -------------------------------------------------------------------------------------
 
 
-def test_a_load_is_cancelled_when_no_node_waits_for_it(fleet):
-    workers = fleet(2)
-    key = "cancel-me"
-    assert workers[0]("cancelled", key) is True
-    assert workers[1]("aget_or_load", key) == f"{key} by {workers[1].pid}"
+def test_a_load_is_cancelled_when_no_node_waits_for_it(fleet, peer_env):
+    """Whichever node owns the key."""
+    (other,) = fleet(1, PEER_LOAD_TIMEOUT=3600)     # so a load that is not given up would hang
+
+    async def give_up(cache, key):
+        begun, ended = asyncio.Event(), asyncio.Event()
+
+        async def loader():
+            begun.set()
+            try:
+                await asyncio.sleep(3600)
+            finally:
+                ended.set()
+
+        task = asyncio.create_task(cache.aget_or_load(key, loader))
+        await asyncio.wait_for(begun.wait(), 60)
+        task.cancel()
+        await asyncio.wait_for(ended.wait(), 60)
+        assert await asyncio.to_thread(other, "aget_or_load", key) == f"{key} by {other.pid}"
+
+    with peerage.Peers.from_env(peer_env(PEER_LOAD_TIMEOUT=3600)) as peers:
+        until(lambda: all(sum(m["owns"] and not m["joining"] for m in members) == 2
+                          for members in (other("members"), [m._asdict() for m in peers.members()])))
+        for owner in other.address, peers.address:
+            key = next(f"k{i}" for i in range(1000) if other("owner_of", f"k{i}") == owner)
+            asyncio.run(give_up(peers.cache("tests", ttl=60), key))
 
 
 def test_ctrl_c_ends_a_wait_for_another_node_at_once(fleet, peer_env):

@@ -214,7 +214,7 @@ def test_a_value_that_can_not_be_shared_can_not_be_set(cache):
 
 
 def test_workers_share_objects(fleet):
-    workers = fleet(3)
+    workers = fleet(3, PEER_TIMEOUT=5)
     for key in ("a", "b", "c"):
         assert len({worker("get_card", key) for worker in workers}) == 1
         assert sum(worker("loaded").get(key, 0) for worker in workers) == 1

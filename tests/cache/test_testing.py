@@ -38,6 +38,7 @@ def test_the_clock_moves_for_values_functions_and_counters():
     cache = peerage.cache("aging", ttl="10m")
     report = cache.cached(lambda: next(runs))
     visits = peerage.counter("visits", window=60)
+    peerage.testing.advance(visits.ends_in())
     cache.set("key", b"value" * 1000)
     visits.add("page")
     assert (report(), cache.get("key"), visits.total("page")) == (0, b"value" * 1000, 1)

@@ -167,7 +167,7 @@ def test_a_value_that_cannot_be_read_back_is_for_its_caller_alone(peers):
 
 def test_a_renamed_class_fails_no_request_during_a_rolling_release(worker):
     """Two workers have the old name of the class, and two the new one. All ask for all keys, in every way."""
-    old, new = [[worker(TEST_RELEASE=release) for _ in range(2)] for release in ("1", "2")]
+    old, new = [[worker(TEST_RELEASE=release, PEER_TIMEOUT=5) for _ in range(2)] for release in ("1", "2")]
     workers = old + new
     for started in [one.ask("astart") for one in workers]:
         started.result(20)

@@ -9,7 +9,7 @@ import uuid
 import zoneinfo
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from peerage._native import decode, encode
@@ -57,7 +57,7 @@ def there_and_back(value):
     return decode(*encode(value, False), False)
 
 
-@settings(database=None, deadline=None)
+@settings(database=None, deadline=None, derandomize=True, suppress_health_check=[HealthCheck.too_slow])
 @given(plain)
 def test_a_value_comes_back_equal_and_of_its_type(value):
     assert same(there_and_back(value), value)

@@ -1,5 +1,8 @@
 """Asks a real arbiter on simulated time, so that no test waits for a ttl."""
 
+import contextlib
+
+import peerage
 from peerage.leases.rules import Session
 
 TTL = 150.0
@@ -22,3 +25,12 @@ class Asker:
     def open(self, *wanted):
         assert self.turn(*wanted).opening
         assert set(self.turn(after=TTL).granted) == set(wanted)
+
+
+def open_arbiter(url, label):
+    """A new arbiter grants nothing for a ttl. After this, it grants at once to the workers with this label."""
+    if url == "host":
+        return
+    peers = peerage.Peers(arbiter=url, lease_ttl=TTL, label=label)
+    with contextlib.closing(peers._leases.keeper(False).arbiter) as arbiter:
+        Asker(arbiter).open("opens the arbiter")

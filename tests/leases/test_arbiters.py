@@ -12,17 +12,19 @@ from peerage.leases.arbiter import AwayError
 from peerage.leases.members import MembersArbiter
 from peerage.leases.postgresql import PostgresArbiter, _Transaction
 from peerage.leases.redis import RedisArbiter
-from peerage.leases.rules import Beat, Round, Session
+from peerage.leases.rules import Beat, Pace, Round, Session
 from peerage.testing import fleet
+from rounds import TTL
 from simple_arbiter import SimpleArbiter
 from threads import run_together
 from workers import until
 
 
-def arbiter_at(url, label, ttl=15.0):
+def arbiter_at(url, label):
+    """Its timeouts are a fifth of the ttl."""
     if url.startswith("postgresql"):
-        return PostgresArbiter(url, label, ttl)
-    return RedisArbiter(url, "test", label, ttl)
+        return PostgresArbiter(url, label, TTL)
+    return RedisArbiter(url, "test", label, TTL)
 
 
 class Asker:
@@ -79,8 +81,8 @@ def turn(session, arbiter, now):
 
 def test_a_lost_lease_is_released_when_its_guarded_transaction_has_ended(servers, label):
     url = servers("postgresql").url
-    arbiter = PostgresArbiter(url, label, 15.0)
-    session = Session(arbiter.pace)
+    arbiter = arbiter_at(url, label)
+    session = Session(Pace.of(15.0))
     session.want("x")
     for now in (0.0, 15.0):
         turn(session, arbiter, now)
@@ -100,7 +102,7 @@ def test_a_lost_lease_is_released_when_its_guarded_transaction_has_ended(servers
 
 def test_a_worker_that_stands_still_in_the_middle_of_a_round_holds_up_no_other(servers, label, monkeypatch):
     url = servers("postgresql").url
-    frozen, other = (PostgresArbiter(url, label, 1.0) for _ in range(2))
+    frozen, other = PostgresArbiter(url, label, 1.0), arbiter_at(url, label)
     session = Session(frozen.pace)
     has_locks, goes_on, state = threading.Event(), threading.Event(), _Transaction._state
 
@@ -112,10 +114,11 @@ def test_a_worker_that_stands_still_in_the_middle_of_a_round_holds_up_no_other(s
 
     def ask():
         session.want("x")
-        with pytest.raises(AwayError):
-            frozen.ask(session.round(0.0, 0))
+        while not has_locks.is_set():       # after a stall, the server may end the round before it has the locks
+            with pytest.raises(AwayError):
+                frozen.ask(session.round(0.0, 0))
 
-    asker = Session(other.pace)
+    asker = Session(frozen.pace)
     asker.want("x")
     turn(asker, other, 0.0)
     monkeypatch.setattr(_Transaction, "_state", stand_still)
@@ -129,7 +132,7 @@ def test_a_worker_that_stands_still_in_the_middle_of_a_round_holds_up_no_other(s
 
 
 def test_a_worker_that_stood_still_keeps_its_lease_from_others_until_its_work_has_ended():
-    with fleet(2, timeout=2) as nodes:
+    with fleet(2, timeout=10) as nodes:
         here, there = (MembersArbiter(one._node) for one in nodes)
         holder, taker = Session(here.pace), Session(there.pace)
         holder.want("x")
@@ -160,12 +163,15 @@ def test_the_workers_forget_a_free_name_and_grant_it_again(monkeypatch):
 
 def test_many_sessions_at_once_never_get_the_same_name(server, label):
     """Each takes and releases a few names as fast as it can."""
-    holders, doubles, grants = {}, [], []
+    holders, doubles, grants, saw_it_opening = {}, [], [], threading.Barrier(6)
 
     def compete():
-        arbiter = arbiter_at(server.url, label, ttl=3.0)
-        session = Session(arbiter.pace._replace(poll=0.001, work=1e9))
-        until = time.monotonic() + 6
+        arbiter = arbiter_at(server.url, label)
+        session = Session(arbiter.pace._replace(renew=0.6, poll=0.001, work=1e9))
+        session.want("a")
+        turn(session, arbiter, time.monotonic() - TTL)
+        saw_it_opening.wait(60)
+        until = time.monotonic() + 3
         while time.monotonic() < until or len(grants) <= 10:
             for name in "abcd":
                 if name not in session.claims:

@@ -15,9 +15,17 @@ def test_a_database_that_fails_over_ends_no_web_worker(spawn, ports, peer_env, m
 
     def workers():
         """By process: does it lead, and how often has it run the schedule?"""
-        answers = [site.get("/") for _ in range(30)]
-        assert {status for status, _ in answers} == {200}
-        return {pid: (leads == "True", int(runs)) for pid, leads, runs in (body.split() for _, body in answers)}
+        found = {}
+
+        def all_have_answered():
+            for status, body in site.get_at_once("/", 16):
+                assert status == 200
+                pid, leads, runs = body.split()
+                found[pid] = leads == "True", int(runs)
+            return len(found) >= 4
+
+        until(all_have_answered, what="a worker does not answer")
+        return found
 
     def leaders():
         return [pid for pid, (leads, _) in workers().items() if leads]
@@ -25,15 +33,15 @@ def test_a_database_that_fails_over_ends_no_web_worker(spawn, ports, peer_env, m
     def runs():
         return sum(runs for _, runs in workers().values())
 
-    until(lambda: len(workers()) == 4 and len(leaders()) == 1 and runs() > 0, what="nobody leads")
-    before = until(lambda: len(found := workers()) == 4 and found, what="a worker does not answer")
+    until(lambda: len(leaders()) == 1 and runs() > 0, what="nobody leads")
+    before = workers()
     server.control("stop", "-m", "immediate")
     until(lambda: not leaders(), what="work went on without the database")
     back_at = time.monotonic() + AWAY_S
     while time.monotonic() < back_at:
-        assert workers().keys() <= before.keys()
+        assert workers().keys() == before.keys()
         time.sleep(0.3)
     had_run = runs()
     server.start()
     until(lambda: len(leaders()) == 1 and runs() > had_run + 1, what="nobody leads after the database is back")
-    until(lambda: workers().keys() == before.keys(), what="the workers are not the same")
+    assert workers().keys() == before.keys()

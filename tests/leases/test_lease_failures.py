@@ -21,7 +21,8 @@ from peerage.leases.clock import boot_time
 from peerage.leases.postgresql import PostgresArbiter
 from peerage.leases.redis import RedisArbiter
 from peerage.leases.rules import Session
-from test_leases import TTL, run
+from rounds import open_arbiter
+from test_leases import LONG_TTL, STEADY_TTL, TTL, run
 from workers import stop, until
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -58,7 +59,8 @@ def test_work_ends_in_time_if_the_arbiter_is_away(kind, make_server, label):
 def test_a_short_failure_of_the_arbiter_ends_no_lease(kind, make_server, label, tmp_path):
     """Redis must have kept the claim: here it has saved it."""
     server = make_server(kind)
-    peers = peerage.Peers(arbiter=server.url, lease_ttl=12, label=label)
+    open_arbiter(server.url, label)
+    peers = peerage.Peers(arbiter=server.url, lease_ttl=21, label=label)
     with peers.lease("leader").hold() as held:
         if kind == "redis":
             server("SAVE")
@@ -66,7 +68,7 @@ def test_a_short_failure_of_the_arbiter_ends_no_lease(kind, make_server, label, 
             server.start()
         else:
             server.restart()
-        time.sleep(9)           # longer than work may go on without a renewal
+        time.sleep(15)          # longer than work may go on without a renewal
         held.check()
     peers.close(0)
 
@@ -75,6 +77,7 @@ def test_a_worker_that_stood_still_can_not_write_too_late(servers, label):
     """It is stopped inside of its work, after it has looked whether it has the lease."""
     server = servers("postgresql")
     server.execute("create table if not exists account (worker text)")
+    open_arbiter(server.url, label)
     worker = run("""
         import psycopg
         with peers.lease("account").hold() as held, psycopg.connect(os.environ["PEER_ARBITER"]) as connection:
@@ -88,10 +91,10 @@ def test_a_worker_that_stood_still_can_not_write_too_late(servers, label):
                     cursor.execute("insert into account values ('late')")
                 except peerage.LeaseLost:
                     print("lost", flush=True)
-        """, server.url, label, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        """, server.url, label, ttl=STEADY_TTL, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
     assert worker.stdout.readline() == "held\n"
     stop(worker)
-    with peerage.Peers(arbiter=server.url, lease_ttl=TTL, label=label) as peers:
+    with peerage.Peers(arbiter=server.url, lease_ttl=STEADY_TTL, label=label) as peers:
         with peers.lease("account").hold(wait=60) as held, psycopg.connect(server.url) as connection:
             held.guard(connection.cursor())
             connection.execute("insert into account values ('next')")
@@ -103,18 +106,19 @@ def test_a_worker_that_stood_still_can_not_write_too_late(servers, label):
 
 def test_a_guarded_transaction_keeps_the_lease_until_it_ends(servers, label):
     server = servers("postgresql")
+    open_arbiter(server.url, label)
     worker = run("""
         import psycopg
         with peers.lease("account").hold() as held, psycopg.connect(os.environ["PEER_ARBITER"]) as connection:
             held.guard(connection.cursor())
             print("held", flush=True)
             input()
-        """, server.url, label, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
+        """, server.url, label, ttl=STEADY_TTL, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
     assert worker.stdout.readline() == "held\n"
     stop(worker)
-    with peerage.Peers(arbiter=server.url, lease_ttl=TTL, label=label) as peers:
+    with peerage.Peers(arbiter=server.url, lease_ttl=STEADY_TTL, label=label) as peers:
         with pytest.raises(peerage.LeaseTimeout):
-            peers.lease("account").hold(wait=2 * TTL + 1).__enter__()
+            peers.lease("account").hold(wait=STEADY_TTL + 3).__enter__()
         with peers.lease("another").hold(wait=60):      # nobody else waits for that transaction
             pass
         worker.kill()                                   # its connection breaks
@@ -126,7 +130,8 @@ def test_a_guarded_transaction_keeps_the_lease_until_it_ends(servers, label):
 def test_a_guarded_transaction_may_end_after_the_lease(servers, label):
     """The lease is free as soon as both have ended."""
     server = servers("postgresql")
-    one, two = (peerage.Peers(arbiter=server.url, lease_ttl=10, label=label) for _ in range(2))
+    open_arbiter(server.url, label)
+    one, two = (peerage.Peers(arbiter=server.url, lease_ttl=LONG_TTL, label=label) for _ in range(2))
     with psycopg.connect(server.url) as connection:
         with one.lease("account").hold() as held:
             held.guard(connection.cursor())
@@ -139,16 +144,18 @@ def test_a_guarded_transaction_may_end_after_the_lease(servers, label):
 
 
 def test_a_blocked_event_loop_and_a_busy_interpreter_lose_no_lease(servers, label):
+    """Each lasts longer than work may go on without a renewal."""
     async def work():
         async with peers.lease("leader").hold() as held:
-            time.sleep(1.5 * TTL)               # the loop stands still
+            time.sleep(0.75 * STEADY_TTL)       # the loop stands still
             held.check()
-            end = time.monotonic() + 1.5 * TTL
+            end = time.monotonic() + 0.75 * STEADY_TTL
             while time.monotonic() < end:       # the interpreter is busy
                 pass
             held.check()
 
-    peers = peerage.Peers(arbiter=servers("redis").url, lease_ttl=TTL, label=label)
+    open_arbiter(servers("redis").url, label)
+    peers = peerage.Peers(arbiter=servers("redis").url, lease_ttl=STEADY_TTL, label=label)
     asyncio.run(work())
     peers.close(0)
 
@@ -164,14 +171,15 @@ def test_leases_work_with_gevent(arbiter, servers, label):
             waiting = gevent.spawn(other)
             ticks = [gevent.spawn(time.sleep, 0.1) for _ in range(3)]
             gevent.joinall(ticks, timeout=2, raise_error=True)
-            end = time.monotonic() + 4
+            end = time.monotonic() + 6
             while time.monotonic() < end: pass          # the hub stands still
             held.check()
             print("held", flush=True)
         waiting.join()
         """
     url = arbiter if arbiter == "host" else servers(arbiter).url
-    process = run(program, url, label, before="from gevent import monkey; monkey.patch_all()\n")
+    open_arbiter(url, label)
+    process = run(program, url, label, ttl=STEADY_TTL, before="from gevent import monkey; monkey.patch_all()\n")
     assert process.communicate(timeout=100)[0] == "held\nother True\n"
 
 
@@ -183,7 +191,7 @@ def test_work_that_goes_on_is_logged_and_may_end_its_process(servers, label):
             time.sleep(60)
         """
     server = servers("redis")
-    worker = run(program, server.url, label, stderr=subprocess.PIPE)
+    worker = run(program, server.url, label, ttl=TTL, stderr=subprocess.PIPE)
     assert worker.stdout.readline() == "held\n"
     server("DEL", *[key for key in server.keys() if label.encode() in key])
     assert 'The lease "leader" is lost' in worker.communicate(timeout=20)[1]
@@ -191,34 +199,42 @@ def test_work_that_goes_on_is_logged_and_may_end_its_process(servers, label):
 
 
 def test_ten_thousand_claims_cost_one_write_for_each_renewal(servers, label):
-    for kind, make in (("redis", lambda url: RedisArbiter(url, "test", label, 15.0)),
-                       ("postgresql", lambda url: PostgresArbiter(url, label, 15.0))):  # fmt: skip
+    for kind, make in (("redis", lambda url: RedisArbiter(url, "test", label, 150.0)),
+                       ("postgresql", lambda url: PostgresArbiter(url, label, 150.0))):  # fmt: skip
         server = servers(kind)
-        arbiter, now = make(server.url), 0.0
+        url = server.url
+        if kind == "postgresql":    # the connections of other tests must not count
+            server.execute(f'create database "{label}"')
+            url = url.removesuffix("postgres") + label
+        arbiter, now = make(url), 0.0
         session = Session(arbiter.pace._replace(work=1e9))
         for i in range(10_000):
             session.want(f"user {i}")
         while len(session.claims) < 10_000:
             round = session.round(now, 0)
             session.answered(round, arbiter.ask(round), now)
-            now += 1.0
+            now += 10.0
         arbiter.close()             # PostgreSQL then counts what this connection has written
-        before = writes(server)
+        before = writes(server, url)
         for _ in range(3):
             now += arbiter.pace.renew
             round = session.round(now, 0)
             assert round.whole and not session.answered(round, arbiter.ask(round), now).lost
         arbiter.close()
-        assert writes(server) - before == 3
+        assert writes(server, url) - before == 3
 
 
-def writes(server):
+def writes(server, url):
     """How many changes the server has counted."""
     if hasattr(server, "keys"):
         info = server("INFO", "persistence").decode()
         return int(info.split("rdb_changes_since_last_save:")[1].split()[0])
-    time.sleep(1.5)             # it counts each second
-    with psycopg.connect(server.url, autocommit=True) as connection:
+    with psycopg.connect(url, autocommit=True) as connection:
+        # A backend hands in its counts before it leaves this list.
+        ours = "select from pg_stat_activity where application_name = 'peerage' and datname = current_database()"
+        until(lambda: not connection.execute(ours).rowcount)
+        if connection.info.server_version < 150000:
+            time.sleep(1.5)     # to a collector, which counts each second
         counted = connection.execute("select sum(n_tup_ins + n_tup_upd + n_tup_del) from pg_stat_user_tables")
         return counted.fetchone()[0]
 

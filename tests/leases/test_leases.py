@@ -2,6 +2,7 @@
 of its own is run by a short program."""
 
 import asyncio
+import contextlib
 import os
 import signal
 import subprocess
@@ -14,14 +15,20 @@ import peerage
 import pytest
 from arbiters import SERVERS
 from environment import clean_environment
+from rounds import open_arbiter
 from workers import until
 
-TTL = 3
+# A holder loses its lease if it stalls for 7/15 of the ttl.
+TTL = 3             # for a lease that may be lost
+STEADY_TTL = 8      # for one that must last, in a test that waits for a ttl
+LONG_TTL = 100      # for one that must last, in any other test
 
 
 @pytest.fixture(params=["host", *SERVERS])
-def arbiter(request, servers):
-    return "host" if request.param == "host" else servers(request.param).url
+def arbiter(request, servers, label):
+    url = "host" if request.param == "host" else servers(request.param).url
+    open_arbiter(url, label)
+    return url
 
 
 @pytest.fixture
@@ -29,8 +36,8 @@ def workers(arbiter, label):
     """workers() -> another worker of this fleet."""
     made = []
 
-    def make():
-        made.append(peerage.Peers(arbiter=arbiter, lease_ttl=TTL, label=label))
+    def make(ttl=LONG_TTL):
+        made.append(peerage.Peers(arbiter=arbiter, lease_ttl=ttl, label=label))
         return made[-1]
 
     yield make
@@ -38,10 +45,10 @@ def workers(arbiter, label):
         worker.close(0)
 
 
-def run(program, arbiter, label, before="", **options):
+def run(program, arbiter, label, before="", ttl=LONG_TTL, **options):
     """A Python program that has `peers`."""
     source = before + "import os, time, peerage\npeers = peerage.Peers.from_env()\n" + textwrap.dedent(program)
-    env = clean_environment() | {"PEER_ARBITER": arbiter, "PEER_LEASE_TTL": str(TTL), "PEER_LABEL": label}
+    env = clean_environment() | {"PEER_ARBITER": arbiter, "PEER_LEASE_TTL": str(ttl), "PEER_LABEL": label}
     return subprocess.Popen([sys.executable, "-c", source], env=env, text=True, stdout=subprocess.PIPE, **options)
 
 
@@ -74,15 +81,17 @@ def test_one_worker_at_a_time_has_a_lease(workers):
 
 def test_the_log_says_why_a_new_arbiter_grants_nothing_yet(server, label, caplog):
     caplog.set_level("INFO", "peerage")
-    with peerage.Peers(arbiter=server.url, lease_ttl=1, label=label) as worker, worker.lease("leader").hold():
-        assert caplog.text.count("The arbiter is new or has restarted: it grants no lease for up to 1 s") == 1
+    with peerage.Peers(arbiter=server.url, lease_ttl=1, label=label) as worker:
+        with contextlib.suppress(peerage.LeaseLost), worker.lease("leader").hold():
+            pass
+    assert caplog.text.count("The arbiter is new or has restarted: it grants no lease for up to 1 s") == 1
 
 
 def test_a_lease_goes_on_while_its_worker_lives(workers):
-    one, two = workers(), workers()
+    one, two = workers(STEADY_TTL), workers(STEADY_TTL)
     with one.lease("leader").hold() as held:
         with pytest.raises(peerage.LeaseTimeout):
-            two.lease("leader").hold(wait=2 * TTL).__enter__()
+            two.lease("leader").hold(wait=STEADY_TTL + 2).__enter__()
         held.check()
 
 
@@ -108,12 +117,12 @@ def test_many_threads_and_workers_take_turns(workers):
 
 
 def test_a_killed_worker_is_followed(workers, arbiter, label):
-    waiting = workers()
+    waiting = workers(STEADY_TTL)
     process = run("""
         with peers.lease("leader").hold():
             print("held", flush=True)
             time.sleep(60)
-        """, arbiter, label)
+        """, arbiter, label, ttl=STEADY_TTL)
     assert process.stdout.readline() == "held\n"
     with pytest.raises(peerage.LeaseTimeout):
         waiting.lease("leader").hold(wait=0.5).__enter__()
@@ -128,6 +137,7 @@ def test_a_worker_that_ends_in_order_is_followed_at_once(workers, arbiter, label
     waiting = workers()
     process = run("""
         import threading
+        peerage.leases.keeper.EXIT_S = 60
         def consume():
             with peers.lease("leader").hold() as held:
                 print("held", flush=True)

@@ -17,7 +17,7 @@ def gets(peers, wait):
 
 
 def kill_during(program, server, label):
-    with run(program, server.url, label) as process:
+    with run(program, server.url, label, ttl=TTL) as process:
         assert process.stdout.readline() == "held\n"
         process.kill()
 

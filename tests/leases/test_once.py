@@ -11,6 +11,7 @@ import peerage
 import pytest
 from arbiters import SERVERS
 from threads import run_together
+from workers import joined, until
 
 AT_ONCE = 20
 KILLS_APART_S = float(os.environ.get("PEERAGE_TEST_KILLS_APART", "3"))
@@ -48,11 +49,11 @@ def test_one_caller_is_the_first(peers):
 
 
 def test_a_code_ends_with_its_time(peers):
-    codes = peers.once("short", ttl="3s")
+    codes, lasting = peers.once("short", ttl="1s"), peers.once("lasting", ttl="60s")
     code = codes.put("x")
-    assert codes.first("y") and not codes.first("y")
-    time.sleep(3.1)
-    assert codes.take(code) is None and codes.first("y")
+    assert codes.first("y") and lasting.first("y")
+    time.sleep(1.1)
+    assert codes.take(code) is None and codes.first("y") and not lasting.first("y")
 
 
 def test_codes_work_on_an_event_loop(peers):
@@ -111,9 +112,13 @@ def test_no_code_is_taken_twice_while_workers_are_killed(keeper, fleet, servers)
     takers = [threading.Thread(target=take, args=(workers[i % 5], codes)) for i in range(6)]
     for thread in takers:
         thread.start()
+    alive = list(workers)
     for victim in workers[1:3]:
         time.sleep(KILLS_APART_S)
+        joined(alive)
+        until(lambda: not any(one("stats")["rebalancing"] for one in alive))
         victim.process.kill()
+        alive.remove(victim)
     for thread in takers:
         thread.join(100)
     assert {len(values) for values in taken.values()} == {1}

@@ -6,6 +6,7 @@ import runpy
 
 import pytest
 from asgiref.sync import async_to_sync
+from rounds import open_arbiter
 from test_leases import run
 from workers import until
 
@@ -175,6 +176,7 @@ DJANGO = """
 
 
 def test_runs_and_loads_of_django_outlive_dropped_connections(servers, label):
+    open_arbiter(servers("postgresql").url, label)
     process = run(DJANGO, servers("postgresql").url, label)
     try:
         assert process.communicate(timeout=100)[0] == "[0, 1, 2]\n"

@@ -1,5 +1,6 @@
 """Messages between real processes, which are killed, frozen and restarted."""
 
+import itertools
 import os
 import signal
 import subprocess
@@ -81,11 +82,20 @@ def test_a_frozen_worker_is_told_what_it_has_missed(fleet):
     second("publish", "a", 0, 1)
     heard(first, "a", 1)
     os.kill(first.pid, signal.SIGSTOP)
-    second("publish", "a", 1, 300, 0.02)
+    numbers = itertools.count(1)
+
+    def is_given_up():
+        members = second("members")
+        second("publish", "a", next(numbers), 1)
+        return len(members) == 1
+
+    until(is_given_up)
     os.kill(first.pid, signal.SIGCONT)
     until(lambda: any(isinstance(n, dict) for n in first("log_of", "a")), what="nothing was told")
-    second("publish", "a", 1000, 1)
-    until(lambda: first("log_of", "a")[-1] == 1000)
+    joined([first, second])
+    last = next(numbers)
+    second("publish", "a", last, 1)
+    until(lambda: last in first("log_of", "a"))
     log = first("log_of", "a")
     lost = next(i for i, n in enumerate(log) if isinstance(n, dict))
     assert log[:lost] == list(range(lost))      # without a gap up to there
@@ -129,11 +139,13 @@ def test_a_new_worker_learns_of_everybody(fleet):
 def test_a_script_that_has_started_knows_who_is_there_and_what_was_counted(fleet, peer_env):
     first, second = fleet(2)
     second("come", "a", 7)
-    second("counter_add", "visits", 86400, "home", 100)
+    now = int(time.time())
+    window = next(seconds for seconds in itertools.count(86400) if now % seconds < seconds - 600)   # outlasts the test
+    second("counter_add", "visits", window, "home", 100)
     first("close")              # the script takes its port
     script = (
         "import peerage; peerage.get_peers().start(); "
-        "print(peerage.presence('online').keys('a'), peerage.counter('visits', window='1d').total('home'))"
+        f"print(peerage.presence('online').keys('a'), peerage.counter('visits', window={window}).total('home'))"
     )
     done = subprocess.run([sys.executable, "-c", script], env=peer_env(), stdout=subprocess.PIPE, text=True, check=True)
     assert done.stdout == "[7] 100\n"

@@ -78,12 +78,12 @@ def test_a_refused_connection_leaves_nothing(peers):
 
 
 def test_an_id_stays_for_a_while(peers):
-    online = peers.presence("online", linger="3s")
-    with online.here("a", 1):
+    online, brief = peers.presence("online", linger="60s"), peers.presence("brief", linger="500ms")
+    with online.here("a", 1), brief.here("a", 1):
         pass
+    asyncio.run(until(lambda: brief.keys("a") == []))
     assert online.keys("a") == [1]
     assert online.holders("a") == []
-    asyncio.run(until(lambda: online.keys("a") == []))
 
 
 def test_changes_are_told(peers):
