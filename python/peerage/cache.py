@@ -20,7 +20,7 @@ from .asking import (
 )  # fmt: skip
 from .checks import Seconds
 from .functions import BoundFunction, Definition, OfClass, cached_result
-from .keys import MARKS, Key, Names, channel_name, deletion, with_others
+from .keys import MARKS, Key, Names, channel_name, deletion, tags_for, with_others
 from .loads import Work
 from .node import Node
 from .options import STANDARD, Options, check
@@ -178,7 +178,7 @@ class Cache:
         the cache."""
         if inspect.iscoroutinefunction(loader):
             loader = arguments.blocking(loader)
-        work = self._work(loader, options)
+        work = self._work(key, loader, options)
         return self._usage.count(load(self._node, *self._names.place(key, channel), work)).value
 
     async def aget_or_load(
@@ -186,14 +186,14 @@ class Cache:
         **options: Unpack[Options],
     ) -> Any:  # fmt: skip
         """`get_or_load`, from an event loop. The loader may be async."""
-        work = self._work(loader, options)
+        work = self._work(key, loader, options)
         return self._usage.count(await aload(self._node, *self._names.place(key, channel), work)).value
 
-    def _work(self, loader: Callable[[], Any], options: Options) -> Work:
+    def _work(self, key: str | bytes, loader: Callable[[], Any], options: Options) -> Work:
         checks.function("a loader is a function without arguments", loader)
         if options.get("early"):
             raise ValueError("early needs a decorated function with at_owner=True")
-        return Work(self._make_terms(options), loader)
+        return Work(self._make_terms(options), loader, tags=tuple(tags_for(key)))
 
     # -- one key -------------------------------------------------------------------------------
 
@@ -250,6 +250,8 @@ class Cache:
         """Set the value of a key for all nodes. `ttl` and `stale` replace those of the cache; `tags` are for
         `invalidate_tag`. When it returns, no worker has the old value any more, except for those that the Report
         names as unreached."""
+        if type(key) is Key and (key.others or key.group):
+            return self.set_many({key: value}, channel=channel, ttl=ttl, stale=stale, tags=tags)
         item = self._item(value, ttl, stale, tags)
         return change(self._node, *self._names.place(key, channel), item)
 
@@ -258,6 +260,8 @@ class Cache:
         ttl: Seconds | None = UNSET, stale: Seconds | None = UNSET, tags: Iterable[str] = (),
     ) -> Report:  # fmt: skip
         """`set`, from an event loop."""
+        if type(key) is Key and (key.others or key.group):
+            return await self.aset_many({key: value}, channel=channel, ttl=ttl, stale=stale, tags=tags)
         item = self._item(value, ttl, stale, tags)
         return await achange(self._node, *self._names.place(key, channel), item)
 
@@ -295,7 +299,7 @@ class Cache:
         return (await aupdate(self._node, self._add(key, value, channel, ttl, stale, tags)))[0]
 
     def _add(self, key: Any, value: Any, channel: Any, ttl: Any, stale: Any, tags: Any) -> Change:
-        return *self._names.place(key, channel), Verb.ADD, 0, self._item(value, ttl, stale, tags)
+        return *self._names.place(key, channel), Verb.ADD, 0, self._item(value, ttl, stale, tags_for(key, tags))
 
     def incr(
         self, key: str | bytes, amount: int = 1, *, initial: int | None = None,
@@ -322,7 +326,7 @@ class Cache:
         checks.whole("amount", amount, NUMBER_MAX, -NUMBER_MAX)
         if initial is not None:
             sum = checks.whole("initial", initial, NUMBER_MAX, -NUMBER_MAX) + amount
-            first = self._item(checks.whole("initial + amount", sum, NUMBER_MAX, -NUMBER_MAX), ttl, None)
+            first = self._item(checks.whole("initial + amount", sum, NUMBER_MAX, -NUMBER_MAX), ttl, None, tags_for(key))
         return *self._names.place(key, channel), Verb.INCR, amount, first
 
     def decr(
@@ -479,20 +483,29 @@ class Cache:
     ) -> Report:  # fmt: skip
         """`set` for each key, in one message for each owner. The Report names the nodes that confirmed all of
         theirs."""
-        return change_many(self._node, *self._items(values, channel, ttl, stale, tags))[0]
+        places, items = self._items(values, channel, ttl, stale, tags)
+        if Key not in map(type, values):
+            return change_many(self._node, places, items)[0]
+        dropped = [deletions.make_way(self._node, key, channel) for key in deletions.with_variants(values)]
+        return Report.merged([*dropped, change_many(self._node, places, items)[0]])
 
     async def aset_many(
         self, values: Mapping[Any, Any], *, channel: str | bytes | None = None,
         ttl: Seconds | None = UNSET, stale: Seconds | None = UNSET, tags: Iterable[str] = (),
     ) -> Report:  # fmt: skip
         """`set_many`, from an event loop."""
-        return (await achange_many(self._node, *self._items(values, channel, ttl, stale, tags)))[0]
+        places, items = self._items(values, channel, ttl, stale, tags)
+        if Key not in map(type, values):
+            return (await achange_many(self._node, places, items))[0]
+        dropped = [await deletions.amake_way(self._node, key, channel) for key in deletions.with_variants(values)]
+        return Report.merged([*dropped, (await achange_many(self._node, places, items))[0]])
 
     def _items(self, values: Any, channel: Any, ttl: Any, stale: Any, tags: Any) -> tuple[list[Any], list[Item]]:
         checks.mapping("several values: keys and their values", values)
         tags = tuple(checks.several("tags", tags))
         keys = list(values)
-        return self._names.places(keys, channel), [self._item(values[key], ttl, stale, tags) for key in keys]
+        items = [self._item(values[key], ttl, stale, tags_for(key, tags) if type(key) is Key else tags) for key in keys]
+        return self._names.places(keys, channel), items
 
     def delete_many(
         self, keys: Iterable[str | bytes], *, channel: str | bytes | None = None

@@ -216,7 +216,7 @@ class Signature:
         end = self._vary() if self._vary and listed else b""
         made.others = tuple(keys.Key.of(keys.shortened(one + end), named or self._own_channel(one), self.varies)
                             for one in sorted(listed))
-        made.is_variant = VARIANT in text
+        made.is_variant, made.tags = VARIANT in text, tuple(self.group_tags(text, args, kwargs))
         if not self.varies and (variants.has_record(text) or defaults > variants.SPELT_MAX):
             made.group = (names.tag(variants.tag_of(text)), keys.MARKS) if named else (_group_channel(text),) * 2
         return made

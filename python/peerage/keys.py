@@ -33,6 +33,7 @@ class Key(bytes):
     varies: bool = False        # it stands for one of several variants, which share the channel
     # Of a call (_values/variants.py):
     is_variant: bool = False
+    tags: tuple[str, ...] = ()          # that its value needs to be in its group
     others: tuple[Key, ...] = ()        # the variants that can be listed, and the plain key
     group: tuple[bytes, bytes] | None = None    # the key and channel whose deletion drops the rest, unless it varies
 
@@ -156,6 +157,11 @@ def place(key: Key, channel: str | bytes | None) -> tuple[Key, bytes]:
 def with_others(keys: list[Any]) -> list[Any]:
     """These keys, and the listed ones that are deleted with them."""
     return keys + [other for key in keys if type(key) is Key for other in key.others]
+
+
+def tags_for(key: Any, tags: Iterable[str] = ()) -> Iterable[str]:
+    """The tags of a value that is stored under this key."""
+    return (*checks.several("tags", tags), *key.tags) if type(key) is Key and key.tags else tags
 
 
 def deletion(key: Key, channel: str | bytes | None = None) -> tuple[bytes, bytes, None, bool]:

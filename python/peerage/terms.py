@@ -15,7 +15,7 @@ from ._native import PASS_TYPE, VALUE_BYTES_MAX, Node, TooBigError, decode, enco
 from .checks import Seconds
 from .errors import log_unshared
 from .key_values import module_name
-from .keys import Names
+from .keys import Names, tags_for
 from .shapes import ResultClasses, Returned
 from .usage import Usage
 
@@ -153,7 +153,8 @@ class Terms:
         values = {b"": result}
         if isinstance(result, Loaded) and result.also:
             values.update((self.names.key(key), result.also[key]) for key in result.also)
-        return [self._item_or_pass(node, key, value, (ttl_ms, stale_ms), tags) for key, value in values.items()]
+        return [self._item_or_pass(node, key, value, (ttl_ms, stale_ms), tags_for(key, tags))
+                for key, value in values.items()]
 
     def _item_or_pass(
         self, node: Node, key: bytes, value: Any, lifetimes: tuple[int, int], tags: Iterable[str]

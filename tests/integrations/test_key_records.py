@@ -445,3 +445,30 @@ def test_a_variant_without_room_for_its_tag_is_never_stale(cache):
     assert found(noting("x", "a")) == 1
     found.invalidate(noting("x", "b"))
     assert found.lookup(noting("x", "a")).tier == "load"
+
+
+@pytest.mark.parametrize("options", [{}, {"channel": "shop"}])
+@pytest.mark.parametrize("store", [
+    lambda cache, key: cache.set(key, 5), lambda cache, key: asyncio.run(cache.aset(key, 5, tags=["a"])),
+    lambda cache, key: cache.set_many({key: 5, "other": 1}), lambda cache, key: cache.add(key, 5),
+    lambda cache, key: cache.get_or_set(key, 5), lambda cache, key: cache.get_or_load(key, lambda: 5),
+    lambda cache, key: asyncio.run(cache.aget_or_load(key, lambda: 5)), lambda cache, key: cache.incr(key, initial=4)])
+def test_a_variant_that_was_stored_by_hand_is_invalidated_too(cache, options, store):
+    found = cache.cached(**options)(lambda record: 1)
+    store(cache, found.key(noting("x", "a")))
+    assert found(noting("x", "a")) == 5
+    found.invalidate(noting("x", None))
+    assert found(noting("x", "a")) == 1
+
+
+@pytest.mark.parametrize("options", [{}, {"channel": "shop"}])
+@pytest.mark.parametrize("note", [None, "a"])
+def test_a_set_leaves_no_old_variant(cache, options, note):
+    found, notes = cache.cached(**options)(lambda record: 1), {None, "a", "b"} - {note}
+    for one in note, *notes:
+        found(noting("x", one))
+    with pytest.raises(TypeError):
+        cache.set(found.key(noting("x", note)), object())
+    assert {found.lookup(noting("x", one)).tier for one in notes} == {"local"}
+    assert cache.set(found.key(noting("x", note)), 5).existed
+    assert {found.lookup(noting("x", one)).tier for one in notes} == {"load"} and found(noting("x", note)) == 5
