@@ -160,8 +160,11 @@ def with_others(keys: list[Any]) -> list[Any]:
 
 
 def tags_for(key: Any, tags: Iterable[str] = ()) -> Iterable[str]:
-    """The tags of a value that is stored under this key."""
-    return (*checks.several("tags", tags), *key.tags) if type(key) is Key and key.tags else tags
+    """The tags of a value that the application stores under this key. Its own come first."""
+    if type(key) is not Key or not key.tags:
+        return tags
+    given = tuple(checks.several("tags", tags))
+    return given if len(given) >= TAGS_MAX else (*given, *key.tags)
 
 
 def deletion(key: Key, channel: str | bytes | None = None) -> tuple[bytes, bytes, None, bool]:

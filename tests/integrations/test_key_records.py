@@ -472,3 +472,11 @@ def test_a_set_leaves_no_old_variant(cache, options, note):
     assert {found.lookup(noting("x", one)).tier for one in notes} == {"local"}
     assert cache.set(found.key(noting("x", note)), 5).existed
     assert {found.lookup(noting("x", one)).tier for one in notes} == {"load"} and found(noting("x", note)) == 5
+
+
+def test_a_variant_can_be_set_with_seven_tags(cache):
+    found, record = cache.cached(channel="shop")(lambda record: 1), noting("x", "a")
+    cache.set(found.key(record), 5, tags=[*"abcdefg"])
+    assert found(record) == 5
+    found.invalidate(record)
+    assert found(record) == 1
