@@ -245,8 +245,10 @@ def main() -> None:
     parser.add_argument("--owned", action="store_true", help="owned names instead of leases")
     parser.add_argument("--old", type=int, default=0, help="how many workers run the release f43e0bc (%(default)s)")
     parser.add_argument("--keep", type=Path, help="copy the logs and the times of the faults to this folder")
+    parser.add_argument("--seed", type=int, help="for the order of faults")
     parser.add_argument("--json", action="store_true", help="print one JSON object")
     args = parser.parse_args()
+    random.seed(args.seed)
     if why_not():
         sys.exit(f"lease_faults.py: {why_not()}")
     if args.arbiter in ("redis", "valkey") and not shutil.which(f"{args.arbiter}-server"):

@@ -339,7 +339,7 @@ def test_the_locks_of_a_host_are_refused_if_a_member_does_not_see_them(fleet):
 def faults(arbiter, minutes, *more):
     done = subprocess.run(
         [sys.executable, ROOT / "scripts/lease_faults.py", "--arbiter", arbiter, "--minutes", str(minutes), "--json",
-         *more], text=True, stdout=subprocess.PIPE)
+         "--seed", "1", *more], text=True, stdout=subprocess.PIPE)
     return done.returncode, json.loads(done.stdout)
 
 

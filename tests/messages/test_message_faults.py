@@ -46,8 +46,8 @@ def test_a_reader_can_miss_what_was_published_before_it_began():
 
 @pytest.mark.skipif(bool(why_not()), reason=why_not())
 def test_nothing_is_lost_without_a_word_while_workers_and_links_fail():
-    done = subprocess.run([sys.executable, SCRIPTS / "message_faults.py", "--minutes", "0.2", "--longest", "4", "--json"],
-                          text=True, capture_output=True, timeout=280)  # fmt: skip
+    done = subprocess.run([sys.executable, SCRIPTS / "message_faults.py", "--minutes", "0.2", "--longest", "4", "--json",
+                           "--seed", "6"], text=True, capture_output=True, timeout=280)  # fmt: skip
     assert done.returncode == 0, done.stderr
     report = json.loads(done.stdout)
     assert report["missing"] > 0 and report["told"], report     # or the run has proven nothing
