@@ -6,6 +6,7 @@ import io
 import secrets
 import threading
 import time
+import weakref
 from contextvars import ContextVar, copy_context
 from types import SimpleNamespace
 
@@ -249,7 +250,21 @@ class Current:
 
 
 OF_THREAD, OF_TASK, SHOP, CURRENT = threading.local(), Local(), ContextVar("shop"), Current()
+BY_ID, BY_THREAD = {}, weakref.WeakKeyDictionary()
+
+
+def by_thread(table, key):
+    return kept(lambda _, who: table.update({key(): who}), lambda _: table[key()])
+
+
 PERSONAL_INPUTS = {
+    "dict by thread id": by_thread(BY_ID, threading.get_ident),
+    "dict by thread": by_thread(BY_THREAD, threading.current_thread),
+    "attribute of the thread": kept(lambda _, who: setattr(threading.current_thread(), "shop", who),
+                                    lambda _: threading.current_thread().shop),
+    "vars": with_cart(cached(lambda request: page(vars(request).get("cart")))),
+    "nested vars": with_cart(cached(cache_page(60, key_prefix="inner")(
+        lambda request: page(request.__dict__.get("cart"))))),
     "thread-local": in_local(OF_THREAD),
     "model in asgiref's Local": in_local(OF_TASK, make=lambda who: Cart(pk=who)),
     "context variable": kept(lambda _, who: SHOP.set(who), lambda _: SHOP.get()),
@@ -302,9 +317,10 @@ def test_an_object_without_a_key_makes_a_page_personal(view, is_shared):
     assert (get(view, HTTP_X_USER="ann") == get(view, HTTP_X_USER="bob")) is is_shared
 
 
+@pytest.mark.parametrize("kind", [Response, HttpResponse])
 @pytest.mark.parametrize("where", ["view", "get"])
-def test_strangers_share_an_api_with_session_authentication(where):
-    view = api(where, Response, authentication_classes=[authentication.SessionAuthentication])
+def test_strangers_share_an_api_with_session_authentication(where, kind):
+    view = api(where, kind, authentication_classes=[authentication.SessionAuthentication])
 
     def respond(request):
         name, request.session = request.headers.get("x-user"), SessionStore()
@@ -483,3 +499,40 @@ def test_a_request_id_in_a_record_and_a_reading_of_the_clock_are_no_obstacle():
 
     one, other, again = (copy_context().run(visit, tenant) for tenant in "aba")
     assert (one[0], other[0], again) == ("a", "b", one)
+
+
+class ByKey(authentication.BaseAuthentication):
+    def authenticate(self, request):
+        name = request.headers.get("x-user")
+        return (SimpleNamespace(is_authenticated=True), name) if name else None
+
+
+def by_method(show, **policy):
+    class Api(APIView):
+        def perform_authentication(self, request):
+            request.user = request.user or SimpleNamespace(is_authenticated=False)
+
+        @method_decorator(cached)
+        def get(self, request):
+            return page(show(request))
+
+    return Api.as_view(**policy)
+
+
+def only_for_known(name):
+    """Middleware that sets nothing for strangers."""
+    return kept(lambda request, who: who and setattr(request, name, who), lambda request: getattr(request, name, None))
+
+
+@pytest.mark.parametrize("view", [
+    by_method(lambda request: request.auth, authentication_classes=[ByKey]),
+    by_method(lambda request: request.successful_authenticator and "ann", authentication_classes=[ByKey]),
+    *map(only_for_known, ("user", "auth", "session"))])
+def test_a_known_visitor_does_not_get_the_page_that_found_nobody(view):
+    first = get(view)
+    assert first.startswith("None") and get(view, HTTP_X_USER="ann").startswith("ann") and get(view) == first
+
+
+def test_a_method_that_renders_by_itself_has_a_page_for_each_format():
+    view = by_method(lambda request: request.accepted_renderer.format, authentication_classes=[])
+    assert [get(view, HTTP_ACCEPT=kind).split()[0] for kind in ("application/json", "text/html")] == ["json", "api"]

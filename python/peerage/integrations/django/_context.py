@@ -13,12 +13,14 @@ import re
 import sys
 import threading
 import time
+from collections import defaultdict
 from collections.abc import Iterator
 from contextvars import ContextVar
 from datetime import datetime
 from types import FunctionType, MethodType, ModuleType, SimpleNamespace
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
+from weakref import WeakKeyDictionary
 
 from asgiref.local import Local
 
@@ -31,15 +33,23 @@ OF_TELEMETRY = re.compile(
     r"|count|counter|queries|metrics|stats)([\W_]|$)", re.IGNORECASE)
 REQUEST_ID = re.compile(r"(req(uest)?|correlation|trace|span).?(uu)?id$", re.IGNORECASE)
 MAY_BE_REQUEST_ID = re.compile(r"(^|[\W_])[rc]id$", re.IGNORECASE)
+NAME_THREADS = threading, threading.get_ident, threading.current_thread
 RANDOM_ID_MIN = 16      # characters
 OF_TOOLS = re.compile(
     r"(^|[\W_])(db|conn|connections?|cursor|engine|pool|client|http|session|lock|loop|cache|parser)([\W_]|$)",
     re.IGNORECASE)
 
 
+class ByThread(NamedTuple):
+    """A variable that may have an entry for each thread."""
+
+    name: str
+    table: Any
+
+
 def variables(view_module: str) -> Iterator[tuple[str, Any]]:
     """The names and values of those that are set."""
-    for holder in _holders(view_module.partition(".")[0], len(sys.modules)):
+    for holder in (*_holders(view_module.partition(".")[0], len(sys.modules)), threading.current_thread()):
         for name, value in _contents(holder).items():
             parts = [(f"{name}.{key}", one) for key, one in value.items()] if type(value) is dict else [(name, value)]
             parts = [(path, _without_request_id(one)) for path, one in parts]
@@ -76,12 +86,18 @@ def is_random_id(value: Any) -> bool:
 
 def is_tool(name: str, value: Any) -> bool:
     """Is this a library's connection, pool or the like? An application's own `client` may be a customer."""
-    return bool(OF_TOOLS.search(name)) and not _is_of_application(type(value).__module__)
+    return bool(OF_TOOLS.search(name)) and not is_of_application(type(value).__module__)
 
 
 def _contents(holder: Any) -> dict[str, Any]:
     if isinstance(holder, ContextVar):
         return {holder.name: holder.get(None)}
+    if isinstance(holder, ByThread):
+        by_id = None if type(holder.table) is WeakKeyDictionary else holder.table.get(threading.get_ident())
+        return {holder.name: holder.table.get(threading.current_thread()) if by_id is None else by_id}
+    if isinstance(holder, threading.Thread):        # a subclass keeps its own state there
+        own = vars(holder) if type(holder).__module__ == "threading" else {}
+        return {name: value for name, value in own.items() if not name.startswith("_")}
     if isinstance(holder, Local):
         with contextlib.suppress(AttributeError, TypeError):
             return {name: getattr(holder, name, None) for name in _names_in(holder)}
@@ -103,25 +119,32 @@ def _holders(package: str, module_count: int) -> list[Any]:
     """`module_count` makes it search again after an import."""
     found: dict[int, Any] = {}
     for name, module in list(sys.modules.items()):
-        if _is_of_application(name, package):
+        if is_of_application(name, package):
             values = list(vars(module).values())
             classes = [one for one in values if issubclass(type(one), type) and one.__module__ == name]
             values += [value for cls in classes for value in list(vars(cls).values())]
             values += [value for one in values for value in _attributes(one, package)]
             found |= {id(one): one for one in values if issubclass(type(one), ContextVar | threading.local | Local)}
+            if any(one is tool for one in values for tool in NAME_THREADS):
+                found |= {id(one.table): one for holder in (module, *classes) for one in _tables(holder)}
     return list(found.values())
+
+
+def _tables(holder: Any) -> list[ByThread]:
+    return [ByThread(name, one) for name, one in list(vars(holder).items())
+            if type(one) in (dict, defaultdict, WeakKeyDictionary) and not name.startswith("__")]
 
 
 def _attributes(value: Any, package: str) -> list[Any]:
     """Those of an object of the application's own classes, or of a namespace."""
     cls = type(value)
-    if not issubclass(cls, type) and (cls is SimpleNamespace or _is_of_application(cls.__module__, package)):
+    if not issubclass(cls, type) and (cls is SimpleNamespace or is_of_application(cls.__module__, package)):
         with contextlib.suppress(AttributeError):
             return list(object.__getattribute__(value, "__dict__").values())
     return []
 
 
-def _is_of_application(name: str, package: str = "") -> bool:
+def is_of_application(name: str, package: str = "") -> bool:
     module = sys.modules.get(name)
     if type(module) is not ModuleType:
         return False

@@ -37,6 +37,8 @@ OF_FRAMEWORKS = {
     "_auth", "_authenticator", "_data", "_full_data", "_content_type", "_negotiator", "_csp_nonce", "_peerage_read",
 }  # fmt: skip
 OF_VISITOR = "user", "_user", "auth", "_auth", "session"
+# A page that found nobody in one of these is not for a visitor who has it.
+MAY_BE_ABSENT = {"request": ("user", "auth", "session"), "api": ("auth", "successful_authenticator")}
 OF_VIEWS = {"request", "_negotiator", "_peerage_read"}
 OF_ASGI = {
     "type", "asgi", "http_version", "method", "scheme", "path", "raw_path", "query_string", "root_path", "server",
@@ -112,6 +114,11 @@ class Inputs:
             return header
         if kind == "cookie":
             return "sent" if attribute in self._plain.COOKIES else None
+        if attribute in MAY_BE_ABSENT.get(kind, ()):
+            return None if self._is_absent(kind, attribute) else "known"
+        if attribute == ALL and kind in self._holders:
+            own = self.values(f"{kind} {one}" for one in self._before[kind].keys() - IDS if self._is_input(kind, one))
+            return OPAQUE if OPAQUE in own.values() else _digest({one: own[one] for one in own if own[one]})
         if attribute == ALL or name == "scope headers":
             meta = self._before["meta"]
             names = meta.keys() - IDS - {"REMOTE_PORT"}
@@ -124,6 +131,10 @@ class Inputs:
         elif name == "scope client" and found:
             found = found[0]        # without the port
         return None if found is None or self._is_impersonal(kind, attribute, found) else _digest({attribute: found})
+
+    def _is_absent(self, kind: str, name: str) -> bool:
+        """REST framework may authenticate at the first look."""
+        return (getattr(self._request, name, None) if kind == "api" else self._before.get(kind, {}).get(name)) is None
 
     def _is_impersonal(self, kind: str, name: str, value: Any) -> bool:
         cls = type(value)
@@ -160,8 +171,9 @@ class Inputs:
     def names_read(self) -> list[str]:
         if ALL in self._read.get("scope", ()):
             self._read["scope"].update(self._before["scope"])
-        return sorted(f"{kind} {name}" for kind, names in self._read.items() for name in names - IDS
-                      if self._is_input(kind, name))
+        return sorted(
+            f"{kind} {name}" for kind, names in self._read.items() for name in names - IDS
+            if self._is_input(kind, name) or (name in MAY_BE_ABSENT.get(kind, ()) and self._is_absent(kind, name)))
 
     def _is_input(self, kind: str, name: str) -> bool:
         if kind == "meta":

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import sys
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from django.http.request import HttpHeaders
+
+from ._context import is_of_application
 
 ALL = "*"       # in place of a name: whoever lists them may also miss one
 
@@ -80,7 +83,9 @@ def noting_attributes(holder: Any, read: set[str]) -> Iterator[None]:
 def _noting_class(cls: Any) -> Any:
     def read(holder: Any, name: str) -> Any:
         if (names := object.__getattribute__(holder, "__dict__").get("_peerage_read")) is not None:
-            names.add(name)
+            # Django's own code uses `__dict__` for cached properties.
+            is_all = name == "__dict__" and is_of_application(sys._getframe(1).f_globals.get("__name__", ""))
+            names.add(ALL if is_all else name)
         return cls if name == "__class__" else cls.__getattribute__(holder, name)
 
     return type(cls.__name__, (cls,), {"__getattribute__": read, "__module__": cls.__module__, "__slots__": ()})

@@ -245,9 +245,13 @@ class _Visit:
         """None: the page may be for this visitor alone."""
         response = self.response
         names = sorted({name.strip().lower() for name in response.get("Vary", "").split(",")} - {""})
+        is_method = hasattr(self.request, "accepted_renderer")      # of REST framework
+        if is_method and not hasattr(response, "accepted_renderer"):
+            names.append("accept")      # its view adds this to `Vary` later
         if self.watch.has_looked() or self.inputs.has_read_visitor():
             # REST framework asks for the user of every request. Strangers still share their pages.
-            if not hasattr(response, "accepted_renderer") or self.inputs.knows_visitor():
+            is_api = is_method or hasattr(response, "accepted_renderer") or hasattr(self.run.func, "cls")
+            if not is_api or self.inputs.knows_visitor():
                 return None
             names.append(VISITOR)
         if self.watch.is_personal(response):
