@@ -12,6 +12,7 @@ import peerage
 CAPPED = """
 import asyncio, collections, functools, resource, signal, sys, peerage
 from peerage.integrations.channels import PeerageChannelLayer
+from peerage.integrations.socketio import AsyncPeerageManager, PeerageManager
 resource.setrlimit(resource.RLIMIT_DATA, (512_000_000, 512_000_000))
 
 class Text(str): ...
@@ -27,6 +28,8 @@ calls = {
     "about": lambda: peerage.presence("p").here("k", 1, about=value).__enter__(),
     "code": lambda: peerage.once("o", ttl=60).put(value),
     "channels": lambda: asyncio.run(PeerageChannelLayer().group_send("g", {"value": value})),
+    "emit": lambda: PeerageManager(write_only=True).emit("e", value),
+    "async emit": lambda: asyncio.run(AsyncPeerageManager(write_only=True).emit("e", value)),
     "argument": lambda: cache.cached(lambda argument: 1)(value),
 }
 if isinstance(value, (str, bytes)):

@@ -11,6 +11,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json as standard_json
 import threading
 from collections.abc import AsyncIterator, Iterator
@@ -20,8 +21,16 @@ from socketio.async_pubsub_manager import AsyncPubSubManager  # type: ignore[imp
 from socketio.pubsub_manager import PubSubManager  # type: ignore[import-untyped]
 
 from .. import checks
+from .._native import encode
 from ..bus import LostError
 from ..default import get_peers
+
+
+def _check_size(data: Any, options: dict[str, Any]) -> None:
+    """python-socketio walks through all of the data before it publishes them, so refuse what is far too big first."""
+    if not options.get("ignore_queue"):
+        with contextlib.suppress(TypeError):
+            encode(data, False)
 
 
 class _Manager:
@@ -66,6 +75,10 @@ class AsyncPeerageManager(_Manager, AsyncPubSubManager):  # type: ignore[misc]
     - `channel`: servers with different ones don't hear each other.
     - `write_only`: for a process that emits events and has no clients."""
 
+    async def emit(self, event: Any, data: Any, *args: Any, **kwargs: Any) -> Any:
+        _check_size(data, kwargs)
+        return await super().emit(event, data, *args, **kwargs)
+
     async def _publish(self, data: dict[str, Any]) -> None:
         self._send(data)
 
@@ -85,6 +98,10 @@ class AsyncPeerageManager(_Manager, AsyncPubSubManager):  # type: ignore[misc]
 
 class PeerageManager(_Manager, PubSubManager):  # type: ignore[misc]
     """The client manager of a `socketio.Server`, with the parameters of AsyncPeerageManager."""
+
+    def emit(self, event: Any, data: Any, *args: Any, **kwargs: Any) -> Any:
+        _check_size(data, kwargs)
+        return super().emit(event, data, *args, **kwargs)
 
     def _publish(self, data: dict[str, Any]) -> None:
         self._send(data)
