@@ -12,6 +12,7 @@ import zoneinfo
 from typing import Any, Generic, TypeVar
 
 import attrs
+import numpy
 import pydantic
 import pytest
 from typing_extensions import TypedDict
@@ -67,6 +68,7 @@ PAIRS = [
     (fractions.Fraction(1, 2), fractions.Fraction(1, 3)),
     (zoneinfo.ZoneInfo("UTC"), zoneinfo.ZoneInfo("Europe/London")),
     (time.gmtime(0), time.gmtime(1)),
+    (numpy.mean([1, 2]), numpy.float32(0.1)), (numpy.int64(2), numpy.uint8(3)), (numpy.True_, numpy.False_),
     (range(5), range(0, 5, 2)),
     (collections.deque([Item()]), collections.deque([Item()], 3)),
     (types.SimpleNamespace(a=1), types.SimpleNamespace(b=1)),

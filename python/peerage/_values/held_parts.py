@@ -133,6 +133,7 @@ PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
     "numpy.ma.MaskedArray": operator.attrgetter("data", "mask"),
     "numpy.ma.core.MaskedArray": operator.attrgetter("data", "mask"),
     "numpy.ndarray": _of_array,
+    "pandas._libs.missing.NAType": repr,
     "pandas.core.generic.NDFrame": _of_frame,
     "sqlalchemy.engine.row.Row": lambda row: (row._fields, tuple(row)),
     "sqlalchemy.engine.row.RowMapping": dict,

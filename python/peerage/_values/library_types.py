@@ -1,4 +1,4 @@
-"""Value types of Python and Pydantic that often stand in a model's fields: paths, addresses, URLs and the like.
+"""Value types of Python, Pydantic and NumPy that often stand in a model's fields: paths, addresses, URLs and the like.
 
 They are parts of keys and of functions' results. A reader calls only the constructors that are listed here. A release
 that does not know this form takes the value for a miss. `SecretStr` is left out on purpose: keys show in logs, and
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import ipaddress
 import pathlib
+import re
 import sys
 from collections import deque
 from collections.abc import Callable
@@ -51,9 +52,13 @@ FORMS: dict[type, Form] = {
     SimpleNamespace: Form(vars, lambda cls, attributes: cls(**attributes)),
 }  # fmt: skip
 URL_MODULES = {"pydantic.networks", "pydantic_core._pydantic_core"}     # the latter before Pydantic 2.10
+NUMPY_NUMBER = re.compile(r"bool_?|u?int(8|16|32|64)|float(16|32|64)")
+AS_NUMBER = Form(lambda number: number.item())
 
 
 def form_of(cls: type) -> Form | None:
+    if cls.__module__ == "numpy" and NUMPY_NUMBER.fullmatch(cls.__name__):
+        return AS_NUMBER
     is_url = cls.__module__ in URL_MODULES and hasattr(cls, "unicode_string")
     return AS_TEXT if is_url else FORMS.get(cls)
 
