@@ -4,6 +4,8 @@ import dataclasses
 import functools
 import io
 import secrets
+import subprocess
+import sys
 import threading
 import time
 import weakref
@@ -17,7 +19,7 @@ from csp.middleware import CSPMiddleware
 from django.contrib.messages.storage.cookie import CookieStorage
 from django.contrib.sessions.backends.signed_cookies import SessionStore
 from django.core.handlers.asgi import ASGIRequest
-from django.db import models
+from django.db import connection, models
 from django.http import HttpResponse
 from django.test import RequestFactory, override_settings
 from django.urls import ResolverMatch
@@ -26,11 +28,13 @@ from django.utils.functional import SimpleLazyObject, cached_property
 from django.views import View
 from django.views.decorators.cache import cache_control
 from django.views.decorators.vary import vary_on_cookie
+from environment import clean_environment
 from ninja import NinjaAPI
 from ninja.decorators import decorate_view
 from rest_framework import authentication, permissions
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from werkzeug.local import LocalProxy
 
 import peerage.testing
 from peerage.integrations import django as integration
@@ -262,6 +266,9 @@ PERSONAL_INPUTS = {
     "dict by thread": by_thread(BY_THREAD, threading.current_thread),
     "attribute of the thread": kept(lambda _, who: setattr(threading.current_thread(), "shop", who),
                                     lambda _: threading.current_thread().shop),
+    "private attribute of the thread": in_local(LocalProxy(threading.current_thread), "_shop"),
+    "tenant of the connection": in_local(connection, "tenant"),
+    "schema of the connection": in_local(connection, "schema_name"),
     "vars": with_cart(cached(lambda request: page(vars(request).get("cart")))),
     "nested vars": with_cart(cached(cache_page(60, key_prefix="inner")(
         lambda request: page(request.__dict__.get("cart"))))),
@@ -536,3 +543,31 @@ def test_a_known_visitor_does_not_get_the_page_that_found_nobody(view):
 def test_a_method_that_renders_by_itself_has_a_page_for_each_format():
     view = by_method(lambda request: request.accepted_renderer.format, authentication_classes=[])
     assert [get(view, HTTP_ACCEPT=kind).split()[0] for kind in ("application/json", "text/html")] == ["json", "api"]
+
+
+IN_THREADS = """
+import sys
+if sys.argv[1] == "gevent":
+    from gevent import monkey, spawn
+    monkey.patch_all()
+import _thread, os, queue, threading, django
+from django.conf import settings
+settings.configure(ALLOWED_HOSTS=["*"], CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}})
+django.setup()
+from concurrent.futures import ThreadPoolExecutor
+from django.http import HttpResponse
+from django.test import RequestFactory
+from peerage.integrations.django import cache_page
+
+view, pages = cache_page(60)(lambda request: HttpResponse(os.urandom(8))), queue.Queue()
+start = {"gevent": lambda ask: spawn(ask), "foreign": lambda ask: _thread.start_new_thread(ask, ()),
+         "pool": lambda ask: ThreadPoolExecutor().submit(ask)}[sys.argv[1]]
+for _ in range(3):
+    start(lambda: pages.put(view(RequestFactory().get("/")).content))
+assert {pages.get(timeout=60) for _ in range(3)} == {view(RequestFactory().get("/")).content}
+"""
+
+
+@pytest.mark.parametrize("kind", ["gevent", "foreign", "pool"])
+def test_each_kind_of_thread_shares_a_public_page(kind):
+    subprocess.run([sys.executable, "-c", IN_THREADS, kind], env=clean_environment(), timeout=120, check=True)

@@ -23,6 +23,9 @@ from uuid import UUID
 from weakref import WeakKeyDictionary
 
 from asgiref.local import Local
+from django.db import connections
+from django.db.models import Model
+from django.utils.functional import SimpleLazyObject
 
 from ..._values.held_parts import own_attributes
 
@@ -34,6 +37,8 @@ OF_TELEMETRY = re.compile(
 REQUEST_ID = re.compile(r"(req(uest)?|correlation|trace|span).?(uu)?id$", re.IGNORECASE)
 MAY_BE_REQUEST_ID = re.compile(r"(^|[\W_])[rc]id$", re.IGNORECASE)
 NAME_THREADS = threading, threading.get_ident, threading.current_thread
+OF_THREADS = {*vars(threading.Thread()), "_raw_ident"}      # the latter is gevent's
+IDENTIFIERS = str, int, UUID, Model, SimpleNamespace, SimpleLazyObject
 RANDOM_ID_MIN = 16      # characters
 OF_TOOLS = re.compile(
     r"(^|[\W_])(db|conn|connections?|cursor|engine|pool|client|http|session|lock|loop|cache|parser)([\W_]|$)",
@@ -49,8 +54,9 @@ class ByThread(NamedTuple):
 
 def variables(view_module: str) -> Iterator[tuple[str, Any]]:
     """The names and values of those that are set."""
-    for holder in (*_holders(view_module.partition(".")[0], len(sys.modules)), threading.current_thread()):
-        for name, value in _contents(holder).items():
+    holders = _holders(view_module.partition(".")[0], len(sys.modules))
+    for held in (*map(_contents, holders), _of_thread(), _of_connections()):
+        for name, value in held.items():
             parts = [(f"{name}.{key}", one) for key, one in value.items()] if type(value) is dict else [(name, value)]
             parts = [(path, _without_request_id(one)) for path, one in parts]
             for path, one in parts:
@@ -95,14 +101,28 @@ def _contents(holder: Any) -> dict[str, Any]:
     if isinstance(holder, ByThread):
         by_id = None if type(holder.table) is WeakKeyDictionary else holder.table.get(threading.get_ident())
         return {holder.name: holder.table.get(threading.current_thread()) if by_id is None else by_id}
-    if isinstance(holder, threading.Thread):        # a subclass keeps its own state there
-        own = vars(holder) if type(holder).__module__ == "threading" else {}
-        return {name: value for name, value in own.items() if not name.startswith("_")}
     if isinstance(holder, Local):
         with contextlib.suppress(AttributeError, TypeError):
             return {name: getattr(holder, name, None) for name in _names_in(holder)}
         return {"Local": holder}        # it has no key, so the page is personal
     return dict(vars(holder))
+
+
+def _of_thread() -> dict[str, Any]:
+    """What the application has put there. Python and libraries keep their own state there too."""
+    thread = threading.current_thread()
+    is_plain = type(thread).__module__ in ("threading", "gevent.threading")
+    return {
+        name: value for name, value in list(vars(thread).items())
+        if name not in OF_THREADS and "__" not in name and (is_plain or "tenant" in name)
+        and (issubclass(type(value), IDENTIFIERS) or is_of_application(type(value).__module__))
+    }  # fmt: skip
+
+
+def _of_connections() -> dict[str, Any]:
+    """Middleware chooses a tenant's schema there, as django-tenants does."""
+    return {f"tenant of {one.alias}": vars(one).get("schema_name") or vars(one).get("tenant")
+            for one in connections.all(initialized_only=True)}
 
 
 def _names_in(local: Any) -> list[str]:
