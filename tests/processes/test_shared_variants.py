@@ -27,6 +27,22 @@ class Search:
 def found(search, colours):
     return os.urandom(8)
 
+@dataclasses.dataclass
+class Cart:
+    number: int
+
+def price(number, coupon):
+    cart = Cart(number)
+    if coupon:
+        cart.coupon = coupon
+    return priced(cart)
+
+shop = peerage.cache("shop", ttl="1h")
+
+@shop.cached(channel=os.environ.get("TEST_CHANNEL"))
+def priced(cart):
+    return os.urandom(8)
+
 COLOURS = {"red", "green", "blue", "black", "white"}
 """
 TITLES = "[app.title(pk, **how) for pk in range(20) for how in ({}, {'language': 'en'}, {'language': 'de', 'page': 1})]"
@@ -45,8 +61,8 @@ def start(shell, tmp_path):
 
 
 @pytest.fixture
-def pair(start):
-    pair = start(PYTHONHASHSEED=1, PEER_TIMEOUT=5), start(PYTHONHASHSEED=2, PEER_TIMEOUT=5)
+def pair(start, request):
+    pair = [start(PYTHONHASHSEED=seed, PEER_TIMEOUT=5, **getattr(request, "param", {})) for seed in (1, 2)]
     state = "sum(member.owns for member in peers.members()), peers.stats()['rebalancing']"
     until(lambda: all(one(state) == (2, 0) for one in pair))
     return pair
@@ -68,6 +84,18 @@ def test_processes_agree_on_sets_in_keys_and_tags(pair):
     assert other(call) == result and one("f'{app.COLOURS}'") != other("f'{app.COLOURS}'")
     other("cache.invalidate_tag(f'colours:{app.COLOURS}')")
     assert one(call) != result
+
+
+@pytest.mark.parametrize("pair", [{}, {"TEST_CHANNEL": "carts"}], indirect=True)
+def test_an_invalidation_reaches_the_variants_of_a_record_in_another_process(pair):
+    one, other = pair
+    call = "[app.price(number, coupon) for number in range(10) for coupon in (None, 'a', 'b')]"
+    prices = one(call)
+    one("app.shop.set('motd', 'stays', channel='carts').existed")
+    assert other(call) == prices
+    other("for number in range(5): app.priced.invalidate(app.Cart(number)); None")
+    assert [old == new for old, new in zip(prices, one(call), strict=True)] == [False] * 15 + [True] * 15
+    assert other("app.shop.get('motd', channel='carts')") == "stays"
 
 
 @pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
