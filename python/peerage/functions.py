@@ -250,7 +250,7 @@ class Definition:
         return value
 
     def _drops_group_first(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
-        """Afterwards, the new result would go with it."""
+        """Deleting the group after the load would delete the new result too."""
         return key.is_variant and not key.varies and self.signature.has_unlisted_spellings(args, kwargs)
 
     def invalidate(self, /, *args: Any, **kwargs: Any) -> Report:

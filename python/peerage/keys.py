@@ -33,7 +33,7 @@ class Key(bytes):
     varies: bool = False        # it stands for one of several variants, which share the channel
     # Of a call (_values/variants.py):
     is_variant: bool = False
-    tags: tuple[str, ...] = ()          # that its value needs to be in its group
+    tags: tuple[str, ...] = ()          # the hidden tag that puts its value into the group
     others: tuple[Key, ...] = ()        # the variants that can be listed, and the plain key
     group: tuple[bytes, bytes] | None = None    # the key and channel whose deletion drops the rest, unless it varies
 
@@ -160,7 +160,7 @@ def with_others(keys: list[Any]) -> list[Any]:
 
 
 def tags_for(key: Any, tags: Iterable[str] = ()) -> Iterable[str]:
-    """The tags of a value that the application stores under this key. Its own come first."""
+    """The given tags, and the key's hidden tag if there is room for it."""
     if type(key) is not Key or not key.tags:
         return tags
     given = tuple(checks.several("tags", tags))

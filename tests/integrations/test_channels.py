@@ -36,7 +36,7 @@ def clean():
 
 @pytest.fixture
 def clock(monkeypatch):
-    """The time of the layer and its mailboxes. It stands still until the test adds to `now`."""
+    """The time of the layer and its mailboxes. It is frozen until the test adds to `now`."""
     made = SimpleNamespace(now=0.0, monotonic=lambda: made.now, sleep=time.sleep)
     for module in "layer", "mailbox":
         monkeypatch.setattr(f"peerage.integrations.channels.{module}.time", made)

@@ -147,7 +147,7 @@ def test_a_blocked_event_loop_and_a_busy_interpreter_lose_no_lease(servers, labe
     """Each lasts longer than work may go on without a renewal."""
     async def work():
         async with peers.lease("leader").hold() as held:
-            time.sleep(0.75 * STEADY_TTL)       # the loop stands still
+            time.sleep(0.75 * STEADY_TTL)       # blocks the event loop
             held.check()
             end = time.monotonic() + 0.75 * STEADY_TTL
             while time.monotonic() < end:       # the interpreter is busy

@@ -18,7 +18,7 @@ def with_variants(keys: Iterable[Any]) -> list[Key]:
 
 
 def delete(node: Node, key: Key, channel: Channel = None) -> Report:
-    """With the key itself."""
+    """Delete the key and all its variants."""
     if key.varies or not (key.others or key.group):
         return change(node, *deletion(key, channel))
     return _delete(node, (key, *key.others), key.group, channel)
@@ -31,7 +31,7 @@ async def adelete(node: Node, key: Key, channel: Channel = None) -> Report:
 
 
 def make_way(node: Node, key: Key, channel: Channel) -> Report:
-    """Before the key is set."""
+    """Delete the variants of a key that is about to be set."""
     return _delete(node, _replaced(key), key.group, channel)
 
 
@@ -45,7 +45,7 @@ def _replaced(key: Key) -> tuple[Key, ...]:
 
 
 def delete_others(node: Node, key: Key) -> None:
-    """After the key was loaded. Its group stays if it is in it."""
+    """Delete the variants of a key that was just refreshed. The group stays if the key belongs to it."""
     if key.others or key.group:
         _delete(node, key.others, None if key.is_variant else key.group)
 

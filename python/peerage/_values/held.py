@@ -34,7 +34,7 @@ WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)
 COLLECTIONS = (list, tuple, set, frozenset, dict, deque, SimpleNamespace)
 TABLE_MIN = 100     # members of a collection that counts by its name, if it has one
 PACKED_MIN = 1000   # members of a collection that is read in C, if all are plain
-PACKED_BYTES = 32   # of these count as one value
+PACKED_BYTES = 32   # so many packed bytes count as one value
 SHORT_BYTES = 128   # a million of these fit into memory several times
 COST = 4            # reading an object takes as long as writing so many values
 

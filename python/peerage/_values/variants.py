@@ -17,7 +17,7 @@ from .._config.environment import warn_once
 VARIANT = b"=~"     # behind a default that is spelt out, and with a digest behind a record
 SPELT_MAX = 8       # defaults of a call whose spellings are listed
 TAGS = 4096         # a cache's groups share them, because nodes and Redis remember only so many invalidated tags
-RUNS_MAX = 20       # for one plain key, before the log asks why
+RUNS_MAX = 20       # variants of one plain key that may run before the warning
 WATCHED_MAX = 1024
 
 _DIGEST = re.compile(rb"=~[0-9a-f]{32}")
@@ -29,7 +29,7 @@ def plain(text: bytes) -> bytes:
 
 
 def has_record(text: bytes) -> bool:
-    """Also one that keeps nothing beside its fields: an equal one may."""
+    """A record without further attributes counts too, since an equal record may have some."""
     return bool(_RECORD.search(text))
 
 
