@@ -138,16 +138,66 @@ static void ask_one_dead(struct swim *s)
 
 /* Phases. */
 
+/* Does this member own keys, now or after its joining? A worker does not count guests. */
+static bool will_own(const struct swim *s, const struct member *m)
+{
+    unsigned never = SWIM_DRAINING | SWIM_OBSERVER | (self_of(s)->flags & SWIM_GUEST ? 0 : SWIM_GUEST);
+    return member_is_live(m) && !(m->flags & never);
+}
+
+/* While a node joins, the owners of the keys get to know it. If nobody owns any, because the node
+ * is the first or all others leave, it owns at once. */
+static uint64_t joining_end_ms(const struct swim *s)
+{
+    const struct members *t = &s->members;
+    if (s->joining_until_ms == NEVER_MS)
+        return NEVER_MS;
+    for (uint32_t i = members_from(t, 1); i != MEMBER_NONE; i = members_from(t, i + 1)) {
+        const struct member *m = members_at(t, i);
+        if (will_own(s, m) && !(m->flags & SWIM_JOINING))
+            return s->joining_until_ms;
+    }
+    return 0;
+}
+
+static void end_joining_if_due(struct swim *s)
+{
+    if (s->now_ms < joining_end_ms(s))
+        return;
+    s->joining_until_ms = NEVER_MS;
+    swim_renew(s, self_of(s)->flags & (uint8_t)~SWIM_JOINING);
+    swim_tell_at_once(s, MEMBER_SELF);      /* it owns from now on: nobody else shall load */
+    if (s->phase == SWIM_PHASE_JOINING)
+        swim_set_phase(s, SWIM_PHASE_READY);
+}
+
+static bool founds_before(const struct member *a, const struct member *b)
+{
+    if ((a->flags ^ b->flags) & SWIM_GUEST)
+        return b->flags & SWIM_GUEST;
+    if (a->started_ms != b->started_ms)
+        return a->started_ms < b->started_ms;
+    return addr_compare(&a->addr, &b->addr) < 0;
+}
+
 /* Workers that start together admit each other before a running fleet on other hosts has answered.
- * If they began to own at once, they would miss its values. */
+ * If they began to own at once, they would miss its values. And only the first of them founds the
+ * fleet: lookups wait for the end of discovery, so each founder would load the same keys. */
 static uint64_t founding_ms(const struct swim *s)
 {
     const struct members *t = &s->members;
+    bool has_fleet = false, follows = false;
     for (uint32_t i = members_from(t, 1); i != MEMBER_NONE; i = members_from(t, i + 1)) {
-        if (member_is_live(members_at(t, i)) && !(members_at(t, i)->flags & SWIM_JOINING))
+        const struct member *m = members_at(t, i);
+        bool joined = member_is_live(m) && !(m->flags & SWIM_JOINING);
+        if (joined && will_own(s, m))
             return 0;
+        has_fleet |= joined;
+        follows |= will_own(s, m) && founds_before(m, self_of(s));
     }
-    return s->discovering_since_ms + s->p.discovering_ms / 4;
+    if (follows && will_own(s, self_of(s)))
+        return s->discovering_since_ms + s->p.discovering_ms;
+    return has_fleet ? 0 : s->discovering_since_ms + s->p.discovering_ms / 4;
 }
 
 void swim_have_table(struct swim *s)
@@ -166,6 +216,7 @@ void swim_have_table(struct swim *s)
     s->alone_ms = s->now_ms + s->p.alone_every_ms;
     swim_set_phase(s, self_of(s)->flags & SWIM_DRAINING ? SWIM_PHASE_DRAINING
                                                         : SWIM_PHASE_JOINING);
+    end_joining_if_due(s);      /* in this step: a joining node stores nothing that it loads */
 }
 
 static uint64_t discovering_end_ms(const struct swim *s)
@@ -193,23 +244,6 @@ static void discover(struct swim *s)
         const struct member *m = members_at(&s->members, i);
         swim_pull_start(s, &m->addr, m->node_id);
     }
-}
-
-/* While a node joins, the owners of the keys get to know it. If nobody owns any, because the node
- * is the first or all others leave, it owns at once. A worker does not wait for guests. */
-static uint64_t joining_end_ms(const struct swim *s)
-{
-    const struct members *t = &s->members;
-    unsigned no_owner = SWIM_JOINING | SWIM_DRAINING | SWIM_OBSERVER
-        | (self_of(s)->flags & SWIM_GUEST ? 0 : SWIM_GUEST);
-    if (s->joining_until_ms == NEVER_MS)
-        return NEVER_MS;
-    for (uint32_t i = members_from(t, 1); i != MEMBER_NONE; i = members_from(t, i + 1)) {
-        const struct member *m = members_at(t, i);
-        if (member_is_live(m) && !(m->flags & no_owner))
-            return s->joining_until_ms;
-    }
-    return 0;
 }
 
 static void expire_admissions(struct swim *s)
@@ -251,13 +285,7 @@ void swim_join_tick(struct swim *s)
         discover(s);
     if (s->phase == SWIM_PHASE_DISCOVERING)
         return;
-    if (s->now_ms >= joining_end_ms(s)) {
-        s->joining_until_ms = NEVER_MS;
-        swim_renew(s, self_of(s)->flags & (uint8_t)~SWIM_JOINING);
-        swim_tell_at_once(s, MEMBER_SELF);      /* it owns from now on: nobody else shall load */
-        if (s->phase == SWIM_PHASE_JOINING)
-            swim_set_phase(s, SWIM_PHASE_READY);
-    }
+    end_joining_if_due(s);
     bool alone = swim_is_alone(s);
     if (alone)
         tick_alone(s);

@@ -111,7 +111,7 @@ struct swim {
     uint64_t discovering_since_ms, round_ms;    /* round_ms: the next round of joins */
     uint32_t rounds;
     bool answered, admitted, warned_alone, have_seeds;
-    bool founds;                        /* it has a table, but one of newcomers alone */
+    bool founds;                        /* it has a table, but one without an owner */
     uint64_t joining_until_ms;          /* NEVER_MS: not joining */
     uint64_t rejoin_ms, alone_ms, alone_since_ms;
     uint64_t rejoin_below;              /* dead addresses tried, as a place in their order */
