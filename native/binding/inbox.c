@@ -14,6 +14,8 @@
 #include <stddef.h>
 #include <structmember.h>
 
+#include "core/base/limits.h"
+
 #define RUN_MAX 1000            /* messages in one run: the loop has other work, too */
 #define LOST_UNREADABLE (PEERAGE_LOST_CLOSED + 1)
 
@@ -47,26 +49,54 @@ static PyObject *raise_for(int rc)
                                 : NULL);
 }
 
-/* publish(topic: bytes, message) */
-PyObject *inbox_publish(struct node_object *self, PyObject *args)
+/* The size of the message, or -1 with an exception. */
+static Py_ssize_t publish(struct node_object *self, PyObject *args, const struct value_rules *rules,
+                          int (*send)(peerage *, const void *, size_t, int, const void *, size_t))
 {
     PyObject *topic, *message, *bytes = NULL;
 
     if (!PyArg_ParseTuple(args, "SO", &topic, &message))
-        return NULL;
+        return -1;
     release_check();
-    int type = value_encode(message, &value_message_rules, &bytes);
+    int type = value_encode(message, rules, &bytes);
     struct native_node *native = type < 0 ? NULL : node_native(self);     /* encoding may run Python code */
     if (!native) {
         Py_XDECREF(bytes);
-        return NULL;
+        return -1;
     }
-    int rc = peerage_publish(native->p, PyBytes_AS_STRING(topic), (size_t)PyBytes_GET_SIZE(topic),
-                             type, PyBytes_AS_STRING(bytes), (size_t)PyBytes_GET_SIZE(bytes));
+    Py_ssize_t size = PyBytes_GET_SIZE(bytes);
+    int rc = send(native->p, PyBytes_AS_STRING(topic), (size_t)PyBytes_GET_SIZE(topic), type,
+                  PyBytes_AS_STRING(bytes), (size_t)size);
     Py_DECREF(bytes);
-    if (rc < 0)
-        return raise_for(rc);
-    Py_RETURN_NONE;
+    if (size > BUS_LARGE_BYTES_MAX)
+        errors_raise(PEERAGE_E_TOO_BIG, "too big: a message is smaller than 8 MiB, with 4 KiB for its heads");
+    else if (rc < 0)
+        raise_for(rc);
+    return rc < 0 ? -1 : size;
+}
+
+/* publish(topic: bytes, message) */
+PyObject *inbox_publish(struct node_object *self, PyObject *args)
+{
+    return publish(self, args, &value_message_rules, peerage_publish) < 0 ? NULL : Py_NewRef(Py_None);
+}
+
+/* publish_large(topic: bytes, message) -> its bytes */
+PyObject *inbox_publish_large(struct node_object *self, PyObject *args)
+{
+    static const struct value_rules rules = {.what = "a message", .bytes_max = FRAME_BYTES_MAX};
+    Py_ssize_t bytes = publish(self, args, &rules, peerage_publish_large);
+
+    return bytes < 0 ? NULL : PyLong_FromSsize_t(bytes);
+}
+
+/* message_backlog() -> bytes */
+PyObject *inbox_message_backlog(struct node_object *self, PyObject *unused)
+{
+    struct native_node *native = node_native(self);
+
+    (void)unused;
+    return native ? PyLong_FromSize_t(peerage_message_backlog(native->p)) : NULL;
 }
 
 /* Messages as Python objects. */

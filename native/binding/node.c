@@ -347,6 +347,8 @@ static PyMethodDef methods[] = {
     {"counter_add", METHOD_CAST(asking_counter_add), METH_VARARGS, NULL},
     {"counter_take", METHOD_CAST(asking_counter_take), METH_VARARGS, NULL},
     {"publish", METHOD_CAST(inbox_publish), METH_VARARGS, NULL},
+    {"publish_large", METHOD_CAST(inbox_publish_large), METH_VARARGS, NULL},
+    {"message_backlog", METHOD_CAST(inbox_message_backlog), METH_NOARGS, NULL},
     {"flush_messages", METHOD_CAST(process_flush_messages), METH_NOARGS, NULL},
     {"set_guest", METHOD_CAST(process_set_guest), METH_O, NULL},
     {"guard_exit", uwsgi_exit_guard, METH_NOARGS | METH_STATIC, NULL},

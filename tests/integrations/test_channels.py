@@ -205,7 +205,7 @@ def test_a_message_of_sync_code_waits_for_the_worker_that_reads_it():
 def test_a_message_that_is_too_big_does_not_hold_up_the_next_one(caplog):
     sender, worker = PeerageChannelLayer(), PeerageChannelLayer()
     send = async_to_sync(sender.send)
-    send("thumbnails", message("x" * (1 << 20)))
+    send("thumbnails", message("x" * ((8 << 20) - 100)))
     send("thumbnails", message("small"))
     assert asyncio.run(asyncio.wait_for(worker.receive("thumbnails"), 10)) == message("small")
     assert "a message to the channel thumbnails is lost: too big" in caplog.text

@@ -55,6 +55,7 @@
 #define TOMBSTONE_BYTES_MIN (4u << 20)  /* of each table; lasting ones may take */
 #define TOMBSTONE_PART 4u               /* this part of PEER_CACHE_BYTES, beside it */
 #define BUS_MESSAGE_BYTES_MAX (1u << 20)
+#define BUS_LARGE_BYTES_MAX (FRAME_BYTES_MAX - 2 * HEAD_BYTES_MAX)  /* its record fills a frame */
 #define BUS_BATCH_BYTES 65536u          /* records that share a frame, unless one is larger */
 #define BUS_QUEUE_BYTES_MAX (16u << 20) /* waiting for one subscriber, */
 #define BUS_LINK_BYTES_MAX (32u << 20)  /* for one node, */

@@ -301,7 +301,7 @@ static void send_event(struct bus *b, struct record *r)
     t->last = b->number;
     LIST_FOREACH(&t->interests, l) {
         struct interest *i = CONTAINER_OF(l, struct interest, of_topic);
-        links_push(b, i->link, r);
+        links_push_event(b, i->link, r);
     }
     topic_release(b, t);
 }
@@ -328,7 +328,14 @@ static void keep(struct bus *b, struct record *r)
 
 int bus_publish(struct bus *b, struct span topic, uint8_t type, struct span value, uint64_t now_ms)
 {
-    int rc = value.bytes > BUS_MESSAGE_BYTES_MAX ? ERR_TOO_BIG : check(b, topic);
+    return value.bytes > BUS_MESSAGE_BYTES_MAX ? ERR_TOO_BIG
+                                               : bus_publish_large(b, topic, type, value, now_ms);
+}
+
+int bus_publish_large(struct bus *b, struct span topic, uint8_t type, struct span value,
+                      uint64_t now_ms)
+{
+    int rc = value.bytes > BUS_LARGE_BYTES_MAX ? ERR_TOO_BIG : check(b, topic);
     struct record *r = rc < 0 ? NULL : record_new(&b->pool, RECORD_EVENT, 0, topic, type, value);
 
     if (!r)

@@ -60,6 +60,11 @@ void bus_free(struct bus *);
 
 /* Never waits. ERR_TOO_BIG, ERR_NOMEM, ERR_CLOSED, or ERR_FULL: there are too many nodes. */
 int bus_publish(struct bus *, struct span topic, uint8_t type, struct span value, uint64_t now_ms);
+/* The same up to BUS_LARGE_BYTES_MAX. */
+int bus_publish_large(struct bus *, struct span topic, uint8_t type, struct span value,
+                      uint64_t now_ms);
+/* The bytes that wait to be sent to the slowest node. */
+size_t bus_backlog(const struct bus *);
 
 /* Have all messages so far arrived, or their links broken? Asks for confirmations if need be. Call it
  * again whenever the loop thread has used the bus. */
@@ -100,6 +105,7 @@ struct bus_member {
     struct addr addr;
     uint64_t node_id;
     bool guest;
+    bool legacy;                /* it speaks version 1, which has no large messages */
 };
 /* All other members that this node knows. */
 void bus_set_members(struct bus *, const struct addr *self, const struct bus_member *,

@@ -56,6 +56,14 @@ static void push_new(struct bus *b, struct link *k, enum record_kind kind, uint6
     record_unref(r);
 }
 
+void links_push_event(struct bus *b, struct link *k, struct record *r)
+{
+    if (k->to.legacy && r->value.bytes > BUS_MESSAGE_BYTES_MAX)
+        push_new(b, k, RECORD_MISSED, 0, r->topic);
+    else
+        links_push(b, k, r);
+}
+
 void links_tell(struct bus *b, struct record *r)
 {
     LIST_FOREACH(&b->links.all, l)
@@ -461,6 +469,15 @@ void bus_sent(struct bus *b, uint64_t node_id, void *connection)
 
     if (k && k->connection == connection)
         k->sending = false;
+}
+
+size_t bus_backlog(const struct bus *b)
+{
+    size_t most = b->kept.bytes;
+
+    LIST_FOREACH(&b->links.all, l)
+        most = max_u64(most, MAP_ELEMENT(l, struct link, of_id)->queue.bytes);
+    return most;
 }
 
 bool bus_is_sending(const struct bus *b)

@@ -4,6 +4,11 @@
 #include "core/base/bytes.h"
 #include "core/base/memory.h"
 
+static size_t value_bytes_max(unsigned kind)
+{
+    return kind == RECORD_EVENT ? BUS_LARGE_BYTES_MAX : BUS_MESSAGE_BYTES_MAX;
+}
+
 static void write_record(struct record *r, struct span topic, struct span value)
 {
     struct writer w = writer_of(r->wire, r->bytes);
@@ -26,7 +31,7 @@ struct record *record_new(struct record_pool *pool, enum record_kind kind, uint6
     size_t bytes = RECORD_HEAD_BYTES + topic.bytes + value.bytes;
     struct record *r = mem_alloc(sizeof *r + bytes);
 
-    assert(topic.bytes <= KEY_BYTES_MAX && value.bytes <= BUS_MESSAGE_BYTES_MAX);
+    assert(topic.bytes <= KEY_BYTES_MAX && value.bytes <= value_bytes_max(kind));
     if (!r)
         return NULL;
     *r = (struct record){.pool = pool, .refs = 1, .kind = (uint8_t)kind, .type = type,
@@ -60,7 +65,7 @@ bool record_read(struct reader *from, struct record *out)
     size_t topic_bytes = take_u16(from), value_bytes = take_u32(from);
 
     out->number = take_u64(from);
-    if (topic_bytes > KEY_BYTES_MAX || value_bytes > BUS_MESSAGE_BYTES_MAX)
+    if (topic_bytes > KEY_BYTES_MAX || value_bytes > value_bytes_max(out->kind))
         return false;
     out->topic = take_span(from, topic_bytes);
     out->value = take_span(from, value_bytes);

@@ -17,13 +17,30 @@ _Static_assert((int)PEERAGE_LOST_CLOSED == (int)BUS_LOST_CLOSED, "the public rea
 int peerage_publish(peerage *p, const void *topic, size_t topic_bytes, int value_type,
                     const void *at, size_t bytes)
 {
+    return bytes > BUS_MESSAGE_BYTES_MAX
+               ? ERR_TOO_BIG : peerage_publish_large(p, topic, topic_bytes, value_type, at, bytes);
+}
+
+int peerage_publish_large(peerage *p, const void *topic, size_t topic_bytes, int value_type,
+                          const void *at, size_t bytes)
+{
     if (shell_is_foreign(p))
         return ERR_FORKED;
     bus_lock(p);
-    int rc = bus_publish(p->bus, span_of(topic, topic_bytes), (uint8_t)value_type,
-                         span_of(at, bytes), clock_now_ms());
+    int rc = bus_publish_large(p->bus, span_of(topic, topic_bytes), (uint8_t)value_type,
+                               span_of(at, bytes), clock_now_ms());
     bus_unlock(p, false);
     return rc;
+}
+
+size_t peerage_message_backlog(peerage *p)
+{
+    if (shell_is_foreign(p))
+        return 0;
+    bus_lock(p);
+    size_t bytes = bus_backlog(p->bus);
+    bus_unlock(p, false);
+    return bytes;
 }
 
 void peerage_flush_messages(peerage *p)

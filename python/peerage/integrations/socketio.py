@@ -24,6 +24,7 @@ from .. import checks
 from .._native import encode
 from ..bus import LostError
 from ..default import get_peers
+from ._sender import Sender
 
 
 def _check_size(data: Any, options: dict[str, Any]) -> None:
@@ -51,13 +52,14 @@ class _Manager:
             checks.name("the event for lost events", lost)
         self._lost = lost
         self._bus = get_peers().bus("socketio")
+        self._sender = Sender(self._bus)
 
     def _send(self, data: dict[str, Any]) -> None:
         try:
-            self._bus.publish(self.channel, data)
+            self._sender.publish(self.channel, data)
         except TypeError:
             # Half an emoji, or what only the application's encoder knows. python-socketio reads text as JSON.
-            self._bus.publish(self.channel, getattr(self, "json", standard_json).dumps(data))
+            self._sender.publish(self.channel, getattr(self, "json", standard_json).dumps(data))
 
     def _tell_lost(self) -> list[dict[str, Any]]:
         """As if another worker had emitted this event for all clients."""
@@ -81,6 +83,7 @@ class AsyncPeerageManager(_Manager, AsyncPubSubManager):  # type: ignore[misc]
 
     async def _publish(self, data: dict[str, Any]) -> None:
         self._send(data)
+        await self._sender.apace()
 
     async def _listen(self) -> AsyncIterator[dict[str, Any]]:
         async with self._bus.subscribe(self.channel) as events:
@@ -105,6 +108,7 @@ class PeerageManager(_Manager, PubSubManager):  # type: ignore[misc]
 
     def _publish(self, data: dict[str, Any]) -> None:
         self._send(data)
+        self._sender.pace()
 
     def _listen(self) -> Iterator[dict[str, Any]]:
         with self._bus.subscribe(self.channel) as events:

@@ -28,6 +28,7 @@ from channels.layers import BaseChannelLayer  # type: ignore[import-untyped]
 from ... import _native, checks
 from ...default import get_peers
 from ...presence import Here
+from .._sender import Sender
 from ._topics import Topics, until_begun
 from .mailbox import Mailbox
 
@@ -63,6 +64,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
             checks.mapping("lost is a message for consumers", lost)
         self._lost = None if lost is None else encode(dict(lost))
         self._bus = get_peers().bus(name)
+        self._sender = Sender(self._bus)
         self._readers = get_peers().presence(name, linger=0)
         self._begin()
         _layers.add(self)
@@ -113,6 +115,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         else:
             self._send_to_one(channel, encode(message))
         self._catch_up()
+        await self._sender.apace()
 
     async def receive(self, channel: str) -> Any:
         """The next message. If several wait, one of them gets it."""
@@ -191,8 +194,9 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
 
     async def group_send(self, group: str, message: Mapping[str, Any]) -> None:
         self.require_valid_group_name(group)
-        self._bus.publish(group, encode(message))
+        self._sender.publish(group, encode(message))
         self._catch_up()
+        await self._sender.apace()
 
     def _members(self, group: str) -> tuple[Mailbox, ...]:
         if self.group_expiry is not None:
@@ -216,7 +220,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         return "!" in channel and process_of(channel) != self._process
 
     def _tell(self, process: str, verb: str, channel: str, what: str | bytes) -> None:
-        self._bus.publish(topic_of(process), (verb, channel, what))
+        self._sender.publish(topic_of(process), (verb, channel, what))
 
     def _told(self, topics: Topics, said: tuple[str, str, Any]) -> None:
         verb, channel, what = said
@@ -326,6 +330,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         mailbox = self._mailbox(channel)
         while len(mailbox) and self._readers.keys(channel) and (content := mailbox.take()) is not None:
             self._send_away(channel, content)
+            self._sender.pace()
         if not len(mailbox):
             self._unread.discard(channel)
             self._drop_empty(channel)

@@ -1,0 +1,80 @@
+"""Channels and Socket.IO carry messages above the limit of the bus, as their Redis backends do."""
+
+import pytest
+from releases import PRESENT, PROTOCOL_1, python
+from workers import Failed, Worker, until
+
+pytest.importorskip("channels")
+pytest.importorskip("socketio")
+
+from backend_worker import summary, text_of  # noqa: E402
+
+pytestmark = pytest.mark.timeout(600)       # the first run builds the release
+
+BACKENDS = ["channels", "socketio"]
+LARGEST = (8 << 20) - 5000
+SIZES = [1, (1 << 20) + 1, 1, LARGEST, 1]
+MAIN = "import backend_worker, peer_worker; peer_worker.main(backend_worker.COMMANDS)"
+
+
+@pytest.fixture
+def pair(peer_env, tmp_path, request):
+    """pair(release of the receiver) -> sender, receiver, and the receiver's channel."""
+
+    def start(release=PRESENT):
+        workers = [Worker(peer_env(PEER_ROLE="worker"), tmp_path / f"{number}.log", python(one, MAIN))
+                   for number, one in enumerate((PRESENT, release))]
+        for worker in workers:
+            request.addfinalizer(worker.end)
+        channels = [worker("listen") for worker in workers]
+        until(lambda: all(worker("peers_seen") == 2 for worker in workers))
+        for backend in BACKENDS:
+            until(lambda one=backend: workers[0]("send", one, [99]) or text_of(0, 99) in workers[1]("heard", one))
+            workers[0]("send", backend, [98])
+            for worker in workers:
+                until(lambda one=backend, who=worker: text_of(0, 98) in who("heard", one))
+        return *workers, channels[1]
+
+    return start
+
+
+def heard(worker, backend, last):
+    """What came behind the messages of `pair`."""
+    until(lambda: worker("heard", backend)[-1] == last)
+    found = worker("heard", backend)
+    return found[found.index(text_of(0, 98)) + 1 :]
+
+
+def expected(sizes):
+    return [summary(text_of(number, size)) for number, size in enumerate(sizes)]
+
+
+@pytest.mark.parametrize("backend", BACKENDS)
+def test_large_messages_come_in_order_to_all_workers(pair, backend):
+    sender, receiver, _ = pair()
+    sender("send", backend, SIZES)
+    assert heard(receiver, backend, "4") == heard(sender, backend, "4") == expected(SIZES)
+    for size in (8 << 20) - 1000, 8 << 20:
+        with pytest.raises(Failed, match=r"TooBigError.* 8 MiB"):
+            sender("send", backend, [size])
+
+
+def test_a_channel_and_a_sync_manager_take_them_too(pair):
+    sender, receiver, channel = pair()
+    sender("send", "channels", SIZES, channel)
+    sender("emit", SIZES)
+    assert heard(receiver, "channels", "4") == heard(receiver, "socketio", "4") == expected(SIZES)
+
+
+def test_a_burst_does_not_overflow_the_queues_of_its_sender(pair):
+    sender, _, _ = pair()
+    sizes = [900_000] * 40 + [3_000_000] * 20 + [1]
+    sender("send", "channels", sizes)
+    assert heard(sender, "channels", "60") == expected(sizes)
+
+
+@pytest.mark.parametrize("backend", BACKENDS)
+def test_a_worker_of_the_former_release_is_told_what_it_misses(pair, backend):
+    sender, receiver, _ = pair(PROTOCOL_1)
+    sender("send", backend, SIZES)
+    assert heard(receiver, backend, "4") == ["0", "lost", "2", "lost", "4"]

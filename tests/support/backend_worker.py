@@ -1,0 +1,68 @@
+"""Commands for `peer_worker.main`: a consumer of Channels and a server of Socket.IO. They run on f43e0bc too."""
+
+import asyncio
+import hashlib
+
+import socketio
+
+import peerage
+from peerage.integrations.channels import PeerageChannelLayer
+from peerage.integrations.socketio import AsyncPeerageManager, PeerageManager
+
+heard = {"channels": [], "socketio": []}
+made = {}
+
+
+def summary(text):
+    return text if len(text) < 100 else hashlib.sha256(text.encode()).hexdigest()
+
+
+def text_of(number, size):
+    return str(number).ljust(size, "x")
+
+
+class Manager(AsyncPeerageManager):
+    async def _handle_emit(self, message):
+        data = message["data"]
+        heard["socketio"].append(summary(data if isinstance(data, str) else "".join(data)) or message["event"])
+
+
+async def listen():
+    await peerage.get_peers().astart()
+    layer = made["layer"] = PeerageChannelLayer(lost={"text": "lost"})
+    channel = await layer.new_channel()
+    await layer.group_add("room", channel)
+
+    async def consume():
+        while True:
+            heard["channels"].append(summary((await layer.receive(channel))["text"]))
+
+    made["task"] = asyncio.create_task(consume())
+    made["server"] = socketio.AsyncServer(async_mode="asgi", client_manager=Manager(lost="lost"))
+    made["server"].manager.rooms["/"] = {}      # as with a client
+    made["server"].manager.initialize()
+    return channel
+
+
+async def send(backend, sizes, channel=None):
+    for number, size in enumerate(sizes):
+        text = text_of(number, size)
+        if backend == "socketio":
+            await made["server"].emit("said", text)
+        elif channel:
+            await made["layer"].send(channel, {"text": text})
+        else:
+            await made["layer"].group_send("room", {"text": text})
+
+
+def emit(sizes):
+    manager = PeerageManager(write_only=True)
+    for number, size in enumerate(sizes):
+        manager.emit("said", text_of(number, size))
+
+
+def peers_seen():
+    return len(peerage.get_peers().members())
+
+
+COMMANDS = {"listen": listen, "send": send, "emit": emit, "peers_seen": peers_seen, "heard": heard.get}
