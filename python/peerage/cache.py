@@ -250,7 +250,7 @@ class Cache:
         """Set the value of a key for all nodes. `ttl` and `stale` replace those of the cache; `tags` are for
         `invalidate_tag`. When it returns, no worker has the old value any more, except for those that the Report
         names as unreached."""
-        if type(key) is Key and (key.others or key.group):
+        if type(key) is Key and key.has_variants:
             return self.set_many({key: value}, channel=channel, ttl=ttl, stale=stale, tags=tags)
         item = self._item(value, ttl, stale, tags)
         return change(self._node, *self._names.place(key, channel), item)
@@ -260,20 +260,20 @@ class Cache:
         ttl: Seconds | None = UNSET, stale: Seconds | None = UNSET, tags: Iterable[str] = (),
     ) -> Report:  # fmt: skip
         """`set`, from an event loop."""
-        if type(key) is Key and (key.others or key.group):
+        if type(key) is Key and key.has_variants:
             return await self.aset_many({key: value}, channel=channel, ttl=ttl, stale=stale, tags=tags)
         item = self._item(value, ttl, stale, tags)
         return await achange(self._node, *self._names.place(key, channel), item)
 
     def delete(self, key: str | bytes, *, channel: str | bytes | None = None) -> Report:
         """Delete a key on every node. The Report says which of them confirmed it."""
-        if type(key) is Key and (key.others or key.group):
+        if type(key) is Key and key.has_variants:
             return deletions.delete(self._node, key, channel)
         return change(self._node, *self._deletion(key, channel))
 
     async def adelete(self, key: str | bytes, *, channel: str | bytes | None = None) -> Report:
         """`delete`, from an event loop."""
-        if type(key) is Key and (key.others or key.group):
+        if type(key) is Key and key.has_variants:
             return await deletions.adelete(self._node, key, channel)
         return await achange(self._node, *self._deletion(key, channel))
 

@@ -43,6 +43,10 @@ class Key(bytes):
         made.channel, made.varies = channel, varies
         return made
 
+    @property
+    def has_variants(self) -> bool:
+        return bool(self.others or self.group)
+
     def __repr__(self) -> str:
         return f"Key({bytes.__repr__(self)})"
 

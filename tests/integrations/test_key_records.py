@@ -7,6 +7,7 @@ import dataclasses
 import enum
 import functools
 import hashlib
+import io
 import operator
 import random
 import re
@@ -127,6 +128,7 @@ LEAVES = [
     lambda n: pandas.Series(pandas.date_range("2026", periods=1, tz="UTC").tz_convert(("UTC", "Asia/Tokyo")[n])),
     lambda n: [0] * 1000 + [(1, True)[n]], lambda n: {str(at) for at in range(1000 + n)},
     lambda n: {*range(1000), str(n)}, lambda n: pandas.Series([n, None], dtype="Int64"),
+    lambda n: io.BytesIO(bytes(n)), lambda n: io.StringIO(str(n)), lambda n: pandas.Series([None, n, "x"] * 500),
     lambda n: dict.fromkeys(range(1000), (Unit.ON, 1)[n]), lambda n: (list, tuple)[n](range(1000)),
 ]  # fmt: skip
 
@@ -191,11 +193,11 @@ class Renderer:
 
 def test_a_shared_table_and_the_helpers_of_a_constructor_are_not_read(cache, caplog):
     key, used = cache.cached(lambda record: None).key, Renderer()
-    used.environment.globals["visitor"] = "ann"
+    used.environment.from_string("{{ 1 }}").render()
     assert key(used) == key(Renderer()) and not caplog.records
 
 
-@pytest.mark.parametrize("make", [lambda: numpy.zeros(1 << 20), hashlib.sha256])
+@pytest.mark.parametrize("make", [lambda: numpy.broadcast_to(0, 1 << 40), hashlib.sha256])
 def test_a_later_object_that_can_not_be_read_equals_only_itself(cache, caplog, make):
     key, one, other, service = cache.cached(lambda record: None).key, make(), make(), Service()
     service.tool = one
@@ -350,7 +352,7 @@ def test_each_kind_of_record_counts_what_its_constructor_fetches(cache, make):
         return make()
 
     found = cache.cached(lambda record: 1)
-    hidden = [Rule(numpy.zeros(1 << 20)), Rule(numpy.zeros(1 << 20)), hashlib.sha256(), iter([])]
+    hidden = [Rule(numpy.zeros(1 << 20)), Rule(numpy.ones(1 << 20)), hashlib.sha256(), iter([])]
     tiers = [found.lookup(of(visitor)).tier for visitor in ("ann", "bob", *hidden, "ann", hidden[0])]
     assert tiers == ["load"] * 6 + ["local"] * 2
     found.invalidate(of("bob"))

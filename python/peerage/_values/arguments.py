@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 from .held import SCALARS, WRITTEN, without_helpers
 from .held_parts import own_attributes
 from .library_types import form_of
+from .memos import getters
 from .plain import CONTENTS, attributes_of, base_of
 
 # Python's own classes whose text says all about their objects.
@@ -73,7 +74,8 @@ def _of_record(value: Any, names: list[str]) -> Any:
 
 def _record(value: Any, fields: Any, beside: dict[str, Any]) -> Any:
     beside = beside and without_helpers(value, beside)
-    return Record(fields, beside) if beside else fields
+    cls: Any = type(value)
+    return Record(fields, beside) if beside or getters(cls) else fields
 
 
 def _of_container(value: Any) -> Any:

@@ -65,6 +65,11 @@ def set_later(cls: Any) -> frozenset[str]:
         if name not in CONSTRUCTORS and (name not in _names(cls) or _takes_arguments(method)))
 
 
+def assigned(cls: Any) -> set[str]:
+    """The attributes that any of its methods sets."""
+    return {attribute for _, method in _methods(cls) for attribute, _ in _stores(method)}
+
+
 def _stores(method: FunctionType) -> Iterator[tuple[str, bool]]:
     """The attributes that it may set, and whether it sets them to None."""
     steps = [step for step in dis.get_instructions(method) if step.opname != "EXTENDED_ARG"]

@@ -14,18 +14,18 @@ Group = tuple[bytes, bytes] | None
 
 
 def with_variants(keys: Iterable[Any]) -> list[Key]:
-    return [key for key in keys if type(key) is Key and (key.others or key.group)]
+    return [key for key in keys if type(key) is Key and key.has_variants]
 
 
 def delete(node: Node, key: Key, channel: Channel = None) -> Report:
     """Delete the key and all its variants."""
-    if key.varies or not (key.others or key.group):
+    if key.varies or not key.has_variants:
         return change(node, *deletion(key, channel))
     return _delete(node, (key, *key.others), key.group, channel)
 
 
 async def adelete(node: Node, key: Key, channel: Channel = None) -> Report:
-    if key.varies or not (key.others or key.group):
+    if key.varies or not key.has_variants:
         return await achange(node, *deletion(key, channel))
     return await _adelete(node, (key, *key.others), key.group, channel)
 
@@ -46,12 +46,12 @@ def _replaced(key: Key) -> tuple[Key, ...]:
 
 def delete_others(node: Node, key: Key) -> None:
     """Delete the variants of a key that was just refreshed. The group stays if the key belongs to it."""
-    if key.others or key.group:
+    if key.has_variants:
         _delete(node, key.others, None if key.is_variant else key.group)
 
 
 async def adelete_others(node: Node, key: Key) -> None:
-    if key.others or key.group:
+    if key.has_variants:
         await _adelete(node, key.others, None if key.is_variant else key.group)
 
 

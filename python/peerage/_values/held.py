@@ -1,7 +1,8 @@
 """A digest of what a record keeps beside its fields, such as the filters that `__post_init__` has prepared.
 
 These objects need no `__cache_key__`: their attributes stand for them. One that can't be read equals only itself. It is
-left out only if the class itself provides it: a lock, a client, or a library's helper that the constructor makes.
+left out only if the class itself provides it: a lock, a client, a library's helper that the constructor makes, or
+something large that a `cached_property` has loaded.
 """
 
 from __future__ import annotations
@@ -25,7 +26,19 @@ from .._config.environment import warn_once
 from .._native import encode
 from ..checks import KEY_TEXT_MAX
 from . import constructors
-from .held_parts import is_helper_of_library, is_of_runtime, is_tool, own_attributes, shows_state, stand_in_for
+from .held_parts import (
+    SIZES,
+    is_helper_of_library,
+    is_installed,
+    is_of_runtime,
+    is_record,
+    is_tool,
+    own_attributes,
+    shows_state,
+    stand_in_for,
+)
+from .helper_settings import settings_of
+from .memos import unexplained
 from .modules import module_name
 from .plain import CONTENTS, base_of
 
@@ -37,6 +50,10 @@ PACKED_MIN = 1000   # members of a collection that is read in C, if all are plai
 PACKED_BYTES = 32   # so many packed bytes count as one value
 SHORT_BYTES = 128   # a million of these fit into memory several times
 COST = 4            # reading an object takes as long as writing so many values
+HASHED_BYTES = 256  # so many bytes of an array count as one value
+ARRAY_BYTES = 1 << 20       # a greater one counts by its name, if it has one
+LARGE_VALUES = 1 << 20      # for all greater ones of a record together
+MEMO_VALUES = 1000          # for one cached property
 
 Place = tuple[Any, str] | None
 
@@ -50,7 +67,8 @@ class _Unreadable(Exception):
 def without_helpers(owner: Any, held: dict[str, Any]) -> dict[str, Any]:
     """The attributes that may tell two records with equal fields apart."""
     cls: Any = type(owner)
-    return {name: value for name, value in held.items() if not _is_helper(cls, name, type(value))}
+    kept = ((name, settings_of(value) if _is_helper(cls, name, type(value)) else value) for name, value in held.items())
+    return {name: value for name, value in kept if value is not None}
 
 
 def _is_helper(cls: Any, name: str, kind: Any) -> bool:
@@ -67,7 +85,7 @@ def _provides(cls: Any, name: str, kind: Any) -> bool:
 def digest(owner: Any, held: dict[str, Any], write: Callable[[Any], bytes], count: Callable[[int], None]) -> bytes:
     """Empty if the attributes hold only None and tools. `write` gives the text of a value that has a key, and `count`
     gets the number of values before they are read. Both enforce the limits."""
-    found = _Reader(owner, write, count).record(owner, held)
+    found = _Reader({id(owner): 0}, write, count).record(owner, held)
     return _hash(found)[1:].hex().encode() if found else b""
 
 
@@ -75,9 +93,10 @@ class _Reader:
     """A `place` is a record's class and the name of its attribute. It is None inside an object of a library, which can
     be read whole or not at all."""
 
-    def __init__(self, owner: Any, write: Callable[[Any], bytes], count: Callable[[int], None]) -> None:
+    def __init__(self, around: dict[int, int], write: Callable[[Any], bytes], count: Callable[[int], None]) -> None:
         self._write, self._count = write, count
-        self._open = {id(owner): 0}     # the objects around the present one, with their depth
+        self._open = around     # the objects around the present one, with their depth
+        self._large: _Attempt | None = None
         self._done: dict[tuple[int, Place], tuple[bytes | None, Any]] = {}      # None: it can't be read
 
     def record(self, record: Any, held: dict[str, Any]) -> list[bytes]:
@@ -87,7 +106,26 @@ class _Reader:
                 value = constructors.shared_name(cls, value) or value
             if value is not None and (read := self._member(value, (cls, name))):
                 found.append(marshal.dumps(name, 2) + read)
+        return sorted(found + self._memos(record, held))
+
+    def _memos(self, owner: Any, held: dict[str, Any]) -> list[bytes]:
+        cls: Any = type(owner)
+        found = []
+        for name, value in unexplained(owner).items():
+            kind: Any = type(value)
+            is_helper = is_helper_of_library(kind, cls)
+            settings = settings_of(value) if is_helper else None
+            is_idle_tool = is_helper and is_tool(kind) and not settings
+            if name not in held and not is_idle_tool and (read := self._memo(settings or value)):
+                found.append(marshal.dumps(name, 2) + read)
         return sorted(found)
+
+    def _memo(self, value: Any) -> bytes:
+        """Empty if it is large or can't be read. To load such things on demand is what a cached property is for."""
+        attempt = _Attempt(self._open, self._write, MEMO_VALUES)
+        found = attempt.read(value)
+        self._count(attempt.spent)
+        return found
 
     def _pairs(self, pairs: Collection[tuple[Any, Any]], place: Place) -> list[bytes]:
         listed = list(pairs)        # another thread may change it meanwhile
@@ -111,15 +149,21 @@ class _Reader:
             if place is None:
                 raise
         (cls, name), kind = place, type(value)
+        settings = self._member(chosen, place) if (chosen := settings_of(value)) else b""
         if _provides(cls, name, kind):
-            return b""
+            return settings
         if hasattr(kind, "_get_current_object"):        # such as Flask's `request`: one proxy for many objects
             value = object()
         if variable := constructors.shared_name(cls, value):
             return _hash([variable.encode()])
+        self._large = self._large or _Attempt(self._open, self._write, LARGE_VALUES)
+        if found := self._large.read(value):
+            warn_once(f"{cls.__name__}.{name} holds more than 1 MiB, which is read at each call. Give {cls.__name__} a "
+                      "__cache_key__()")
+            return found
         warn_once(f"{cls.__name__}.{name} holds a {kind.__name__}, which has no key: calls share a result at most if "
                   f"they hold this very object. Give {cls.__name__} a __cache_key__()")
-        return _token(value)
+        return _hash([_token(value), settings])
 
     def _read(self, value: Any, place: Place) -> bytes:
         """No result is the beginning of another. Version 2 of `marshal` depends on nothing but the value."""
@@ -154,6 +198,7 @@ class _Reader:
             return [self._write(str(value))]
         if stand_in := stand_in_for(cls):
             try:
+                self._weigh(SIZES[stand_in](value) if stand_in in SIZES else 0)
                 parts = stand_in(value)
             except Exception:       # such as a lazy object, which may not ask the database from an event loop
                 raise _Unreadable from None
@@ -161,14 +206,20 @@ class _Reader:
         if not shows_state(cls):
             raise _Unreadable
         attributes = {} if cls in CONTENTS and cls is not OrderedDict else own_attributes(value)
-        if is_model := hasattr(cls, "__pydantic_private__"):
+        if hasattr(cls, "__pydantic_private__"):
             attributes |= (value.model_extra or {}) | (value.__pydantic_private__ or {})
-        if is_model or hasattr(cls, "__dataclass_fields__") or hasattr(cls, "__attrs_attrs__"):
+        if is_record(cls):
             return [_hash(self.record(value, without_helpers(value, attributes))), *self._contents(value, None)]
         if place and not issubclass(cls, COLLECTIONS) and is_helper_of_library(cls, place[0]):
             place = None
         named = sorted(self._pairs(attributes.items(), place)) if attributes else []
+        if place and cls not in CONTENTS and not is_installed(cls, place[0]):
+            named += self._memos(value, attributes)
         return [_hash(named), *self._contents(value, place)]
+
+    def _weigh(self, size: int) -> None:
+        if size > ARRAY_BYTES:
+            raise _Unreadable
 
     def _contents(self, value: Any, place: Place) -> list[bytes]:
         base = base_of(type(value))
@@ -190,6 +241,44 @@ class _Reader:
             return None
         self._count(len(packed) // PACKED_BYTES)
         return b"$" + hashlib.sha256(packed).digest()
+
+
+class _Attempt(_Reader):
+    """Reads objects whole or not at all, within a budget of values."""
+
+    def __init__(self, around: dict[int, int], write: Callable[[Any], bytes], values_max: int) -> None:
+        super().__init__(around, self._write_within, self._spend)
+        self._write_any, self._values_max, self.spent = write, values_max, 0
+
+    def read(self, value: Any) -> bytes:
+        """Empty if it can't."""
+        try:
+            return self._read(value, None)
+        except (_Unreadable, RecursionError, TypeError):
+            return b""
+
+    def _spend(self, values: int) -> None:
+        if self.spent + values > self._values_max:
+            raise _Unreadable
+        self.spent += values
+
+    def _write_within(self, value: Any) -> bytes:
+        self._spend(len(value) // PACKED_BYTES if isinstance(value, str | bytes) else 1)
+        return self._write_any(value)
+
+    def _weigh(self, size: int) -> None:
+        self._spend(size // HASHED_BYTES)
+
+    def _member(self, value: Any, place: Place) -> bytes:
+        return self._read(value, None)
+
+    def _memo(self, value: Any) -> bytes:
+        return self._read(value, None)
+
+    def _packed(self, table: Any) -> bytes | None:
+        if len(table) >= self._values_max:
+            raise _Unreadable
+        return super()._packed(table)
 
 
 def _token(value: Any) -> bytes:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import functools
 import hashlib
+import io
 import operator
+import pickle
 import re
 import sys
 from array import array
@@ -21,7 +23,9 @@ from types import (
 )
 from typing import Any
 
+from .constructors import assigned
 from .library_types import form_of
+from .memos import getters
 from .modules import module_name
 from .plain import CONTENTS, attributes_of
 from .zones import zone_name
@@ -33,8 +37,7 @@ OF_RUNTIME = {"_asyncio", "_queue", "_thread", "anyio", "asyncio", "concurrent",
 OF_TOOLS = OF_RUNTIME | {
     "_contextvars", "_io", "_socket", "_ssl", "multiprocessing", "random", "socket", "ssl", "unittest"}
 TOOL_NAMES = re.compile(r"(Client|Connection|Cursor|Engine|Executor|Lock|Pool|Redis|Session|sessionmaker)$")
-ARRAY_BYTES_MAX = 1 << 20       # a greater one, such as a model's weights, would be read at each hit
-FRAME_CELLS_MAX = 100_000
+PICKLED_MIN = 1000      # objects in an array that are too many to read one by one
 HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8      # in `type.__flags__`
 
 
@@ -46,16 +49,22 @@ def _of_function(function: FunctionType) -> Any:
 
 
 def _of_array(numbers: Any) -> Any:
-    if numbers.nbytes > ARRAY_BYTES_MAX:
-        raise ValueError("too big to read at each hit")
-    contents = numbers.tolist() if numbers.dtype.hasobject else hashlib.sha256(numbers.tobytes()).digest()
+    contents = _of_cells(numbers) if numbers.dtype.hasobject else hashlib.sha256(numbers.tobytes()).digest()
     return str(numbers.dtype), numbers.shape, contents
+
+
+def _of_cells(cells: Any) -> Any:
+    return cells.tolist() if cells.size < PICKLED_MIN else hashlib.sha256(pickle.dumps(cells.tolist(), 5)).digest()
+
+
+def _of_buffer(file: Any) -> Any:
+    contents = file.getvalue()
+    data = contents.encode("utf-8", "surrogatepass") if isinstance(contents, str) else contents
+    return hashlib.sha256(data).digest(), file.tell()
 
 
 def _of_frame(frame: Any) -> Any:
     """A DataFrame or Series."""
-    if frame.size > FRAME_CELLS_MAX:
-        raise ValueError("too big to read at each hit")
     columns = [frame] if frame.ndim == 1 else [column for _, column in frame.items()]
     return [list(axis.names) for axis in frame.axes], list(map(_of_column, (*frame.axes, *columns))), frame.attrs
 
@@ -65,7 +74,7 @@ def _of_column(column: Any) -> Any:
     dtype = column.dtype
     cells = column.to_numpy() if hasattr(dtype, "hasobject") else getattr(column.array, "asi8", None)
     order = (list(dtype.categories), dtype.ordered) if hasattr(dtype, "categories") else None
-    return column.name, str(dtype), order, column.tolist() if cells is None else cells
+    return column.name, str(dtype), order, _of_cells(column) if cells is None else cells
 
 
 def _of_clause(clause: Any) -> Any:
@@ -113,6 +122,7 @@ PARTS: dict[type, Callable[[Any], Any]] = {
     **dict.fromkeys((complex, type(...)), repr),
     **dict.fromkeys((type({}.keys()), type({}.values()), type({}.items())), list),
     bytearray: bytes,
+    **dict.fromkeys((io.BytesIO, io.StringIO), _of_buffer),
     array: lambda one: (one.typecode, one.tobytes()),
     MappingProxyType: dict,
 }  # fmt: skip
@@ -142,15 +152,33 @@ PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
     "sqlalchemy.sql.elements.ClauseElement": _of_clause,
     "werkzeug.local.LocalProxy": lambda proxy: proxy._get_current_object(),
 }  # fmt: skip
+# How many bytes a stand-in would read.
+SIZES: dict[Callable[[Any], Any], Callable[[Any], int]] = {
+    _of_array: operator.attrgetter("nbytes"),
+    _of_buffer: lambda file: len(file.getvalue()),
+    _of_frame: lambda frame: frame.size * 8,
+}
 
 
 def own_attributes(value: Any, fields: Container[str] = ()) -> dict[str, Any]:
     """Without these fields, and those attributes that appear merely because the object is used."""
+    cls: Any = type(value)
+    lazy = _lazy_names(cls)
     return {
         name: held for name, held in attributes_of(value).items()
-        if name not in fields and not name.startswith(BOOKKEEPING)
-        and type(getattr(type(value), name, None)).__name__ != "cached_property"
+        if name not in fields and name not in lazy and not name.startswith(BOOKKEEPING)
     }  # fmt: skip
+
+
+@functools.lru_cache(maxsize=1024)
+def _lazy_names(cls: Any) -> set[str]:
+    """The cached properties, but for those that a record's own methods assign."""
+    names = set(getters(cls))
+    return names - assigned(cls) if names and is_record(cls) else names
+
+
+def is_record(cls: type) -> bool:
+    return any(hasattr(cls, mark) for mark in ("__pydantic_private__", "__dataclass_fields__", "__attrs_attrs__"))
 
 
 @functools.lru_cache(maxsize=1024)
@@ -198,7 +226,10 @@ def is_of_runtime(cls: type) -> bool:
 @functools.lru_cache(maxsize=1024)
 def is_helper_of_library(cls: Any, owner: Any) -> bool:
     """Such as a parser: its class is installed apart from the owner's, and does not compare by value."""
-    file = getattr(sys.modules.get(cls.__module__), "__file__", None) or ""
-    is_installed = "-packages" in file and cls.__module__.partition(".")[0] != owner.__module__.partition(".")[0]
     is_value = cls.__eq__ is not object.__eq__ or hasattr(cls, "__cache_key__") or stand_in_for(cls)
-    return not is_value and (is_installed or not shows_state(cls))
+    return not is_value and (is_installed(cls, owner) or not shows_state(cls))
+
+
+def is_installed(cls: type, owner: type) -> bool:
+    file = getattr(sys.modules.get(cls.__module__), "__file__", None) or ""
+    return "-packages" in file and cls.__module__.partition(".")[0] != owner.__module__.partition(".")[0]

@@ -6,6 +6,7 @@ native/binding/value.c calls `stand_in` for each object whose type it does not k
 
 from __future__ import annotations
 
+import contextlib
 import functools
 from collections import OrderedDict
 from collections.abc import Callable
@@ -62,11 +63,11 @@ def base_of(cls: type) -> type | None:
 
 def attributes_of(value: Any) -> dict[str, Any]:
     """What an object holds beside the contents of its base: its `__dict__`, slots, and fields of a class in C."""
-    cls: type = type(value)
+    cls: Any = type(value)
     found = dict(getattr(value, "__dict__", ()))
     for name in _slots(cls):
-        if hasattr(value, name):
-            found[name] = getattr(value, name)
+        with contextlib.suppress(AttributeError):
+            found[name] = cls.__getattribute__(value, name)     # `__getattr__` may fill an empty slot
     return found
 
 

@@ -1,0 +1,69 @@
+"""The values of `cached_property`. One may be what its getter returns, or have been assigned or changed since."""
+
+from __future__ import annotations
+
+import builtins
+import contextlib
+import functools
+from types import CodeType, FunctionType, SimpleNamespace
+from typing import Any
+
+from .._native import TooBigError, decode, encode
+from .plain import attributes_of
+
+BYTES_MAX = 4096        # of a getter's input, and of its result
+# All that a getter can reach when it is checked. Without `range`, its time depends on the size of its input.
+PURE = {name: getattr(builtins, name) for name in (
+    "abs", "all", "any", "bool", "dict", "divmod", "enumerate", "filter", "float", "frozenset", "int", "isinstance",
+    "len", "list", "map", "max", "min", "reversed", "round", "set", "sorted", "str", "sum", "tuple", "zip")}
+
+
+@functools.lru_cache(maxsize=1024)
+def getters(cls: Any) -> dict[str, Any]:
+    """By the names of the class's cached properties."""
+    found: dict[str, Any] = {}
+    for members in map(vars, reversed(cls.__mro__)):
+        for name, member in members.items():
+            found.pop(name, None)
+            if type(member).__name__ == "cached_property":
+                found[name] = getattr(member, "func", None) or getattr(member, "fget", None)
+        if "__attrs_attrs__" in members:        # with slots, attrs hands them to a `__getattr__` of its own
+            defaults = getattr(members.get("__getattr__"), "__defaults__", None) or [None]
+            found |= defaults[0] if type(defaults[0]) is dict else {}
+    return found
+
+
+def unexplained(owner: Any) -> dict[str, Any]:
+    """The values that don't evidently follow from the owner's other attributes."""
+    cls: Any = type(owner)
+    if not getters(cls):
+        return {}
+    held = attributes_of(owner)
+    return {name: held[name] for name, getter in getters(cls).items()
+            if name in held and not _follows(held, name, getter)}
+
+
+def _follows(held: dict[str, Any], name: str, getter: Any) -> bool:
+    if type(getter) is FunctionType and not getter.__closure__:
+        given = {one: held[one] for one in _names(getter.__code__) if one in held and one != name}
+        with contextlib.suppress(TypeError, TooBigError):
+            return _packed(held[name]) == _result(getter.__code__, _packed(given))
+    return False
+
+
+def _packed(value: Any) -> tuple[int, bytes]:
+    return encode(value, False, {}, BYTES_MAX)
+
+
+@functools.lru_cache(maxsize=1024)
+def _result(code: CodeType, given: tuple[int, bytes]) -> tuple[int, bytes] | None:
+    """The getter runs on a copy and without its module, so it has no effects. None if it needs more."""
+    try:
+        return _packed(FunctionType(code, {"__builtins__": PURE})(SimpleNamespace(**decode(*given, False))))
+    except Exception:
+        return None
+
+
+@functools.lru_cache(maxsize=1024)
+def _names(code: CodeType) -> frozenset[str]:
+    return frozenset(code.co_names).union(*(_names(one) for one in code.co_consts if type(one) is CodeType))

@@ -1,0 +1,222 @@
+"""A record gets another key when the application changes what it holds, and keeps its key when it is merely used."""
+
+import asyncio
+import dataclasses
+import functools
+import io
+import threading
+
+import aiohttp
+import attrs
+import httpx
+import jinja2
+import numpy
+import pandas
+import pydantic
+import pytest
+import redis
+import requests
+from django.utils.functional import cached_property as django_property
+from werkzeug.utils import cached_property as werkzeug_property
+
+pytestmark = pytest.mark.quick
+
+CONTEXT = {"visitor": "ann"}
+
+
+@pytest.fixture
+def key(cache):
+    return cache.cached(lambda record: None).key
+
+
+def record_with(getter, kind="dataclass", lazy=functools.cached_property):
+    members = {"__annotations__": {"text": str}, "text": "a b", "memo": lazy(getter), "__qualname__": "<made>.Record"}
+    if kind == "pydantic":
+        return type("Record", (pydantic.BaseModel,), members)
+    return {"dataclass": dataclasses.dataclass, "attrs": attrs.define}[kind](type("Record", (), members))
+
+
+KINDS = [
+    ("dataclass", functools.cached_property), ("dataclass", django_property), ("dataclass", werkzeug_property),
+    ("attrs", functools.cached_property), ("pydantic", functools.cached_property)]
+
+
+def used(record):
+    assert record.memo is not None
+    return record
+
+
+@pytest.mark.parametrize("kind, lazy", KINDS)
+def test_a_cached_property_counts_once_it_differs_from_what_the_fields_give(key, kind, lazy):
+    def memo(self):
+        return [word.upper() for word in self.text.split()]
+
+    make = record_with(memo, kind, lazy)
+    assigned, changed, emptied, outdated = make(), make(), make(), used(make(text="c"))
+    assigned.memo, emptied.memo, outdated.text = ["x"], None, "a b"
+    changed.memo.append("y")
+    assert key(make()) == key(used(make()))
+    assert len(set(map(key, (make(), assigned, changed, emptied, outdated)))) == 5
+
+
+@pytest.mark.parametrize("kind, lazy", KINDS)
+def test_a_cached_property_from_the_context_counts_and_never_runs_for_a_key(key, kind, lazy, monkeypatch):
+    runs = []
+
+    def memo(self):
+        runs.append(1)
+        return CONTEXT["visitor"]
+
+    make = record_with(memo, kind, lazy)
+    ann, again = used(make()), used(make())
+    monkeypatch.setitem(CONTEXT, "visitor", "bob")
+    assert key(make()) != key(ann) == key(again) != key(used(make()))
+    assert len(runs) == 3
+
+
+def test_the_check_of_a_getter_changes_nothing(key):
+    record = used(record_with(lambda self: self.text.pop())(text=[1, 2, 3]))
+    assert key(record) == key(record) and record.text == [1, 2]
+
+
+@pytest.mark.parametrize("load", [
+    threading.Lock, httpx.Client, requests.Session, lambda: list(range(1 << 21)), lambda: "x" * (40 << 20),
+    lambda: numpy.zeros(1 << 20), lambda: [{"id": number} for number in range(500)], lambda: iter([])])
+def test_a_cached_property_may_load_a_tool_or_much_data(key, load, caplog):
+    make = record_with(lambda self: load())
+    assert key(make()) == key(used(make())) and not caplog.records
+
+
+@dataclasses.dataclass
+class Repository:
+    @functools.cached_property
+    def db(self):
+        return requests.Session()
+
+    def using(self, db):
+        self.db = db
+        return self
+
+
+def test_a_cached_property_that_a_method_assigns_is_an_ordinary_attribute(key):
+    one, other = requests.Session(), requests.Session()
+    assert key(Repository().using(one)) == key(Repository().using(one)) != key(Repository().using(other))
+
+
+class Policy:
+    @functools.cached_property
+    def limit(self):
+        return 10
+
+
+@dataclasses.dataclass
+class Holder:
+    given: dataclasses.InitVar[object]
+
+    def __post_init__(self, given):
+        self.held = given
+
+
+def test_a_cached_property_of_a_held_object_counts(key):
+    read, assigned = Policy(), Policy()
+    assigned.limit = read.limit + 1
+    assert key(Holder(Policy())) == key(Holder(read)) != key(Holder(assigned))
+
+
+def test_cached_properties_may_form_a_cycle(key):
+    make = record_with(lambda self: None)
+    one, other, third = make(), make(text="other"), make(text="third")
+    one.memo, other.memo = other, one
+    before = key(one)
+    other.memo = third
+    assert before != key(one)
+
+
+@dataclasses.dataclass
+class Api:
+    def __post_init__(self):
+        self.session, self.client, self.pages = requests.Session(), httpx.AsyncClient(), jinja2.Environment()
+        self.body = io.BytesIO()
+
+
+@dataclasses.dataclass
+class LazyApi:
+    session = functools.cached_property(lambda self: requests.Session())
+    client = functools.cached_property(lambda self: httpx.AsyncClient())
+    pages = functools.cached_property(lambda self: jinja2.Environment())
+    body = functools.cached_property(lambda self: io.BytesIO())
+
+
+CHANGES = [
+    lambda api, name: api.session.headers.update(Authorization=name),
+    lambda api, name: api.session.cookies.set("session", name),
+    lambda api, name: api.session.params.update(user=name),
+    lambda api, name: setattr(api.session, "auth", requests.auth.HTTPBasicAuth(name, "secret")),
+    lambda api, name: api.client.headers.update({"X-Tenant": name}),
+    lambda api, name: api.client.cookies.set("session", name),
+    lambda api, name: setattr(api.client, "auth", (name, "secret")),
+    lambda api, name: setattr(api.client, "base_url", f"http://{name}.test"),
+    lambda api, name: api.pages.globals.update(visitor=name),
+    lambda api, name: setattr(api.pages, "loader", jinja2.DictLoader({"page": name})),
+    lambda api, name: api.body.write(name.encode()),
+]
+
+
+@pytest.mark.parametrize("make", [Api, LazyApi])
+@pytest.mark.parametrize("change", CHANGES)
+def test_what_is_set_on_a_helper_counts(key, make, change):
+    records = make(), make(), make()
+    for record, name in zip(records, ("ann", "ann", "bob"), strict=True):
+        change(record, name)
+    assert key(make()) != key(records[0]) == key(records[1]) != key(records[2])
+
+
+def test_what_is_set_on_a_caller_s_client_counts(key):
+    record = Holder(requests.Session())
+    before = key(record)
+    record.held.headers["Authorization"] = "ann"
+    assert before != key(record) == key(record)
+
+
+def test_the_credentials_of_another_client_count(key):
+    @dataclasses.dataclass
+    class Store:
+        def __post_init__(self):
+            self.link = redis.Connection()
+
+    ann, bob = Store(), Store()
+    ann.link.username, bob.link.username = "ann", "bob"
+    assert key(Store()) == key(Store()) != key(ann) != key(bob)
+
+
+def test_a_record_with_the_name_of_a_tool_is_data(key):
+    make, client = record_with(lambda self: None), dataclasses.make_dataclass("Client", ["number"])
+    one, other = make(), make()
+    one.memo, other.memo = client(1), client(2)
+    assert key(one) != key(other)
+
+
+def test_what_is_set_on_a_session_of_aiohttp_counts(key):
+    async def keys():
+        async with aiohttp.ClientSession() as session:
+            record = Holder(session)
+            found = [key(record), key(record)]
+            session.headers["Authorization"] = "ann"
+            found.append(key(record))
+            session.cookie_jar.update_cookies({"session": "ann"})
+            return [*found, key(record)]
+
+    assert len(set(asyncio.run(keys()))) == 3
+
+
+@pytest.mark.parametrize("make, change", [
+    (lambda: numpy.zeros(1 << 20), lambda numbers: numbers.put(7, 1)),
+    (lambda: [numpy.arange(1 << 20)], lambda arrays: arrays[0][::-1].sort()),
+    (lambda: pandas.DataFrame({"a": range(200_000), "b": "x"}), lambda frame: frame.replace("x", "y", inplace=True)),
+    (lambda: io.BytesIO(bytes(2 << 20)), lambda file: file.getbuffer().__setitem__(7, 1)),
+])
+def test_large_data_counts_by_its_contents(key, make, change, caplog):
+    changed = Holder(make())
+    assert key(changed) == key(Holder(make()))
+    change(changed.held)
+    assert key(changed) != key(Holder(make()))
