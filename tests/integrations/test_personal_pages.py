@@ -15,6 +15,7 @@ from types import SimpleNamespace
 import django_site  # noqa: F401
 import pytest
 from asgiref.local import Local
+from asgiref.sync import async_to_sync, sync_to_async
 from csp.middleware import CSPMiddleware
 from django.contrib.messages.storage.cookie import CookieStorage
 from django.contrib.sessions.backends.signed_cookies import SessionStore
@@ -268,6 +269,10 @@ PERSONAL_INPUTS = {
                                     lambda _: threading.current_thread().shop),
     "private attribute of the thread": in_local(LocalProxy(threading.current_thread), "_shop"),
     "tenant of the connection": in_local(connection, "tenant"),
+    "tenant's id of the connection": in_local(connection, "tenant_id"),
+    "dict on the thread": kept(lambda _, who: setattr(threading.current_thread(), "shop", {"name": who}),
+                               lambda _: threading.current_thread().shop["name"]),
+    "text with the name of a timer": in_local(OF_THREAD, "time_zone"),
     "schema of the connection": in_local(connection, "schema_name"),
     "vars": with_cart(cached(lambda request: page(vars(request).get("cart")))),
     "nested vars": with_cart(cached(cache_page(60, key_prefix="inner")(
@@ -571,3 +576,33 @@ assert {pages.get(timeout=60) for _ in range(3)} == {view(RequestFactory().get("
 @pytest.mark.parametrize("kind", ["gevent", "foreign", "pool"])
 def test_each_kind_of_thread_shares_a_public_page(kind):
     subprocess.run([sys.executable, "-c", IN_THREADS, kind], env=clean_environment(), timeout=120, check=True)
+
+
+@pytest.mark.parametrize("holder", [OF_THREAD, connection, LocalProxy(threading.current_thread)],
+                         ids=["local", "connection", "thread"])
+def test_an_async_view_varies_on_what_sync_middleware_keeps_by_thread(holder):
+    @cached
+    async def view(request):
+        return await sync_to_async(lambda: page(holder.tenant))()
+
+    def middleware(request):
+        holder.tenant = request.headers["x-user"]
+        try:
+            return async_to_sync(view)(request)
+        finally:
+            del holder.tenant
+
+    pages = [get(middleware, HTTP_X_USER=who) for who in ("ann", "bob", "ann", "bob")]
+    assert pages[1].startswith("bob") and pages[:2] == pages[2:]
+
+
+@pytest.mark.parametrize("bundle", [SimpleNamespace, dataclasses.make_dataclass("Bundle", ["request", "user", "shop"])])
+def test_a_context_that_holds_the_request_and_its_user_varies_only_on_the_rest(bundle):
+    def middleware(request):
+        request.session = SessionStore()
+        request.user = SimpleLazyObject(lambda: request.session.get("user"))
+        SHOP.set(bundle(request=request, user=request.user, shop=request.headers["x-user"]))
+        return cached(lambda _: page(SHOP.get().shop))(request)
+
+    pages = [copy_context().run(get, middleware, HTTP_X_USER=who) for who in ("ann", "bob", "ann", "bob")]
+    assert pages[1].startswith("bob") and pages[:2] == pages[2:]

@@ -16,7 +16,8 @@ import time
 from collections import defaultdict
 from collections.abc import Iterator
 from contextvars import ContextVar
-from datetime import datetime
+from datetime import date, datetime, tzinfo
+from enum import Enum
 from types import FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -28,17 +29,20 @@ from django.db.models import Model
 from django.utils.functional import SimpleLazyObject
 
 from ..._values.held_parts import own_attributes
+from ..._values.plain import base_of
 
 OF_TENANT_LIBRARIES = re.compile("tenant|^django_scopes")
 # These differ for each request, and are kept for logs and metrics.
 OF_TELEMETRY = re.compile(
-    r"req(uest)?.?(uu)?id|correlation|(^|[\W_])(trace|span|log|logger|logging|start|started|time|timer|timings?"
-    r"|count|counter|queries|metrics|stats)([\W_]|$)", re.IGNORECASE)
+    r"req(uest)?.?(uu)?id|correlation|(^|[\W_])(trace|span|log|logger|logging)([\W_]|$)", re.IGNORECASE)
+OF_MEASURES = re.compile(
+    r"(^|[\W_])(start|started|time|timer|timings?|count|counter|queries|metrics|stats)([\W_]|$)", re.IGNORECASE)
+NO_MEASURES = str, date, tzinfo, Enum, Model     # as in `time_zone` and `start_page`
 REQUEST_ID = re.compile(r"(req(uest)?|correlation|trace|span).?(uu)?id$", re.IGNORECASE)
 MAY_BE_REQUEST_ID = re.compile(r"(^|[\W_])[rc]id$", re.IGNORECASE)
 NAME_THREADS = threading, threading.get_ident, threading.current_thread
 OF_THREADS = {*vars(threading.Thread()), "_raw_ident"}      # the latter is gevent's
-IDENTIFIERS = str, int, UUID, Model, SimpleNamespace, SimpleLazyObject
+IDENTIFIERS = str, int, dict, UUID, Model, SimpleNamespace, SimpleLazyObject
 RANDOM_ID_MIN = 16      # characters
 OF_TOOLS = re.compile(
     r"(^|[\W_])(db|conn|connections?|cursor|engine|pool|client|http|session|lock|loop|cache|parser)([\W_]|$)",
@@ -58,20 +62,22 @@ def variables(view_module: str) -> Iterator[tuple[str, Any]]:
     for held in (*map(_contents, holders), _of_thread(), _of_connections()):
         for name, value in held.items():
             parts = [(f"{name}.{key}", one) for key, one in value.items()] if type(value) is dict else [(name, value)]
-            parts = [(path, _without_request_id(one)) for path, one in parts]
             for path, one in parts:
                 if type(one) not in (type(None), datetime, FunctionType, MethodType) and not _is_telemetry(path, one):
-                    yield path, one
+                    yield from _members(path, one)
 
 
-def _without_request_id(value: Any) -> Any:
-    """Of a dataclass or namespace that has one, the other attributes."""
+def _members(name: str, value: Any) -> Iterator[tuple[str, Any]]:
+    """A dataclass or namespace may hold the request and its id beside what counts."""
     cls = type(value)
-    if (cls is SimpleNamespace or hasattr(cls, "__dataclass_fields__")) and not hasattr(cls, "__cache_key__"):
-        held = own_attributes(value)
-        others = {name: one for name, one in held.items() if not REQUEST_ID.search(name) and not _is_now(one)}
-        return value if len(others) == len(held) else others
-    return value
+    is_bundle = cls is SimpleNamespace or (hasattr(cls, "__dataclass_fields__") and base_of(cls) is None)
+    if not is_bundle or hasattr(cls, "__cache_key__"):
+        yield name, value
+        return
+    yield name, cls.__qualname__
+    for member, one in own_attributes(value).items():
+        if not REQUEST_ID.search(member) and not _is_now(one):
+            yield f"{name}.{member}", one
 
 
 def _is_now(value: Any) -> bool:
@@ -81,7 +87,7 @@ def _is_now(value: Any) -> bool:
 
 
 def _is_telemetry(name: str, value: Any) -> bool:
-    if _is_now(value):
+    if _is_now(value) or (OF_MEASURES.search(name) and not issubclass(type(value), NO_MEASURES)):
         return True
     return bool(OF_TELEMETRY.search(name) or (is_random_id(value) and MAY_BE_REQUEST_ID.search(name)))
 
@@ -113,7 +119,7 @@ def _of_thread() -> dict[str, Any]:
     thread = threading.current_thread()
     is_plain = type(thread).__module__ in ("threading", "gevent.threading")
     return {
-        name: value for name, value in list(vars(thread).items())
+        name: value for name, value in vars(thread).copy().items()
         if name not in OF_THREADS and "__" not in name and (is_plain or "tenant" in name)
         and (issubclass(type(value), IDENTIFIERS) or is_of_application(type(value).__module__))
     }  # fmt: skip
@@ -121,8 +127,12 @@ def _of_thread() -> dict[str, Any]:
 
 def _of_connections() -> dict[str, Any]:
     """Middleware chooses a tenant's schema there, as django-tenants does."""
-    return {f"tenant of {one.alias}": vars(one).get("schema_name") or vars(one).get("tenant")
+    return {f"tenant of {one.alias}": vars(one).get("schema_name") or _about_tenant(vars(one))
             for one in connections.all(initialized_only=True)}
+
+
+def _about_tenant(held: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in held.items() if "tenant" in name}
 
 
 def _names_in(local: Any) -> list[str]:
@@ -138,7 +148,7 @@ def _names_in(local: Any) -> list[str]:
 def _holders(package: str, module_count: int) -> list[Any]:
     """`module_count` makes it search again after an import."""
     found: dict[int, Any] = {}
-    for name, module in list(sys.modules.items()):
+    for name, module in sys.modules.copy().items():
         if is_of_application(name, package):
             values = list(vars(module).values())
             classes = [one for one in values if issubclass(type(one), type) and one.__module__ == name]
@@ -151,7 +161,7 @@ def _holders(package: str, module_count: int) -> list[Any]:
 
 
 def _tables(holder: Any) -> list[ByThread]:
-    return [ByThread(name, one) for name, one in list(vars(holder).items())
+    return [ByThread(name, one) for name, one in vars(holder).copy().items()
             if type(one) in (dict, defaultdict, WeakKeyDictionary) and not name.startswith("__")]
 
 

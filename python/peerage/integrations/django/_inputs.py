@@ -67,8 +67,13 @@ class Inputs:
         if isinstance(scope := self._before.get("request", {}).get("scope"), dict):
             self._before["scope"] = unwatched(scope)
         self._read: dict[str, set[str]] = {kind: set() for kind in self._before}
-        module = getattr(method, "__module__", None) or ""
-        self._context = sorted(self._digests_of(_context.variables(module)))
+        self._module = getattr(method, "__module__", None) or ""
+        self._context: list[tuple[str, str]] = []
+        self.note_context()
+
+    def note_context(self) -> None:
+        """Add what the present thread sees. An async view needs that of its sync middleware too."""
+        self._context = sorted({*self._context, *self._digests_of(_context.variables(self._module))})
 
     def _digests_of(self, variables: Iterable[tuple[str, Any]]) -> Iterator[tuple[str, str]]:
         """The request is watched, and so is what a lazy user reads from it."""

@@ -80,6 +80,8 @@ def cache_page(
         @functools.wraps(view)
         async def arespond(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
             one = visit(request, args, kwargs)
+            if one.key:
+                await sync_to_async(one.inputs.note_context)()
             with contextlib.suppress(Error):
                 while one.key:
                     one.take(await results().aget_or_load(one.key, one.aload))
