@@ -4,12 +4,14 @@ import asyncio
 import dataclasses
 import functools
 import io
+import tempfile
 import threading
 
 import aiohttp
 import attrs
 import httpx
 import jinja2
+import markdown_it
 import numpy
 import pandas
 import pydantic
@@ -79,12 +81,35 @@ def test_the_check_of_a_getter_changes_nothing(key):
     assert key(record) == key(record) and record.text == [1, 2]
 
 
-@pytest.mark.parametrize("load", [
-    threading.Lock, httpx.Client, requests.Session, lambda: list(range(1 << 21)), lambda: "x" * (40 << 20),
-    lambda: numpy.zeros(1 << 20), lambda: [{"id": number} for number in range(500)], lambda: iter([])])
-def test_a_cached_property_may_load_a_tool_or_much_data(key, load, caplog):
+@pytest.mark.parametrize("load", [threading.Lock, httpx.Client, requests.Session, lambda: iter([])])
+def test_a_cached_property_may_make_a_tool(key, load, caplog):
     make = record_with(lambda self: load())
     assert key(make()) == key(used(make())) and not caplog.records
+
+
+@pytest.mark.parametrize("load", [
+    lambda: [{"id": number, "owner": "ann"} for number in range(50_000)], lambda: numpy.zeros(1 << 20),
+    lambda: ["x" * (40 << 20)], lambda: [Policy() for _ in range(2000)]])
+def test_much_data_in_a_cached_property_counts(key, load):
+    make = record_with(lambda self: load())
+    changed = make()
+    changed.memo[0] = 7
+    assert key(used(make())) == key(used(make())) != key(changed)
+
+
+@pytest.mark.parametrize("load", [lambda: [0] * (1 << 21), lambda: [bytes(1 << 20)] * 5000])
+def test_too_much_data_in_a_cached_property_counts_by_its_identity(key, load):
+    make = record_with(lambda self: load())
+    one, other = used(make()), used(make())
+    assert key(one) == key(one) != key(other)
+
+
+def test_slow_hits_are_reported(key, caplog):
+    table = dataclasses.make_dataclass("SlowTable", [])()
+    table.rows = numpy.zeros(100)
+    assert key(table) and not caplog.records
+    table.rows = numpy.zeros(1 << 20)
+    assert key(table) and "a SlowTable holds much data beside its fields" in caplog.text
 
 
 @dataclasses.dataclass
@@ -171,6 +196,45 @@ def test_what_is_set_on_a_helper_counts(key, make, change):
     assert key(make()) != key(records[0]) == key(records[1]) != key(records[2])
 
 
+class ShopSession(requests.Session):
+    def __init__(self, shop):
+        super().__init__()
+        self.shop = shop
+
+
+@dataclasses.dataclass
+class Shop:
+    def __post_init__(self):
+        self.http, self.markdown, self.dice = ShopSession("a"), markdown_it.MarkdownIt(), numpy.random.default_rng()
+        self.upload, self.text = tempfile.SpooledTemporaryFile(), tempfile.SpooledTemporaryFile(mode="w+")
+
+    def __del__(self):
+        self.upload.close(), self.text.close()
+
+
+@pytest.mark.parametrize("change, counts", [
+    (lambda shop: setattr(shop.http, "shop", "b"), True), (lambda shop: shop.http.cookies.set("login", "ann"), True),
+    (lambda shop: shop.http.cookies.set("AWSALB", "1"), False), (lambda shop: shop.dice.random(), False),
+    (lambda shop: shop.markdown.options.update(html=False), True), (lambda shop: shop.markdown.render("*a*"), False),
+    (lambda shop: shop.upload.write(b"ann"), True), (lambda shop: shop.text.write("ann"), True),
+    (lambda shop: shop.upload.rollover(), True),
+])  # fmt: skip
+def test_the_settings_of_a_helper_count_but_not_its_use(key, change, counts):
+    shop = Shop()
+    assert key(shop) == key(Shop())
+    change(shop)
+    assert (key(shop) == key(shop) != key(Shop())) is counts
+
+
+def test_a_template_counts_with_its_filters(key):
+    def page(money):
+        environment = jinja2.Environment()
+        environment.filters["money"] = money
+        return Holder(environment.from_string("{{ 5 | money }}"))
+
+    assert key(page(abs)) == key(page(abs)) != key(page(str))
+
+
 def test_what_is_set_on_a_caller_s_client_counts(key):
     record = Holder(requests.Session())
     before = key(record)
@@ -215,7 +279,7 @@ def test_what_is_set_on_a_session_of_aiohttp_counts(key):
     (lambda: pandas.DataFrame({"a": range(200_000), "b": "x"}), lambda frame: frame.replace("x", "y", inplace=True)),
     (lambda: io.BytesIO(bytes(2 << 20)), lambda file: file.getbuffer().__setitem__(7, 1)),
 ])
-def test_large_data_counts_by_its_contents(key, make, change, caplog):
+def test_large_data_counts_by_its_contents(key, make, change):
     changed = Holder(make())
     assert key(changed) == key(Holder(make()))
     change(changed.held)

@@ -2,7 +2,7 @@
 
 These objects need no `__cache_key__`: their attributes stand for them. One that can't be read equals only itself. It is
 left out only if the class itself provides it: a lock, a client, a library's helper that the constructor makes, or
-something large that a `cached_property` has loaded.
+an object that hides its state in a `cached_property`.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from typing import Any
 from uuid import UUID
 
 from .._config.environment import warn_once
-from .._native import encode
+from .._native import TooBigError, encode
 from ..checks import KEY_TEXT_MAX
 from . import constructors
 from .held_parts import (
@@ -37,7 +37,7 @@ from .held_parts import (
     shows_state,
     stand_in_for,
 )
-from .helper_settings import settings_of
+from .helper_settings import added_attributes, settings_of
 from .memos import unexplained
 from .modules import module_name
 from .plain import CONTENTS, base_of
@@ -52,8 +52,9 @@ SHORT_BYTES = 128   # a million of these fit into memory several times
 COST = 4            # reading an object takes as long as writing so many values
 HASHED_BYTES = 256  # so many bytes of an array count as one value
 ARRAY_BYTES = 1 << 20       # a greater one counts by its name, if it has one
-LARGE_VALUES = 1 << 20      # for all greater ones of a record together
-MEMO_VALUES = 1000          # for one cached property
+LARGE_VALUES = 1 << 20      # for all greater ones and all cached properties of a record together
+HELPER_VALUES = 1000        # for a library's object in a cached property; a model may have millions
+SLOW_VALUES = 20_000        # a hit takes milliseconds from here on
 
 Place = tuple[Any, str] | None
 
@@ -85,7 +86,11 @@ def _provides(cls: Any, name: str, kind: Any) -> bool:
 def digest(owner: Any, held: dict[str, Any], write: Callable[[Any], bytes], count: Callable[[int], None]) -> bytes:
     """Empty if the attributes hold only None and tools. `write` gives the text of a value that has a key, and `count`
     gets the number of values before they are read. Both enforce the limits."""
-    found = _Reader({id(owner): 0}, write, count).record(owner, held)
+    reader = _Reader({id(owner): 0}, write, count)
+    found = reader.record(owner, held)
+    if reader.spent + (reader.large.spent if reader.large else 0) > SLOW_VALUES:
+        name = type(owner).__name__
+        warn_once(f"a {name} holds much data beside its fields, which is read at each call. Give it a __cache_key__()")
     return _hash(found)[1:].hex().encode() if found else b""
 
 
@@ -94,10 +99,18 @@ class _Reader:
     be read whole or not at all."""
 
     def __init__(self, around: dict[int, int], write: Callable[[Any], bytes], count: Callable[[int], None]) -> None:
-        self._write, self._count = write, count
+        self._write, self._report, self.spent = write, count, 0
         self._open = around     # the objects around the present one, with their depth
-        self._large: _Attempt | None = None
+        self.large: _Attempt | None = None
         self._done: dict[tuple[int, Place], tuple[bytes | None, Any]] = {}      # None: it can't be read
+
+    def _count(self, values: int) -> None:
+        self._report(values)
+        self.spent += values
+
+    def _large(self) -> _Attempt:
+        self.large = self.large or _Attempt(self._open, self._write, LARGE_VALUES)
+        return self.large
 
     def record(self, record: Any, held: dict[str, Any]) -> list[bytes]:
         cls, found = type(record), []
@@ -109,23 +122,24 @@ class _Reader:
         return sorted(found + self._memos(record, held))
 
     def _memos(self, owner: Any, held: dict[str, Any]) -> list[bytes]:
-        cls: Any = type(owner)
-        found = []
-        for name, value in unexplained(owner).items():
-            kind: Any = type(value)
-            is_helper = is_helper_of_library(kind, cls)
-            settings = settings_of(value) if is_helper else None
-            is_idle_tool = is_helper and is_tool(kind) and not settings
-            if name not in held and not is_idle_tool and (read := self._memo(settings or value)):
-                found.append(marshal.dumps(name, 2) + read)
-        return sorted(found)
+        found = ((name, self._memo(owner, value)) for name, value in unexplained(owner).items() if name not in held)
+        return sorted(marshal.dumps(name, 2) + read for name, read in found if read)
 
-    def _memo(self, value: Any) -> bytes:
-        """Empty if it is large or can't be read. To load such things on demand is what a cached property is for."""
-        attempt = _Attempt(self._open, self._write, MEMO_VALUES)
-        found = attempt.read(value)
-        self._count(attempt.spent)
-        return found
+    def _memo(self, owner: Any, value: Any) -> bytes:
+        """Empty if it hides its state. To make such things on demand is what a cached property is for."""
+        cls: Any = type(owner)
+        kind: Any = type(value)
+        if is_helper_of_library(kind, cls):
+            attempt = _Attempt(self._open, self._write, HELPER_VALUES)
+            settings = settings_of(value)
+            found = attempt.read(settings or value) if settings or not is_tool(kind) else b""
+            self._count(attempt.spent)
+            return found
+        found = self._large().read(value)
+        if not self._large().is_exhausted:
+            return found
+        _warn_of_identity(cls.__name__, cls, kind)
+        return _hash([_token(owner), b"%d" % id(value)])
 
     def _pairs(self, pairs: Collection[tuple[Any, Any]], place: Place) -> list[bytes]:
         listed = list(pairs)        # another thread may change it meanwhile
@@ -156,13 +170,9 @@ class _Reader:
             value = object()
         if variable := constructors.shared_name(cls, value):
             return _hash([variable.encode()])
-        self._large = self._large or _Attempt(self._open, self._write, LARGE_VALUES)
-        if found := self._large.read(value):
-            warn_once(f"{cls.__name__}.{name} holds more than 1 MiB, which is read at each call. Give {cls.__name__} a "
-                      "__cache_key__()")
+        if found := self._large().read(value):
             return found
-        warn_once(f"{cls.__name__}.{name} holds a {kind.__name__}, which has no key: calls share a result at most if "
-                  f"they hold this very object. Give {cls.__name__} a __cache_key__()")
+        _warn_of_identity(f"{cls.__name__}.{name}", cls, kind)
         return _hash([_token(value), settings])
 
     def _read(self, value: Any, place: Place) -> bytes:
@@ -203,6 +213,8 @@ class _Reader:
             except Exception:       # such as a lazy object, which may not ask the database from an event loop
                 raise _Unreadable from None
             return [self._read(parts, place if issubclass(cls, COLLECTIONS) else None)]
+        if (added := added_attributes(value)) is not None:
+            return [self._read(settings_of(value), None), *sorted(self._pairs(added.items(), place))]
         if not shows_state(cls):
             raise _Unreadable
         attributes = {} if cls in CONTENTS and cls is not OrderedDict else own_attributes(value)
@@ -247,38 +259,50 @@ class _Attempt(_Reader):
     """Reads objects whole or not at all, within a budget of values."""
 
     def __init__(self, around: dict[int, int], write: Callable[[Any], bytes], values_max: int) -> None:
-        super().__init__(around, self._write_within, self._spend)
-        self._write_any, self._values_max, self.spent = write, values_max, 0
+        super().__init__(around, self._write_within, self._check)
+        self._write_any, self._values_max, self.is_exhausted = write, values_max, False
 
     def read(self, value: Any) -> bytes:
         """Empty if it can't."""
+        self.is_exhausted = False
         try:
             return self._read(value, None)
+        except TooBigError:
+            self.is_exhausted = True
         except (_Unreadable, RecursionError, TypeError):
-            return b""
+            pass
+        return b""
 
-    def _spend(self, values: int) -> None:
+    def _check(self, values: int) -> None:
         if self.spent + values > self._values_max:
+            self.is_exhausted = True
             raise _Unreadable
-        self.spent += values
 
     def _write_within(self, value: Any) -> bytes:
-        self._spend(len(value) // PACKED_BYTES if isinstance(value, str | bytes) else 1)
-        return self._write_any(value)
+        if type(value) not in (str, bytes):
+            return self._write_any(value)
+        self._weigh(len(value))
+        return _hash([marshal.dumps(value, 2)])
 
     def _weigh(self, size: int) -> None:
-        self._spend(size // HASHED_BYTES)
+        self._count(size // HASHED_BYTES)
 
     def _member(self, value: Any, place: Place) -> bytes:
         return self._read(value, None)
 
-    def _memo(self, value: Any) -> bytes:
-        return self._read(value, None)
+    def _memo(self, owner: Any, value: Any) -> bytes:
+        cls: Any = type(owner)
+        kind: Any = type(value)
+        return self._read(settings_of(value) if is_helper_of_library(kind, cls) else value, None)
 
     def _packed(self, table: Any) -> bytes | None:
-        if len(table) >= self._values_max:
-            raise _Unreadable
+        self._check(len(table))
         return super()._packed(table)
+
+
+def _warn_of_identity(holder: str, cls: type, kind: type) -> None:
+    warn_once(f"{holder} holds a {kind.__name__}, which has no key: calls share a result at most if they hold this very "
+              f"object. Give {cls.__name__} a __cache_key__()")
 
 
 def _token(value: Any) -> bytes:

@@ -103,7 +103,15 @@ def _of_mapped_row(row: Any) -> Any:
 
 def _of_jinja(page: Any) -> Any:
     code = [function.__code__ for function in (page.root_render_func, *page.blocks.values())]
-    return page.name, code, dict(page.globals), page.environment.loader
+    return page.name, code, dict(page.globals), added_to_jinja(page.environment)
+
+
+def added_to_jinja(environment: Any) -> dict[str, Any]:
+    defaults = sys.modules["jinja2.defaults"]
+    tables = {"globals": defaults.DEFAULT_NAMESPACE, "filters": defaults.DEFAULT_FILTERS, "tests": defaults.DEFAULT_TESTS}
+    added = {table: {name: one for name, one in getattr(environment, table).items() if standard.get(name) is not one}
+             for table, standard in tables.items()}
+    return {**added, "loader": environment.loader, "autoescape": environment.autoescape}
 
 
 # For classes in C.
@@ -215,7 +223,7 @@ def _adds_nothing_hidden(cls: Any) -> bool:
 def is_tool(cls: Any) -> bool:
     """A lock, a connection or a client, by its name. Flask's session is none."""
     is_named = any(TOOL_NAMES.search(base.__name__) for base in cls.__mro__) and not issubclass(cls, dict)
-    return is_named or cls.__module__.partition(".")[0] in OF_TOOLS
+    return is_named or cls.__module__.partition(".")[0] in OF_TOOLS or cls.__module__.startswith("numpy.random")
 
 
 def is_of_runtime(cls: type) -> bool:

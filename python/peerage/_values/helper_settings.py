@@ -1,73 +1,112 @@
-"""What an application sets on a library's client or helper, such as a visitor's token. The rest of such an object can't
-be read, or changes as it is used."""
+"""What an application sets on a library's client or helper, such as a visitor's token. The rest of such an object
+can't be read, or changes as it is used."""
 
 from __future__ import annotations
 
 import functools
+import io
+import os
 import re
 import secrets
-import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from .held_parts import is_tool
+from .constructors import assigned
+from .held_parts import added_to_jinja, is_installed, is_tool, own_attributes
+
+Settings = dict[str, Any]
 
 OF_TRANSPORT = {"accept-encoding", "connection", "user-agent"}      # the library's own headers
+OF_BALANCERS = re.compile("AWSALB|AWSELB|ARRAffinity|__cf|_cfuvid")     # cookies; some change with each response
 CREDENTIAL = re.compile(r"(^|_)(api_key|auth|base_url|organization|password|tenant|token|user|username)$")
+OPTIONS = "config", "options", "settings"
 
 
-def _of_client(client: Any, jar: Iterable[Any], **more: Any) -> dict[str, Any]:
+def _of_client(client: Any, cookies: Iterable[tuple[str, ...]], **more: Any) -> Settings:
     headers = {name.lower(): value for name, value in client.headers.items()
                if name.lower() not in OF_TRANSPORT and value != "*/*"}
-    cookies = [(cookie.domain, cookie.path, cookie.name, cookie.value) for cookie in jar]
-    return {"headers": headers, "cookies": cookies, "auth": getattr(client, "auth", None), **more}
+    kept = [cookie for cookie in cookies if not OF_BALANCERS.match(cookie[0])]
+    return {**_credentials(client), "headers": headers, "cookies": kept, "auth": getattr(client, "auth", None), **more}
 
 
-def _of_requests(session: Any) -> dict[str, Any]:
-    return _of_client(session, session.cookies, params=session.params, cert=session.cert)
+def _cookies(jar: Any) -> list[tuple[str, ...]]:
+    return [(cookie.name, cookie.value, cookie.domain, cookie.path) for cookie in jar]
 
 
-def _of_httpx(client: Any) -> dict[str, Any]:
-    return _of_client(client, client.cookies.jar, params=str(client.params), url=str(client.base_url))
+def _of_requests(session: Any) -> Settings:
+    return _of_client(session, _cookies(session.cookies), params=session.params, cert=session.cert)
 
 
-def _of_aiohttp(session: Any) -> dict[str, Any]:
-    return _of_client(session, (), cookies=[cookie.OutputString() for cookie in session.cookie_jar])
+def _of_httpx(client: Any) -> Settings:
+    return _of_client(client, _cookies(client.cookies.jar), params=str(client.params), url=str(client.base_url))
 
 
-def _of_jinja(environment: Any) -> dict[str, Any]:
-    defaults = sys.modules["jinja2.defaults"]
-    tables = {"globals": defaults.DEFAULT_NAMESPACE, "filters": defaults.DEFAULT_FILTERS}
-    added = {table: {name: one for name, one in getattr(environment, table).items() if standard.get(name) is not one}
-             for table, standard in tables.items()}
-    return {**added, "loader": environment.loader, "autoescape": environment.autoescape}
+def _of_aiohttp(session: Any) -> Settings:
+    return _of_client(session, [(one.key, one.value, one["domain"], one["path"]) for one in session.cookie_jar])
 
 
-def _of_other_tool(tool: Any) -> dict[str, Any]:
-    held = list(getattr(tool, "__dict__", {}).items())
-    return {name: value for name, value in held if isinstance(value, str | bytes) and CREDENTIAL.search(name)}
+def _of_file(file: Any) -> Settings:
+    """One that is both written and read holds data, unlike a log."""
+    file = getattr(file, "_file", file)     # `fileno` would move a spooled one to disk
+    if file.closed or not (file.readable() and file.writable() and file.seekable()):
+        return {}
+    file.flush()
+    if isinstance(buffer := getattr(file, "buffer", file), io.BytesIO):
+        return {"contents": buffer}
+    status = os.fstat(file.fileno())
+    return {"file": (status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, buffer.tell())}
 
 
-BY_NAME: dict[tuple[str, str], Callable[[Any], dict[str, Any]]] = {
+def _credentials(tool: Any) -> Settings:
+    held = getattr(tool, "__dict__", {}).copy()
+    return {name: value for name, value in held.items() if isinstance(value, str | bytes) and CREDENTIAL.search(name)}
+
+
+def _options(helper: Any) -> Settings:
+    held = getattr(helper, "__dict__", {})
+    tables = {name: held[name] for name in OPTIONS if isinstance(held.get(name), Mapping)}
+    return {name: {key: one for key, one in table.items() if type(one) in (bool, int, float, str)}
+            for name, table in tables.items()}
+
+
+CLIENTS: dict[tuple[str, str], Callable[[Any], Settings]] = {
     ("aiohttp", "ClientSession"): _of_aiohttp,
     ("httpx", "BaseClient"): _of_httpx,
-    ("jinja2", "Environment"): _of_jinja,
+    ("jinja2", "Environment"): added_to_jinja,
     ("requests", "Session"): _of_requests,
 }
+FILES = dict.fromkeys(
+    [("_io", "_IOBase"), ("tempfile", "SpooledTemporaryFile"), ("tempfile", "_TemporaryFileWrapper")], _of_file)
+
+
+def _look_up(table: Mapping[tuple[str, str], Callable[[Any], Settings]], cls: type) -> Callable[[Any], Settings] | None:
+    names = ((base.__module__.partition(".")[0], base.__name__) for base in cls.__mro__)
+    return next(filter(None, map(table.get, names)), None)
 
 
 @functools.lru_cache(maxsize=1024)
-def _reader(cls: Any) -> Callable[[Any], dict[str, Any]] | None:
-    names = ((base.__module__.partition(".")[0], base.__name__) for base in cls.__mro__)
-    return next(filter(None, map(BY_NAME.get, names)), _of_other_tool if is_tool(cls) else None)
+def _reader(cls: Any) -> Callable[[Any], Settings]:
+    return _look_up(CLIENTS | FILES, cls) or (_credentials if is_tool(cls) else _options)
 
 
-def settings_of(helper: Any) -> dict[str, Any] | None:
-    """None if it has only its library's defaults, or is of another kind."""
+def settings_of(helper: Any) -> Settings | None:
+    """None if it has only its library's defaults."""
     cls: Any = type(helper)
-    if not (read := _reader(cls)):
-        return None
     try:
-        return {name: value for name, value in read(helper).items() if value} or None
+        return {name: value for name, value in _reader(cls)(helper).items() if value} or None
     except Exception:       # another thread changes them, for example
         return {"unknown": secrets.token_bytes(16)}
+
+
+def added_attributes(value: Any) -> dict[str, Any] | None:
+    """Those that the application's subclass of a known client has added. None for any other object."""
+    cls: Any = type(value)
+    inherited = _inherited(cls)
+    return None if inherited is None else own_attributes(value, inherited)
+
+
+@functools.lru_cache(maxsize=1024)
+def _inherited(cls: Any) -> set[str] | None:
+    if is_installed(cls, object) or not _look_up(CLIENTS, cls):
+        return None
+    return {name for base in cls.__mro__ if is_installed(base, object) for name in assigned(base)}

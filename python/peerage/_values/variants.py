@@ -60,5 +60,5 @@ class Churn:
         self._runs[which] = runs + (last != hash(text)), hash(text)
         if runs >= RUNS_MAX:
             warn_once(f"{self._function_name}() keeps running for records with equal fields, because their other "
-                      "attributes differ. If that is a timestamp, a random id or a counter, give their class a "
-                      "__cache_key__()")
+                      "attributes differ. If that is a timestamp, a random id, a counter or a client's cookie, give "
+                      "their class a __cache_key__()")
