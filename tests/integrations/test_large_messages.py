@@ -9,10 +9,13 @@ pytest.importorskip("socketio")
 
 from backend_worker import summary, text_of  # noqa: E402
 
+import peerage  # noqa: E402
+from peerage.integrations.socketio import PeerageManager  # noqa: E402
+
 pytestmark = pytest.mark.timeout(600)       # the first run builds the release
 
 BACKENDS = ["channels", "socketio"]
-LARGEST = (8 << 20) - 5000
+LARGEST = (8 << 20) - 10_000
 SIZES = [1, (1 << 20) + 1, 1, LARGEST, 1]
 MAIN = "import backend_worker, peer_worker; peer_worker.main(backend_worker.COMMANDS)"
 
@@ -66,11 +69,32 @@ def test_a_channel_and_a_sync_manager_take_them_too(pair):
     assert heard(receiver, "channels", "4") == heard(receiver, "socketio", "4") == expected(SIZES)
 
 
-def test_a_burst_does_not_overflow_the_queues_of_its_sender(pair):
+@pytest.mark.parametrize("command", [("send", "channels"), ("send_at_once",)])
+def test_a_burst_does_not_overflow_the_queues_of_its_sender(pair, command):
     sender, _, _ = pair()
-    sizes = [900_000] * 40 + [3_000_000] * 20 + [1]
-    sender("send", "channels", sizes)
-    assert heard(sender, "channels", "60") == expected(sizes)
+    sizes = [900_000] * 40 + [3_000_000, 1] * 20
+    sender(*command, sizes)
+    assert heard(sender, "channels", "79") == expected(sizes)
+
+
+def test_large_messages_wait_for_a_busy_worker(pair, tmp_path):
+    sender, receiver, channel = pair()
+    busy, sizes = tmp_path / "busy", [4 << 20] * 7 + [1]
+    receiver.ask("block", str(busy))
+    until(busy.exists)
+    sender("send", "channels", sizes, channel)
+    busy.unlink()
+    assert heard(receiver, "channels", "7") == expected(sizes)
+
+
+def test_an_event_that_is_too_big_in_base64_reaches_nobody():
+    manager = PeerageManager(write_only=True)
+    manager._handle_emit = (handled := []).append
+    manager.emit("file", {"parts": [bytes(5 << 20)]})
+    before = len(handled)
+    with pytest.raises(peerage.TooBigError, match="Base64"):
+        manager.emit("file", {"parts": [bytes(7 << 20)]})
+    assert len(handled) == before == 1
 
 
 @pytest.mark.parametrize("backend", BACKENDS)

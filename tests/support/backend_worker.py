@@ -2,6 +2,8 @@
 
 import asyncio
 import hashlib
+import time
+from pathlib import Path
 
 import socketio
 
@@ -55,6 +57,11 @@ async def send(backend, sizes, channel=None):
             await made["layer"].group_send("room", {"text": text})
 
 
+async def send_at_once(sizes):
+    await asyncio.gather(*(
+        made["layer"].group_send("room", {"text": text_of(number, size)}) for number, size in enumerate(sizes)))
+
+
 def emit(sizes):
     manager = PeerageManager(write_only=True)
     for number, size in enumerate(sizes):
@@ -65,4 +72,11 @@ def peers_seen():
     return len(peerage.get_peers().members())
 
 
-COMMANDS = {"listen": listen, "send": send, "emit": emit, "peers_seen": peers_seen, "heard": heard.get}
+async def block(path):
+    """Keep the event loop busy for as long as this file is there."""
+    Path(path).touch()
+    while Path(path).exists():
+        time.sleep(0.01)
+
+
+COMMANDS = {one.__name__: one for one in (listen, send, send_at_once, emit, peers_seen, block)} | {"heard": heard.get}

@@ -58,6 +58,7 @@
 #define BUS_LARGE_BYTES_MAX (FRAME_BYTES_MAX - 2 * HEAD_BYTES_MAX)  /* its record fills a frame */
 #define BUS_BATCH_BYTES 65536u          /* records that share a frame, unless one is larger */
 #define BUS_QUEUE_BYTES_MAX (16u << 20) /* waiting for one subscriber, */
+#define BUS_LARGE_QUEUE_BYTES_MAX (48u << 20)   /* for one that gets large messages, */
 #define BUS_LINK_BYTES_MAX (32u << 20)  /* for one node, */
 #define BUS_BYTES_MAX (64u << 20)       /* and in all */
 #define BUS_MEMBERS_MAX 256u            /* each node has a link to every other */

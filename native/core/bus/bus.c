@@ -111,13 +111,16 @@ struct receiver *bus_woken(struct bus *b)
 
 static bool is_full(const struct subscription *s, const struct record *r)
 {
-    return s->queue.count >= BUS_QUEUED_MAX || s->queue.bytes + r->bytes > BUS_QUEUE_BYTES_MAX;
+    size_t most = s->gets_large ? BUS_LARGE_QUEUE_BYTES_MAX : BUS_QUEUE_BYTES_MAX;
+
+    return s->queue.count >= BUS_QUEUED_MAX || s->queue.bytes + r->bytes > most;
 }
 
 void subscription_deliver(struct bus *b, struct subscription *s, struct record *r)
 {
     if (b->closed)
         return;
+    s->gets_large |= r && r->value.bytes > BUS_MESSAGE_BYTES_MAX;
     if (!r || is_full(s, r) || !queue_push(&s->queue, r))
         subscription_lose(b, s, BUS_LOST_SLOW);
     else

@@ -42,6 +42,7 @@ struct subscription {
     bool ready;                 /* every node has confirmed it, or time was up */
     bool says_ready;            /* READY is next */
     bool busy;                  /* the caller works on `taken`: don't wake it for more */
+    bool gets_large;            /* it has had a message above BUS_MESSAGE_BYTES_MAX */
     uint64_t ready_by_ms;
     uint64_t holder;            /* it gets the messages for this holder, or 0 */
     uint64_t lost_ms;           /* say then that a node has ended; 0: none has */

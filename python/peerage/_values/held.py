@@ -301,8 +301,8 @@ class _Attempt(_Reader):
 
 
 def _warn_of_identity(holder: str, cls: type, kind: type) -> None:
-    warn_once(f"{holder} holds a {kind.__name__}, which has no key: calls share a result at most if they hold this very "
-              f"object. Give {cls.__name__} a __cache_key__()")
+    warn_once(f"{holder} holds a {kind.__name__}, which has no key: calls share a result at most if they hold this "
+              f"very object. Give {cls.__name__} a __cache_key__()")
 
 
 def _token(value: Any) -> bytes:

@@ -108,7 +108,8 @@ def _of_jinja(page: Any) -> Any:
 
 def added_to_jinja(environment: Any) -> dict[str, Any]:
     defaults = sys.modules["jinja2.defaults"]
-    tables = {"globals": defaults.DEFAULT_NAMESPACE, "filters": defaults.DEFAULT_FILTERS, "tests": defaults.DEFAULT_TESTS}
+    tables = {"globals": defaults.DEFAULT_NAMESPACE, "filters": defaults.DEFAULT_FILTERS,
+              "tests": defaults.DEFAULT_TESTS}
     added = {table: {name: one for name, one in getattr(environment, table).items() if standard.get(name) is not one}
              for table, standard in tables.items()}
     return {**added, "loader": environment.loader, "autoescape": environment.autoescape}

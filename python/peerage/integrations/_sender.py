@@ -4,12 +4,11 @@ faster than the network waits for it."""
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import time
 from collections.abc import Iterator
 from typing import Any
+from weakref import WeakValueDictionary
 
-from .._native import ClosedError
 from ..bus import Bus
 
 TURN_BYTES = 1 << 20        # after so many, this process's own subscribers get a turn
@@ -19,31 +18,32 @@ PATIENCE_S = 1.0            # a stalled worker loses its queue, and is told
 
 
 class Sender:
-    """Call `pace` or `apace` after `publish`."""
+    """Call `wait` or `await_turn` before `publish`."""
 
     def __init__(self, bus: Bus) -> None:
         self._bus, self._node = bus, bus._node
         self._bytes = 0     # since the last pause
+        self._queues: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()    # by loop, while tasks wait
 
     def publish(self, topic: str, message: Any) -> None:
         self._node.start_soon()
         self._bytes += self._node.native.publish_large(self._bus._topic(topic), message)
         self._node.flush_messages()
 
-    def pace(self) -> None:
-        if self._bytes >= TURN_BYTES:
-            for seconds in self._pauses():
-                time.sleep(seconds)
+    def wait(self) -> None:
+        for seconds in self._pauses():
+            time.sleep(seconds)
 
-    async def apace(self) -> None:
-        if self._bytes >= TURN_BYTES:
-            for seconds in self._pauses():
-                await asyncio.sleep(seconds)
+    async def await_turn(self) -> None:
+        """Tasks go on in the order in which they came."""
+        if self._bytes >= TURN_BYTES or self._queues:
+            async with self._queues.setdefault(id(asyncio.get_running_loop()), asyncio.Lock()):
+                for seconds in self._pauses():
+                    await asyncio.sleep(seconds)
 
     def _pauses(self) -> Iterator[float]:
         end = time.monotonic() + PATIENCE_S
-        yield PAUSE_S
-        with contextlib.suppress(ClosedError):      # the message went out before that
-            while self._node.native.message_backlog() > BACKLOG_MAX and time.monotonic() < end:
-                yield PAUSE_S
-        self._bytes = 0
+        while self._bytes >= TURN_BYTES:
+            yield PAUSE_S
+            if time.monotonic() >= end or self._node.native.message_backlog() <= BACKLOG_MAX:
+                self._bytes = 0

@@ -21,17 +21,27 @@ from socketio.async_pubsub_manager import AsyncPubSubManager  # type: ignore[imp
 from socketio.pubsub_manager import PubSubManager  # type: ignore[import-untyped]
 
 from .. import checks
-from .._native import encode
+from .._native import VALUE_BYTES_MAX, TooBigError, encode
 from ..bus import LostError
 from ..default import get_peers
 from ._sender import Sender
 
+EVENT_BYTES_MAX = VALUE_BYTES_MAX - 8192        # the rest is for the names of the event and the room
+
 
 def _check_size(data: Any, options: dict[str, Any]) -> None:
-    """python-socketio walks through all of the data before it publishes them, so refuse what is far too big first."""
+    """python-socketio walks through all of the data, and serves this worker's clients, before it publishes them."""
     if not options.get("ignore_queue"):
         with contextlib.suppress(TypeError):
-            encode(data, False)
+            size = len(encode(data, False)[1])
+            if size * 4 // 3 > EVENT_BYTES_MAX and size + _binary_bytes(data) // 3 > EVENT_BYTES_MAX:
+                raise TooBigError("too big: an event is smaller than 8 MiB, with its binary data in Base64")
+
+
+def _binary_bytes(data: Any) -> int:
+    if isinstance(data, list | tuple | dict):
+        return sum(map(_binary_bytes, data.values() if isinstance(data, dict) else data))
+    return len(data) if isinstance(data, bytes | bytearray) else 0
 
 
 class _Manager:
@@ -82,8 +92,8 @@ class AsyncPeerageManager(_Manager, AsyncPubSubManager):  # type: ignore[misc]
         return await super().emit(event, data, *args, **kwargs)
 
     async def _publish(self, data: dict[str, Any]) -> None:
+        await self._sender.await_turn()
         self._send(data)
-        await self._sender.apace()
 
     async def _listen(self) -> AsyncIterator[dict[str, Any]]:
         async with self._bus.subscribe(self.channel) as events:
@@ -107,8 +117,8 @@ class PeerageManager(_Manager, PubSubManager):  # type: ignore[misc]
         return super().emit(event, data, *args, **kwargs)
 
     def _publish(self, data: dict[str, Any]) -> None:
+        self._sender.wait()
         self._send(data)
-        self._sender.pace()
 
     def _listen(self) -> Iterator[dict[str, Any]]:
         with self._bus.subscribe(self.channel) as events:

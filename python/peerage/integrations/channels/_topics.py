@@ -81,6 +81,8 @@ class Topics:
         elif kind == "lost":
             if REASONS[argument] == "closed":
                 self.unsubscribe(topic)
+            elif REASONS[argument] == "slow":
+                log.warning("the channel layer has lost messages to %s: its event loop was too busy", topic)
             miss()
 
     def unsubscribe(self, topic: str) -> None:

@@ -110,12 +110,13 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     async def send(self, channel: str, message: Mapping[str, Any]) -> None:
         """ChannelFull if the channel has no reader, and as many messages as it may have."""
         self.require_valid_channel_name(channel)
+        content = encode(message)
+        await self._sender.await_turn()
         if "!" in channel:
-            self._tell(process_of(channel), "put", channel, encode(message))
+            self._tell(process_of(channel), "put", channel, content)
         else:
-            self._send_to_one(channel, encode(message))
+            self._send_to_one(channel, content)
         self._catch_up()
-        await self._sender.apace()
 
     async def receive(self, channel: str) -> Any:
         """The next message. If several wait, one of them gets it."""
@@ -194,9 +195,10 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
 
     async def group_send(self, group: str, message: Mapping[str, Any]) -> None:
         self.require_valid_group_name(group)
-        self._sender.publish(group, encode(message))
+        content = encode(message)
+        await self._sender.await_turn()
+        self._sender.publish(group, content)
         self._catch_up()
-        await self._sender.apace()
 
     def _members(self, group: str) -> tuple[Mailbox, ...]:
         if self.group_expiry is not None:
@@ -329,8 +331,8 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     def _forward_from(self, channel: str) -> None:
         mailbox = self._mailbox(channel)
         while len(mailbox) and self._readers.keys(channel) and (content := mailbox.take()) is not None:
+            self._sender.wait()
             self._send_away(channel, content)
-            self._sender.pace()
         if not len(mailbox):
             self._unread.discard(channel)
             self._drop_empty(channel)
