@@ -104,6 +104,13 @@ def test_too_much_data_in_a_cached_property_counts_by_its_identity(key, load):
     assert key(one) == key(one) != key(other)
 
 
+def test_the_data_beside_a_tool_counts_in_a_cached_property(key):
+    make = record_with(lambda self: {"db": [requests.Session(), threading.Lock()], "shop": "a"})
+    changed, hidden = make(), make()
+    changed.memo["shop"], hidden.memo["rows"] = "b", iter([])
+    assert key(changed) != key(used(make())) == key(used(make())) != key(hidden) != key(make())
+
+
 def test_slow_hits_are_reported(key, caplog):
     table = dataclasses.make_dataclass("SlowTable", [])()
     table.rows = numpy.zeros(100)

@@ -2,7 +2,7 @@
 
 These objects need no `__cache_key__`: their attributes stand for them. One that can't be read equals only itself. It is
 left out only if the class itself provides it: a lock, a client, a library's helper that the constructor makes, or
-an object that hides its state in a `cached_property`.
+one that hides its state in a `cached_property`.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ def digest(owner: Any, held: dict[str, Any], write: Callable[[Any], bytes], coun
     gets the number of values before they are read. Both enforce the limits."""
     reader = _Reader({id(owner): 0}, write, count)
     found = reader.record(owner, held)
-    if reader.spent + (reader.large.spent if reader.large else 0) > SLOW_VALUES:
+    if reader.spent + reader.attempted > SLOW_VALUES:
         name = type(owner).__name__
         warn_once(f"a {name} holds much data beside its fields, which is read at each call. Give it a __cache_key__()")
     return _hash(found)[1:].hex().encode() if found else b""
@@ -101,16 +101,22 @@ class _Reader:
     def __init__(self, around: dict[int, int], write: Callable[[Any], bytes], count: Callable[[int], None]) -> None:
         self._write, self._report, self.spent = write, count, 0
         self._open = around     # the objects around the present one, with their depth
-        self.large: _Attempt | None = None
+        self.attempted = 0      # values, which don't count against the limits of a key
         self._done: dict[tuple[int, Place], tuple[bytes | None, Any]] = {}      # None: it can't be read
 
     def _count(self, values: int) -> None:
         self._report(values)
         self.spent += values
 
-    def _large(self) -> _Attempt:
-        self.large = self.large or _Attempt(self._open, self._write, LARGE_VALUES)
-        return self.large
+    def _attempt(self, value: Any, values_max: int = LARGE_VALUES, maker: Any = None) -> bytes:
+        """Empty if it can't be read whole."""
+        attempt = _Attempt(self._open, self._write, min(values_max, LARGE_VALUES - self.attempted), maker)
+        try:
+            return attempt._member(value, None)
+        except (_Unreadable, RecursionError, TooBigError, TypeError):
+            return b""
+        finally:
+            self.attempted += attempt.spent
 
     def record(self, record: Any, held: dict[str, Any]) -> list[bytes]:
         cls, found = type(record), []
@@ -126,17 +132,13 @@ class _Reader:
         return sorted(marshal.dumps(name, 2) + read for name, read in found if read)
 
     def _memo(self, owner: Any, value: Any) -> bytes:
-        """Empty if it hides its state. To make such things on demand is what a cached property is for."""
+        """A library's object may be left out: to make those on demand is what a cached property is for."""
         cls: Any = type(owner)
         kind: Any = type(value)
         if is_helper_of_library(kind, cls):
-            attempt = _Attempt(self._open, self._write, HELPER_VALUES)
             settings = settings_of(value)
-            found = attempt.read(settings or value) if settings or not is_tool(kind) else b""
-            self._count(attempt.spent)
-            return found
-        found = self._large().read(value)
-        if not self._large().is_exhausted:
+            return self._attempt(settings or value, HELPER_VALUES, cls) if settings or not is_tool(kind) else b""
+        if found := self._attempt(value, maker=cls):
             return found
         _warn_of_identity(cls.__name__, cls, kind)
         return _hash([_token(owner), b"%d" % id(value)])
@@ -170,7 +172,7 @@ class _Reader:
             value = object()
         if variable := constructors.shared_name(cls, value):
             return _hash([variable.encode()])
-        if found := self._large().read(value):
+        if found := self._attempt(value):
             return found
         _warn_of_identity(f"{cls.__name__}.{name}", cls, kind)
         return _hash([_token(value), settings])
@@ -256,26 +258,14 @@ class _Reader:
 
 
 class _Attempt(_Reader):
-    """Reads objects whole or not at all, within a budget of values."""
+    """Reads an object within a budget of values. With a `maker`, the tools in it count only by their settings."""
 
-    def __init__(self, around: dict[int, int], write: Callable[[Any], bytes], values_max: int) -> None:
+    def __init__(self, around: dict[int, int], write: Callable[[Any], bytes], values_max: int, maker: Any) -> None:
         super().__init__(around, self._write_within, self._check)
-        self._write_any, self._values_max, self.is_exhausted = write, values_max, False
-
-    def read(self, value: Any) -> bytes:
-        """Empty if it can't."""
-        self.is_exhausted = False
-        try:
-            return self._read(value, None)
-        except TooBigError:
-            self.is_exhausted = True
-        except (_Unreadable, RecursionError, TypeError):
-            pass
-        return b""
+        self._write_any, self._values_max, self._maker = write, values_max, maker
 
     def _check(self, values: int) -> None:
         if self.spent + values > self._values_max:
-            self.is_exhausted = True
             raise _Unreadable
 
     def _write_within(self, value: Any) -> bytes:
@@ -288,12 +278,14 @@ class _Attempt(_Reader):
         self._count(size // HASHED_BYTES)
 
     def _member(self, value: Any, place: Place) -> bytes:
-        return self._read(value, None)
+        kind: Any = type(value)
+        is_made = self._maker and is_tool(kind) and is_helper_of_library(kind, self._maker)
+        return self._read(settings_of(value) if is_made else value, None)
 
     def _memo(self, owner: Any, value: Any) -> bytes:
         cls: Any = type(owner)
         kind: Any = type(value)
-        return self._read(settings_of(value) if is_helper_of_library(kind, cls) else value, None)
+        return self._member(settings_of(value) if is_helper_of_library(kind, cls) else value, None)
 
     def _packed(self, table: Any) -> bytes | None:
         self._check(len(table))
