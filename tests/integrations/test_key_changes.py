@@ -4,6 +4,7 @@ import asyncio
 import dataclasses
 import functools
 import io
+import sqlite3
 import tempfile
 import threading
 
@@ -214,9 +215,11 @@ class Shop:
     def __post_init__(self):
         self.http, self.markdown, self.dice = ShopSession("a"), markdown_it.MarkdownIt(), numpy.random.default_rng()
         self.upload, self.text = tempfile.SpooledTemporaryFile(), tempfile.SpooledTemporaryFile(mode="w+")
+        self.db, self.body = sqlite3.connect(":memory:", check_same_thread=False), io.BytesIO(bytes(2 << 20))
+        self.db.execute("create table orders (item)")
 
     def __del__(self):
-        self.upload.close(), self.text.close()
+        self.upload.close(), self.text.close(), self.db.close()
 
 
 @pytest.mark.parametrize("change, counts", [
@@ -224,7 +227,9 @@ class Shop:
     (lambda shop: shop.http.cookies.set("AWSALB", "1"), False), (lambda shop: shop.dice.random(), False),
     (lambda shop: shop.markdown.options.update(html=False), True), (lambda shop: shop.markdown.render("*a*"), False),
     (lambda shop: shop.upload.write(b"ann"), True), (lambda shop: shop.text.write("ann"), True),
-    (lambda shop: shop.upload.rollover(), True),
+    (lambda shop: shop.upload.rollover(), True), (lambda shop: shop.body.write(b"ann"), True),
+    (lambda shop: shop.db.execute("insert into orders values (1)"), True),
+    (lambda shop: shop.db.execute("select * from orders"), False),
 ])  # fmt: skip
 def test_the_settings_of_a_helper_count_but_not_its_use(key, change, counts):
     shop = Shop()

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from .constructors import assigned
-from .held_parts import added_to_jinja, is_installed, is_tool, own_attributes
+from .held_parts import added_to_jinja, is_installed, is_tool, own_attributes, stand_in_for
 
 Settings = dict[str, Any]
 
@@ -57,6 +57,20 @@ def _of_file(file: Any) -> Settings:
     return {"file": (status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, buffer.tell())}
 
 
+def _of_sqlite(db: Any) -> Settings:
+    """A database in memory belongs to its record alone."""
+    try:
+        if not db.total_changes:
+            return {}
+        cursor = db.cursor()
+        cursor.row_factory = None
+        if cursor.execute("pragma database_list").fetchall()[0][2]:     # the name of its file
+            return {}
+        return {"contents": io.BytesIO(db.serialize() if hasattr(db, "serialize") else "".join(db.iterdump()).encode())}
+    except db.ProgrammingError:     # it is closed, or belongs to another thread
+        return {}
+
+
 def _credentials(tool: Any) -> Settings:
     held = getattr(tool, "__dict__", {}).copy()
     return {name: value for name, value in held.items() if isinstance(value, str | bytes) and CREDENTIAL.search(name)}
@@ -75,8 +89,12 @@ CLIENTS: dict[tuple[str, str], Callable[[Any], Settings]] = {
     ("jinja2", "Environment"): added_to_jinja,
     ("requests", "Session"): _of_requests,
 }
-FILES = dict.fromkeys(
-    [("_io", "_IOBase"), ("tempfile", "SpooledTemporaryFile"), ("tempfile", "_TemporaryFileWrapper")], _of_file)
+STORES: dict[tuple[str, str], Callable[[Any], Settings]] = {
+    ("_io", "_IOBase"): _of_file,
+    ("sqlite3", "Connection"): _of_sqlite,
+    ("tempfile", "SpooledTemporaryFile"): _of_file,
+    ("tempfile", "_TemporaryFileWrapper"): _of_file,
+}
 
 
 def _look_up(table: Mapping[tuple[str, str], Callable[[Any], Settings]], cls: type) -> Callable[[Any], Settings] | None:
@@ -86,7 +104,9 @@ def _look_up(table: Mapping[tuple[str, str], Callable[[Any], Settings]], cls: ty
 
 @functools.lru_cache(maxsize=1024)
 def _reader(cls: Any) -> Callable[[Any], Settings]:
-    return _look_up(CLIENTS | FILES, cls) or (_credentials if is_tool(cls) else _options)
+    if stand_in_for(cls):       # it counts as a whole
+        return lambda _: {}
+    return _look_up(CLIENTS | STORES, cls) or (_credentials if is_tool(cls) else _options)
 
 
 def settings_of(helper: Any) -> Settings | None:
