@@ -133,8 +133,12 @@ def test_ctrl_c_ends_the_wait_for_a_silent_owner(fleet, peer_env):
     fast, silent = fleet(2, PEER_BACKUP="false")
     with peerage.Peers.from_env(peer_env(PEER_TIMEOUT=60)) as peers:
         until(lambda: sum(m.owns and not m.joining for m in peers.members()) == 3)
+        until(lambda: all(sum(m["owns"] for m in one("members")) == 3 for one in (fast, silent)))
         keys = sorted((f"k{n}" for n in range(40)), key=lambda key: fast("owner_of", key) != fast.address)
         fast("put_decimals", keys)
+        # This node answers by itself for the values of which it has a replica, which may be all.
+        unset = {fast("owner_of", f"unset{n}"): f"unset{n}" for n in range(100)}
+        keys += [unset[fast.address], unset[silent.address]]
         stop(silent)
         cache, served = peers.cache("tests", ttl=60), fast("stats")["frames_in"]
 
