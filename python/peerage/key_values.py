@@ -8,6 +8,7 @@ import decimal
 import functools
 import itertools
 import re
+import secrets
 import sys
 import uuid
 import zoneinfo
@@ -15,6 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from . import checks
+from ._config.environment import warn_once
 from ._native import TooBigError
 from ._values import variants
 from ._values.arguments import Record, state_of
@@ -108,10 +110,11 @@ def spoken(value: Any) -> str:
 class _Writer:
     """Writes one value, and stops at the limits. A child that is shared counts each time, but is written once."""
 
-    __slots__ = ("_bytes", "_values", "_seen")
+    __slots__ = ("_bytes", "_values", "_seen", "_gave_up")
 
     def __init__(self) -> None:
         self._bytes = self._values = 0
+        self._gave_up = False
         self._seen: dict[int, tuple[bytes, int, Any]] = {}      # by id: its text, how many values it has, and itself
 
     def write(self, value: Any) -> bytes:
@@ -164,11 +167,16 @@ class _Writer:
         return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and variants.VARIANT + variant)
 
     def _digest(self, record: Any, beside: dict[str, Any]) -> bytes:
-        try:
-            return digest(record, beside, self.write, self._count)
-        except TooBigError:
-            raise TooBigError(f"{_too_big()}, with all that a {type(record).__name__} keeps beside its fields. Give it "
-                              "a __cache_key__()") from None
+        """Above the limits it is random: the call runs its function, and shares the result with nobody."""
+        if not self._gave_up:
+            before = self._bytes, self._values
+            try:
+                return digest(record, beside, self.write, self._count)
+            except TooBigError:
+                self._gave_up, (self._bytes, self._values) = True, before
+                warn_once(f"a {type(record).__name__} keeps too much beside its fields for a key, so its calls are not "
+                          "cached. Give it a __cache_key__()")
+        return secrets.token_hex(16).encode()
 
     def _write_each(self, members: Iterable[Any], count: int) -> Iterator[bytes]:
         self._count(count)

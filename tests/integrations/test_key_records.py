@@ -31,8 +31,6 @@ from django.db import models
 from django.utils.functional import SimpleLazyObject
 from werkzeug.local import LocalProxy
 
-import peerage
-
 pytestmark = pytest.mark.quick
 
 
@@ -289,13 +287,21 @@ def test_a_big_table_and_a_frame_count_by_their_contents(cache):
         assert key(changed) != key(searching(make()))
 
 
-def test_what_a_record_holds_is_read_once_and_within_the_limit(cache):
+def test_what_a_record_holds_is_read_once_and_within_the_limit(cache, caplog):
     key = cache.cached(lambda record: None).key
     shared = [functools.reduce(lambda child, _: Rule([child, child]), range(50), leaf) for leaf in (0, 1)]
     assert key(searching(shared[0])) != key(searching(shared[1]))
     for huge in [Rule(0)] * (1 << 21), ["long" * 1000] * (1 << 21), [[b"x" * 20000] * 1000 for _ in range(10)]:
-        with pytest.raises(peerage.TooBigError, match="a Search keeps beside its fields"):
-            key(searching(huge))
+        record = searching(huge)
+        assert key(record) != key(record)
+    assert "a Search keeps too much beside its fields" in caplog.text
+
+
+def test_a_record_that_holds_too_much_runs_each_call_and_still_invalidates(cache):
+    size, huge = cache.cached(lambda search: len(search.filters)), searching(bytes(40 << 20))
+    assert [size(Search()), size(huge), size.lookup(huge).tier] == [0, 1, "load"]
+    size.invalidate(huge)
+    assert size.lookup(Search()).tier == "load"
 
 
 CONTEXT = {}
