@@ -428,11 +428,11 @@ PEERAGE_API int peerage_counter_take(peerage *, const struct peerage_counter *, 
 PEERAGE_API int peerage_publish(peerage *, const void *topic, size_t topic_bytes, int value_type,
                                 const void *at, size_t bytes);
 
-/* The same for a message smaller than 8 MiB. A few of these fill a queue, so wait while the backlog is
- * long: the bytes that have yet to be sent to the slowest node. Subscribers on a node of protocol 1 get
- * PEERAGE_LOST in place of a message above 1 MiB. */
+/* The same for a message smaller than 8 MiB. A few of these fill a queue, so pause while the backlog is
+ * long. Subscribers on a node of protocol 1 get PEERAGE_LOST in place of a message above 1 MiB. */
 PEERAGE_API int peerage_publish_large(peerage *, const void *topic, size_t topic_bytes, int value_type,
                                       const void *at, size_t bytes);
+/* The bytes that wait to be sent to the slowest node. */
 PEERAGE_API size_t peerage_message_backlog(peerage *);
 
 /* Block until the messages so far have reached the other nodes, or their links have broken, which

@@ -167,7 +167,7 @@ class _Writer:
         return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and variants.VARIANT + variant)
 
     def _digest(self, record: Any, beside: dict[str, Any]) -> bytes:
-        """Above the limits it is random: the call runs its function, and shares the result with nobody."""
+        """The digest is random above the limits, so the call runs its function and shares the result with nobody."""
         if not self._gave_up:
             before = self._bytes, self._values
             try:

@@ -1,8 +1,8 @@
 """A digest of what a record keeps beside its fields, such as the filters that `__post_init__` has prepared.
 
 These objects need no `__cache_key__`: their attributes stand for them. One that can't be read equals only itself. It is
-left out only if the class itself provides it: a lock, a client, a library's helper that the constructor makes, or
-one that hides its state in a `cached_property`.
+left out only if the class itself provides it: a lock, a client, a library's helper that the constructor or a
+`cached_property` makes. The settings of such an object still count.
 """
 
 from __future__ import annotations
@@ -51,9 +51,9 @@ PACKED_BYTES = 32   # so many packed bytes count as one value
 SHORT_BYTES = 128   # a million of these fit into memory several times
 COST = 4            # reading an object takes as long as writing so many values
 HASHED_BYTES = 256  # so many bytes of an array count as one value
-ARRAY_BYTES = 1 << 20       # a greater one counts by its name, if it has one
-LARGE_VALUES = 1 << 20      # for all greater ones and all cached properties of a record together
-HELPER_VALUES = 1000        # for a library's object in a cached property; a model may have millions
+ARRAY_BYTES = 1 << 20       # a larger array counts by its variable's name, if it has one
+LARGE_VALUES = 1 << 20      # the budget that a record's larger arrays and cached properties share
+HELPER_VALUES = 1000        # the budget for a library's object in a cached property
 SLOW_VALUES = 20_000        # a hit takes milliseconds from here on
 
 Place = tuple[Any, str] | None
@@ -101,7 +101,7 @@ class _Reader:
     def __init__(self, around: dict[int, int], write: Callable[[Any], bytes], count: Callable[[int], None]) -> None:
         self._write, self._report, self.spent = write, count, 0
         self._open = around     # the objects around the present one, with their depth
-        self.attempted = 0      # values, which don't count against the limits of a key
+        self.attempted = 0      # values read by `_attempt`; they don't count against the limits of a key
         self._done: dict[tuple[int, Place], tuple[bytes | None, Any]] = {}      # None: it can't be read
 
     def _count(self, values: int) -> None:
@@ -109,7 +109,7 @@ class _Reader:
         self.spent += values
 
     def _attempt(self, value: Any, values_max: int = LARGE_VALUES, maker: Any = None) -> bytes:
-        """Empty if it can't be read whole."""
+        """Read an object on a budget of its own. The result is empty if any part can't be read."""
         attempt = _Attempt(self._open, self._write, min(values_max, LARGE_VALUES - self.attempted), maker)
         try:
             return attempt._member(value, None)
@@ -132,7 +132,7 @@ class _Reader:
         return sorted(marshal.dumps(name, 2) + read for name, read in found if read)
 
     def _memo(self, owner: Any, value: Any) -> bytes:
-        """A library's object may be left out: to make those on demand is what a cached property is for."""
+        """Read the value of a cached property. It is left out if it is a library's object that can't be read."""
         cls: Any = type(owner)
         kind: Any = type(value)
         if is_helper_of_library(kind, cls):
@@ -258,7 +258,7 @@ class _Reader:
 
 
 class _Attempt(_Reader):
-    """Reads an object within a budget of values. With a `maker`, the tools in it count only by their settings."""
+    """Reads within a budget of values. If `maker`, a class, has made the object, its tools count by their settings."""
 
     def __init__(self, around: dict[int, int], write: Callable[[Any], bytes], values_max: int, maker: Any) -> None:
         super().__init__(around, self._write_within, self._check)

@@ -181,7 +181,7 @@ def own_attributes(value: Any, fields: Container[str] = ()) -> dict[str, Any]:
 
 @functools.lru_cache(maxsize=1024)
 def _lazy_names(cls: Any) -> set[str]:
-    """The cached properties, but for those that a record's own methods assign."""
+    """The names of the cached properties, except those that a record's own methods assign."""
     names = set(getters(cls))
     return names - assigned(cls) if names and is_record(cls) else names
 

@@ -46,7 +46,7 @@ def _of_aiohttp(session: Any) -> Settings:
 
 
 def _of_file(file: Any) -> Settings:
-    """One that is both written and read holds data, unlike a log."""
+    """A file holds a record's data if it is open for both reading and writing. A log is not."""
     file = getattr(file, "_file", file)     # `fileno` would move a spooled one to disk
     if file.closed or not (file.readable() and file.writable() and file.seekable()):
         return {}
@@ -119,7 +119,7 @@ def settings_of(helper: Any) -> Settings | None:
 
 
 def added_attributes(value: Any) -> dict[str, Any] | None:
-    """Those that the application's subclass of a known client has added. None for any other object."""
+    """The attributes that the application's subclass of a known client adds. None for any other object."""
     cls: Any = type(value)
     inherited = _inherited(cls)
     return None if inherited is None else own_attributes(value, inherited)

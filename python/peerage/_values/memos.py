@@ -1,4 +1,4 @@
-"""The values of `cached_property`. One may be what its getter returns, or have been assigned or changed since."""
+"""Finds the cached properties that belong in a key: those that may differ from what the fields alone would give."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ PURE = {name: getattr(builtins, name) for name in (
 
 @functools.lru_cache(maxsize=1024)
 def getters(cls: Any) -> dict[str, Any]:
-    """By the names of the class's cached properties."""
+    """The getter of each cached property of the class, by name."""
     found: dict[str, Any] = {}
     for members in map(vars, reversed(cls.__mro__)):
         for name, member in members.items():
