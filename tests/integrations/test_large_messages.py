@@ -1,5 +1,8 @@
 """Channels and Socket.IO carry messages above the limit of the bus, as their Redis backends do."""
 
+from concurrent.futures import ThreadPoolExecutor
+from itertools import groupby
+
 import pytest
 from releases import PRESENT, PROTOCOL_1, python
 from workers import Failed, Worker, until
@@ -10,12 +13,13 @@ pytest.importorskip("socketio")
 from backend_worker import summary, text_of  # noqa: E402
 
 import peerage  # noqa: E402
+from peerage.integrations._parts import MISSED, Joiner, split  # noqa: E402
 from peerage.integrations.socketio import PeerageManager  # noqa: E402
 
 pytestmark = pytest.mark.timeout(600)       # the first run builds the release
 
 BACKENDS = ["channels", "socketio"]
-LARGEST = (8 << 20) - 10_000
+LARGEST = (32 << 20) - 100
 SIZES = [1, (1 << 20) + 1, 1, LARGEST, 1]
 MAIN = "import backend_worker, peer_worker; peer_worker.main(backend_worker.COMMANDS)"
 
@@ -57,9 +61,28 @@ def test_large_messages_come_in_order_to_all_workers(pair, backend):
     sender, receiver, _ = pair()
     sender("send", backend, SIZES)
     assert heard(receiver, backend, "4") == heard(sender, backend, "4") == expected(SIZES)
-    for size in (8 << 20) - 1000, 8 << 20:
-        with pytest.raises(Failed, match=r"TooBigError.* 8 MiB"):
-            sender("send", backend, [size])
+    with pytest.raises(Failed, match=r"TooBigError.* 32 MiB"):
+        sender("send", backend, [(32 << 20) + 1])
+
+
+@pytest.mark.parametrize("backend", BACKENDS)
+def test_two_workers_send_messages_in_parts_at_once(pair, backend):
+    one, other, _ = pair()
+    sizes = {one: [(8 << 20) - 5000, (8 << 20) - 4000, 8 << 20, 20 << 20, 50], other: [LARGEST, 9 << 20, 51]}
+    with ThreadPoolExecutor() as pool:
+        list(pool.map(lambda worker: worker("send", backend, sizes[worker]), sizes))
+    for worker in sizes:
+        for sent in map(expected, sizes.values()):
+            until(lambda who=worker, last=sent[-1]: last in who("heard", backend))
+            assert [text for text in worker("heard", backend) if text in sent] == sent
+
+
+def test_a_message_with_missing_parts_is_reported_and_leaves_nothing():
+    first, *others = split(bytes(9 << 20))
+    joiner = Joiner()
+    assert joiner.take(first) == ()
+    joiner.forget()
+    assert [*map(joiner.take, others)] == [(), (MISSED,)] and not joiner._begun
 
 
 def test_a_channel_and_a_sync_manager_take_them_too(pair):
@@ -79,7 +102,7 @@ def test_a_burst_does_not_overflow_the_queues_of_its_sender(pair, command):
 
 def test_large_messages_wait_for_a_busy_worker(pair, tmp_path):
     sender, receiver, channel = pair()
-    busy, sizes = tmp_path / "busy", [4 << 20] * 7 + [1]
+    busy, sizes = tmp_path / "busy", [4 << 20] * 5 + [LARGEST] * 2 + [1]
     receiver.ask("block", str(busy))
     until(busy.exists)
     sender("send", "channels", sizes, channel)
@@ -90,10 +113,10 @@ def test_large_messages_wait_for_a_busy_worker(pair, tmp_path):
 def test_an_event_that_is_too_big_in_base64_reaches_nobody():
     manager = PeerageManager(write_only=True)
     manager._handle_emit = (handled := []).append
-    manager.emit("file", {"parts": [bytes(5 << 20)]})
+    manager.emit("file", {"parts": [bytes(23 << 20)]})
     before = len(handled)
     with pytest.raises(peerage.TooBigError, match="Base64"):
-        manager.emit("file", {"parts": [bytes(7 << 20)]})
+        manager.emit("file", {"parts": [bytes(25 << 20)]})
     assert len(handled) == before == 1
 
 
@@ -101,4 +124,4 @@ def test_an_event_that_is_too_big_in_base64_reaches_nobody():
 def test_a_worker_of_the_former_release_is_told_what_it_misses(pair, backend):
     sender, receiver, _ = pair(PROTOCOL_1)
     sender("send", backend, SIZES)
-    assert heard(receiver, backend, "4") == ["0", "lost", "2", "lost", "4"]
+    assert [text for text, _ in groupby(heard(receiver, backend, "4"))] == ["0", "lost", "2", "lost", "4"]

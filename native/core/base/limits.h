@@ -58,9 +58,10 @@
 #define BUS_LARGE_BYTES_MAX (FRAME_BYTES_MAX - 2 * HEAD_BYTES_MAX)  /* its record fills a frame */
 #define BUS_BATCH_BYTES 65536u          /* records that share a frame, unless one is larger */
 #define BUS_QUEUE_BYTES_MAX (16u << 20) /* waiting for one subscriber, */
-#define BUS_LARGE_QUEUE_BYTES_MAX (48u << 20)   /* for one that gets large messages, */
+#define BUS_LARGE_QUEUE_BYTES_MAX (96u << 20)   /* for one that gets large messages, */
 #define BUS_LINK_BYTES_MAX (32u << 20)  /* for one node, */
 #define BUS_BYTES_MAX (64u << 20)       /* and in all */
+#define BUS_LARGE_FACTOR 3u             /* for the last two, once the node has had a large message */
 #define BUS_MEMBERS_MAX 256u            /* each node has a link to every other */
 #define COUNTER_NAME_BYTES_MAX 255u
 #define UNPROVEN_MS_MAX 2000u           /* for the first frame that verifies */

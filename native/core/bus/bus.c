@@ -323,7 +323,7 @@ static void open_now(struct bus *b)
 /* If there is no room, the bus opens early, so that messages stay in order. */
 static void keep(struct bus *b, struct record *r)
 {
-    if (b->kept.bytes + r->bytes <= KEPT_BYTES_MAX && queue_push(&b->kept, r))
+    if (b->kept.bytes + r->bytes <= bus_room(b, KEPT_BYTES_MAX) && queue_push(&b->kept, r))
         return;
     open_now(b);
     send_event(b, r);
@@ -412,7 +412,7 @@ static bool drop_longest_queue(struct bus *b)
 /* A closed bus takes no more messages. */
 void bus_relieve(struct bus *b)
 {
-    while (!b->closed && b->pool.bytes > BUS_BYTES_MAX && drop_longest_queue(b))
+    while (!b->closed && b->pool.bytes > bus_room(b, BUS_BYTES_MAX) && drop_longest_queue(b))
         ;
 }
 

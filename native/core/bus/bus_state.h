@@ -109,6 +109,12 @@ struct bus {
     uint64_t last_holder;
 };
 
+/* A limit for queues. The parts of a very large message are published at once, and must fit. */
+static inline size_t bus_room(const struct bus *b, size_t bytes)
+{
+    return b->pool.had_large ? bytes * BUS_LARGE_FACTOR : bytes;
+}
+
 /* bus.c */
 struct topic *topic_find(struct bus *, struct span name);       /* NULL: none */
 struct topic *topic_make(struct bus *, struct span name);       /* the same, or a new one */

@@ -41,7 +41,7 @@ void links_push(struct bus *b, struct link *k, struct record *r)
 {
     if (k->broken || !k->connection)
         return;
-    if (!r || k->queue.bytes + r->bytes > BUS_LINK_BYTES_MAX || !queue_push(&k->queue, r))
+    if (!r || k->queue.bytes + r->bytes > bus_room(b, BUS_LINK_BYTES_MAX) || !queue_push(&k->queue, r))
         link_break(b, k);       /* a new link tells its subscriptions what they have missed */
     k->unflushed |= r && (r->kind == RECORD_EVENT || r->kind == RECORD_MAIL);
     b->stirred |= !k->sending;

@@ -38,6 +38,7 @@ struct record *record_new(struct record_pool *pool, enum record_kind kind, uint6
                          .number = number, .bytes = bytes};
     write_record(r, topic, value);
     pool->bytes += sizeof *r + bytes;
+    pool->had_large |= value.bytes > BUS_MESSAGE_BYTES_MAX;
     return r;
 }
 

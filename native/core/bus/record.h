@@ -38,6 +38,7 @@ enum record_kind {
 
 struct record_pool {
     size_t bytes;                       /* of all its records */
+    bool had_large;                     /* a message above BUS_MESSAGE_BYTES_MAX */
     void (*release)(void *object);      /* may be NULL */
 };
 

@@ -4,17 +4,21 @@ faster than the network waits for it."""
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 from weakref import WeakValueDictionary
 
+from .._native import TooBigError
 from ..bus import Bus
+from ._parts import split
 
 TURN_BYTES = 1 << 20        # after so many, this process's own subscribers get a turn
 BACKLOG_MAX = 4 << 20       # with the largest message on top, it still fits into a subscriber's queue
 PAUSE_S = 0.001
-PATIENCE_S = 1.0            # a stalled worker loses its queue, and is told
+PATIENCE_S = 1.0            # without progress; a stalled worker loses its queue, and is told
 
 
 class Sender:
@@ -27,7 +31,14 @@ class Sender:
 
     def publish(self, topic: str, message: Any) -> None:
         self._node.start_soon()
-        self._bytes += self._node.native.publish_large(self._bus._topic(topic), message)
+        publish = partial(self._node.native.publish_large, self._bus._topic(topic))
+        try:
+            sent = publish(message)
+        except TooBigError:
+            sent = None
+        if sent is None:
+            sent = sum(map(publish, split(message)))
+        self._bytes += sent
         self._node.flush_messages()
 
     def wait(self) -> None:
@@ -42,8 +53,10 @@ class Sender:
                     await asyncio.sleep(seconds)
 
     def _pauses(self) -> Iterator[float]:
-        end = time.monotonic() + PATIENCE_S
+        least = end = math.inf
         while self._bytes >= TURN_BYTES:
             yield PAUSE_S
-            if time.monotonic() >= end or self._node.native.message_backlog() <= BACKLOG_MAX:
+            if (backlog := self._node.native.message_backlog()) < least:
+                least, end = backlog, time.monotonic() + PATIENCE_S
+            if backlog <= BACKLOG_MAX or time.monotonic() >= end:
                 self._bytes = 0

@@ -14,28 +14,27 @@ import asyncio
 import contextlib
 import json as standard_json
 import threading
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator
 from typing import Any
 
 from socketio.async_pubsub_manager import AsyncPubSubManager  # type: ignore[import-untyped]
 from socketio.pubsub_manager import PubSubManager  # type: ignore[import-untyped]
 
 from .. import checks
-from .._native import VALUE_BYTES_MAX, TooBigError, encode
+from .._native import TooBigError, encode
 from ..bus import LostError
 from ..default import get_peers
+from ._parts import MESSAGE_BYTES_MAX, MISSED, Joiner
 from ._sender import Sender
-
-EVENT_BYTES_MAX = VALUE_BYTES_MAX - 8192        # the rest is for the names of the event and the room
 
 
 def _check_size(data: Any, options: dict[str, Any]) -> None:
     """python-socketio walks through all of the data, and serves this worker's clients, before it publishes them."""
     if not options.get("ignore_queue"):
         with contextlib.suppress(TypeError):
-            size = len(encode(data, False)[1])
-            if size * 4 // 3 > EVENT_BYTES_MAX and size + _binary_bytes(data) // 3 > EVENT_BYTES_MAX:
-                raise TooBigError("too big: an event is smaller than 8 MiB, with its binary data in Base64")
+            size = len(encode(data, False, None, MESSAGE_BYTES_MAX)[1])
+            if size * 4 // 3 > MESSAGE_BYTES_MAX and size + _binary_bytes(data) // 3 > MESSAGE_BYTES_MAX:
+                raise TooBigError("too big: an event has at most 32 MiB, with its binary data in Base64")
 
 
 def _binary_bytes(data: Any) -> int:
@@ -62,7 +61,7 @@ class _Manager:
             checks.name("the event for lost events", lost)
         self._lost = lost
         self._bus = get_peers().bus("socketio")
-        self._sender = Sender(self._bus)
+        self._sender, self._joiner = Sender(self._bus), Joiner()
 
     def _send(self, data: dict[str, Any]) -> None:
         try:
@@ -71,8 +70,13 @@ class _Manager:
             # Half an emoji, or what only the application's encoder knows. python-socketio reads text as JSON.
             self._sender.publish(self.channel, getattr(self, "json", standard_json).dumps(data))
 
+    def _take(self, message: Any) -> Iterable[dict[str, Any]]:
+        whole = self._joiner.take(message)
+        return self._tell_lost() if whole and whole[0] is MISSED else whole
+
     def _tell_lost(self) -> list[dict[str, Any]]:
         """As if another worker had emitted this event for all clients."""
+        self._joiner.forget()
         if self._lost is None:
             return []
         return [{"method": "emit", "event": self._lost, "data": (), "namespace": namespace} for namespace in self.rooms]
@@ -101,7 +105,8 @@ class AsyncPeerageManager(_Manager, AsyncPubSubManager):  # type: ignore[misc]
                 yield event
             while True:
                 try:
-                    yield await anext(events)
+                    for event in self._take(await anext(events)):
+                        yield event
                 except LostError as lost:
                     for event in self._tell_lost():
                         yield event
@@ -125,7 +130,7 @@ class PeerageManager(_Manager, PubSubManager):  # type: ignore[misc]
             yield from self._tell_lost()
             while True:
                 try:
-                    yield next(events)
+                    yield from self._take(next(events))
                 except LostError as lost:
                     yield from self._tell_lost()
                     if lost.reason == "closed":     # python-socketio would take an end for a failure

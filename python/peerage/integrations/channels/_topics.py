@@ -18,6 +18,7 @@ from typing import Any
 
 from ... import _native
 from ...bus import REASONS, Bus
+from .._parts import MISSED, Joiner
 
 log = logging.getLogger("peerage")
 
@@ -69,16 +70,20 @@ class Topics:
             if topic not in self._open:
                 begun: Future[None] = Future()
                 begun.set_running_or_notify_cancel()        # so no waiter cancels it for the others
-                hear = partial(self._hear, topic, begun, miss)
-                self._open[topic] = self._inbox.subscribe(self._bus._topic(topic), receive, hear), begun
+                joiner = Joiner()
+                take, hear = partial(_take, joiner, receive, miss), partial(self._hear, topic, begun, joiner, miss)
+                self._open[topic] = self._inbox.subscribe(self._bus._topic(topic), take, hear), begun
             return self._open[topic][1]
 
-    def _hear(self, topic: str, begun: Future[None], miss: Callable[[], None], kind: str, argument: Any) -> None:
+    def _hear(
+        self, topic: str, begun: Future[None], joiner: Joiner, miss: Callable[[], None], kind: str, argument: Any,
+    ) -> None:  # fmt: skip
         if kind == "subscribed" and not begun.done():
             begun.set_result(None)
         elif kind == "failed":
             log.error("the channel layer can't deliver a message to %s", topic, exc_info=argument)
         elif kind == "lost":
+            joiner.forget()
             if REASONS[argument] == "closed":
                 self.unsubscribe(topic)
             elif REASONS[argument] == "slow":
@@ -101,6 +106,14 @@ class Topics:
                 with contextlib.suppress(RuntimeError):     # it is closed
                     loop.call_soon_threadsafe(loop.remove_reader, self._inbox.fileno())
             self._loops = []
+
+
+def _take(joiner: Joiner, receive: Callable[[Any], None], miss: Callable[[], None], message: Any) -> None:
+    for whole in joiner.take(message):
+        if whole is MISSED:
+            miss()
+        else:
+            receive(whole)
 
 
 async def until_begun(begun: Future[None]) -> None:

@@ -28,6 +28,7 @@ from channels.layers import BaseChannelLayer  # type: ignore[import-untyped]
 from ... import _native, checks
 from ...default import get_peers
 from ...presence import Here
+from .._parts import MESSAGE_BYTES_MAX
 from .._sender import Sender
 from ._topics import Topics, until_begun
 from .mailbox import Mailbox
@@ -325,7 +326,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
                         self._forward_from(channel)
                     except _native.ClosedError:         # the peer layer may start again
                         pass
-                    except _native.Error as error:      # such as a message that is too big
+                    except _native.Error as error:      # such as a fleet with too many members
                         log.error("a message to the channel %s is lost: %s", channel, error)
 
     def _forward_from(self, channel: str) -> None:
@@ -340,7 +341,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
 
 def encode(message: Any) -> bytes:
     """Each receiver decodes a message of its own, so it may change it."""
-    content: bytes = _native.encode([message], False)[1]
+    content: bytes = _native.encode([message], False, None, MESSAGE_BYTES_MAX)[1]
     return content
 
 
