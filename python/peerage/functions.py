@@ -19,7 +19,7 @@ from typing import Any, ClassVar, NamedTuple
 from . import checks
 from ._native import FRESH, LOADS, MISS, CachedFunction, Hit
 from ._values import deletions
-from ._values.variants import VARIANT, Churn
+from ._values.variants import VARIANT, Churn, is_unknown
 from ._values.wrappers import settings_of
 from .asking import Report, aload, load
 from .call_keys import Signature
@@ -150,7 +150,7 @@ class Definition:
         text = self.signature.unhashed(key, args, kwargs)
         work = self._work(key, text, args, kwargs)
         try:
-            if self.signature.is_alone(key):
+            if self.signature.is_alone(key) or is_unknown(text):
                 hit = loaded(work.call())
             else:
                 hit = load(self._node, key, self.signature.channel(text, args, kwargs), work, flags)
@@ -169,7 +169,7 @@ class Definition:
         text = self.signature.unhashed(key, args, kwargs)
         work = self._work(key, text, args, kwargs)
         try:
-            if self.signature.is_alone(key):
+            if self.signature.is_alone(key) or is_unknown(text):
                 hit = loaded(await work.acall())
             else:
                 hit = await aload(self._node, key, self.signature.channel(text, args, kwargs), work, flags)

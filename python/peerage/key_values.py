@@ -8,7 +8,6 @@ import decimal
 import functools
 import itertools
 import re
-import secrets
 import sys
 import uuid
 import zoneinfo
@@ -16,7 +15,6 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from . import checks
-from ._config.environment import warn_once
 from ._native import TooBigError
 from ._values import variants
 from ._values.arguments import Record, state_of
@@ -110,11 +108,11 @@ def spoken(value: Any) -> str:
 class _Writer:
     """Writes one value, and stops at the limits. A child that is shared counts each time, but is written once."""
 
-    __slots__ = ("_bytes", "_values", "_seen", "_gave_up")
+    __slots__ = ("_bytes", "_values", "_seen", "_held_max")
 
     def __init__(self) -> None:
         self._bytes = self._values = 0
-        self._gave_up = False
+        self._held_max = VALUES_MAX     # what is left for all that records keep beside their fields
         self._seen: dict[int, tuple[bytes, int, Any]] = {}      # by id: its text, how many values it has, and itself
 
     def write(self, value: Any) -> bytes:
@@ -167,16 +165,9 @@ class _Writer:
         return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and variants.VARIANT + variant)
 
     def _digest(self, record: Any, beside: dict[str, Any]) -> bytes:
-        """The digest is random above the limits, so the call runs its function and shares the result with nobody."""
-        if not self._gave_up:
-            before = self._bytes, self._values
-            try:
-                return digest(record, beside, self.write, self._count)
-            except TooBigError:
-                self._gave_up, (self._bytes, self._values) = True, before
-                warn_once(f"a {type(record).__name__} keeps too much beside its fields for a key, so its calls are not "
-                          "cached. Give it a __cache_key__()")
-        return secrets.token_hex(16).encode()
+        found, values = digest(record, beside, self._held_max) if self._held_max else (None, 0)
+        self._held_max = 0 if found is None else self._held_max - values
+        return variants.unknown() if found is None else found
 
     def _write_each(self, members: Iterable[Any], count: int) -> Iterator[bytes]:
         self._count(count)

@@ -19,6 +19,7 @@ import pydantic
 import pytest
 import redis
 import requests
+import sqlalchemy.orm
 from django.utils.functional import cached_property as django_property
 from werkzeug.utils import cached_property as werkzeug_property
 
@@ -82,10 +83,10 @@ def test_the_check_of_a_getter_changes_nothing(key):
     assert key(record) == key(record) and record.text == [1, 2]
 
 
-@pytest.mark.parametrize("load", [threading.Lock, httpx.Client, requests.Session, lambda: iter([])])
+@pytest.mark.parametrize("load", [threading.Lock, httpx.Client, requests.Session, markdown_it.MarkdownIt])
 def test_a_cached_property_may_make_a_tool(key, load, caplog):
     make = record_with(lambda self: load())
-    assert key(make()) == key(used(make())) and not caplog.records
+    assert key(used(make())) == key(used(make())) and not caplog.records
 
 
 @pytest.mark.parametrize("load", [
@@ -98,11 +99,10 @@ def test_much_data_in_a_cached_property_counts(key, load):
     assert key(used(make())) == key(used(make())) != key(changed)
 
 
-@pytest.mark.parametrize("load", [lambda: [0] * (1 << 21), lambda: [bytes(1 << 20)] * 5000])
-def test_too_much_data_in_a_cached_property_counts_by_its_identity(key, load):
-    make = record_with(lambda self: load())
-    one, other = used(make()), used(make())
-    assert key(one) == key(one) != key(other)
+@pytest.mark.parametrize("load", [lambda: [0] * (1 << 25), lambda: [bytes(1 << 20)] * 5000, lambda: (n for n in "a")])
+def test_a_cached_property_that_can_not_be_read_shares_no_key(key, load):
+    record = used(record_with(lambda self: load())())
+    assert key(record) != key(record)
 
 
 def test_the_data_beside_a_tool_counts_in_a_cached_property(key):
@@ -132,7 +132,7 @@ class Repository:
 
 
 def test_a_cached_property_that_a_method_assigns_is_an_ordinary_attribute(key):
-    one, other = requests.Session(), requests.Session()
+    one, other = sqlalchemy.orm.Session(), sqlalchemy.orm.Session()
     assert key(Repository().using(one)) == key(Repository().using(one)) != key(Repository().using(other))
 
 
@@ -213,7 +213,7 @@ class ShopSession(requests.Session):
 @dataclasses.dataclass
 class Shop:
     def __post_init__(self):
-        self.http, self.markdown, self.dice = ShopSession("a"), markdown_it.MarkdownIt(), numpy.random.default_rng()
+        self.http, self.markdown, self.dice = ShopSession("a"), markdown_it.MarkdownIt(), numpy.random.default_rng(1)
         self.upload, self.text = tempfile.SpooledTemporaryFile(), tempfile.SpooledTemporaryFile(mode="w+")
         self.db, self.body = sqlite3.connect(":memory:", check_same_thread=False), io.BytesIO(bytes(2 << 20))
         self.db.execute("create table orders (item)")
@@ -224,14 +224,14 @@ class Shop:
 
 @pytest.mark.parametrize("change, counts", [
     (lambda shop: setattr(shop.http, "shop", "b"), True), (lambda shop: shop.http.cookies.set("login", "ann"), True),
-    (lambda shop: shop.http.cookies.set("AWSALB", "1"), False), (lambda shop: shop.dice.random(), False),
+    (lambda shop: shop.http.cookies.set("AWSALB", "1"), False), (lambda shop: shop.dice.random(), True),
     (lambda shop: shop.markdown.options.update(html=False), True), (lambda shop: shop.markdown.render("*a*"), False),
     (lambda shop: shop.upload.write(b"ann"), True), (lambda shop: shop.text.write("ann"), True),
     (lambda shop: shop.upload.rollover(), True), (lambda shop: shop.body.write(b"ann"), True),
     (lambda shop: shop.db.execute("insert into orders values (1)"), True),
     (lambda shop: shop.db.execute("select * from orders"), False),
 ])  # fmt: skip
-def test_the_settings_of_a_helper_count_but_not_its_use(key, change, counts):
+def test_a_change_of_a_helper_counts_but_not_its_use(key, change, counts):
     shop = Shop()
     assert key(shop) == key(Shop())
     change(shop)

@@ -8,14 +8,18 @@ import enum
 import functools
 import hashlib
 import io
+import json
 import operator
 import random
 import re
 import sqlite3
+import struct
 import threading
 import time
 import typing
 import uuid
+import weakref
+import zlib
 
 import attrs
 import django_site  # noqa: F401
@@ -128,6 +132,10 @@ LEAVES = [
     lambda n: {*range(1000), str(n)}, lambda n: pandas.Series([n, None], dtype="Int64"),
     lambda n: io.BytesIO(bytes(n)), lambda n: io.StringIO(str(n)), lambda n: pandas.Series([None, n, "x"] * 500),
     lambda n: dict.fromkeys(range(1000), (Unit.ON, 1)[n]), lambda n: (list, tuple)[n](range(1000)),
+    lambda n: hashlib.sha256(bytes(n)), lambda n: hashlib.blake2b(bytes(n)), lambda n: iter([n]), random.Random,
+    lambda n: eval("lambda: n", {"n": n}), lambda n: dict.fromkeys(("ab", "ba")[n]), lambda n: list[(int, str)[n]],
+    lambda n: jinja2.Environment(trim_blocks=bool(n)).from_string(""), lambda n: memoryview(bytes(n)),
+    lambda n: struct.Struct("bh"[n]), lambda n: weakref.ref((Rule, Rules)[n]), lambda n: json.JSONDecoder(strict=n),
 ]  # fmt: skip
 
 
@@ -155,8 +163,8 @@ def test_a_later_change_of_a_held_object_counts(cache):
 
 
 TOOLS = [
-    threading.Event, asyncio.Lock, random.Random, httpx.Client, requests.Session, lambda: sqlite3.connect(":memory:"),
-    lambda: sqlalchemy.create_engine("sqlite://"),
+    threading.Event, asyncio.Lock, lambda: random.Random(1), httpx.Client, requests.Session,
+    lambda: sqlite3.connect(":memory:"), lambda: sqlalchemy.create_engine("sqlite://"),
 ]  # fmt: skip
 
 
@@ -189,19 +197,22 @@ class Renderer:
         self.table, self.weights, self.environment = TABLE, WEIGHTS, jinja2.Environment()
 
 
-def test_a_shared_table_and_the_helpers_of_a_constructor_are_not_read(cache, caplog):
+def test_shared_tables_count_by_their_names(cache, caplog):
     key, used = cache.cached(lambda record: None).key, Renderer()
     used.environment.from_string("{{ 1 }}").render()
     assert key(used) == key(Renderer()) and not caplog.records
 
 
-@pytest.mark.parametrize("make", [lambda: numpy.broadcast_to(0, 1 << 40), hashlib.sha256])
-def test_a_later_object_that_can_not_be_read_equals_only_itself(cache, caplog, make):
-    key, one, other, service = cache.cached(lambda record: None).key, make(), make(), Service()
-    service.tool = one
-    assert len({key(searching(one)), key(searching(other)), key(Search()), key(service), key(Service())}) == 5
-    assert f"Search.filters holds a {type(one).__name__}" in caplog.text
-    assert (key(service) == key(service)) is isinstance(one, numpy.ndarray)
+@pytest.mark.parametrize("make, warning", [
+    (lambda: numpy.broadcast_to(0, 1 << 40), "a Service keeps too much"),
+    (lambda: (letter for letter in "abc"), "Service.tool holds a generator, which has no key"),
+    (lambda: Rule({"packer": zlib.compressobj()}), "Service.tool holds a Compress, which has no key")])
+def test_a_record_that_can_not_be_read_runs_each_call_and_stores_nothing(cache, peers, caplog, make, warning):
+    runs, service = [], Service()
+    count = cache.cached(lambda record: runs.append(1) or len(runs))
+    service.tool = make()
+    assert [count(service), count(service)] == [1, 2] and warning in caplog.text
+    assert peers.stats()["entries"] == 0
 
 
 @pytest.mark.parametrize("options", [{}, {"channel": "services"}])
@@ -291,14 +302,14 @@ def test_what_a_record_holds_is_read_once_and_within_the_limit(cache, caplog):
     key = cache.cached(lambda record: None).key
     shared = [functools.reduce(lambda child, _: Rule([child, child]), range(50), leaf) for leaf in (0, 1)]
     assert key(searching(shared[0])) != key(searching(shared[1]))
-    for huge in [Rule(0)] * (1 << 21), ["long" * 1000] * (1 << 21), [[b"x" * 20000] * 1000 for _ in range(10)]:
+    for huge in [Rule(0)] * (1 << 21), ["long" * 1000] * (1 << 21), [[b"x" * 20000] * 1000 for _ in range(20)]:
         record = searching(huge)
         assert key(record) != key(record)
     assert "a Search keeps too much beside its fields" in caplog.text
 
 
 def test_a_record_that_holds_too_much_runs_each_call_and_still_invalidates(cache):
-    size, huge = cache.cached(lambda search: len(search.filters)), searching(bytes(40 << 20))
+    size, huge = cache.cached(lambda search: len(search.filters)), searching([bytes(1 << 20)] * 300)
     assert [size(Search()), size(huge), size.lookup(huge).tier] == [0, 1, "load"]
     size.invalidate(huge)
     assert size.lookup(Search()).tier == "load"
@@ -434,10 +445,11 @@ def given(db):
     return service
 
 
-@pytest.mark.parametrize("make", [Orders, given, lambda db: Bound().using(db)])
+@pytest.mark.parametrize("make", [
+    Orders, given, lambda db: Bound().using(db), lambda db: searching(dataclasses.make_dataclass("Of", ["db"])(db))])
 def test_a_connection_from_the_caller_counts(cache, make):
     key = cache.cached(lambda record: None).key
-    with requests.Session() as one, requests.Session() as other:
+    with sqlalchemy.orm.Session() as one, sqlalchemy.orm.Session() as other:
         assert key(make(one)) == key(make(one)) != key(make(other))
 
 

@@ -12,7 +12,7 @@ import functools
 from collections import OrderedDict, defaultdict
 from typing import Any, NamedTuple
 
-from .held import SCALARS, WRITTEN, without_helpers
+from .held import SCALARS, WRITTEN
 from .held_parts import own_attributes
 from .library_types import form_of
 from .memos import getters
@@ -73,7 +73,6 @@ def _of_record(value: Any, names: list[str]) -> Any:
 
 
 def _record(value: Any, fields: Any, beside: dict[str, Any]) -> Any:
-    beside = beside and without_helpers(value, beside)
     cls: Any = type(value)
     return Record(fields, beside) if beside or getters(cls) else fields
 

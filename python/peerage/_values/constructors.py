@@ -15,29 +15,17 @@ CONSTRUCTORS = "__init__", "__post_init__", "__attrs_post_init__", "model_post_i
 
 
 @functools.lru_cache(maxsize=1024)
-def makes(cls: Any, attribute: str, kind: Any) -> bool:
-    """Does its constructor make an object of this kind for the attribute, and no other method set it?"""
-    factory = getattr(getattr(cls, "__private_attributes__", {}).get(attribute), "default_factory", None)
-    names = _names(cls) if attribute in _names(cls) else ()
-    is_named = kind.__name__.lower() in map(str.lower, (*names, getattr(factory, "__name__", "")))
-    return is_named and attribute not in set_later(cls)
-
-
-@functools.lru_cache(maxsize=1024)
-def takes_only_fields(cls: Any) -> bool:
-    """Then all that its constructor makes follows from them, or from the context."""
+def opens(cls: Any, attribute: str) -> bool:
+    """Does the class itself fill this attribute, from its fields or the context?"""
     fields = getattr(cls, "__dataclass_fields__", None) or getattr(cls, "model_fields", {})
     if any(getattr(getattr(one, "_field_type", None), "name", "") == "_FIELD_INITVAR" for one in fields.values()):
         return False
-    names = {name.lstrip("_") for name in (*fields, *(one.name for one in getattr(cls, "__attrs_attrs__", ())))}
+    attrs = [one.name for one in getattr(cls, "__attrs_attrs__", ())]
+    names = {name.lstrip("_") for name in (*fields, *attrs)}
     code = getattr(cls.__init__, "__code__", None)
     parameters = code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount] if code else ()
-    return names.issuperset(name.lstrip("_") for name in parameters)
-
-
-@functools.lru_cache(maxsize=1024)
-def looks_after(cls: Any, attribute: str) -> bool:
-    """Does the class itself fill this attribute, from nothing that a caller passes?"""
+    if attribute in fields or attribute in attrs or not names.issuperset(name.lstrip("_") for name in parameters):
+        return False
     fillers = [method for _, method in _methods(cls) if (attribute, False) in _stores(method)]
     has_factory = getattr(getattr(cls, "__private_attributes__", {}).get(attribute), "default_factory", None)
     return bool(fillers or has_factory) and all(
@@ -55,14 +43,6 @@ def _names(cls: Any) -> frozenset[str]:
             for code in (method.__code__ for one, method in methods if one == name):
                 pending += [*code.co_names, *code.co_freevars, *(one for one in code.co_consts if isinstance(one, str))]
     return frozenset(names)
-
-
-@functools.lru_cache(maxsize=1024)
-def set_later(cls: Any) -> frozenset[str]:
-    """The attributes that a method sets which the application may call at any time."""
-    return frozenset(
-        attribute for name, method in _methods(cls) for attribute, _ in _stores(method)
-        if name not in CONSTRUCTORS and (name not in _names(cls) or _takes_arguments(method)))
 
 
 def assigned(cls: Any) -> set[str]:
@@ -87,9 +67,9 @@ def _takes_arguments(method: FunctionType) -> bool:
     return code.co_argcount + code.co_kwonlyargcount > 1 or bool(has_variable)
 
 
-def shared_name(cls: Any, value: Any) -> str | None:
-    """The variable of its module or class from which the constructor has taken this very object."""
-    return next((name for variables, name in _variables(cls) if variables.get(name) is value), None)
+def shared_names(cls: Any) -> dict[int, str]:
+    """The variables of its module or class that the constructor uses, by the ids of their values."""
+    return {id(variables[name]): name for variables, name in reversed(_variables(cls)) if name in variables}
 
 
 @functools.lru_cache(maxsize=1024)

@@ -2,50 +2,59 @@
 
 from __future__ import annotations
 
+import copyreg
 import functools
 import hashlib
 import io
 import operator
 import pickle
 import re
+import struct
 import sys
 from array import array
 from collections import defaultdict, deque
 from collections.abc import Callable, Container
 from types import (
     BuiltinFunctionType,
+    ClassMethodDescriptorType,
     CodeType,
     FunctionType,
+    GetSetDescriptorType,
     MappingProxyType,
+    MemberDescriptorType,
+    MethodDescriptorType,
     MethodType,
+    MethodWrapperType,
     ModuleType,
     SimpleNamespace,
+    WrapperDescriptorType,
 )
 from typing import Any
 
+from .._native import CachedFunction
 from .constructors import assigned
 from .library_types import form_of
-from .memos import getters
+from .memos import getters, names_in
 from .modules import module_name
 from .plain import CONTENTS, attributes_of
 from .zones import zone_name
 
 # What `typing`, attrs, SQLAlchemy and Pydantic note in an object.
 BOOKKEEPING = ("__orig_class__", "_attrs_cached_hash", "_sa_instance_state", "__pydantic")
-OF_RUNTIME = {"_asyncio", "_queue", "_thread", "anyio", "asyncio", "concurrent", "gevent", "queue", "threading", "trio"}
-# Their objects are tools, also if they are written in Python.
-OF_TOOLS = OF_RUNTIME | {
-    "_contextvars", "_io", "_socket", "_ssl", "multiprocessing", "random", "socket", "ssl", "unittest"}
-TOOL_NAMES = re.compile(r"(Client|Connection|Cursor|Engine|Executor|Lock|Pool|Redis|Session|sessionmaker)$")
+# Their objects keep state elsewhere, also if they are written in Python.
+OF_SYSTEM = {"anyio", "asyncio", "gevent", "multiprocessing", "socket", "ssl", "trio", "unittest"}
+PROXIES = {"BaseConnectionProxy", "ContextVar", "LazyObject", "Local", "LocalProxy", "_local"}
 PICKLED_MIN = 1000      # objects in an array that are too many to read one by one
 HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8      # in `type.__flags__`
 
 
 def _of_function(function: FunctionType) -> Any:
-    if "<" not in function.__qualname__ and not function.__closure__:
-        return module_name(function), function.__qualname__
     cells = [cell.cell_contents for cell in function.__closure__ or ()]
-    return module_name(function), function.__code__, cells, function.__defaults__, function.__kwdefaults__
+    defaults = function.__defaults__, function.__kwdefaults__
+    scope = function.__globals__
+    is_made = scope is not getattr(sys.modules.get(scope.get("__name__", "")), "__dict__", None)     # as by `eval`
+    given = {name: scope[name] for name in sorted(names_in(function.__code__)) if is_made and name in scope}
+    return module_name(function), function.__code__, cells, defaults, vars(function), given
 
 
 def _of_array(numbers: Any) -> Any:
@@ -103,16 +112,7 @@ def _of_mapped_row(row: Any) -> Any:
 
 def _of_jinja(page: Any) -> Any:
     code = [function.__code__ for function in (page.root_render_func, *page.blocks.values())]
-    return page.name, code, dict(page.globals), added_to_jinja(page.environment)
-
-
-def added_to_jinja(environment: Any) -> dict[str, Any]:
-    defaults = sys.modules["jinja2.defaults"]
-    tables = {"globals": defaults.DEFAULT_NAMESPACE, "filters": defaults.DEFAULT_FILTERS,
-              "tests": defaults.DEFAULT_TESTS}
-    added = {table: {name: one for name, one in getattr(environment, table).items() if standard.get(name) is not one}
-             for table, standard in tables.items()}
-    return {**added, "loader": environment.loader, "autoescape": environment.autoescape}
+    return page.name, code, dict(page.globals), page.environment
 
 
 # For classes in C.
@@ -121,8 +121,11 @@ PARTS: dict[type, Callable[[Any], Any]] = {
     FunctionType: _of_function,
     CodeType: operator.attrgetter("co_name", "co_code", "co_names", "co_consts"),
     MethodType: operator.attrgetter("__func__", "__self__"),
-    BuiltinFunctionType: operator.attrgetter("__name__", "__self__"),
-    **dict.fromkeys((type(str.lower), type(str.__len__)), operator.attrgetter("__qualname__")),
+    **dict.fromkeys((BuiltinFunctionType, MethodWrapperType), operator.attrgetter("__name__", "__self__")),
+    **dict.fromkeys((
+        ClassMethodDescriptorType, GetSetDescriptorType, MemberDescriptorType, MethodDescriptorType,
+        WrapperDescriptorType), operator.attrgetter("__objclass__", "__name__")),
+    **dict.fromkeys((classmethod, staticmethod), operator.attrgetter("__func__")),
     ModuleType: operator.attrgetter("__name__"),
     functools.partial: operator.attrgetter("func", "args", "keywords"),
     type(functools.cache(len)): operator.attrgetter("__wrapped__"),
@@ -134,9 +137,15 @@ PARTS: dict[type, Callable[[Any], Any]] = {
     **dict.fromkeys((io.BytesIO, io.StringIO), _of_buffer),
     array: lambda one: (one.typecode, one.tobytes()),
     MappingProxyType: dict,
+    memoryview: lambda view: (view.format, view.shape, view.tobytes()),
+    property: operator.attrgetter("fget"),
+    struct.Struct: operator.attrgetter("format"),
+    CachedFunction: operator.attrgetter("definition.name"),
 }  # fmt: skip
 # For classes of libraries, and their subclasses. The attributes of most of them change as they are used.
 PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
+    **dict.fromkeys(("_blake2.blake2b", "_blake2.blake2s", "_hashlib.HASH"), lambda one: (one.name, one.digest())),
+    "_json.Scanner": attributes_of,
     "datetime.tzinfo": lambda zone: zone_name(zone) or zone.utcoffset(None),
     "logging.Logger": operator.attrgetter("name"),
     "django.db.models.base.Model": _of_django_row,
@@ -154,12 +163,16 @@ PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
     "numpy.ndarray": _of_array,
     "pandas._libs.missing.NAType": repr,
     "pandas.core.generic.NDFrame": _of_frame,
+    "peerage.cache.Cache": operator.attrgetter("_names"),
+    **dict.fromkeys(("peerage.node.Node", "peerage.peers.Peers", "peerage.leases.leases.Leases"), type),
     "sqlalchemy.engine.row.Row": lambda row: (row._fields, tuple(row)),
     "sqlalchemy.engine.row.RowMapping": dict,
     "sqlalchemy.orm.attributes.QueryableAttribute": str,
     "sqlalchemy.orm.query.Query": lambda query: query.statement,
     "sqlalchemy.sql.elements.ClauseElement": _of_clause,
+    "weakref.ReferenceType": lambda reference: reference(),
     "werkzeug.local.LocalProxy": lambda proxy: proxy._get_current_object(),
+    "yarl.URL": str,
 }  # fmt: skip
 # How many bytes a stand-in would read.
 SIZES: dict[Callable[[Any], Any], Callable[[Any], int]] = {
@@ -208,7 +221,7 @@ def _name(cls: type) -> str:
 @functools.lru_cache(maxsize=1024)
 def shows_state(cls: Any) -> bool:
     """Is all that its objects hold in their attributes or contents? A class in C may hide more."""
-    is_plain = cls is not object and cls.__module__.partition(".")[0] not in OF_TOOLS
+    is_plain = cls is not object and cls.__module__.partition(".")[0] not in OF_SYSTEM
     return is_plain and all(map(_adds_nothing_hidden, cls.__mro__))
 
 
@@ -221,24 +234,17 @@ def _adds_nothing_hidden(cls: Any) -> bool:
 
 
 @functools.lru_cache(maxsize=1024)
-def is_tool(cls: Any) -> bool:
-    """A lock, a connection or a client, by its name. Flask's session is none."""
-    is_named = any(TOOL_NAMES.search(base.__name__) for base in cls.__mro__) and not issubclass(cls, dict)
-    return is_named or cls.__module__.partition(".")[0] in OF_TOOLS or cls.__module__.startswith("numpy.random")
+def is_proxy(cls: Any) -> bool:
+    """Such as Flask's `request`: one object that stands for many."""
+    return any(base.__name__ in PROXIES for base in cls.__mro__)
 
 
-def is_of_runtime(cls: type) -> bool:
-    """Such as a lock or an event, which says nothing about a result."""
-    return cls.__module__.partition(".")[0] in OF_RUNTIME
-
-
-@functools.lru_cache(maxsize=1024)
-def is_helper_of_library(cls: Any, owner: Any) -> bool:
-    """Such as a parser: its class is installed apart from the owner's, and does not compare by value."""
-    is_value = cls.__eq__ is not object.__eq__ or hasattr(cls, "__cache_key__") or stand_in_for(cls)
-    return not is_value and (is_installed(cls, owner) or not shows_state(cls))
-
-
-def is_installed(cls: type, owner: type) -> bool:
-    file = getattr(sys.modules.get(cls.__module__), "__file__", None) or ""
-    return "-packages" in file and cls.__module__.partition(".")[0] != owner.__module__.partition(".")[0]
+def pickled_state(value: Any) -> Any:
+    """What an object of a class in C hands to pickle. Raises if it has no such state."""
+    cls = type(value)
+    if cls.__module__.partition(".")[0] in (*OF_SYSTEM, "itertools"):       # the last one warns
+        raise TypeError
+    found = copyreg.dispatch_table[cls](value) if cls in copyreg.dispatch_table else value.__reduce_ex__(4)
+    if isinstance(found, str):      # the name of a global
+        return found
+    return found[:3], [list(members or ()) for members in found[3:5]], dict(getattr(value, "__dict__", ()))

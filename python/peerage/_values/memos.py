@@ -45,7 +45,7 @@ def unexplained(owner: Any) -> dict[str, Any]:
 
 def _follows(held: dict[str, Any], name: str, getter: Any) -> bool:
     if type(getter) is FunctionType and not getter.__closure__:
-        given = {one: held[one] for one in _names(getter.__code__) if one in held and one != name}
+        given = {one: held[one] for one in names_in(getter.__code__) if one in held and one != name}
         with contextlib.suppress(TypeError, TooBigError):
             return _packed(held[name]) == _result(getter.__code__, _packed(given))
     return False
@@ -65,5 +65,5 @@ def _result(code: CodeType, given: tuple[int, bytes]) -> tuple[int, bytes] | Non
 
 
 @functools.lru_cache(maxsize=1024)
-def _names(code: CodeType) -> frozenset[str]:
-    return frozenset(code.co_names).union(*(_names(one) for one in code.co_consts if type(one) is CodeType))
+def names_in(code: CodeType) -> frozenset[str]:
+    return frozenset(code.co_names).union(*(names_in(one) for one in code.co_consts if type(one) is CodeType))

@@ -1,7 +1,8 @@
-"""The name of a module as it stands in keys."""
+"""Where classes and functions come from, as it stands in keys."""
 
 from __future__ import annotations
 
+import functools
 import pathlib
 import sys
 from typing import Any
@@ -18,3 +19,16 @@ def module_name(named: Any) -> str:
     if spec is not None:                            # python -m app
         return str(spec.name)
     return pathlib.Path(file).stem if file else "__main__"
+
+
+@functools.lru_cache(maxsize=1024)
+def is_installed(cls: Any) -> bool:
+    return "-packages" in (getattr(sys.modules.get(cls.__module__), "__file__", None) or "")
+
+
+def is_named(function: Any) -> bool:
+    """Does its name find this very function in its module?"""
+    found = sys.modules.get(function.__module__)
+    for name in function.__qualname__.split("."):
+        found = getattr(found, name, None)
+    return found is function

@@ -9,12 +9,14 @@ from __future__ import annotations
 
 import itertools
 import re
+import secrets
 import zlib
 from collections.abc import Iterable, Iterator
 
 from .._config.environment import warn_once
 
 VARIANT = b"=~"     # behind a default that is spelt out, and with a digest behind a record
+UNKNOWN = b"0" * 16     # begins the digest of a record that can't be read
 SPELT_MAX = 8       # defaults of a call whose spellings are listed
 TAGS = 4096         # a cache's groups share them, because nodes and Redis remember only so many invalidated tags
 RUNS_MAX = 20       # variants of one plain key that may run before the warning
@@ -26,6 +28,15 @@ _RECORD = re.compile(rb"=\(?m\(")
 
 def plain(text: bytes) -> bytes:
     return _DIGEST.sub(b"", text).replace(VARIANT, b"")
+
+
+def unknown() -> bytes:
+    return UNKNOWN + secrets.token_hex(8).encode()
+
+
+def is_unknown(text: bytes) -> bool:
+    """Then no other call has this key, so its result is not stored."""
+    return VARIANT + UNKNOWN in text
 
 
 def has_record(text: bytes) -> bool:
@@ -51,7 +62,7 @@ class Churn:
         self._runs: dict[int, tuple[int, int]] = {}     # by plain key: how many variants ran, and the last one
 
     def note_run(self, text: bytes, has_few_hits: bool) -> None:
-        if not (has_few_hits and _DIGEST.search(text)):
+        if not (has_few_hits and _DIGEST.search(text)) or is_unknown(text):
             return
         if len(self._runs) >= WATCHED_MAX:
             self._runs.clear()

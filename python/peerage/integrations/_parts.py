@@ -1,4 +1,4 @@
-"""A message of Channels or Socket.IO that exceeds a frame travels in parts. A part is a list; their messages never are."""
+"""A message of Channels or Socket.IO that exceeds a frame travels in parts. Only a part is a list."""
 
 from __future__ import annotations
 

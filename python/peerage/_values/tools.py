@@ -1,0 +1,212 @@
+"""How `held.py` reads locks, clients, connections and other tools, so that a change counts and mere use does not.
+
+Tables name a class by its package and its name, and hold for its subclasses too.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import io
+import operator
+import os
+import re
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any
+
+from .constructors import assigned
+from .held_parts import own_attributes
+
+Name = tuple[str, str]
+Parts = Callable[[Any], Any]
+
+OF_RUNTIME = {
+    "_asyncio", "_thread", "anyio", "asyncio", "concurrent", "gevent", "multiprocessing", "threading", "trio", "uvloop"}
+LOCKS = re.compile(r"(?i)(Lock|Semaphore|Condition|Barrier|Limiter|Executor|Loop|Thread|Timer|Handle)$")
+CONNECTIONS = re.compile(r"(?i)(Channel|Client|Connection|Engine|Pool|Session|Socket|Transport)$")
+OF_BALANCERS = re.compile("AWSALB|AWSELB|ARRAffinity|__cf|_cfuvid")     # cookies; some change with each response
+FORKS = {"httpcore2": "httpcore", "httpx2": "httpx"}
+FILE_BYTES_MAX = 1 << 20        # a larger file counts by the time of its last change
+
+
+def _of_cookies(jar: Any) -> Any:
+    return [(one.name, one.value, one.domain, one.path) for one in jar if not OF_BALANCERS.match(one.name)]
+
+
+def _of_aiohttp_cookies(jar: Any) -> Any:
+    return [(one.key, one.value, one["domain"], one["path"]) for one in jar if not OF_BALANCERS.match(one.key)]
+
+
+def _of_file(file: Any) -> Any:
+    """One that is only written, such as a log, counts by its name."""
+    file = getattr(file, "_file", file)     # `fileno` would move a spooled one to disk
+    if file.closed or not file.readable():
+        return file.closed, getattr(file, "name", None)
+    file.flush()
+    if isinstance(buffer := getattr(file, "buffer", file), io.BytesIO):
+        return buffer, file.tell()
+    status, position = os.fstat(file.fileno()), file.tell()
+    if status.st_size > FILE_BYTES_MAX:
+        return status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, position
+    return os.pread(file.fileno(), status.st_size, 0), position, getattr(file, "encoding", None)
+
+
+def _of_sqlite(db: Any) -> Any:
+    """A database in memory belongs to its record alone."""
+    try:
+        changes = db.total_changes
+    except db.ProgrammingError:     # it is closed
+        return None
+    cursor = db.cursor()
+    cursor.row_factory = None
+    files = [row[1:] for row in cursor.execute("pragma database_list").fetchall() if row[1] != "temp"]
+    contents = None
+    if not files[0][1] and cursor.execute("pragma page_count").fetchall()[0][0]:
+        contents = db.serialize() if hasattr(db, "serialize") else "".join(db.iterdump())
+    return files, contents, db.in_transaction and changes, db.row_factory, db.text_factory
+
+
+def _of_postgres(db: Any) -> Any:
+    address = None if db.closed else operator.attrgetter("host", "port", "dbname", "user", "options")(db.info)
+    return address, getattr(db, "row_factory", None), db.cursor_factory
+
+
+def _of_redis_pool(pool: Any) -> Any:
+    """Without the handlers and sentinels that the pool adds."""
+    options = {name: one for name, one in pool.connection_kwargs.items()
+               if type(one) is not object and not name.endswith(("_handler", "_registry", "_pool"))}
+    return pool.connection_class, options, getattr(pool, "service_name", None), getattr(pool, "is_master", None)
+
+
+def _listeners(events: Any) -> Any:
+    found = {name: list(getattr(events, name)) for name in events._event_names}
+    return {name: listeners for name, listeners in found.items() if listeners}
+
+
+def _of_engine(engine: Any) -> Any:
+    on_connect = [one for one in engine.pool.dispatch.connect if not one.__module__.startswith("sqlalchemy.")]
+    return (engine.url.render_as_string(False), dict(engine.get_execution_options()), engine.pool._creator, on_connect,
+            list(engine.pool.dispatch.checkout), _listeners(engine.dispatch))
+
+
+def _of_orm_session(session: Any) -> Any:
+    changes = [*session.new], [*session.dirty], [*session.deleted]
+    return session.bind, dict(session.binds), session.info, changes, getattr(session, "execution_options", None)
+
+
+def _of_boto(client: Any) -> Any:
+    meta, login = client.meta, client._request_signer._credentials
+    return meta.endpoint_url, meta.region_name, meta.config, getattr(login, "__dict__", {}).get(
+        "access_key", getattr(login, "_access_key", None))
+
+
+def _of_future(future: Any) -> Any:
+    """One that is not done has no key."""
+    if not future.done():
+        raise LookupError
+    return future.result()
+
+
+def _of_variable(variable: Any) -> Any:
+    with contextlib.suppress(LookupError):
+        return variable.name, variable.get()
+    return variable.name
+
+
+def _nothing(_: Any) -> None: ...
+
+
+# Attributes that change when the object is used, and have no effect on what it does next.
+TRANSIENT: dict[Name, set[str]] = {
+    ("httpcore", "AsyncConnectionPool"): {"_connections", "_network_backend", "_requests"},
+    ("httpcore", "ConnectionPool"): {"_connections", "_requests"},
+    ("httpx", "BaseClient"): {"_state"},
+    ("httpx", "Headers"): {"_encoding"},
+    ("jinja2", "Environment"): {"cache"},
+    ("markdown", "BlockParser"): {"root"},
+    ("markdown", "InlineProcessor"): {"ancestors", "parent_map", "stashed_nodes"},
+    ("markdown", "Markdown"): {"htmlStash", "lines"},
+    ("markdown", "Registry"): {"_is_sorted"},
+    ("markdown_it", "Ruler"): {"__cache__"},
+    ("requests", "HTTPAdapter"): {"proxy_manager"},
+    ("urllib3", "PoolManager"): {"pools"},
+}
+# The parts that stand for a tool, beside the attributes that the application has added.
+PARTS: dict[Name, Parts] = {
+    ("_asyncio", "Future"): _of_future,
+    ("_contextvars", "ContextVar"): _of_variable,
+    ("_io", "_IOBase"): _of_file,
+    ("_thread", "_local"): _nothing,
+    ("aiohttp", "BaseConnector"): lambda link: (getattr(link, "_ssl", None), getattr(link, "path", None)),
+    ("aiohttp", "CookieJar"): _of_aiohttp_cookies,
+    ("asyncio", "Event"): operator.methodcaller("is_set"),
+    ("asyncio", "Queue"): operator.attrgetter("_queue"),
+    ("botocore", "BaseClient"): _of_boto,
+    ("concurrent", "Future"): _of_future,
+    ("django", "BaseConnectionProxy"): lambda proxy: proxy._connections[proxy._alias],
+    ("http", "CookieJar"): _of_cookies,
+    ("pymongo", "MongoClient"): lambda client: (repr(client), client.options.pool_options._credentials),
+    ("queue", "Queue"): operator.attrgetter("queue"),
+    ("random", "SystemRandom"): _nothing,
+    ("redis", "ConnectionPool"): _of_redis_pool,
+    ("sqlalchemy", "Dialect"): _nothing,
+    ("tempfile", "SpooledTemporaryFile"): _of_file,
+    ("tempfile", "_TemporaryFileWrapper"): _of_file,
+    ("threading", "Event"): operator.methodcaller("is_set"),
+}
+# The same for tools with state that Python does not see, such as a transaction or a client certificate.
+SESSIONS: dict[Name, Parts] = {
+    ("django", "BaseDatabaseWrapper"): operator.attrgetter("alias", "settings_dict"),
+    ("psycopg", "BaseConnection"): _of_postgres,
+    ("psycopg", "BaseCursor"): operator.attrgetter("connection", "row_factory"),
+    ("psycopg2", "connection"): _of_postgres,
+    ("psycopg2", "cursor"): operator.attrgetter("connection"),
+    ("psycopg_pool", "BasePool"): operator.attrgetter("conninfo", "kwargs", "_configure"),
+    ("sqlalchemy", "Connection"): lambda db: (db.engine, dict(db.get_execution_options())),
+    ("sqlalchemy", "Engine"): _of_engine,
+    ("sqlalchemy", "Session"): _of_orm_session,
+    ("sqlite3", "Connection"): _of_sqlite,
+    ("sqlite3", "Cursor"): operator.attrgetter("connection", "row_factory"),
+    ("ssl", "SSLContext"): operator.attrgetter("check_hostname", "verify_mode"),
+}
+
+
+def _package(cls: type) -> str:
+    name = cls.__module__.partition(".")[0]
+    return FORKS.get(name, name)
+
+
+def _listed(cls: type, table: Mapping[Name, Any]) -> Iterator[Name]:
+    return filter(table.__contains__, ((_package(base), base.__name__) for base in cls.__mro__))
+
+
+@functools.lru_cache(maxsize=1024)
+def transient(cls: Any) -> set[str]:
+    return {attribute for name in _listed(cls, TRANSIENT) for attribute in TRANSIENT[name]}
+
+
+@functools.lru_cache(maxsize=1024)
+def stand_in_for(cls: Any) -> Parts | None:
+    name = next(_listed(cls, PARTS | SESSIONS), None)
+    if name is None or issubclass(cls, io.BytesIO | io.StringIO):
+        return None
+    parts = (PARTS | SESSIONS)[name]
+    own = {one for base in cls.__mro__ if _package(base) == name[0] for one in (*assigned(base), *vars(base))}
+    return lambda tool: (parts(tool), own_attributes(tool, own))
+
+
+@functools.lru_cache(maxsize=1024)
+def has_session(cls: Any) -> bool:
+    return any(_listed(cls, SESSIONS))
+
+
+@functools.lru_cache(maxsize=1024)
+def is_lock(cls: Any) -> bool:
+    """Or another object that only decides when and where code runs."""
+    return _package(cls) in OF_RUNTIME and bool(LOCKS.search(cls.__name__))
+
+
+@functools.lru_cache(maxsize=1024)
+def is_connection(cls: Any) -> bool:
+    """By its name. A mock stands for one."""
+    return _package(cls) == "unittest" or any(CONNECTIONS.search(base.__name__) for base in cls.__mro__)

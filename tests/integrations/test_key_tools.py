@@ -1,0 +1,246 @@
+"""Any change of a record's client, connection or helper counts in its key, and mere use does not."""
+
+import asyncio
+import concurrent.futures
+import contextvars
+import dataclasses
+import decimal
+import http.server
+import os
+import queue
+import socket
+import sqlite3
+import textwrap
+import threading
+from unittest import mock
+
+import boto3
+import httpx
+import jinja2
+import markdown
+import markdown_it
+import psycopg
+import psycopg2
+import psycopg_pool
+import pymongo
+import pytest
+import redis
+import requests
+import sqlalchemy.orm
+
+import peerage
+
+quick = pytest.mark.quick
+
+
+@pytest.fixture
+def key(cache):
+    return cache.cached(lambda record: None).key
+
+
+def record_of(make):
+    @dataclasses.dataclass
+    class Service:
+        def __post_init__(self):
+            self.tool = make()
+
+    return Service()
+
+
+def replaced(record, tool):
+    record.tool = tool
+    return record
+
+
+def setting(name, value):
+    return lambda tool: setattr(tool, name, value)
+
+
+def check(key, make, use, change):
+    used, changed = record_of(make), record_of(make)
+    before = key(used)
+    assert key(changed) == before
+    use(used.tool)
+    change(changed.tool)
+    assert key(used) == before != key(changed) == key(changed)
+    return used.tool, changed.tool
+
+
+def select(db):
+    assert db.execute(sqlalchemy.text("select 1")).scalar() == 1
+
+
+def templates():
+    return jinja2.Environment(loader=jinja2.DictLoader({"page": "{{ 1 }}"}))
+
+
+@quick
+@pytest.mark.parametrize("make, use, change", [
+    (markdown_it.MarkdownIt, lambda md: md.render("*a*"), lambda md: md.disable("emphasis")),
+    (markdown_it.MarkdownIt, lambda md: md.render("*a*"), lambda md: md.add_render_rule("text", lambda *_: "")),
+    (markdown.Markdown, lambda md: md.convert("*a* <b>c</b>"), lambda md: md.inlinePatterns.deregister("link")),
+    (templates, lambda pages: pages.get_template("page").render(), setting("trim_blocks", True)),
+    (templates, lambda pages: pages.get_template("page"), lambda pages: pages.add_extension("jinja2.ext.do")),
+    (textwrap.TextWrapper, lambda wrapper: wrapper.wrap("a b"), setting("width", 3)),
+    (decimal.Context, repr, setting("prec", 3)),
+    (threading.local, repr, setting("visitor", "ann")),
+    (lambda: contextvars.ContextVar("visitor"), repr, lambda variable: variable.set("ann")),
+    (threading.Event, lambda event: event.wait(0), threading.Event.set),
+    (asyncio.Event, repr, asyncio.Event.set),
+    (queue.Queue, lambda jobs: (jobs.put(1), jobs.get()), lambda jobs: jobs.put(1)),
+    (asyncio.Queue, lambda jobs: (jobs.put_nowait(1), jobs.get_nowait()), lambda jobs: jobs.put_nowait(1)),
+])  # fmt: skip
+def test_a_helper(key, caplog, make, use, change):
+    check(key, make, use, change)
+    assert not caplog.records
+
+
+@quick
+def test_a_changed_helper_gets_its_own_result(cache):
+    render = cache.cached(lambda record: record.tool.renderInline("*a*"))
+    plain, strict = record_of(markdown_it.MarkdownIt), record_of(markdown_it.MarkdownIt)
+    strict.tool.disable("emphasis")
+    assert [render(plain), render(strict), render.lookup(plain).tier] == ["<em>a</em>", "*a*", "local"]
+
+
+class Answer(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def do_GET(self):
+        self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+
+
+@pytest.fixture
+def site(monkeypatch):
+    monkeypatch.setenv("no_proxy", "*")
+    with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Answer) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+@quick
+@pytest.mark.parametrize("make, change", [
+    (requests.Session, setting("verify", False)), (requests.Session, setting("tenant", 7)),
+    (requests.Session, lambda session: session.hooks["response"].append(print)),
+    (requests.Session, lambda session: session.headers.update({"User-Agent": "phone"})),
+    (httpx.Client, setting("follow_redirects", True)),
+])  # fmt: skip
+def test_a_client_of_http(key, site, caplog, make, change):
+    for client in check(key, make, lambda client: client.get(site), change):
+        client.close()
+    assert not [record for record in caplog.records if record.name == "peerage"]
+
+
+@quick
+@pytest.mark.parametrize("change", [
+    lambda session: session.info.update(tenant=7), setting("tenant", 7),
+    lambda session: session.bind.update_execution_options(schema_translate_map={None: "other"}),
+    lambda session: sqlalchemy.event.listen(session.bind, "connect", lambda *_: None),
+])  # fmt: skip
+def test_a_session_of_sqlalchemy(key, tmp_path, change):
+    def make():
+        engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/a", poolclass=sqlalchemy.NullPool)
+        return sqlalchemy.orm.Session(engine)
+
+    for session in check(key, make, select, change):
+        session.close()
+
+
+@quick
+@pytest.mark.parametrize("make", [
+    lambda name: sqlite3.connect(name), lambda name: sqlite3.connect(name).cursor(),
+    lambda name: sqlalchemy.create_engine(f"sqlite:///{name}"), lambda name: redis.Redis(unix_socket_path=name),
+    lambda name: sqlalchemy.create_engine("postgresql+psycopg://", connect_args={"options": f"-csearch_path={name}"}),
+    lambda name: pymongo.MongoClient("127.0.0.1", username=name, password="secret", connect=False),
+    lambda name: pymongo.MongoClient("127.0.0.1", connect=False).shop[name],
+    lambda name: boto3.client("s3", "here", endpoint_url="http://127.0.0.1", aws_access_key_id=name,
+                              aws_secret_access_key="secret"),
+    lambda name: psycopg_pool.ConnectionPool(f"dbname={name}", open=False), peerage.cache, peerage.bus,
+])  # fmt: skip
+@pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
+def test_a_client_counts_by_what_it_is_connected_to(key, tmp_path, monkeypatch, make):
+    monkeypatch.chdir(tmp_path)
+    first, second, third = (record_of(lambda: make("ann")) for _ in range(3))
+    assert key(first) == key(second) != key(replaced(third, make("bob")))
+
+
+def test_a_client_of_redis(key, servers):
+    url = servers("redis").url
+    clients = check(key, lambda: redis.from_url(url), lambda client: client.get("a"),
+                    lambda client: client.set_response_callback("GET", str))
+    for client in clients:
+        client.close()
+
+
+def test_connections_to_postgresql(key, servers):
+    server = servers("postgresql")
+    for driver in psycopg, psycopg2:
+        for opened in (lambda db: db), (lambda db: db.cursor()):
+            links = [driver.connect(server.url, options=f"-csearch_path={name}") for name in ("ann", "ann", "bob")]
+            used, same, other = (record_of(lambda db=db, tool=opened: tool(db)) for db in links)
+            links[0].cursor().execute("select 1")
+            assert key(used) == key(same) != key(other)
+            for link in links:
+                link.close()
+
+
+@quick
+@pytest.mark.parametrize("make", [socket.socket, mock.MagicMock])
+def test_an_unknown_connection_equals_only_itself(key, caplog, make):
+    one, other = record_of(make), record_of(make)
+    assert key(one) == key(one) != key(other)
+    assert f"holds a {make.__name__}, which has no key" in caplog.text
+    one.tool.close(), other.tool.close()
+
+
+@quick
+def test_a_future_counts_by_its_result(key):
+    ann, again, bob = records = [record_of(concurrent.futures.Future) for _ in range(3)]
+    assert key(ann) != key(ann)
+    for record, name in zip(records, ("ann", "ann", "bob"), strict=True):
+        record.tool.set_result(name)
+    assert key(ann) == key(again) != key(bob)
+
+
+@quick
+def test_a_file_counts_by_its_contents_and_position(key, tmp_path):
+    (path := tmp_path / "rows").write_text("a\nb\n")
+    with path.open("rb") as one, path.open("rb") as other:
+        first, second = record_of(lambda: one), record_of(lambda: other)
+        keys = {key(first), key(second)}
+        other.readline()
+        keys.add(key(second))
+        status = path.stat()
+        path.write_text("c\nd\n")
+        os.utime(path, ns=(status.st_atime_ns, status.st_mtime_ns))
+        assert len({*keys, key(first)}) == 3
+
+
+SHARED = {"rows": (row for row in "abc"), "token": "ann"}
+
+
+@dataclasses.dataclass
+class OfModule:
+    def __post_init__(self):
+        self.tools = [SHARED]
+
+
+@quick
+def test_a_variable_of_the_module_counts_as_far_as_it_can_be_read(key, monkeypatch):
+    before = key(OfModule())
+    assert key(OfModule()) == before
+    monkeypatch.setitem(SHARED, "token", "bob")
+    assert key(OfModule()) != before
+
+
+@quick
+def test_a_helper_that_is_too_large_is_read_only_once(key):
+    class Counted:
+        reads = 0
+
+        def __cache_key__(self):
+            Counted.reads += 1
+
+    record = record_of(lambda: markdown_it.MarkdownIt(options_update={"rows": [Counted(), *[bytes(1 << 20)] * 300]}))
+    assert key(record) != key(record) and Counted.reads == 1
