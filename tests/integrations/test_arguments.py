@@ -343,7 +343,8 @@ def test_an_object_that_a_record_gains_later_counts(key):
     ann, bob = Service("a"), Service("a")
     ann.lock, bob.lock = Search("ann"), Search("bob")
     assert key(ann) != key(bob)
-    for make in object, threading.Lock:
+    assert key(holding(Service("a"), threading.Lock())) == key(Service("a"))
+    for make in object, lambda: (letter for letter in "a"):
         one, other = make(), make()
         assert key(holding(Service("a"), one)) != key(holding(Service("a"), other))
     assert key(Scoped(object())) != key(Scoped(object()))
