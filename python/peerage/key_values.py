@@ -19,7 +19,8 @@ from ._native import TooBigError
 from ._values import variants
 from ._values.arguments import Record, state_of
 from ._values.braces import in_order, shows_address
-from ._values.held import digest
+from ._values.held import Reader, class_digest
+from ._values.made_classes import is_made
 from ._values.modules import module_name as module_name
 from ._values.zones import zone_name
 
@@ -108,11 +109,11 @@ def spoken(value: Any) -> str:
 class _Writer:
     """Writes one value, and stops at the limits. A child that is shared counts each time, but is written once."""
 
-    __slots__ = ("_bytes", "_values", "_seen", "_held_max")
+    __slots__ = ("_bytes", "_values", "_seen", "_reader")
 
     def __init__(self) -> None:
         self._bytes = self._values = 0
-        self._held_max = VALUES_MAX     # what is left for all that records keep beside their fields
+        self._reader: Reader | None = None
         self._seen: dict[int, tuple[bytes, int, Any]] = {}      # by id: its text, how many values it has, and itself
 
     def write(self, value: Any) -> bytes:
@@ -156,7 +157,8 @@ class _Writer:
             return b"m(" + b",".join(sorted(key + b"," + next(texts) for key in texts)) + b")"
         if isinstance(value, type):
             _check_name(value, None)
-            return b"C=" + _class_name(value)
+            made: Any = value
+            return b"C=" + _class_name(value) + (variants.VARIANT + class_digest(made) if is_made(made) else b"")
         if isinstance(value, (str, bytes)) and len(value) > checks.KEY_TEXT_MAX:     # before it is copied
             raise _too_big()
         state, variant = _plain(value), b""
@@ -165,8 +167,8 @@ class _Writer:
         return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and variants.VARIANT + variant)
 
     def _digest(self, record: Any, beside: dict[str, Any]) -> bytes:
-        found, values = digest(record, beside, self._held_max) if self._held_max else (None, 0)
-        self._held_max = 0 if found is None else self._held_max - values
+        self._reader = self._reader or Reader(VALUES_MAX)
+        found = self._reader.digest(record, beside)
         return variants.unknown() if found is None else found
 
     def _write_each(self, members: Iterable[Any], count: int) -> Iterator[bytes]:

@@ -4,6 +4,7 @@ import argparse
 import asyncio
 import collections
 import dataclasses
+import datetime
 import enum
 import functools
 import hashlib
@@ -76,6 +77,20 @@ class Unit(enum.Enum):
 class Rules(list): ...
 
 
+class Measured(numpy.ndarray):
+    def in_unit(self, unit):
+        self.unit = unit
+        return self
+
+
+class Zone(datetime.tzinfo):
+    def __init__(self, summer):
+        self.summer = summer
+
+    def utcoffset(self, moment):
+        return moment and datetime.timedelta(hours=self.summer)
+
+
 class Buyer(models.Model):
     class Meta:
         app_label = "variants"
@@ -136,14 +151,15 @@ LEAVES = [
     lambda n: eval("lambda: n", {"n": n}), lambda n: dict.fromkeys(("ab", "ba")[n]), lambda n: list[(int, str)[n]],
     lambda n: jinja2.Environment(trim_blocks=bool(n)).from_string(""), lambda n: memoryview(bytes(n)),
     lambda n: struct.Struct("bh"[n]), lambda n: weakref.ref((Rule, Rules)[n]), lambda n: json.JSONDecoder(strict=n),
+    lambda n: numpy.zeros(1).view(Measured).in_unit(n), Zone,
 ]  # fmt: skip
 
 
 @pytest.mark.parametrize("make", [Search, Query])
 def test_records_that_hold_different_objects_have_different_keys(cache, make):
     key, seeded = cache.cached(lambda record: None).key, random.Random(40)
-    for _ in range(400):
-        leaf, holders = seeded.choice(LEAVES), seeded.choices(HOLDERS, k=seeded.randint(0, 3))
+    for leaf in LEAVES * 6:
+        holders = seeded.choices(HOLDERS, k=seeded.randint(0, 3))
         one, same, other = (key(searching(functools.reduce(lambda x, hold: hold(x), holders, leaf(n)), make))
                             for n in (0, 0, 1))
         assert one == same != other, (LEAVES.index(leaf), [*map(HOLDERS.index, holders)])

@@ -38,13 +38,18 @@ def key(cache):
     return cache.cached(lambda record: None).key
 
 
-def record_of(make):
-    @dataclasses.dataclass
-    class Service:
-        def __post_init__(self):
-            self.tool = make()
+MAKERS = []
 
-    return Service()
+
+@dataclasses.dataclass
+class Equipped:
+    def __post_init__(self):
+        self.tool = MAKERS.pop()()
+
+
+def record_of(make):
+    MAKERS.append(make)
+    return Equipped()
 
 
 def replaced(record, tool):
@@ -137,6 +142,7 @@ def test_a_client_of_http(key, site, caplog, make, change):
     lambda session: session.info.update(tenant=7), setting("tenant", 7),
     lambda session: session.bind.update_execution_options(schema_translate_map={None: "other"}),
     lambda session: sqlalchemy.event.listen(session.bind, "connect", lambda *_: None),
+    lambda session: sqlalchemy.event.listen(session, "do_orm_execute", lambda _: None),
 ])  # fmt: skip
 def test_a_session_of_sqlalchemy(key, tmp_path, change):
     def make():
@@ -147,6 +153,32 @@ def test_a_session_of_sqlalchemy(key, tmp_path, change):
         session.close()
 
 
+def storage(user="ann"):
+    login = {"aws_access_key_id": user, "aws_secret_access_key": "secret"}
+    return boto3.client("s3", "here", endpoint_url="http://127.0.0.1", **login)
+
+
+@quick
+@pytest.mark.parametrize("make, listen", [
+    (storage, lambda client, hook: client.meta.events.register("before-call.s3.GetObject", hook)),
+    (sqlalchemy.orm.sessionmaker, lambda maker, hook: sqlalchemy.event.listen(maker, "do_orm_execute", hook)),
+    (lambda: sqlalchemy.create_engine("sqlite://").execution_options(shop=1),
+     lambda engine, hook: sqlalchemy.event.listen(engine, "begin", hook)),
+])  # fmt: skip
+def test_listeners_count(key, make, listen):
+    records = [record_of(make) for _ in range(3)]
+    for record, name in zip(records, ("ann", "ann", "bob"), strict=True):
+        listen(record.tool, lambda *_, visitor=name, **__: visitor)
+    assert key(records[0]) == key(records[1]) != key(records[2])
+
+
+@quick
+def test_temporary_tables_of_sqlite_count(key, tmp_path):
+    for db in check(key, lambda: sqlite3.connect(tmp_path / "db"), lambda db: db.execute("select 1"),
+                    lambda db: db.execute("create temp table cart (item)")):
+        db.close()
+
+
 @quick
 @pytest.mark.parametrize("make", [
     lambda name: sqlite3.connect(name), lambda name: sqlite3.connect(name).cursor(),
@@ -154,9 +186,7 @@ def test_a_session_of_sqlalchemy(key, tmp_path, change):
     lambda name: sqlalchemy.create_engine("postgresql+psycopg://", connect_args={"options": f"-csearch_path={name}"}),
     lambda name: pymongo.MongoClient("127.0.0.1", username=name, password="secret", connect=False),
     lambda name: pymongo.MongoClient("127.0.0.1", connect=False).shop[name],
-    lambda name: boto3.client("s3", "here", endpoint_url="http://127.0.0.1", aws_access_key_id=name,
-                              aws_secret_access_key="secret"),
-    lambda name: psycopg_pool.ConnectionPool(f"dbname={name}", open=False), peerage.cache, peerage.bus,
+    lambda name: psycopg_pool.ConnectionPool(f"dbname={name}", open=False), storage, peerage.cache, peerage.bus,
 ])  # fmt: skip
 @pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
 def test_a_client_counts_by_what_it_is_connected_to(key, tmp_path, monkeypatch, make):

@@ -10,11 +10,13 @@ import dataclasses
 import enum
 import functools
 from collections import OrderedDict, defaultdict
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from .held import SCALARS, WRITTEN
 from .held_parts import own_attributes
 from .library_types import form_of
+from .made_classes import has_variables
 from .memos import getters
 from .plain import CONTENTS, attributes_of, base_of
 
@@ -23,6 +25,7 @@ TOLD_BY_TEXT = {"fractions", "ipaddress", "pathlib"}
 # Where the multi-dicts of Werkzeug, Django and Starlette keep their items and their settings.
 OF_MULTI_DICTS = {"dicts", "_hash_cache", "_mutable", "_encoding", "_dict", "_list"}
 DATA = (*SCALARS, *WRITTEN, enum.Enum)
+_UNSET = object()
 
 
 class Record(NamedTuple):
@@ -52,7 +55,7 @@ def state_of(value: Any) -> Any:
 
 
 def _of_model(value: Any) -> Any:
-    fields = {name: getattr(value, name) for name in type(value).model_fields} | (value.model_extra or {})
+    fields = _fields_of(value, type(value).model_fields) | (value.model_extra or {})
     return _record(value, fields, own_attributes(value, fields) | (getattr(value, "__pydantic_private__", None) or {}))
 
 
@@ -66,15 +69,20 @@ def _field_names(cls: Any) -> list[str] | None:
 
 
 def _of_record(value: Any, names: list[str]) -> Any:
-    fields = {name: getattr(value, name) for name in names}
+    fields = _fields_of(value, names)
     base = base_of(type(value))
     state = fields if base is None or base is tuple else (fields, _contents(value, base))
     return _record(value, state, own_attributes(value, fields))
 
 
+def _fields_of(value: Any, names: Iterable[str]) -> dict[str, Any]:
+    """A field with `init=False` may have no value yet."""
+    return {name: found for name in names if (found := getattr(value, name, _UNSET)) is not _UNSET}
+
+
 def _record(value: Any, fields: Any, beside: dict[str, Any]) -> Any:
     cls: Any = type(value)
-    return Record(fields, beside) if beside or getters(cls) else fields
+    return Record(fields, beside) if beside or getters(cls) or has_variables(cls) else fields
 
 
 def _of_container(value: Any) -> Any:

@@ -26,7 +26,7 @@ def opens(cls: Any, attribute: str) -> bool:
     parameters = code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount] if code else ()
     if attribute in fields or attribute in attrs or not names.issuperset(name.lstrip("_") for name in parameters):
         return False
-    fillers = [method for _, method in _methods(cls) if (attribute, False) in _stores(method)]
+    fillers = [method for _, method in methods(cls) if (attribute, False) in _stores(method)]
     has_factory = getattr(getattr(cls, "__private_attributes__", {}).get(attribute), "default_factory", None)
     return bool(fillers or has_factory) and all(
         method.__name__ in CONSTRUCTORS or not _takes_arguments(method) for method in fillers)
@@ -36,18 +36,18 @@ def opens(cls: Any, attribute: str) -> bool:
 def _names(cls: Any) -> frozenset[str]:
     """The names in its constructors and validators, and in the methods that they call."""
     validators = getattr(getattr(cls, "__pydantic_decorators__", None), "model_validators", ())
-    methods, pending, names = list(_methods(cls)), [*CONSTRUCTORS, *validators], set()
+    found, pending, names = list(methods(cls)), [*CONSTRUCTORS, *validators], set()
     while pending:
         if (name := pending.pop()) not in names:
             names.add(name)
-            for code in (method.__code__ for one, method in methods if one == name):
+            for code in (method.__code__ for one, method in found if one == name):
                 pending += [*code.co_names, *code.co_freevars, *(one for one in code.co_consts if isinstance(one, str))]
     return frozenset(names)
 
 
 def assigned(cls: Any) -> set[str]:
     """The attributes that any of its methods sets."""
-    return {attribute for _, method in _methods(cls) for attribute, _ in _stores(method)}
+    return {attribute for _, method in methods(cls) for attribute, _ in _stores(method)}
 
 
 def _stores(method: FunctionType) -> Iterator[tuple[str, bool]]:
@@ -75,11 +75,11 @@ def shared_names(cls: Any) -> dict[int, str]:
 @functools.lru_cache(maxsize=1024)
 def _variables(cls: Any) -> list[tuple[Any, str]]:
     names = _names(cls)
-    scopes = {id(method.__globals__): method.__globals__ for name, method in _methods(cls) if name in names}
+    scopes = {id(method.__globals__): method.__globals__ for name, method in methods(cls) if name in names}
     return [(scope, name) for scope in (*scopes.values(), *map(vars, cls.__mro__)) for name in sorted(names)]
 
 
-def _methods(cls: Any) -> Iterator[tuple[str, Any]]:
+def methods(cls: Any) -> Iterator[tuple[str, Any]]:
     for base in cls.__mro__:
         for name, member in () if base.__module__.startswith("pydantic.") else list(vars(base).items()):
             function = member.__func__ if type(member) in (classmethod, staticmethod) else member

@@ -12,6 +12,7 @@ import functools
 import hashlib
 import itertools
 import marshal
+import operator
 import secrets
 import sys
 import weakref
@@ -27,7 +28,18 @@ from .._config.environment import warn_once
 from .._native import TooBigError, encode
 from ..checks import KEY_TEXT_MAX
 from . import constructors, tools
-from .held_parts import SIZES, is_proxy, is_record, own_attributes, pickled_state, shows_state, stand_in_for
+from .held_parts import (
+    SIZES,
+    SUBCLASSED,
+    added_attributes,
+    is_proxy,
+    is_record,
+    own_attributes,
+    pickled_state,
+    shows_state,
+    stand_in_for,
+)
+from .made_classes import has_variables, is_made, traits
 from .memos import unexplained
 from .modules import is_installed, is_named, module_name
 from .plain import CONTENTS, base_of
@@ -35,6 +47,7 @@ from .plain import CONTENTS, base_of
 SCALARS = {type(None), bool, str, bytes, int, float}
 WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)
 COLLECTIONS = (list, tuple, set, frozenset, dict, deque, SimpleNamespace)
+OWN_KEY = operator.methodcaller("__cache_key__")
 TABLE_MIN = 100     # members of a collection that counts by its variable's name alone
 FEW = 8             # members of a sequence that is read at once, if all are scalars
 PACKED_MIN = 1000   # members of a collection that is read in C, if all are plain
@@ -66,37 +79,42 @@ class _Place(NamedTuple):
     is_shared: bool = False     # inside the value of a variable of the module or class
 
 
-def digest(owner: Any, held: dict[str, Any], values_max: int) -> tuple[bytes | None, int]:
-    """The digest, and how many values it took. It is empty if the attributes hold only None and locks. None: calls with
-    this record must share no result."""
-    reader, name = _Reader(owner, values_max), type(owner).__name__
-    try:
-        found = reader.record(owner, held, False)
-    except _Unreadable as error:
-        warn_once(f"{error}, which has no key, so its calls are not cached. Give {name} a __cache_key__()")
-        return None, reader.spent
-    except (_TooLarge, RecursionError):
-        warn_once(f"a {name} keeps too much beside its fields for a key, so its calls are not cached. Give it a "
-                  "__cache_key__()")
-        return None, reader.spent
-    if reader.spent > SLOW_VALUES:
-        warn_once(f"a {name} holds much data beside its fields, which is read at each call. Give it a __cache_key__()")
-    return _hash(found)[1:].hex().encode() if found else b"", reader.spent
+class Reader:
+    """Reads all the records of one argument, and what they share only once."""
 
-
-class _Reader:
-    def __init__(self, owner: Any, values_max: int) -> None:
-        self.spent, self._values_max = 0, values_max
-        self._open = {id(owner): 0}     # the objects around the present one, with their depth
+    def __init__(self, values_max: int, is_of_class: bool = False) -> None:
+        self.spent, self._values_max, self._is_of_class = 0, values_max, is_of_class
+        self._open: dict[int, int] = {}     # the objects around the present one, with their depth
+        self._reach = 0                     # the least of these depths that the present one refers to
         self._done: dict[tuple[int, _Place], tuple[bytes, Any]] = {}
         self._variables: dict[type, dict[int, str]] = {}
+        self._has_failed = False
+
+    def digest(self, record: Any, held: dict[str, Any]) -> bytes | None:
+        """Empty if the attributes hold only None and locks. None: calls with this record must share no result."""
+        if self._has_failed:
+            return None
+        cls: Any = type(record)
+        name, advice = cls.__name__, f"Give {cls.__name__} a __cache_key__()"
+        try:
+            found = self._record(record, held, False) + ([class_digest(cls)] if has_variables(cls) else [])
+        except _Unreadable as error:
+            warn_once(f"{error}, which has no key, so its calls are not cached. {advice}")
+        except (_TooLarge, RecursionError):
+            warn_once(f"a {name} keeps too much beside its fields for a key, so its calls are not cached. {advice}")
+        else:
+            if self.spent > SLOW_VALUES:
+                warn_once(f"a {name} holds much data beside its fields, which is read at each call. {advice}")
+            return _hash(found)[1:].hex().encode() if found else b""
+        self._has_failed = True
+        return None
 
     def _count(self, values: int) -> None:
         if self.spent + values > self._values_max:
             raise _TooLarge
         self.spent += values
 
-    def record(self, record: Any, held: dict[str, Any], is_shared: bool) -> list[bytes]:
+    def _record(self, record: Any, held: dict[str, Any], is_shared: bool) -> list[bytes]:
         memos = unexplained(record)
         found = []
         for name, value in (memos | held).items():
@@ -132,12 +150,17 @@ class _Reader:
         if cls is FunctionType and is_named(value):
             return b"@" + marshal.dumps((module_name(value), value.__qualname__), 2)
         if id(value) in self._open:
+            self._reach = min(self._reach, self._open[id(value)])
             return b"^%d;" % (len(self._open) - self._open[id(value)])
-        if (id(value), place) not in self._done:
-            name = None if place.is_shared else self._variable(place.cls, value)
-            found = self._object(value, place) if name is None else self._shared(name, value, place)
-            self._done[id(value), place] = found, value
-        return self._done[id(value), place][0]
+        if done := self._done.get((id(value), place)):
+            return done[0]
+        reach, self._reach = self._reach, len(self._open)
+        name = None if place.is_shared or self._is_of_class else self._variable(place.cls, value)
+        found = self._object(value, place) if name is None else self._shared(name, value, place)
+        # One that refers to an object around it has this digest only here. Elsewhere, its number says which it is.
+        elsewhere = found if self._reach >= len(self._open) else _hash([found, b"%d" % len(self._done)])
+        self._done[id(value), place], self._reach = (elsewhere, value), min(reach, self._reach)
+        return found
 
     def _variable(self, cls: Any, value: Any) -> str | None:
         if cls not in self._variables:
@@ -167,7 +190,7 @@ class _Reader:
         self._open[id(value)], before = len(self._open), self.spent
         cls: Any = type(value)
         try:
-            return _hash([_name(cls), *self._parts(value, place)])
+            return _hash([self._read(cls, place) if is_made(cls) else _name(cls), *self._parts(value, place)])
         except _TooLarge:
             if is_installed(cls) and not issubclass(cls, COLLECTIONS) and self.spent - before > SHARED_VALUES // 2:
                 _note(_sizes, value, self._values_max - before + COST + 1)
@@ -180,7 +203,7 @@ class _Reader:
         if cls in CONTENTS and cls is not OrderedDict:
             return self._contents(value, place)
         if issubclass(cls, type):
-            return [_name(value)]
+            return [_name(value), self._class(value, place) if is_made(value) else b""]
         if cls is object:
             return [_sentinel(value)]
         if issubclass(cls, enum.Enum):
@@ -191,7 +214,7 @@ class _Reader:
             return []
         if is_proxy(cls):
             place = place._replace(is_shared=False)
-        stand_in = getattr(cls, "__cache_key__", None) or tools.stand_in_for(cls) or stand_in_for(cls)
+        stand_in = OWN_KEY if hasattr(cls, "__cache_key__") else tools.stand_in_for(cls) or stand_in_for(cls)
         if not stand_in and shows_state(cls):
             return self._attributes(value, place)
         if not stand_in and tools.is_connection(cls):       # of an unknown kind
@@ -199,6 +222,8 @@ class _Reader:
         try:
             self._count(SIZES[stand_in](value) // HASHED_BYTES if stand_in in SIZES else 0)
             parts = (stand_in or pickled_state)(value)
+            if stand_in in SUBCLASSED and (added := added_attributes(value)):
+                parts = parts, added
         except _TooLarge:
             raise
         except Exception:       # such as a generator, or a lazy object that may not ask the database from an event loop
@@ -208,13 +233,16 @@ class _Reader:
         is_foreign = tools.has_session(cls) and not (place.is_shared or place.is_memo or constructors.opens(*place[:2]))
         return [self._read(parts, place), self._identity(value, place) if is_foreign else b""]
 
+    def _class(self, cls: Any, place: _Place) -> bytes:
+        return self._read(traits(cls), place) if self._is_of_class else class_digest(cls)
+
     def _attributes(self, value: Any, place: _Place) -> list[bytes]:
         cls: Any = type(value)
         attributes = own_attributes(value, tools.transient(cls))
         if hasattr(cls, "__pydantic_private__"):
             attributes |= (value.model_extra or {}) | (value.__pydantic_private__ or {})
         if is_record(cls) and not is_installed(cls):
-            named = self.record(value, attributes, place.is_shared)
+            named = self._record(value, attributes, place.is_shared)
         else:
             named = sorted(self._pairs((unexplained(value) | attributes).items(), place))
         return [_hash(named), *self._contents(value, place)]
@@ -249,6 +277,16 @@ class _Reader:
             return None
         self._count(len(packed) // PACKED_BYTES)
         return b"$" + hashlib.sha256(packed).digest()
+
+
+@functools.lru_cache(maxsize=1024)
+def class_digest(cls: Any) -> bytes:
+    """Of a class that a function has made. It is read once, so a counter in a closure changes no key. One that can't be
+    read equals only itself."""
+    try:
+        return Reader(SLOW_VALUES, is_of_class=True)._read(cls, _Place(cls, "__class__"))[1:].hex().encode()
+    except (_Unreadable, _TooLarge, RecursionError):
+        return secrets.token_hex(16).encode()
 
 
 def _holding(place: _Place, kind: type) -> str:

@@ -35,7 +35,7 @@ from .._native import CachedFunction
 from .constructors import assigned
 from .library_types import form_of
 from .memos import getters, names_in
-from .modules import module_name
+from .modules import is_installed, module_name
 from .plain import CONTENTS, attributes_of
 from .zones import zone_name
 
@@ -174,6 +174,8 @@ PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
     "werkzeug.local.LocalProxy": lambda proxy: proxy._get_current_object(),
     "yarl.URL": str,
 }  # fmt: skip
+# Their parts leave out what a subclass adds. A row's attributes are its columns.
+SUBCLASSED = set(PARTS_BY_NAME.values()) - {_of_django_row}
 # How many bytes a stand-in would read.
 SIZES: dict[Callable[[Any], Any], Callable[[Any], int]] = {
     _of_array: operator.attrgetter("nbytes"),
@@ -190,6 +192,22 @@ def own_attributes(value: Any, fields: Container[str] = ()) -> dict[str, Any]:
         name: held for name, held in attributes_of(value).items()
         if name not in fields and name not in lazy and not name.startswith(BOOKKEEPING)
     }  # fmt: skip
+
+
+def added_attributes(value: Any) -> dict[str, Any]:
+    """Those that an application's subclass has beyond its library's class."""
+    cls: Any = type(value)
+    inherited = _inherited(cls)
+    held = {} if inherited is None else dict(getattr(value, "__dict__", ()))
+    return {name: one for name, one in held.items() if name not in (inherited or ())}
+
+
+@functools.lru_cache(maxsize=1024)
+def _inherited(cls: Any) -> set[str] | None:
+    """None for a library's own class."""
+    theirs = [base for base in cls.__mro__
+              if is_installed(base) or base.__module__.partition(".")[0] in (*sys.stdlib_module_names, "peerage")]
+    return None if cls in theirs else _lazy_names(cls).union(*map(assigned, theirs))
 
 
 @functools.lru_cache(maxsize=1024)

@@ -26,9 +26,9 @@ def is_installed(cls: Any) -> bool:
     return "-packages" in (getattr(sys.modules.get(cls.__module__), "__file__", None) or "")
 
 
-def is_named(function: Any) -> bool:
-    """Does its name find this very function in its module?"""
-    found = sys.modules.get(function.__module__)
-    for name in function.__qualname__.split("."):
+def is_named(named: Any) -> bool:
+    """Does its name find this very function or class in its module?"""
+    found = sys.modules.get(named.__module__)
+    for name in named.__qualname__.split("."):
         found = getattr(found, name, None)
-    return found is function
+    return found is named

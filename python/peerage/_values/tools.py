@@ -52,18 +52,21 @@ def _of_file(file: Any) -> Any:
 
 
 def _of_sqlite(db: Any) -> Any:
-    """A database in memory belongs to its record alone."""
+    """Temporary tables and a database in memory belong to this connection alone."""
     try:
         changes = db.total_changes
     except db.ProgrammingError:     # it is closed
         return None
     cursor = db.cursor()
     cursor.row_factory = None
-    files = [row[1:] for row in cursor.execute("pragma database_list").fetchall() if row[1] != "temp"]
-    contents = None
-    if not files[0][1] and cursor.execute("pragma page_count").fetchall()[0][0]:
-        contents = db.serialize() if hasattr(db, "serialize") else "".join(db.iterdump())
-    return files, contents, db.in_transaction and changes, db.row_factory, db.text_factory
+    files = [row[1:] for row in cursor.execute("pragma database_list").fetchall()]
+    in_memory = [name for name, file in files if not file and cursor.execute(
+        'pragma "{}".page_count'.format(name.replace('"', '""'))).fetchall()[0][0]]
+    if hasattr(db, "serialize"):
+        contents = [db.serialize(name=name) for name in in_memory]
+    else:       # Python 3.10 dumps only the main one
+        contents = ["".join(db.iterdump()) if name == "main" else changes for name in in_memory]
+    return [one for one in files if one[1]], contents, db.in_transaction and changes, db.row_factory, db.text_factory
 
 
 def _of_postgres(db: Any) -> Any:
@@ -79,7 +82,8 @@ def _of_redis_pool(pool: Any) -> Any:
 
 
 def _listeners(events: Any) -> Any:
-    found = {name: list(getattr(events, name)) for name in events._event_names}
+    names = getattr(events, "local", events)._event_names       # a connection joins its own with those of its engine
+    found = {name: list(getattr(events, name)) for name in names}
     return {name: listeners for name, listeners in found.items() if listeners}
 
 
@@ -91,13 +95,29 @@ def _of_engine(engine: Any) -> Any:
 
 def _of_orm_session(session: Any) -> Any:
     changes = [*session.new], [*session.dirty], [*session.deleted]
-    return session.bind, dict(session.binds), session.info, changes, getattr(session, "execution_options", None)
+    options = getattr(session, "execution_options", None)
+    return session.bind, dict(session.binds), session.info, changes, options, _listeners(session.dispatch)
+
+
+def _of_session_maker(maker: Any) -> Any:
+    events = maker.class_.dispatch
+    listeners = [list(getattr(events, name)._clslevel.get(maker.class_, ())) for name in events._event_names]
+    return maker.kw, maker.class_.__bases__, listeners
 
 
 def _of_boto(client: Any) -> Any:
     meta, login = client.meta, client._request_signer._credentials
-    return meta.endpoint_url, meta.region_name, meta.config, getattr(login, "__dict__", {}).get(
-        "access_key", getattr(login, "_access_key", None))
+    handlers, pending = [], [("", meta.events._emitter._handlers._root)]
+    while pending:
+        event, node = pending.pop()
+        handlers += [(event, one) for ones in node["values"] or () for one in ones if not _is_of_boto(one)]
+        pending += [(f"{event}.{name}", child) for name, child in node["children"].items()]
+    user = getattr(login, "_access_key", None) or getattr(login, "access_key", None)    # the latter may refresh it
+    return meta.endpoint_url, meta.region_name, meta.config, user, handlers
+
+
+def _is_of_boto(handler: Any) -> bool:
+    return str(getattr(getattr(handler, "func", handler), "__module__", "")).startswith(("boto3.", "botocore."))
 
 
 def _of_future(future: Any) -> Any:
@@ -127,6 +147,7 @@ TRANSIENT: dict[Name, set[str]] = {
     ("markdown", "InlineProcessor"): {"ancestors", "parent_map", "stashed_nodes"},
     ("markdown", "Markdown"): {"htmlStash", "lines"},
     ("markdown", "Registry"): {"_is_sorted"},
+    ("markdown_it", "ParserInline"): {"terminator_re"},     # follows from a set, in any order
     ("markdown_it", "Ruler"): {"__cache__"},
     ("requests", "HTTPAdapter"): {"proxy_manager"},
     ("urllib3", "PoolManager"): {"pools"},
@@ -150,6 +171,8 @@ PARTS: dict[Name, Parts] = {
     ("random", "SystemRandom"): _nothing,
     ("redis", "ConnectionPool"): _of_redis_pool,
     ("sqlalchemy", "Dialect"): _nothing,
+    ("sqlalchemy", "sessionmaker"): _of_session_maker,
+    ("sqlite3", "Connection"): _of_sqlite,
     ("tempfile", "SpooledTemporaryFile"): _of_file,
     ("tempfile", "_TemporaryFileWrapper"): _of_file,
     ("threading", "Event"): operator.methodcaller("is_set"),
@@ -162,10 +185,9 @@ SESSIONS: dict[Name, Parts] = {
     ("psycopg2", "connection"): _of_postgres,
     ("psycopg2", "cursor"): operator.attrgetter("connection"),
     ("psycopg_pool", "BasePool"): operator.attrgetter("conninfo", "kwargs", "_configure"),
-    ("sqlalchemy", "Connection"): lambda db: (db.engine, dict(db.get_execution_options())),
+    ("sqlalchemy", "Connection"): lambda db: (db.engine, dict(db.get_execution_options()), _listeners(db.dispatch)),
     ("sqlalchemy", "Engine"): _of_engine,
     ("sqlalchemy", "Session"): _of_orm_session,
-    ("sqlite3", "Connection"): _of_sqlite,
     ("sqlite3", "Cursor"): operator.attrgetter("connection", "row_factory"),
     ("ssl", "SSLContext"): operator.attrgetter("check_hostname", "verify_mode"),
 }

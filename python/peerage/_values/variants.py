@@ -41,7 +41,7 @@ def is_unknown(text: bytes) -> bool:
 
 def has_record(text: bytes) -> bool:
     """A record without further attributes counts too, since an equal record may have some."""
-    return bool(_RECORD.search(text))
+    return bool(_RECORD.search(text) or _DIGEST.search(text))
 
 
 def tag_of(text: bytes) -> str:

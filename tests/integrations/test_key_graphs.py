@@ -1,0 +1,194 @@
+"""Keys of records that share objects or refer to each other, and of classes that a function makes."""
+
+import collections
+import dataclasses
+import enum
+import os
+import subprocess
+import sys
+import typing
+
+import attrs
+import pydantic
+import pytest
+
+pytestmark = pytest.mark.quick
+
+
+@pytest.fixture
+def key(cache):
+    return cache.cached(lambda record: None).key
+
+
+@dataclasses.dataclass
+class Line:
+    number: int = 0
+
+
+@dataclasses.dataclass
+class Order:
+    lines: list
+
+    def __post_init__(self):
+        for line in self.lines:
+            line.order = self
+
+
+def holding(value):
+    line = Line()
+    line.held = value
+    return line
+
+
+class Counted:
+    reads = 0
+
+    def __cache_key__(self):
+        self.reads += 1
+
+
+def test_what_records_share_is_read_once(key):
+    order, shared = Order([Line(number) for number in range(300)]), Counted()
+    order.tax = Counted()
+    assert key(order.lines) and key([holding(shared) for _ in range(300)])
+    assert order.tax.reads == shared.reads < 5     # a long key is written more than once
+
+
+class Node:
+    def __init__(self, name, parent=None):
+        self.name, self.parent = name, parent
+
+
+def test_equal_children_of_different_parents_differ(key):
+    def opened(at):
+        books = [Node("a"), Node("b")]
+        for book in books:
+            book.first = Node("page", book)
+        return holding([books, books[at].first])
+
+    assert key(opened(0)) == key(opened(0)) != key(opened(1))
+
+
+def plain(value):
+    class Tax:
+        def rate(self):
+            return value
+
+    return Tax
+
+
+def with_attribute(value):
+    class Tax:
+        rate = value
+
+    return Tax
+
+
+def inherited(value):
+    class Tax(plain(value)): ...
+
+    return Tax
+
+
+def called(value):
+    class Tax:
+        def __call__(self):
+            return value, Tax
+
+    return Tax
+
+
+def model(value):
+    class Tax(pydantic.BaseModel):
+        rate: typing.ClassVar = value
+
+    return Tax
+
+
+RECORDS = [model, *(lambda value, a=record, b=make: a(b(value))
+                    for record in (dataclasses.dataclass, attrs.define)
+                    for make in (plain, with_attribute, inherited, called))]
+
+
+@pytest.mark.parametrize("make", [plain, with_attribute, inherited, called, *RECORDS])
+def test_held_objects_of_two_classes_with_one_name_differ(key, make):
+    assert key(holding(make(1)())) == key(holding(make(1)())) != key(holding(make(2)()))
+
+
+@pytest.mark.parametrize("make", [
+    lambda name: pydantic.create_model("Row", **{name: (str, ...)}), lambda name: enum.Enum("Row", {"a": name}),
+    lambda name: dataclasses.make_dataclass("Row", [name]), lambda name: collections.namedtuple("Row", name), plain])
+def test_held_classes_with_one_name_differ(key, make):
+    assert key(holding(make("a"))) == key(holding(make("a"))) != key(holding(make("b")))
+
+
+@pytest.mark.parametrize("make", [plain, *(lambda value, make=make: make(value)() for make in RECORDS)])
+def test_arguments_with_one_class_name_differ_and_are_invalidated_together(cache, make):
+    found = cache.cached(lambda record: 1)
+    assert [found.lookup(make(value)).tier for value in (1, 2, 1)] == ["load", "load", "local"]
+    found.invalidate(make(2))
+    assert found.lookup(make(1)).tier == "load"
+
+
+def test_a_closure_that_changes_or_can_not_be_read_keeps_its_hits(key):
+    for value in [], [(letter for letter in "a")]:
+        record = holding(plain(value)())
+        before = key(record)
+        value.append(1)
+        assert key(record) == before != key(holding(plain(value)()))
+
+
+def test_a_record_s_class_does_not_count_by_the_name_of_its_constructor(key):
+    def cursor(rows):
+        @dataclasses.dataclass
+        class Cursor:
+            def __post_init__(self):
+                self.first = next(rows)
+
+        return holding(Cursor)
+
+    assert key(cursor(row for row in "a")) != key(cursor(row for row in "b"))
+
+
+@pytest.mark.parametrize("record", [dataclasses.dataclass, dataclasses.dataclass(frozen=True), attrs.define])
+def test_a_local_class_without_variables_has_a_plain_key(key, record):
+    @record
+    class Local:
+        number: int = 1
+
+        def copy(self):
+            return Local(self.number)
+
+    assert b"=~" not in key(Local())
+
+
+@pytest.mark.parametrize("record, field", [(dataclasses.dataclass, dataclasses.field), (attrs.define, attrs.field)])
+def test_a_field_may_have_no_value_yet(key, record, field):
+    @record
+    class Job:
+        result: object = field(init=False)
+
+    done = Job()
+    done.result = None
+    assert key(Job()) == key(Job()) != key(done)
+
+
+OTHER_PROCESS = """
+import dataclasses, httpx, jinja2, markdown, markdown_it, peerage, redis, requests, sqlalchemy
+
+def make(rate):
+    @dataclasses.dataclass
+    class Service:
+        def __post_init__(self):
+            self.tools = [httpx.Client(), jinja2.Environment(), markdown.Markdown(), markdown_it.MarkdownIt(), rate,
+                          redis.Redis(), requests.Session(), sqlalchemy.create_engine("sqlite://"), peerage.cache()]
+    return Service()
+
+print(peerage.cache().cached(name="f")(lambda record: 1).key(make(1)))
+"""
+
+
+def test_processes_agree_on_the_key_of_a_record_with_tools():
+    keys = {subprocess.check_output([sys.executable, "-c", OTHER_PROCESS], env=os.environ | {"PYTHONHASHSEED": seed})
+            for seed in "12"}
+    assert len(keys) == 1
