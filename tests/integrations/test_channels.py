@@ -140,6 +140,18 @@ def test_old_messages_expire_and_the_consumer_is_told(clock):
     asyncio.run(run())
 
 
+def test_messages_for_a_consumer_that_has_ended_are_freed():
+    async def run():
+        layer = PeerageChannelLayer(expiry=2)
+        channel = await layer.new_channel()
+        await layer.send(channel, message("unread"))
+        waiting = layer.channels[channel]._messages
+        await asyncio.to_thread(until, lambda: waiting)
+        await asyncio.to_thread(until, lambda: not waiting)
+
+    asyncio.run(run())
+
+
 def test_a_message_is_never_hidden_from_its_receiver():
     """Another thread counts the messages all the time, as a sync view does that sends."""
     mailbox, ends = Mailbox(100, 60, None), threading.Event()
@@ -202,13 +214,13 @@ def test_a_message_of_sync_code_waits_for_the_worker_that_reads_it():
     assert asyncio.run(receive_all(worker, "thumbnails", 2)) == [message(1), message(2)]
 
 
-def test_a_message_that_is_too_big_does_not_hold_up_the_next_one(caplog):
+def test_a_message_that_is_too_big_does_not_hold_up_the_next_one():
     sender, worker = PeerageChannelLayer(), PeerageChannelLayer()
     send = async_to_sync(sender.send)
-    send("thumbnails", message("x" * ((8 << 20) - 100)))
+    with pytest.raises(peerage.TooBigError):
+        send("thumbnails", message("x" * (32 << 20)))
     send("thumbnails", message("small"))
     assert asyncio.run(asyncio.wait_for(worker.receive("thumbnails"), 10)) == message("small")
-    assert "a message to the channel thumbnails is lost: too big" in caplog.text
 
 
 def test_each_message_for_several_workers_goes_to_one():

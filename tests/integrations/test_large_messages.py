@@ -1,5 +1,6 @@
 """Channels and Socket.IO carry messages above the limit of the bus, as their Redis backends do."""
 
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from itertools import groupby
 
@@ -83,6 +84,31 @@ def test_a_message_with_missing_parts_is_reported_and_leaves_nothing():
     assert joiner.take(first) == ()
     joiner.forget()
     assert [*map(joiner.take, others)] == [(), (MISSED,)] and not joiner._begun
+
+
+def test_the_parts_of_a_sender_that_has_ended_are_dropped(monkeypatch):
+    joiner = Joiner()
+    joiner.take(next(split(bytes(9 << 20))))
+    assert joiner.take("next") == ("next",) and joiner._begun
+    monkeypatch.setattr("peerage.integrations._parts.SILENCE_S", 0)
+    assert joiner.take("next") == ("next",) and not joiner._begun
+
+
+SCRIPT = """
+import os
+from asgiref.sync import async_to_sync
+from peerage.integrations.channels import PeerageChannelLayer
+async_to_sync(PeerageChannelLayer().send)("jobs", {"text": "0".ljust(%d, "x")})
+os._exit(0)
+"""
+
+
+@pytest.mark.parametrize("size", [1, LARGEST])
+def test_a_script_reaches_the_reader_of_a_shared_channel_before_it_ends(pair, peer_env, size):
+    _, receiver, _ = pair()
+    receiver("read", "jobs")
+    subprocess.run(python(PRESENT, SCRIPT % size), env=peer_env(), check=True)
+    assert heard(receiver, "channels", *expected([size])) == expected([size])
 
 
 def test_a_channel_and_a_sync_manager_take_them_too(pair):

@@ -29,17 +29,20 @@ class Manager(AsyncPeerageManager):
         heard["socketio"].append(summary(data if isinstance(data, str) else "".join(data)) or message["event"])
 
 
+async def read(channel):
+    async def consume():
+        while True:
+            heard["channels"].append(summary((await made["layer"].receive(channel))["text"]))
+
+    made[channel] = asyncio.create_task(consume())
+
+
 async def listen():
     await peerage.get_peers().astart()
     layer = made["layer"] = PeerageChannelLayer(lost={"text": "lost"})
     channel = await layer.new_channel()
     await layer.group_add("room", channel)
-
-    async def consume():
-        while True:
-            heard["channels"].append(summary((await layer.receive(channel))["text"]))
-
-    made["task"] = asyncio.create_task(consume())
+    await read(channel)
     made["server"] = socketio.AsyncServer(async_mode="asgi", client_manager=Manager(lost="lost"))
     made["server"].manager.rooms["/"] = {}      # as with a client
     made["server"].manager.initialize()
@@ -79,4 +82,5 @@ async def block(path):
         time.sleep(0.01)
 
 
-COMMANDS = {one.__name__: one for one in (listen, send, send_at_once, emit, peers_seen, block)} | {"heard": heard.get}
+COMMANDS = {one.__name__: one for one in (listen, read, send, send_at_once, emit, peers_seen, block)}
+COMMANDS["heard"] = heard.get

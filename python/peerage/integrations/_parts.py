@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+import time
 from collections.abc import Iterator
 from typing import Any
 
@@ -11,6 +12,7 @@ from .._native import decode, encode
 MESSAGE_BYTES_MAX = 32 << 20    # where Redis disconnects a subscriber
 ENVELOPE_BYTES = 1 << 20        # for the names of channels, rooms and events
 PART_BYTES_MAX = 4 << 20
+SILENCE_S = 30.0        # parts are sent at once, so their sender has ended
 MISSED = object()
 
 
@@ -27,17 +29,21 @@ class Joiner:
     """Belongs to one subscription."""
 
     def __init__(self) -> None:
-        self._begun: dict[bytes, list[bytes]] = {}
+        self._begun: dict[bytes, tuple[float, list[bytes]]] = {}        # with the time of the last part
 
     def take(self, message: Any) -> tuple[Any, ...]:
         """The message that this one completes, if any. It is MISSED if earlier parts are missing."""
-        if type(message) is not list:
-            return (message,)
-        name, at, count, kind, part = message
-        self._begun.setdefault(name, []).append(part)
+        found = self._join(*message) if type(message) is list else (message,)
+        if self._begun:
+            oldest = time.monotonic() - SILENCE_S
+            self._begun = {name: begun for name, begun in self._begun.items() if begun[0] > oldest}
+        return found
+
+    def _join(self, name: bytes, at: int, count: int, kind: int, part: bytes) -> tuple[Any, ...]:
+        parts = [*self._begun.pop(name, (0, ()))[1], part]
         if at + 1 < count:
+            self._begun[name] = time.monotonic(), parts
             return ()
-        parts = self._begun.pop(name)
         return (decode(kind, b"".join(parts), False) if len(parts) == count else MISSED,)
 
     def forget(self) -> None:

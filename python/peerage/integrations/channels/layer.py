@@ -10,6 +10,7 @@ processes read.
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import logging
 import os
 import random
@@ -37,6 +38,7 @@ log = logging.getLogger("peerage")
 
 PLAIN = _native.encode([], False)[0]
 FORWARD_S = 0.5
+SWEEP_S_MIN = 1.0
 
 
 class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
@@ -74,6 +76,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         """In a new process."""
         self._process = secrets.token_hex(8)
         self._lock = threading.Lock()                   # for shared channels
+        self._sweeper: asyncio.AbstractEventLoop | None = None      # the loop on which `_sweep` is due
         self._clear()
 
     def _clear(self) -> None:
@@ -105,13 +108,15 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         await self._forget_silent()
         await self._open_process()
         self._mailbox(channel)
-        self._silent[channel] = time.monotonic()
+        self._fall_silent(channel)
         return channel
 
     async def send(self, channel: str, message: Mapping[str, Any]) -> None:
         """ChannelFull if the channel has no reader, and as many messages as it may have."""
         self.require_valid_channel_name(channel)
         content = encode(message)
+        if "!" not in channel:
+            await self._open_process()      # then it knows the readers: a script may end right after this call
         await self._sender.await_turn()
         if "!" in channel:
             self._tell(process_of(channel), "put", channel, content)
@@ -136,7 +141,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         try:
             return decode(await mailbox.get())
         except asyncio.CancelledError:      # the consumer ends, or this wait had a time limit
-            self._silent[channel] = time.monotonic()
+            self._fall_silent(channel)
             raise
 
     def _mailbox(self, channel: str) -> Mailbox:
@@ -144,6 +149,22 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         if found is None:
             found = self.channels[channel] = Mailbox(self.get_capacity(channel), self.expiry, self._lost)
         return found
+
+    def _fall_silent(self, channel: str) -> None:
+        self._silent[channel] = time.monotonic()
+        loop = asyncio.get_running_loop()
+        if self._sweeper is None or self._sweeper.is_closed():
+            self._sweeper = loop
+            loop.call_later(max(self.expiry, SWEEP_S_MIN), self._sweep, loop, context=contextvars.Context())
+
+    def _sweep(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Free the expired messages that nobody will receive."""
+        for channel in tuple(self._silent):
+            if (mailbox := self.channels.get(channel)) is not None:
+                mailbox.expire()
+        self._sweeper = loop if self._silent else None
+        if self._sweeper:
+            loop.call_later(max(self.expiry, SWEEP_S_MIN), self._sweep, loop)
 
     async def _forget_silent(self) -> None:
         """Remove the channels of consumers that have ended, also from groups that they did not leave."""

@@ -52,6 +52,10 @@ class Mailbox:
             self._messages.append((math.inf, self._lost))
         self._wake()
 
+    def expire(self) -> None:
+        with self._lock:
+            self._drop_expired()
+
     def take(self) -> bytes | None:
         with self._lock:
             self._drop_expired()
