@@ -3,6 +3,7 @@
 import collections
 import dataclasses
 import enum
+import functools
 import os
 import subprocess
 import sys
@@ -105,19 +106,84 @@ def model(value):
     return Tax
 
 
-RECORDS = [model, *(lambda value, a=record, b=make: a(b(value))
-                    for record in (dataclasses.dataclass, attrs.define)
-                    for make in (plain, with_attribute, inherited, called))]
+def with_options(value):
+    class Tax(pydantic.BaseModel):
+        rate: int = pydantic.Field(0, serialization_alias=f"rate{value}")
+
+    return Tax
 
 
-@pytest.mark.parametrize("make", [plain, with_attribute, inherited, called, *RECORDS])
+def configured(value):
+    class Tax(pydantic.BaseModel):
+        model_config = {"str_max_length": value}
+
+    return Tax
+
+
+def with_metadata(value):
+    return dataclasses.make_dataclass("Tax", [("rate", int, dataclasses.field(default=0, metadata={"max": value}))])
+
+
+def wrapping(wrap):
+    def make(value):
+        class Tax:
+            @wrap
+            def rate(self):
+                return value
+
+        return Tax
+
+    return make
+
+
+def with_default(value):
+    class Tax:
+        def rate(self, rate=value):
+            return rate
+
+    return Tax
+
+
+def member(value):
+    class Plan(enum.Enum):
+        PRO = 1
+
+        def price(self):
+            return value
+
+    return lambda: Plan.PRO
+
+
+T = typing.TypeVar("T")
+
+
+@dataclasses.dataclass
+class Box(typing.Generic[T]): ...
+
+
+class Page(pydantic.BaseModel, typing.Generic[T]):
+    item: T
+
+
+MAKERS = [
+    plain, with_attribute, inherited, called, with_default, wrapping(functools.cached_property),
+    wrapping(functools.cache), lambda value: type("Tax", (), {"rate": staticmethod((abs, min, max)[value])}),
+    lambda value: type("Tax", (), {"__rate__": value}),
+]  # fmt: skip
+RECORDS = [model, with_options, configured, with_metadata, member, lambda value: Box[(str, int, float)[value]], *(
+    lambda value, record=record, make=make: record(make(value))
+    for record in (dataclasses.dataclass, attrs.define) for make in MAKERS)]
+
+
+@pytest.mark.parametrize("make", [*MAKERS, *RECORDS])
 def test_held_objects_of_two_classes_with_one_name_differ(key, make):
     assert key(holding(make(1)())) == key(holding(make(1)())) != key(holding(make(2)()))
 
 
 @pytest.mark.parametrize("make", [
     lambda name: pydantic.create_model("Row", **{name: (str, ...)}), lambda name: enum.Enum("Row", {"a": name}),
-    lambda name: dataclasses.make_dataclass("Row", [name]), lambda name: collections.namedtuple("Row", name), plain])
+    lambda name: dataclasses.make_dataclass("Row", [name]), lambda name: collections.namedtuple("Row", name), plain,
+    lambda name: configured(ord(name)), with_metadata])
 def test_held_classes_with_one_name_differ(key, make):
     assert key(holding(make("a"))) == key(holding(make("a"))) != key(holding(make("b")))
 
@@ -136,6 +202,15 @@ def test_a_closure_that_changes_or_can_not_be_read_keeps_its_hits(key):
         before = key(record)
         value.append(1)
         assert key(record) == before != key(holding(plain(value)()))
+
+
+def test_classes_that_close_over_equal_tables_differ(key):
+    assert key(holding(plain({})())) != key(holding(plain({})()))
+
+
+def test_members_of_enums_with_one_name_differ(key):
+    one, same, other = (enum.Enum("Plan", {"PRO": price}).PRO for price in (1, 1, 2))
+    assert key(one) == key(same) != key(other)
 
 
 def test_a_record_s_class_does_not_count_by_the_name_of_its_constructor(key):
@@ -159,7 +234,13 @@ def test_a_local_class_without_variables_has_a_plain_key(key, record):
         def copy(self):
             return Local(self.number)
 
-    assert b"=~" not in key(Local())
+    class Point(typing.NamedTuple):
+        x: int = 0
+
+    class Model(pydantic.BaseModel):
+        x: int = 0
+
+    assert b"=~" not in key([Local(), Point(), Model(), enum.Enum("Plan", "PRO").PRO, Page[int](item=1)])
 
 
 @pytest.mark.parametrize("record, field", [(dataclasses.dataclass, dataclasses.field), (attrs.define, attrs.field)])

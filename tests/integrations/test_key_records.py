@@ -77,6 +77,12 @@ class Unit(enum.Enum):
 class Rules(list): ...
 
 
+class Unruly:
+    @property
+    def __dict__(self):
+        return 1 / 0
+
+
 class Measured(numpy.ndarray):
     def in_unit(self, unit):
         self.unit = unit
@@ -222,7 +228,8 @@ def test_shared_tables_count_by_their_names(cache, caplog):
 @pytest.mark.parametrize("make, warning", [
     (lambda: numpy.broadcast_to(0, 1 << 40), "a Service keeps too much"),
     (lambda: (letter for letter in "abc"), "Service.tool holds a generator, which has no key"),
-    (lambda: Rule({"packer": zlib.compressobj()}), "Service.tool holds a Compress, which has no key")])
+    (lambda: Rule({"packer": zlib.compressobj()}), "Service.tool holds a Compress, which has no key"),
+    (lambda: Rule(Unruly()), "a Service holds an object, which has no key (ZeroDivisionError)")])
 def test_a_record_that_can_not_be_read_runs_each_call_and_stores_nothing(cache, peers, caplog, make, warning):
     runs, service = [], Service()
     count = cache.cached(lambda record: runs.append(1) or len(runs))

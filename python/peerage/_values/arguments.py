@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from .held import SCALARS, WRITTEN
 from .held_parts import own_attributes
 from .library_types import form_of
-from .made_classes import has_variables
+from .made_classes import has_variables, is_made
 from .memos import getters
 from .plain import CONTENTS, attributes_of, base_of
 
@@ -42,8 +42,9 @@ def state_of(value: Any) -> Any:
         if value.name is None:
             return value.value
         is_named = isinstance(value, enum.Flag) or cls.__members__.get(value.name) is value
-        has_namesakes = "<" in cls.__qualname__ and isinstance(value.value, DATA)       # a function makes the class
-        return value.name if is_named and not has_namesakes else (value.name, value.value)
+        has_namesakes = is_made(cls) and isinstance(value.value, DATA)
+        state = value.name if is_named and not has_namesakes else (value.name, value.value)
+        return Record(state, {}) if has_variables(cls) else state
     if hasattr(cls, "model_fields"):        # a Pydantic model
         return _of_model(value)
     if cls.__module__.partition(".")[0] in TOLD_BY_TEXT:

@@ -7,6 +7,7 @@ at its other end.
 
 from __future__ import annotations
 
+import contextlib
 import enum
 import functools
 import hashlib
@@ -39,7 +40,7 @@ from .held_parts import (
     shows_state,
     stand_in_for,
 )
-from .made_classes import has_variables, is_made, traits
+from .made_classes import has_variables, is_made, may_change, traits
 from .memos import unexplained
 from .modules import is_installed, is_named, module_name
 from .plain import CONTENTS, base_of
@@ -57,7 +58,9 @@ COST = 4            # reading an object takes as long as writing so many values
 HASHED_BYTES = 256  # so many bytes of an array or a text count as one value
 SHARED_VALUES = 4096        # a larger object counts by its variable's name alone
 SLOW_VALUES = 20_000        # a hit takes milliseconds from here on
+CHANGING_MAX = 4096
 
+_changing: set[bytes] = set()       # the digests of classes whose closures may change
 # By id, for as long as the object lives.
 _tokens: dict[int, bytes] = {}      # of connections
 _sizes: dict[int, int] = {}         # of libraries' objects that were too large: they have at least so many values
@@ -102,6 +105,9 @@ class Reader:
             warn_once(f"{error}, which has no key, so its calls are not cached. {advice}")
         except (_TooLarge, RecursionError):
             warn_once(f"a {name} keeps too much beside its fields for a key, so its calls are not cached. {advice}")
+        except Exception as error:      # another thread changes it, for example. The call must not fail for that
+            warn_once(f"a {name} holds an object, which has no key ({type(error).__name__}), so such calls are not "
+                      f"cached. {advice}")
         else:
             if self.spent > SLOW_VALUES:
                 warn_once(f"a {name} holds much data beside its fields, which is read at each call. {advice}")
@@ -282,11 +288,15 @@ class Reader:
 @functools.lru_cache(maxsize=1024)
 def class_digest(cls: Any) -> bytes:
     """Of a class that a function has made. It is read once, so a counter in a closure changes no key. One that can't be
-    read equals only itself."""
-    try:
-        return Reader(SLOW_VALUES, is_of_class=True)._read(cls, _Place(cls, "__class__"))[1:].hex().encode()
-    except (_Unreadable, _TooLarge, RecursionError):
-        return secrets.token_hex(16).encode()
+    read equals only itself, and so does the second of two that are equal for now."""
+    with contextlib.suppress(Exception):
+        found = Reader(SLOW_VALUES, is_of_class=True)._read(cls, _Place(cls, "__class__"))[1:].hex().encode()
+        if not may_change(cls):
+            return found
+        if found not in _changing and len(_changing) < CHANGING_MAX:
+            _changing.add(found)
+            return found
+    return secrets.token_hex(16).encode()
 
 
 def _holding(place: _Place, kind: type) -> str:

@@ -35,12 +35,12 @@ from .._native import CachedFunction
 from .constructors import assigned
 from .library_types import form_of
 from .memos import getters, names_in
-from .modules import is_installed, module_name
+from .modules import is_installed, module_name, package_of
 from .plain import CONTENTS, attributes_of
 from .zones import zone_name
 
-# What `typing`, attrs, SQLAlchemy and Pydantic note in an object.
-BOOKKEEPING = ("__orig_class__", "_attrs_cached_hash", "_sa_instance_state", "__pydantic")
+# What attrs, SQLAlchemy and Pydantic note in an object.
+BOOKKEEPING = ("_attrs_cached_hash", "_sa_instance_state", "__pydantic")
 # Their objects keep state elsewhere, also if they are written in Python.
 OF_SYSTEM = {"anyio", "asyncio", "gevent", "multiprocessing", "socket", "ssl", "trio", "unittest"}
 PROXIES = {"BaseConnectionProxy", "ContextVar", "LazyObject", "Local", "LocalProxy", "_local"}
@@ -55,6 +55,11 @@ def _of_function(function: FunctionType) -> Any:
     is_made = scope is not getattr(sys.modules.get(scope.get("__name__", "")), "__dict__", None)     # as by `eval`
     given = {name: scope[name] for name in sorted(names_in(function.__code__)) if is_made and name in scope}
     return module_name(function), function.__code__, cells, defaults, vars(function), given
+
+
+def _of_alias(alias: Any) -> Any:
+    """Such as `list[int]`."""
+    return alias.__origin__, alias.__args__, getattr(alias, "__metadata__", None)
 
 
 def _of_array(numbers: Any) -> Any:
@@ -170,6 +175,7 @@ PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
     "sqlalchemy.orm.attributes.QueryableAttribute": str,
     "sqlalchemy.orm.query.Query": lambda query: query.statement,
     "sqlalchemy.sql.elements.ClauseElement": _of_clause,
+    **dict.fromkeys(("types.GenericAlias", "typing._GenericAlias"), _of_alias),
     "weakref.ReferenceType": lambda reference: reference(),
     "werkzeug.local.LocalProxy": lambda proxy: proxy._get_current_object(),
     "yarl.URL": str,
@@ -206,7 +212,7 @@ def added_attributes(value: Any) -> dict[str, Any]:
 def _inherited(cls: Any) -> set[str] | None:
     """None for a library's own class."""
     theirs = [base for base in cls.__mro__
-              if is_installed(base) or base.__module__.partition(".")[0] in (*sys.stdlib_module_names, "peerage")]
+              if is_installed(base) or package_of(base) in (*sys.stdlib_module_names, "peerage")]
     return None if cls in theirs else _lazy_names(cls).union(*map(assigned, theirs))
 
 
@@ -239,7 +245,7 @@ def _name(cls: type) -> str:
 @functools.lru_cache(maxsize=1024)
 def shows_state(cls: Any) -> bool:
     """Is all that its objects hold in their attributes or contents? A class in C may hide more."""
-    is_plain = cls is not object and cls.__module__.partition(".")[0] not in OF_SYSTEM
+    is_plain = cls is not object and package_of(cls) not in OF_SYSTEM
     return is_plain and all(map(_adds_nothing_hidden, cls.__mro__))
 
 
@@ -260,7 +266,7 @@ def is_proxy(cls: Any) -> bool:
 def pickled_state(value: Any) -> Any:
     """What an object of a class in C hands to pickle. Raises if it has no such state."""
     cls = type(value)
-    if cls.__module__.partition(".")[0] in (*OF_SYSTEM, "itertools"):       # the last one warns
+    if package_of(cls) in (*OF_SYSTEM, "itertools"):       # the last one warns
         raise TypeError
     found = copyreg.dispatch_table[cls](value) if cls in copyreg.dispatch_table else value.__reduce_ex__(4)
     if isinstance(found, str):      # the name of a global

@@ -4,19 +4,30 @@ from __future__ import annotations
 
 import enum
 import functools
-from types import FunctionType
+import inspect
+import re
+from types import FunctionType, MemberDescriptorType
 from typing import Any
 
-from .constructors import methods
+from .._native import CachedFunction
 from .held_parts import HEAP_TYPE, IMMUTABLE_TYPE
-from .modules import is_installed, is_named
+from .memos import getters
+from .modules import is_installed, is_named, package_of
 
-GENERATORS = {"attr", "collections", "dataclasses", "pydantic", "reprlib", "typing"}
-OF_FRAMEWORKS = {"_abc_impl", "_field_defaults", "_fields", "model_computed_fields", "model_config", "model_fields"}
+FRAMEWORKS = {"attr", "builtins", "collections", "dataclasses", "enum", "pydantic", "reprlib", "typing"}
+# What Python and these frameworks note in a class.
+BOOKKEEPING = re.compile(
+    r"__(abstractmethods|annotat\w+|attrs_(attrs|own\w+|props)|class_vars|classdictcell|dataclass\w+|dict|doc|"
+    r"firstlineno|hash|match_args|module|orig_bases|parameters|private_attributes|pydantic\w+|signature|slot\w+|"
+    r"static_attributes|type_params|weakref)__|"
+    r"_abc_impl|_field_defaults|_fields|model_(computed_fields|config|fields)")
+WRAPPED = "__func__", "fget", "func", "__wrapped__"     # where descriptors keep their functions
+CONSTANT = type(None), bool, int, float, str, bytes, type, FunctionType
 
 
 @functools.lru_cache(maxsize=1024)
 def is_made(cls: Any) -> bool:
+    cls = getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
     is_python = cls.__flags__ & (HEAP_TYPE | IMMUTABLE_TYPE) == HEAP_TYPE and cls.__module__ != "unittest.mock"
     return is_python and not is_named(cls) and not is_installed(cls)
 
@@ -24,29 +35,73 @@ def is_made(cls: Any) -> bool:
 def traits(cls: Any) -> Any:
     """What stands for such a class."""
     if issubclass(cls, enum.Enum):
-        return cls.__bases__, {name: member.value for name, member in cls.__members__.items()}
-    fields = getattr(cls, "model_fields", None) or getattr(cls, "__annotations__", None)
-    return cls.__bases__, fields, _own(cls)
+        return cls.__bases__, {name: member.value for name, member in cls.__members__.items()}, _own(cls)
+    fields = [getattr(cls, name, None) for name in ("model_fields", "__annotations__", "_fields", "_field_defaults")]
+    return cls.__bases__, fields, _options(cls), _own(cls)
 
 
 @functools.lru_cache(maxsize=1024)
 def has_variables(cls: Any) -> bool:
-    """May objects with equal fields behave differently in two such classes?"""
+    """May objects with equal fields behave differently in two classes of this name?"""
     if not is_made(cls):
         return False
     fields = getattr(cls, "__match_args__", ())     # their defaults are attributes of the class
-    held = [one for base in filter(is_made, cls.__mro__) for name, one in _own(base).items() if name not in fields]
-    return any(not hasattr(type(one), "__get__") for one in held) or any(
-        set(method.__code__.co_freevars) - {"__class__", cls.__name__}
-        for _, method in methods(cls) if "<locals>" in method.__qualname__ and _is_written(method))
+    is_derived = any(package_of(base) not in FRAMEWORKS for base in cls.__bases__)
+    try:
+        return is_derived or any(_options(cls)) or not all(
+            _is_constant(cls, _function_of(member)) for name, member in _own(cls).items() if name not in fields)
+    except Exception:       # a member resists being looked at
+        return True
+
+
+def may_change(cls: Any) -> bool:
+    """Does a method close over an object that can be filled later?"""
+    methods = [_function_of(one) for base in filter(is_made, cls.__mro__) for one in _own(base).values()]
+    cells = [cell for method in methods if type(method) is FunctionType for cell in method.__closure__ or ()]
+    try:
+        return not all(isinstance(cell.cell_contents, CONSTANT) for cell in cells)
+    except ValueError:      # a variable that is not assigned yet
+        return True
+
+
+def _options(cls: Any) -> list[Any]:
+    fields = [*getattr(cls, "__dataclass_fields__", {}).values(), *getattr(cls, "__attrs_attrs__", ())]
+    plain = "annotation", "default", "default_factory"
+    return [getattr(cls, "model_config", None), *(dict(field.metadata) for field in fields), *(
+        field.metadata or set(field._attributes_set).difference(plain)
+        for field in getattr(cls, "model_fields", {}).values())]
 
 
 def _own(cls: Any) -> dict[str, Any]:
-    return {name: one for name, one in vars(cls).items() if name not in OF_FRAMEWORKS and (
-        not name.startswith("__") or (type(one) is FunctionType and _is_written(one)))}
+    """The members that the application has written."""
+    is_enum = issubclass(cls, enum.Enum)
+    return {
+        name: member for name, member in {**vars(cls), **getters(cls)}.items()
+        if not (BOOKKEEPING.fullmatch(name) or _is_generated(member) or (name == "__new__" and issubclass(cls, tuple)))
+        and (not is_enum or type(_function_of(member)) is FunctionType)}
 
 
-def _is_written(method: FunctionType) -> bool:
-    """Not generated, as by `dataclass` or attrs."""
+def _function_of(member: Any) -> Any:
+    if not hasattr(type(member), "__get__") or type(member) is FunctionType:
+        return member
+    if type(member) is CachedFunction:
+        return inspect.unwrap(member)
+    return next((_function_of(found) for name in WRAPPED if (found := getattr(member, name, None))), member)
+
+
+def _is_generated(member: Any) -> bool:
+    if type(member) is MemberDescriptorType or type(member).__name__ == "_tuplegetter":
+        return True
+    if type(method := _function_of(member)) is not FunctionType:
+        return False
+    method = inspect.unwrap(method)
     file, scope = method.__code__.co_filename, method.__globals__
-    return file == scope.get("__file__", file) and scope.get("__name__", "attr").partition(".")[0] not in GENERATORS
+    return file != scope.get("__file__", file) or scope.get("__name__", "attr").partition(".")[0] in FRAMEWORKS
+
+
+def _is_constant(cls: Any, method: Any) -> bool:
+    """Is it the same each time that the class is made?"""
+    if type(method) is not FunctionType or not method.__qualname__.startswith(f"{cls.__qualname__}."):
+        return False
+    return not (method.__defaults__ or method.__kwdefaults__ or {*method.__code__.co_freevars} - {
+        "__class__", cls.__name__})

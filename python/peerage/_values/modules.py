@@ -32,3 +32,7 @@ def is_named(named: Any) -> bool:
     for name in named.__qualname__.split("."):
         found = getattr(found, name, None)
     return found is named
+
+
+def package_of(cls: type) -> str:
+    return str(cls.__module__).partition(".")[0]        # the class of Cython's functions has a descriptor there

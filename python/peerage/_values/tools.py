@@ -16,6 +16,7 @@ from typing import Any
 
 from .constructors import assigned
 from .held_parts import own_attributes
+from .modules import package_of
 
 Name = tuple[str, str]
 Parts = Callable[[Any], Any]
@@ -96,7 +97,8 @@ def _of_engine(engine: Any) -> Any:
 def _of_orm_session(session: Any) -> Any:
     changes = [*session.new], [*session.dirty], [*session.deleted]
     options = getattr(session, "execution_options", None)
-    return session.bind, dict(session.binds), session.info, changes, options, _listeners(session.dispatch)
+    binds = session.binds if hasattr(session, "binds") else session._Session__binds     # before SQLAlchemy 2.1
+    return session.bind, dict(binds), session.info, changes, options, _listeners(session.dispatch)
 
 
 def _of_session_maker(maker: Any) -> Any:
@@ -194,7 +196,7 @@ SESSIONS: dict[Name, Parts] = {
 
 
 def _package(cls: type) -> str:
-    name = cls.__module__.partition(".")[0]
+    name = package_of(cls)
     return FORKS.get(name, name)
 
 
