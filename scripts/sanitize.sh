@@ -9,8 +9,8 @@
 # It takes about two minutes. The library of the sanitizer must be loaded first in every process, so tests
 # that start a Python with an environment of its own can't run here.
 #
-# An old ASan may hold the lock of its heap during a fork, and the child then hangs in malloc. So the one test
-# that forks while threads work is left out here.
+# An old ASan may hold the lock of its heap during a fork, and the child then hangs in malloc. So the tests
+# that fork while threads work are left out here.
 #
 # `make -C native sanitize` finds leaks. Here they would not show, because Python itself does not free
 # everything at its exit.
@@ -35,6 +35,7 @@ case ${SANITIZER:=address} in
         tests+=" tests/cache/test_values.py tests/cache/test_records.py"
         tests+=" tests/fleet/test_unix_sockets.py"
         tests+=" --deselect tests/cache/test_fork.py::test_a_child_forked_while_threads_ask_does_not_hang"
+        tests+=" --deselect tests/cache/test_async_answers.py::test_the_others_get_their_answers_although_one_task_forks"
         ;;
     thread)
         flags=-fsanitize=thread
