@@ -4,6 +4,7 @@ import collections
 import dataclasses
 import enum
 import functools
+import importlib
 import os
 import subprocess
 import sys
@@ -273,3 +274,31 @@ def test_processes_agree_on_the_key_of_a_record_with_tools():
     keys = {subprocess.check_output([sys.executable, "-c", OTHER_PROCESS], env=os.environ | {"PYTHONHASHSEED": seed})
             for seed in "12"}
     assert len(keys) == 1
+
+
+INSTALLED = """
+import dataclasses, numpy
+
+def tax(rate):
+    @dataclasses.dataclass
+    class Tax:
+        def of(self, price):
+            return price * rate
+    return Tax()
+
+class Measured(numpy.ndarray): ...
+
+def measured(unit):
+    made = numpy.zeros(1).view(Measured)
+    made.unit = unit
+    return made
+"""
+
+
+@pytest.mark.parametrize("name, wrap", [("tax", list), ("tax", holding), ("measured", holding)])
+def test_an_installed_application_is_not_taken_for_a_library(key, tmp_path, monkeypatch, name, wrap):
+    (folder := tmp_path / "site-packages").mkdir()
+    (folder / "installed_shop.py").write_text(INSTALLED)
+    monkeypatch.syspath_prepend(folder)
+    make = getattr(importlib.import_module("installed_shop"), name)
+    assert key(wrap([make(1)])) == key(wrap([make(1)])) != key(wrap([make(2)]))

@@ -187,6 +187,7 @@ def test_temporary_tables_of_sqlite_count(key, tmp_path):
     lambda name: pymongo.MongoClient("127.0.0.1", username=name, password="secret", connect=False),
     lambda name: pymongo.MongoClient("127.0.0.1", connect=False).shop[name],
     lambda name: psycopg_pool.ConnectionPool(f"dbname={name}", open=False), storage, peerage.cache, peerage.bus,
+    lambda name: redis.Sentinel([(name, 1)]).master_for("shop"),
 ])  # fmt: skip
 @pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
 def test_a_client_counts_by_what_it_is_connected_to(key, tmp_path, monkeypatch, make):

@@ -1,8 +1,8 @@
 """A digest of what a record keeps beside its fields, such as the filters that `__post_init__` has prepared.
 
 These objects need no `__cache_key__`: all that they hold stands for them. If a part can't be read, there is no digest.
-Two things count by less: a variable of the module, which is the same for all records, and a connection, whose state is
-at its other end.
+There are two exceptions. A module's variable may count by its name, because all records share it. A connection counts
+by its address, because its state is at the server.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ from .held_parts import (
 )
 from .made_classes import has_variables, is_made, may_change, traits
 from .memos import unexplained
-from .modules import is_installed, is_named, module_name
+from .modules import is_installed, is_named, is_of_known_library, module_name
 from .plain import CONTENTS, base_of
 
 SCALARS = {type(None), bool, str, bytes, int, float}
@@ -58,7 +58,7 @@ COST = 4            # reading an object takes as long as writing so many values
 HASHED_BYTES = 256  # so many bytes of an array or a text count as one value
 SHARED_VALUES = 4096        # a larger object counts by its variable's name alone
 SLOW_VALUES = 20_000        # a hit takes milliseconds from here on
-CHANGING_MAX = 4096
+CHANGING_MAX = 4096         # digests in `_changing`; further such classes count by their identity
 
 _changing: set[bytes] = set()       # the digests of classes whose closures may change
 # By id, for as long as the object lives.
@@ -163,7 +163,7 @@ class Reader:
         reach, self._reach = self._reach, len(self._open)
         name = None if place.is_shared or self._is_of_class else self._variable(place.cls, value)
         found = self._object(value, place) if name is None else self._shared(name, value, place)
-        # One that refers to an object around it has this digest only here. Elsewhere, its number says which it is.
+        # A reference to an enclosing object is relative. So elsewhere, a serial number must tell such objects apart.
         elsewhere = found if self._reach >= len(self._open) else _hash([found, b"%d" % len(self._done)])
         self._done[id(value), place], self._reach = (elsewhere, value), min(reach, self._reach)
         return found
@@ -176,7 +176,7 @@ class Reader:
         return None if name is None or is_proxy(kind) else name
 
     def _shared(self, name: str, value: Any, place: _Place) -> bytes:
-        """What can be read of a small one counts too, such as a visitor's token in a client."""
+        """A variable counts by its name. If its value is small, the readable parts count too, such as a token."""
         values_max, found = self._values_max, b""
         if not (type(value) in CONTENTS and len(value) >= TABLE_MIN):
             self._count(SHARED_VALUES)
@@ -196,7 +196,7 @@ class Reader:
         self._open[id(value)], before = len(self._open), self.spent
         cls: Any = type(value)
         try:
-            return _hash([self._read(cls, place) if is_made(cls) else _name(cls), *self._parts(value, place)])
+            return _hash([self._read(cls, place) if _needs_digest(cls) else _name(cls), *self._parts(value, place)])
         except _TooLarge:
             if is_installed(cls) and not issubclass(cls, COLLECTIONS) and self.spent - before > SHARED_VALUES // 2:
                 _note(_sizes, value, self._values_max - before + COST + 1)
@@ -209,7 +209,7 @@ class Reader:
         if cls in CONTENTS and cls is not OrderedDict:
             return self._contents(value, place)
         if issubclass(cls, type):
-            return [_name(value), self._class(value, place) if is_made(value) else b""]
+            return [_name(value), self._class(value, place) if _needs_digest(value) else b""]
         if cls is object:
             return [_sentinel(value)]
         if issubclass(cls, enum.Enum):
@@ -236,8 +236,9 @@ class Reader:
             if place.is_shared:
                 return []
             raise _Unreadable(_holding(place, cls)) from None
-        is_foreign = tools.has_session(cls) and not (place.is_shared or place.is_memo or constructors.opens(*place[:2]))
-        return [self._read(parts, place), self._identity(value, place) if is_foreign else b""]
+        is_from_caller = tools.has_session(cls) and not (
+            place.is_shared or place.is_memo or constructors.opens(place.cls, place.name))
+        return [self._read(parts, place), self._identity(value, place) if is_from_caller else b""]
 
     def _class(self, cls: Any, place: _Place) -> bytes:
         return self._read(traits(cls), place) if self._is_of_class else class_digest(cls)
@@ -247,7 +248,7 @@ class Reader:
         attributes = own_attributes(value, tools.transient(cls))
         if hasattr(cls, "__pydantic_private__"):
             attributes |= (value.model_extra or {}) | (value.__pydantic_private__ or {})
-        if is_record(cls) and not is_installed(cls):
+        if is_record(cls):
             named = self._record(value, attributes, place.is_shared)
         else:
             named = sorted(self._pairs((unexplained(value) | attributes).items(), place))
@@ -287,8 +288,10 @@ class Reader:
 
 @functools.lru_cache(maxsize=1024)
 def class_digest(cls: Any) -> bytes:
-    """Of a class that a function has made. It is read once, so a counter in a closure changes no key. One that can't be
-    read equals only itself, and so does the second of two that are equal for now."""
+    """The digest of a class that a function has made. It is computed once, so a counter in a closure changes no key.
+
+    It is random if the class can't be read, or if an earlier class had the same digest and their closures may change.
+    """
     with contextlib.suppress(Exception):
         found = Reader(SLOW_VALUES, is_of_class=True)._read(cls, _Place(cls, "__class__"))[1:].hex().encode()
         if not may_change(cls):
@@ -297,6 +300,12 @@ def class_digest(cls: Any) -> bytes:
             _changing.add(found)
             return found
     return secrets.token_hex(16).encode()
+
+
+@functools.lru_cache(maxsize=1024)
+def _needs_digest(cls: Any) -> bool:
+    """A known library may make a class for each client or relation. The parts of its objects say enough."""
+    return is_made(cls) and not is_of_known_library(cls)
 
 
 def _holding(place: _Place, kind: type) -> str:

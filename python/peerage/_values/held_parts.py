@@ -35,7 +35,7 @@ from .._native import CachedFunction
 from .constructors import assigned
 from .library_types import form_of
 from .memos import getters, names_in
-from .modules import is_installed, module_name, package_of
+from .modules import is_of_known_library, module_name, package_of
 from .plain import CONTENTS, attributes_of
 from .zones import zone_name
 
@@ -211,8 +211,7 @@ def added_attributes(value: Any) -> dict[str, Any]:
 @functools.lru_cache(maxsize=1024)
 def _inherited(cls: Any) -> set[str] | None:
     """None for a library's own class."""
-    theirs = [base for base in cls.__mro__
-              if is_installed(base) or package_of(base) in (*sys.stdlib_module_names, "peerage")]
+    theirs = [base for base in cls.__mro__ if is_of_known_library(base) or package_of(base) in sys.stdlib_module_names]
     return None if cls in theirs else _lazy_names(cls).union(*map(assigned, theirs))
 
 

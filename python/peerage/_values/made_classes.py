@@ -12,7 +12,7 @@ from typing import Any
 from .._native import CachedFunction
 from .held_parts import HEAP_TYPE, IMMUTABLE_TYPE
 from .memos import getters
-from .modules import is_installed, is_named, package_of
+from .modules import is_named, package_of
 
 FRAMEWORKS = {"attr", "builtins", "collections", "dataclasses", "enum", "pydantic", "reprlib", "typing"}
 # What Python and these frameworks note in a class.
@@ -29,7 +29,7 @@ CONSTANT = type(None), bool, int, float, str, bytes, type, FunctionType
 def is_made(cls: Any) -> bool:
     cls = getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
     is_python = cls.__flags__ & (HEAP_TYPE | IMMUTABLE_TYPE) == HEAP_TYPE and cls.__module__ != "unittest.mock"
-    return is_python and not is_named(cls) and not is_installed(cls)
+    return is_python and not is_named(cls)
 
 
 def traits(cls: Any) -> Any:
@@ -50,7 +50,7 @@ def has_variables(cls: Any) -> bool:
     try:
         return is_derived or any(_options(cls)) or not all(
             _is_constant(cls, _function_of(member)) for name, member in _own(cls).items() if name not in fields)
-    except Exception:       # a member resists being looked at
+    except Exception:       # a descriptor has raised
         return True
 
 
@@ -96,7 +96,8 @@ def _is_generated(member: Any) -> bool:
         return False
     method = inspect.unwrap(method)
     file, scope = method.__code__.co_filename, method.__globals__
-    return file != scope.get("__file__", file) or scope.get("__name__", "attr").partition(".")[0] in FRAMEWORKS
+    is_from_text = "__name__" not in scope or file != scope.get("__file__", file)       # as by `exec`
+    return is_from_text or scope["__name__"].partition(".")[0] in FRAMEWORKS
 
 
 def _is_constant(cls: Any, method: Any) -> bool:

@@ -7,6 +7,11 @@ import pathlib
 import sys
 from typing import Any
 
+# The libraries whose objects `held_parts.py` and `tools.py` describe. An application may be installed beside them.
+KNOWN_LIBRARIES = {
+    "botocore", "dateutil", "django", "jinja2", "msgspec", "numpy", "pandas", "peerage", "pydantic_core", "pytz",
+    "sqlalchemy", "werkzeug", "yarl"}
+
 
 def module_name(named: Any) -> str:
     """The module from which other processes import a function or class. The script that was started is
@@ -24,6 +29,10 @@ def module_name(named: Any) -> str:
 @functools.lru_cache(maxsize=1024)
 def is_installed(cls: Any) -> bool:
     return "-packages" in (getattr(sys.modules.get(cls.__module__), "__file__", None) or "")
+
+
+def is_of_known_library(cls: type) -> bool:
+    return package_of(cls) in KNOWN_LIBRARIES
 
 
 def is_named(named: Any) -> bool:

@@ -26,7 +26,7 @@ OF_RUNTIME = {
 LOCKS = re.compile(r"(?i)(Lock|Semaphore|Condition|Barrier|Limiter|Executor|Loop|Thread|Timer|Handle)$")
 CONNECTIONS = re.compile(r"(?i)(Channel|Client|Connection|Engine|Pool|Session|Socket|Transport)$")
 OF_BALANCERS = re.compile("AWSALB|AWSELB|ARRAffinity|__cf|_cfuvid")     # cookies; some change with each response
-FORKS = {"httpcore2": "httpcore", "httpx2": "httpx"}
+SAME_AS = {"httpcore2": "httpcore", "httpx2": "httpx"}      # packages with the classes of another
 FILE_BYTES_MAX = 1 << 20        # a larger file counts by the time of its last change
 
 
@@ -39,7 +39,7 @@ def _of_aiohttp_cookies(jar: Any) -> Any:
 
 
 def _of_file(file: Any) -> Any:
-    """One that is only written, such as a log, counts by its name."""
+    """A write-only file, such as a log, counts by its name."""
     file = getattr(file, "_file", file)     # `fileno` would move a spooled one to disk
     if file.closed or not file.readable():
         return file.closed, getattr(file, "name", None)
@@ -76,10 +76,12 @@ def _of_postgres(db: Any) -> Any:
 
 
 def _of_redis_pool(pool: Any) -> Any:
-    """Without the handlers and sentinels that the pool adds."""
+    """The handlers and placeholders that the pool adds to its options are left out."""
     options = {name: one for name, one in pool.connection_kwargs.items()
                if type(one) is not object and not name.endswith(("_handler", "_registry", "_pool"))}
-    return pool.connection_class, options, getattr(pool, "service_name", None), getattr(pool, "is_master", None)
+    sentinels = getattr(getattr(pool, "sentinel_manager", None), "sentinels", ())      # their order changes with use
+    service = getattr(pool, "service_name", None), getattr(pool, "is_master", None), set(sentinels)
+    return pool.connection_class, options, service
 
 
 def _listeners(events: Any) -> Any:
@@ -123,7 +125,7 @@ def _is_of_boto(handler: Any) -> bool:
 
 
 def _of_future(future: Any) -> Any:
-    """One that is not done has no key."""
+    """A pending future has no key."""
     if not future.done():
         raise LookupError
     return future.result()
@@ -179,7 +181,7 @@ PARTS: dict[Name, Parts] = {
     ("tempfile", "_TemporaryFileWrapper"): _of_file,
     ("threading", "Event"): operator.methodcaller("is_set"),
 }
-# The same for tools with state that Python does not see, such as a transaction or a client certificate.
+# These tools also have state that Python does not see, such as a transaction or a client certificate.
 SESSIONS: dict[Name, Parts] = {
     ("django", "BaseDatabaseWrapper"): operator.attrgetter("alias", "settings_dict"),
     ("psycopg", "BaseConnection"): _of_postgres,
@@ -197,7 +199,7 @@ SESSIONS: dict[Name, Parts] = {
 
 def _package(cls: type) -> str:
     name = package_of(cls)
-    return FORKS.get(name, name)
+    return SAME_AS.get(name, name)
 
 
 def _listed(cls: type, table: Mapping[Name, Any]) -> Iterator[Name]:
@@ -226,11 +228,11 @@ def has_session(cls: Any) -> bool:
 
 @functools.lru_cache(maxsize=1024)
 def is_lock(cls: Any) -> bool:
-    """Or another object that only decides when and where code runs."""
+    """Threads, executors and event loops count as locks: they decide only when and where code runs."""
     return _package(cls) in OF_RUNTIME and bool(LOCKS.search(cls.__name__))
 
 
 @functools.lru_cache(maxsize=1024)
 def is_connection(cls: Any) -> bool:
-    """By its name. A mock stands for one."""
+    """The name of the class decides. A mock counts as a connection."""
     return _package(cls) == "unittest" or any(CONNECTIONS.search(base.__name__) for base in cls.__mro__)

@@ -35,7 +35,7 @@ def unknown() -> bytes:
 
 
 def is_unknown(text: bytes) -> bool:
-    """Then no other call has this key, so its result is not stored."""
+    """Does the key have a random digest? No other call has such a key, so its result is not stored."""
     return VARIANT + UNKNOWN in text
 
 
