@@ -33,7 +33,9 @@ export class Chart {
     this.number = document.createElement("strong");
     this.unit = document.createElement("span");
     this.text = document.createTextNode("–");
-    this.number.append(this.text, this.unit);
+    const slot = document.createElement("b");
+    slot.append(this.text);
+    this.number.append(slot, this.unit);
     caption.append(this.name, this.number);
     this.svg = document.createElementNS(SVG, "svg");
     this.svg.setAttribute("preserveAspectRatio", "none");

@@ -3,7 +3,7 @@
 import { Chart } from "./charts.js";
 import { bytes, clock, count, duration, part, rate, text } from "./say.js";
 import { showSchedules } from "./schedules.js";
-import { Table, isRead, make, write } from "./table.js";
+import { Table, isRead, make, write, writeLines } from "./table.js";
 
 const find = (selector) => document.querySelector(selector);
 
@@ -66,7 +66,7 @@ function details(history, facts = () => "") {
   const element = make("div", {}, line, history.element);
   opened.add(history);
   history.update().catch(() => {});
-  return { element, update: (row) => { write(line, facts(row)); line.hidden = !line.textContent; } };
+  return { element, update: (row) => { writeLines(line, facts(row)); line.hidden = !line.textContent; } };
 }
 
 /* -- the tables ------------------------------------------------------------------------------------ */

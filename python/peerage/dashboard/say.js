@@ -15,7 +15,9 @@ export function part(value) {
 
 export function bytes(value) {
   const mib = value / 2 ** 20;
-  return mib >= 1024 ? [(mib / 1024).toFixed(1), "GiB"] : [mib >= 9.95 ? count(mib) : mib.toFixed(1), "MiB"];
+  const gib = mib / 1024;
+  if (mib >= 999.5) return [gib >= 99.95 ? count(gib) : gib.toFixed(1), "GiB"];
+  return [mib >= 9.95 ? count(mib) : mib.toFixed(1), "MiB"];
 }
 
 export function duration(seconds) {

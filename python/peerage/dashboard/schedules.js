@@ -1,7 +1,7 @@
 /* The table of schedules. A fleet without any does not show it. */
 
 import { duration, text } from "./say.js";
-import { Table, make, write } from "./table.js";
+import { Table, make, write, writeLines } from "./table.js";
 
 const section = document.querySelector("#schedules");
 const TROUBLE = { failed: "bad", missed: "care" };
@@ -36,7 +36,7 @@ const table = new Table(section, {
   ],
   details: (opened) => {
     const element = make("p", { class: "facts" }, facts(opened));
-    return { element, update: (row) => write(element, facts(row)) };
+    return { element, update: (row) => writeLines(element, facts(row)) };
   },
 });
 

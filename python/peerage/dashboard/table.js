@@ -26,6 +26,12 @@ export function write(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
+/* For text that wraps: it may take another line, but gives none back, or all below it would jump up and down. */
+export function writeLines(element, text) {
+  element.style.minHeight = `${element.getBoundingClientRect().height}px`;
+  write(element, text);
+}
+
 export class Table {
   /* columns: [{title, cell(row, element), order(row), kind}]. The first one opens the row.
      `details(row)` gives {element, update(row)}. `first(row)`: it is shown however long the table is. */
