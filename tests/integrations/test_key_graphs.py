@@ -174,6 +174,30 @@ MAKERS = [
 RECORDS = [model, with_options, configured, with_metadata, member, lambda value: Box[(str, int, float)[value]], *(
     lambda value, record=record, make=make: record(make(value))
     for record in (dataclasses.dataclass, attrs.define) for make in MAKERS)]
+SUBCLASSES = [lambda value, base=base: type("Tax", (base,), {"rate": value})
+              for base in (str, bytes, int, float, list, tuple, set, dict, collections.OrderedDict)]
+
+
+def labelled(value):
+    class Plan(enum.Enum):
+        PRO = 1
+
+    Plan.PRO.label = value
+    return lambda: Plan.PRO
+
+
+def flags(value):
+    class Rights(enum.Flag):
+        READ = 1
+
+        def price(self):
+            return value
+
+    return lambda: Rights(0)
+
+
+ENUMS = [labelled, flags, *(lambda value, wrap=wrap: lambda: enum.Enum("Plan", {"PRO": wrap(value)}).PRO for wrap in (
+    lambda value: ("Pro", value), lambda value: {"price": value}, Line))]
 
 
 @pytest.mark.parametrize("make", [*MAKERS, *RECORDS])
@@ -189,7 +213,8 @@ def test_held_classes_with_one_name_differ(key, make):
     assert key(holding(make("a"))) == key(holding(make("a"))) != key(holding(make("b")))
 
 
-@pytest.mark.parametrize("make", [plain, *(lambda value, make=make: make(value)() for make in RECORDS)])
+@pytest.mark.parametrize("make", [
+    plain, *(lambda value, make=make: make(value)() for make in RECORDS + SUBCLASSES + ENUMS)])
 def test_arguments_with_one_class_name_differ_and_are_invalidated_together(cache, make):
     found = cache.cached(lambda record: 1)
     assert [found.lookup(make(value)).tier for value in (1, 2, 1)] == ["load", "load", "local"]

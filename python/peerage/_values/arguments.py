@@ -13,10 +13,9 @@ from collections import OrderedDict, defaultdict
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from .held import SCALARS, WRITTEN
 from .held_parts import own_attributes
 from .library_types import form_of
-from .made_classes import has_variables, is_made
+from .made_classes import DATA, has_variables, is_made
 from .memos import getters
 from .plain import CONTENTS, attributes_of, base_of
 
@@ -24,7 +23,6 @@ from .plain import CONTENTS, attributes_of, base_of
 TOLD_BY_TEXT = {"fractions", "ipaddress", "pathlib"}
 # Where the multi-dicts of Werkzeug, Django and Starlette keep their items and their settings.
 OF_MULTI_DICTS = {"dicts", "_hash_cache", "_mutable", "_encoding", "_dict", "_list"}
-DATA = (*SCALARS, *WRITTEN, enum.Enum)
 _UNSET = object()
 
 
@@ -38,13 +36,17 @@ class Record(NamedTuple):
 def state_of(value: Any) -> Any:
     """TypeError: its class does not say what tells its objects apart."""
     cls: Any = type(value)
+    state = _own_state(value, cls)
+    return Record(state, {}) if type(state) is not Record and has_variables(cls) else state
+
+
+def _own_state(value: Any, cls: Any) -> Any:
     if isinstance(value, enum.Enum):
         if value.name is None:
             return value.value
         is_named = isinstance(value, enum.Flag) or cls.__members__.get(value.name) is value
         has_namesakes = is_made(cls) and isinstance(value.value, DATA)
-        state = value.name if is_named and not has_namesakes else (value.name, value.value)
-        return Record(state, {}) if has_variables(cls) else state
+        return value.name if is_named and not has_namesakes else (value.name, value.value)
     if hasattr(cls, "model_fields"):        # a Pydantic model
         return _of_model(value)
     if cls.__module__.partition(".")[0] in TOLD_BY_TEXT:
@@ -83,7 +85,7 @@ def _fields_of(value: Any, names: Iterable[str]) -> dict[str, Any]:
 
 def _record(value: Any, fields: Any, beside: dict[str, Any]) -> Any:
     cls: Any = type(value)
-    return Record(fields, beside) if beside or getters(cls) or has_variables(cls) else fields
+    return Record(fields, beside) if beside or getters(cls) else fields
 
 
 def _of_container(value: Any) -> Any:

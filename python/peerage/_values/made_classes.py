@@ -6,8 +6,11 @@ import enum
 import functools
 import inspect
 import re
+from datetime import date, time, timedelta
+from decimal import Decimal
 from types import FunctionType, MemberDescriptorType
 from typing import Any
+from uuid import UUID
 
 from .._native import CachedFunction
 from .held_parts import HEAP_TYPE, IMMUTABLE_TYPE
@@ -23,6 +26,8 @@ BOOKKEEPING = re.compile(
     r"_abc_impl|_field_defaults|_fields|model_(computed_fields|config|fields)")
 WRAPPED = "__func__", "fget", "func", "__wrapped__"     # where descriptors keep their functions
 CONSTANT = type(None), bool, int, float, str, bytes, type, FunctionType
+DATA = type(None), int, float, str, bytes, Decimal, UUID, date, time, timedelta, enum.Enum      # a key spells them out
+OF_MEMBERS = re.compile(r"_(name|value|sort_order|inverted)_|__objclass__")      # what `enum` notes in each
 
 
 @functools.lru_cache(maxsize=1024)
@@ -35,7 +40,8 @@ def is_made(cls: Any) -> bool:
 def traits(cls: Any) -> Any:
     """What stands for such a class."""
     if issubclass(cls, enum.Enum):
-        return cls.__bases__, {name: member.value for name, member in cls.__members__.items()}, _own(cls)
+        members = {name: (member.value, _attributes(member)) for name, member in cls.__members__.items()}
+        return cls.__bases__, members, _own(cls)
     fields = [getattr(cls, name, None) for name in ("model_fields", "__annotations__", "_fields", "_field_defaults")]
     return cls.__bases__, fields, _options(cls), _own(cls)
 
@@ -45,6 +51,9 @@ def has_variables(cls: Any) -> bool:
     """May objects with equal fields behave differently in two classes of this name?"""
     if not is_made(cls):
         return False
+    members = cls.__members__.values() if issubclass(cls, enum.Enum) else ()
+    if any(_attributes(member) or not isinstance(member.value, DATA) for member in members):
+        return True
     fields = getattr(cls, "__match_args__", ())     # their defaults are attributes of the class
     is_derived = any(package_of(base) not in FRAMEWORKS for base in cls.__bases__)
     try:
@@ -62,6 +71,10 @@ def may_change(cls: Any) -> bool:
         return not all(isinstance(cell.cell_contents, CONSTANT) for cell in cells)
     except ValueError:      # a variable that is not assigned yet
         return True
+
+
+def _attributes(member: enum.Enum) -> dict[str, Any]:
+    return {name: one for name, one in vars(member).items() if not OF_MEMBERS.fullmatch(name)}
 
 
 def _options(cls: Any) -> list[Any]:
