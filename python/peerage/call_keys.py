@@ -49,6 +49,7 @@ class Signature:
         ignore = tuple(name for name in ignore if name not in self._supplied)
         self.parameter_names = list(self._parameters)
         self._positional = [name for name, p in self._parameters.items() if p.kind in POSITIONAL]
+        self._positional_only = [name for name, p in self._parameters.items() if p.kind is Parameter.POSITIONAL_ONLY]
         self._chosen = self._choose(template, ignore)
         self._channel_parts = self._read(channel, "channel") if channel is not None else None
         self._tags = [self._read(tag, "tag") for tag in tags]
@@ -233,6 +234,7 @@ class Signature:
     ) -> str:
         given = dict(zip(self._positional, args))
         given.update(kwargs)
+        given.update(zip(self._positional_only, args))      # a keyword of such a name belongs to **kwargs
         values = {name: given.get(name, self._parameters[name].default) for _, name in parts if name}
         texts = {name: self._spoken(name, value) for name, value in values.items()}
         filled = "".join([literal + texts.get(name, "") for literal, name in parts])

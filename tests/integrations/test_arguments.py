@@ -199,6 +199,15 @@ def test_equal_sets_and_dicts_fill_one_tag_and_one_channel(cache, one, other):
 
 
 @quick
+def test_a_keyword_does_not_fill_a_positional_only_parameter(cache):
+    rows = cache.cached(tags=["user:{user}"], channel="user:{user}")(lambda user, /, **filters: 1)
+    for invalidate in cache.invalidate_tag, cache.invalidate_channel:
+        rows(1, user=2)
+        invalidate("user:1")
+        assert rows.lookup(1, user=2).tier == "load"
+
+
+@quick
 def test_a_stray_brace_does_not_hide_a_set(cache):
     rows = cache.cached(tags=["{text}:{ids}"])(lambda text, ids: 1)
     rows("a{", {9, 10})
