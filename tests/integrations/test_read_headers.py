@@ -7,7 +7,8 @@ from typing import Annotated
 import httpx
 import pytest
 from fastapi import APIRouter, Depends, FastAPI, Header, Request
-from fastapi.responses import JSONResponse
+from fastapi.middleware.gzip import GZipMiddleware
+from fastapi.responses import JSONResponse, StreamingResponse
 from fastapi.security import APIKeyHeader
 
 from peerage.integrations.fastapi import shared
@@ -128,3 +129,28 @@ def test_a_path_is_a_tag_with_and_without_its_root(cache, tag):
     assert [get("/api/declared", root_path="/api").json()[1] for _ in range(2)] == [0, 0]
     cache.invalidate_tag(tag)
     assert get("/api/declared", root_path="/api").json()[1] == 1
+
+
+@pytest.mark.parametrize("is_compressed", [False, True])
+def test_a_header_that_is_read_while_the_body_is_sent_counts(cache, is_compressed):
+    app, runs = FastAPI(), itertools.count()
+
+    @app.get("/")
+    async def export(request: Request):
+        async def rows():
+            yield str(next(runs))
+            yield request.headers["x-token"]
+
+        length = {} if is_compressed else {"content-length": "4"}
+        return StreamingResponse(rows(), headers={"cache-control": "max-age=60", **length})
+
+    if is_compressed:
+        app.add_middleware(GZipMiddleware)
+    app.add_middleware(ResponseCache, cache=cache)
+
+    async def ask():
+        async with httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://site") as http:
+            return [await http.get("/", headers={"x-token": who}) for who in ("ann", "bob") * 2]
+
+    answers = asyncio.run(ask())
+    assert [one.text for one in answers] == ["0ann", "1bob"] * 2 and "x-token" in answers[-1].headers["vary"]

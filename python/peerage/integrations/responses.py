@@ -268,7 +268,8 @@ class Request(Work):
     async def _complete(self, start: Message) -> None:
         self._stop_timer()
         self._start, body = None, bytes(self._body)
-        headers = with_age(start["headers"], initial_age(start["headers"]))
+        headers = self._read.with_vary(start["headers"])        # the body's generator may have read further ones
+        headers = with_age(headers, initial_age(headers))
         if not value_of(headers, b"etag"):
             headers.append((b"etag", b'"%s"' % hashlib.sha256(body).hexdigest()[:32].encode()))
         if self._length is None:
