@@ -302,6 +302,14 @@ def class_digest(cls: Any) -> bytes:
     return secrets.token_hex(16).encode()
 
 
+def readable_digest(value: Any) -> bytes:
+    """Covers what can be read of an object, such as a connection's address, but never its identity."""
+    try:
+        return Reader(SLOW_VALUES)._shared("", value, _Place(type(value), ""))
+    except Exception:       # another thread changes it, for example
+        return secrets.token_bytes(16)
+
+
 @functools.lru_cache(maxsize=1024)
 def _needs_digest(cls: Any) -> bool:
     """A known library may make a class for each client or relation. The parts of its objects say enough."""

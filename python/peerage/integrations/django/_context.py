@@ -12,12 +12,10 @@ import os
 import re
 import sys
 import threading
-import time
 from collections import defaultdict
 from collections.abc import Iterator
 from contextvars import ContextVar
-from datetime import date, datetime, tzinfo
-from enum import Enum
+from datetime import datetime
 from types import FunctionType, MethodType, ModuleType, SimpleNamespace
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -28,22 +26,17 @@ from django.db import connections
 from django.db.models import Model
 from django.utils.functional import SimpleLazyObject
 
+from ..._values.held import readable_digest
 from ..._values.held_parts import own_attributes
 from ..._values.plain import base_of
+from ._telemetry import REQUEST_ID, is_now, is_telemetry
 
 OF_TENANT_LIBRARIES = re.compile("tenant|^django_scopes")
-# These differ for each request, and are kept for logs and metrics.
-OF_TELEMETRY = re.compile(
-    r"req(uest)?.?(uu)?id|correlation|(^|[\W_])(trace|span|log|logger|logging)([\W_]|$)", re.IGNORECASE)
-OF_MEASURES = re.compile(
-    r"(^|[\W_])(start|started|time|timer|timings?|count|counter|queries|metrics|stats)([\W_]|$)", re.IGNORECASE)
-NO_MEASURES = str, date, tzinfo, Enum, Model     # as in `time_zone` and `start_page`
-REQUEST_ID = re.compile(r"(req(uest)?|correlation|trace|span).?(uu)?id$", re.IGNORECASE)
-MAY_BE_REQUEST_ID = re.compile(r"(^|[\W_])[rc]id$", re.IGNORECASE)
 NAME_THREADS = threading, threading.get_ident, threading.current_thread
 OF_THREADS = {*vars(threading.Thread()), "_raw_ident"}      # the latter is gevent's
 IDENTIFIERS = str, int, dict, UUID, Model, SimpleNamespace, SimpleLazyObject
-RANDOM_ID_MIN = 16      # characters
+FUNCTIONS = FunctionType, MethodType
+OPENED_MAX = 32     # objects in one variable whose members count one by one
 OF_TOOLS = re.compile(
     r"(^|[\W_])(db|conn|connections?|cursor|engine|pool|client|http|session|lock|loop|cache|parser)([\W_]|$)",
     re.IGNORECASE)
@@ -63,37 +56,37 @@ def variables(view_module: str) -> Iterator[tuple[str, Any]]:
         for name, value in held.items():
             parts = [(f"{name}.{key}", one) for key, one in value.items()] if type(value) is dict else [(name, value)]
             for path, one in parts:
-                if type(one) not in (type(None), datetime, FunctionType, MethodType) and not _is_telemetry(path, one):
-                    yield from _members(path, one)
+                if one is not None and not is_telemetry(path, one):
+                    yield from _members(path, one, {})
 
 
-def _members(name: str, value: Any) -> Iterator[tuple[str, Any]]:
-    """A dataclass or namespace may hold the request and its id beside what counts."""
+def _members(name: str, value: Any, seen: dict[int, str]) -> Iterator[tuple[str, Any]]:
+    """A dataclass, namespace or function may hold the request and its id beside what counts."""
     cls = type(value)
     is_bundle = cls is SimpleNamespace or (hasattr(cls, "__dataclass_fields__") and base_of(cls) is None)
-    if not is_bundle or hasattr(cls, "__cache_key__"):
+    if is_now(value):
+        if issubclass(cls, datetime):
+            yield name, value.tzinfo and (str(value.tzinfo), value.utcoffset())
+    elif id(value) in seen:
+        yield name, seen[id(value)]
+    elif not (is_bundle or cls in FUNCTIONS) or hasattr(cls, "__cache_key__") or len(seen) >= OPENED_MAX:
         yield name, value
-        return
-    yield name, cls.__qualname__
-    for member, one in own_attributes(value).items():
-        if not REQUEST_ID.search(member) and not _is_now(one):
-            yield f"{name}.{member}", one
+    else:
+        seen[id(value)] = name
+        yield name, readable_digest(value.__code__) if cls is FunctionType else cls.__qualname__
+        for member, one in (own_attributes(value) if is_bundle else _closed_over(value)).items():
+            if not REQUEST_ID.search(member):
+                yield from _members(f"{name}.{member}", one, seen)
 
 
-def _is_now(value: Any) -> bool:
-    """Has a clock just said this? Its numbers are greater than a coordinate, and finer than a price."""
-    return type(value) is float and value > 1000 and round(value, 4) != value and any(
-        0 <= clock() - value < 10 for clock in (time.time, time.monotonic, time.perf_counter))
-
-
-def _is_telemetry(name: str, value: Any) -> bool:
-    if _is_now(value) or (OF_MEASURES.search(name) and not issubclass(type(value), NO_MEASURES)):
-        return True
-    return bool(OF_TELEMETRY.search(name) or (is_random_id(value) and MAY_BE_REQUEST_ID.search(name)))
-
-
-def is_random_id(value: Any) -> bool:
-    return type(value) is UUID or (type(value) is str and len(value) >= RANDOM_ID_MIN)
+def _closed_over(function: Any) -> dict[str, Any]:
+    if type(function) is MethodType:
+        return {"__self__": function.__self__, "__func__": function.__func__}
+    held = {f"default {at}": one for at, one in enumerate(function.__defaults__ or ())}
+    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        with contextlib.suppress(ValueError):       # it is not assigned yet
+            held[name] = cell.cell_contents
+    return held | (function.__kwdefaults__ or {})
 
 
 def is_tool(name: str, value: Any) -> bool:

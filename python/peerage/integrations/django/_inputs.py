@@ -18,10 +18,13 @@ from django.db.models import Model, QuerySet
 from django.http import HttpRequest
 from django.utils.functional import LazyObject, Promise, SimpleLazyObject, empty
 
+from ..._values import tools
+from ..._values.held import readable_digest
 from ...key_values import text
 from .._read_headers import TRACING
 from . import _context
 from ._noting import ALL, Headers, Meta, noting_attributes, unwatched
+from ._telemetry import is_random_id
 
 OPAQUE = "?"                # in place of a digest: nothing tells such objects apart
 VISITOR = "visitor known"
@@ -36,6 +39,10 @@ OF_FRAMEWORKS = {
     "_acached_user", "_stream", "_read_started", "_body", "_post", "_files", "_upload_handlers", "_request", "_user",
     "_auth", "_authenticator", "_data", "_full_data", "_content_type", "_negotiator", "_csp_nonce", "_peerage_read",
 }  # fmt: skip
+# Django may have parsed these from a header before the view runs.
+PARSED = {"accepted_types": "HTTP_ACCEPT", "accepted_types_by_precedence": "HTTP_ACCEPT",
+          "content_type": "CONTENT_TYPE", "content_params": "CONTENT_TYPE"}
+KEPT_USER = {"_cached_user", "_acached_user"}       # by Django's middleware
 OF_VISITOR = "user", "_user", "auth", "_auth", "session"
 # A page that found nobody in one of these is not for a visitor who has it.
 MAY_BE_ABSENT = {"request": ("user", "auth", "session"), "api": ("auth", "successful_authenticator")}
@@ -45,7 +52,8 @@ OF_ASGI = {
 }  # fmt: skip
 # What servers and Django put into META for each request. Names with a dot are theirs too.
 OF_SERVERS = (
-    "SERVER_", "REQUEST_", "PATH_", "SCRIPT_", "CONTENT_", "QUERY_STRING", "RAW_URI", "CSRF_", "HTTP_IF_", "UNIQUE_ID",
+    "SERVER_", "REQUEST_", "PATH_", "SCRIPT_", "CONTENT_LENGTH", "QUERY_STRING", "RAW_URI", "CSRF_", "HTTP_IF_",
+    "UNIQUE_ID",
 )  # fmt: skip
 IDS = {"request_id", "correlation_id", *(f"HTTP_{name.upper().replace('-', '_')}" for name in TRACING)}
 
@@ -68,6 +76,8 @@ class Inputs:
             self._before["scope"] = unwatched(scope)
         self._read: dict[str, set[str]] = {kind: set() for kind in self._before}
         self._module = getattr(method, "__module__", None) or ""
+        user = self._before.get("request", {}).get("user")
+        self._lazy_user = user if _is_pending(user) else None
         self._context: list[tuple[str, str]] = []
         self.note_context()
 
@@ -76,15 +86,17 @@ class Inputs:
         self._context = sorted({*self._context, *self._digests_of(_context.variables(self._module))})
 
     def _digests_of(self, variables: Iterable[tuple[str, Any]]) -> Iterator[tuple[str, str]]:
-        """The request is watched, and so is what a lazy user reads from it."""
+        """The request is watched, and so is its lazy user."""
         for name, value in variables:
-            is_lazy = type(value) is SimpleLazyObject and vars(value)["_wrapped"] is empty
-            if value is self._request or (is_lazy and value is vars(self._plain).get("user")):
+            if value is self._request or (value is self._lazy_user and _is_pending(value)):
                 continue
-            if not issubclass(type(value), HttpRequest):
+            cls: Any = type(value)
+            if not issubclass(cls, HttpRequest):
                 digest = _digest({name: value})
                 if digest != OPAQUE or not _context.is_tool(name, value):
                     yield name, digest
+                elif tools.is_connection(cls) or tools.has_session(cls):     # perhaps a tenant's own
+                    yield name, readable_digest(value).hex()
 
     def opaque(self, values: Mapping[str, str | None]) -> list[str]:
         """Those of these inputs that have no digest, as a user would name them."""
@@ -154,7 +166,7 @@ class Inputs:
         if kind == "view":      # an option of `as_view` in the URLconf
             routed = getattr(self._plain.resolver_match, "func", None)
             return getattr(routed, "view_initkwargs", getattr(routed, "initkwargs", {})).get(name) is value
-        return name == "id" and _context.is_random_id(value)        # logging middleware sets `request.id`
+        return name == "id" and is_random_id(value)        # logging middleware sets `request.id`
 
     def knows_visitor(self) -> bool:
         session, user = getattr(self._request, "session", None), getattr(self._request, "user", None)
@@ -162,7 +174,11 @@ class Inputs:
                     or getattr(user, "is_authenticated", user) or getattr(self._request, "auth", None))
 
     def has_read_visitor(self) -> bool:
-        """Has it read the user or the session through an attribute of the view, such as `self.user`?"""
+        """Has it read the user or the session under another name, such as the view's `self.user`?"""
+        if KEPT_USER & self._before.get("request", {}).keys() & self._read.get("request", set()):
+            return True
+        if self._lazy_user is not None and not _is_pending(self._lazy_user):
+            return True
         own = [self._before.get(kind, {}).get(name) for kind in ("request", "api") for name in OF_VISITOR]
         read = [self._before["view"].get(name) for name in self._read.get("view", ())]
         return any(one is other is not None for one in read for other in own)
@@ -176,6 +192,7 @@ class Inputs:
     def names_read(self) -> list[str]:
         if ALL in self._read.get("scope", ()):
             self._read["scope"].update(self._before["scope"])
+        self._read["meta"].update(PARSED[name] for name in PARSED.keys() & self._read.get("request", ()))
         return sorted(
             f"{kind} {name}" for kind, names in self._read.items() for name in names - IDS
             if self._is_input(kind, name) or (name in MAY_BE_ABSENT.get(kind, ()) and self._is_absent(kind, name)))
@@ -223,6 +240,10 @@ class Inputs:
                 getattr(self._plain, name, None)
 
 
+def _is_pending(value: Any) -> bool:
+    return type(value) is SimpleLazyObject and vars(value)["_wrapped"] is empty
+
+
 def _of_url(match: Any) -> dict[str, Any]:
     """Middleware changes `match.kwargs` in `process_view`. `captured_kwargs` lacks those from before an `include`."""
     routed = {name: one for name, one in match.kwargs.items() if re.search(f"[<:]{name}>", match.route or "")}
@@ -232,7 +253,8 @@ def _of_url(match: Any) -> dict[str, Any]:
 def headers_among(names: Iterable[str]) -> list[str]:
     """The request headers among these inputs that a proxy must know of."""
     prefix = "meta HTTP_"
-    names = {f"{prefix}COOKIE" if name.startswith("cookie ") else name for name in names}
+    names = {f"{prefix}COOKIE" if name.startswith("cookie ") else name.replace("meta CONTENT_", f"{prefix}CONTENT_")
+             for name in names}
     found = (name.removeprefix(prefix).replace("_", "-").title() for name in sorted(names) if name.startswith(prefix))
     return [name for name in found if name != "Host" and not name.startswith("X-Forwarded-")]
 

@@ -55,7 +55,8 @@ class Headers(HttpHeaders):
         self._read = read
 
     def __getitem__(self, name: str) -> str:
-        self._read.add(f"HTTP_{name.upper().replace('-', '_')}")
+        in_meta = name.upper().replace("-", "_")
+        self._read.add(in_meta if in_meta in self.UNPREFIXED_HEADERS else f"HTTP_{in_meta}")
         return super().__getitem__(name)
 
     __iter__ = _reading_all(HttpHeaders.__iter__)

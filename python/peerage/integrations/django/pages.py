@@ -38,7 +38,7 @@ from .results import has_invalidated, results
 
 UNSTORED_S = 120
 FAILED_S = 1            # an exception may be a passing trouble
-PERSONAL = "Authorization", "X-Api-Key", "Range"
+PERSONAL = "Authorization", "X-Api-Key", "Range", "Transfer-Encoding"
 # Pages vary on this header, which nobody sends. That tells them from those of the first releases, which stored some
 # personal pages, in a form that those releases can read.
 CHECKED = "peerage-page-2"
@@ -149,7 +149,7 @@ class _Visit:
         self.error: Exception | None = None
         self.is_public = False
         shares = request.method == "GET" and not has_invalidated() and not request.META.get("REMOTE_USER") and not any(
-            name in request.headers for name in PERSONAL)
+            name in request.headers for name in PERSONAL) and request.headers.get("Content-Length", "") in ("", "0")
         self.inputs = Inputs(request, run)
         arguments = self.inputs.arguments() if shares else ""
         if arguments == OPAQUE:

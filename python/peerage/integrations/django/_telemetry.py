@@ -1,0 +1,60 @@
+"""Values that differ for each request and are kept for logs and metrics. A page does not vary on them."""
+
+from __future__ import annotations
+
+import re
+import time
+from datetime import date, datetime, timezone, tzinfo
+from enum import Enum
+from typing import Any
+from uuid import UUID
+
+from django.db.models import Model
+
+
+def _words(pattern: str) -> re.Pattern[str]:
+    return re.compile(rf"(^|[\W_])({pattern})([\W_]|$)", re.IGNORECASE)
+
+
+OF_LOGS = _words(r"\w*req(uest)?.?(uu)?id|\w*correlation\w*|trace|(?<!time_)(?<!date_)span|log|logger|logging")
+OF_MEASURES = _words(r"timer|timings?|queries|metrics|(requests?|query|sql|db)_(count|counter|time|stats)")
+OF_MOMENTS = _words("start|started|time")       # these count, unless a clock has just said them
+NO_MEASURES = str, date, tzinfo, Enum, Model
+REQUEST_ID = re.compile(r"(req(uest)?|correlation|trace|span).?(uu)?id$", re.IGNORECASE)
+MAY_BE_REQUEST_ID = re.compile(r"(^|[\W_])[rc]id$", re.IGNORECASE)
+RANDOM_ID_MIN = 16      # characters
+NOW_S = 10
+CLOCKS = time.time, time.monotonic, time.perf_counter
+
+
+def is_telemetry(name: str, value: Any) -> bool:
+    if OF_MEASURES.search(name) and not issubclass(type(value), NO_MEASURES):
+        return True
+    if OF_MOMENTS.search(name) and _may_be_now(value):
+        return True
+    return bool(OF_LOGS.search(name) or (is_random_id(value) and MAY_BE_REQUEST_ID.search(name)))
+
+
+def is_random_id(value: Any) -> bool:
+    return type(value) is UUID or (type(value) is str and len(value) >= RANDOM_ID_MIN)
+
+
+def is_now(value: Any) -> bool:
+    """Has a clock just said this? Its numbers are greater than a coordinate, and finer than a price."""
+    if issubclass(type(value), datetime):
+        utc = datetime.now(timezone.utc)
+        nows = [utc] if value.utcoffset() is not None else [datetime.now(), utc.replace(tzinfo=None)]
+        return any(0 <= (now - value).total_seconds() < NOW_S for now in nows)
+    return _is_fine(value) and value > 1000 and any(0 <= clock() - value < NOW_S for clock in CLOCKS)
+
+
+def _may_be_now(value: Any) -> bool:
+    """In seconds, milliseconds, microseconds or nanoseconds. A year or an offset is too small or too round."""
+    if _is_fine(value) and any(0 <= clock() - value < NOW_S for clock in (*CLOCKS, time.process_time)):
+        return True
+    return type(value) in (int, float) and 10**5 < value < 10**20 and any(
+        0 <= clock() - value / unit < NOW_S for clock in CLOCKS for unit in (1, 1e3, 1e6, 1e9))
+
+
+def _is_fine(value: Any) -> bool:
+    return type(value) is float and round(value, 4) != value
