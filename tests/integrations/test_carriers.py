@@ -5,6 +5,7 @@ import collections
 import datetime as dt
 import enum
 import http
+import json
 import subprocess
 import typing
 
@@ -208,9 +209,19 @@ def check(found):
 
 
 @pytest.mark.quick
-@pytest.mark.parametrize("carry", [by_result, by_set, by_bus, by_presence, by_code, by_channels, by_socketio])
+@pytest.mark.parametrize("carry", [by_result, by_set, by_bus, by_presence, by_code, by_channels])
 def test_everyday_objects_arrive_equal(nodes, carry):
     check(carry(*nodes, VALUES))
+
+
+@pytest.mark.quick
+def test_the_clients_of_all_socketio_servers_get_the_same(nodes):
+    """Those of the sender's server get JSON, which has one value for each name of a multi-dict."""
+    found = dict(zip(OBJECTS, by_socketio(*nodes, VALUES), strict=True))
+    for name in "QueryDict", "MultiDict":
+        assert found[name] == json.loads(json.dumps(OBJECTS[name]))
+        found[name] = OBJECTS[name]
+    check(found.values())
 
 
 @pytest.mark.quick

@@ -10,6 +10,7 @@ import contextlib
 import functools
 from collections import OrderedDict
 from collections.abc import Callable
+from contextvars import ContextVar
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from types import GetSetDescriptorType, MemberDescriptorType
@@ -31,9 +32,10 @@ CONTENTS: dict[type, Callable[[Any], Any]] = {
     dict: lambda value: dict(dict.items(value)),
     OrderedDict: lambda value: dict(OrderedDict.items(value)),
 }
+AS_JSON = ContextVar("as_json", default=False)      # a multi-dict gives one value for each name, not a list
 _STAND_INS: dict[type, Callable[[Any], Any]] = {
     **CONTENTS,
-    dict: lambda value: dict(value.lists() if hasattr(type(value), "lists") else value.items()),
+    dict: lambda value: dict(value.lists() if hasattr(type(value), "lists") and not AS_JSON.get() else value.items()),
     list: list,     # Django's ErrorList keeps its items elsewhere
     bytearray: bytes,
     memoryview: bytes,

@@ -22,6 +22,7 @@ from socketio.pubsub_manager import PubSubManager  # type: ignore[import-untyped
 
 from .. import checks
 from .._native import TooBigError, encode
+from .._values.plain import AS_JSON
 from ..bus import LostError
 from ..default import get_peers
 from ._parts import MESSAGE_BYTES_MAX, MISSED, Joiner
@@ -64,11 +65,14 @@ class _Manager:
         self._sender, self._joiner = Sender(self._bus), Joiner()
 
     def _send(self, data: dict[str, Any]) -> None:
+        token = AS_JSON.set(True)       # as this server's own clients get it
         try:
             self._sender.publish(self.channel, data)
         except TypeError:
             # Half an emoji, or what only the application's encoder knows. python-socketio reads text as JSON.
             self._sender.publish(self.channel, getattr(self, "json", standard_json).dumps(data))
+        finally:
+            AS_JSON.reset(token)
 
     def _take(self, message: Any) -> Iterable[dict[str, Any]]:
         whole = self._joiner.take(message)
