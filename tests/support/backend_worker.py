@@ -37,6 +37,17 @@ async def read(channel):
     made[channel] = asyncio.create_task(consume())
 
 
+async def read_only(channel):
+    """As `runworker` does."""
+    await peerage.get_peers().astart()
+    made["layer"] = PeerageChannelLayer()
+    await read(channel)
+
+
+async def add(group, channel):
+    await made["layer"].group_add(group, channel)
+
+
 async def listen():
     await peerage.get_peers().astart()
     layer = made["layer"] = PeerageChannelLayer(lost={"text": "lost"})
@@ -82,5 +93,5 @@ async def block(path):
         time.sleep(0.01)
 
 
-COMMANDS = {one.__name__: one for one in (listen, read, send, send_at_once, emit, peers_seen, block)}
+COMMANDS = {one.__name__: one for one in (listen, read, read_only, add, send, send_at_once, emit, peers_seen, block)}
 COMMANDS["heard"] = heard.get

@@ -3,17 +3,14 @@
 A channel with a "!" in its name belongs to one process, which is part of the name. That process subscribes to a topic
 of its own, where it gets the messages for its channels. Each group is a topic too.
 
-All other channels are shared: several workers may read them, and each message goes to one of them. Presence says which
-processes read.
+All other channels are shared (_shared.py).
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextvars
-import logging
 import os
-import random
 import secrets
 import threading
 import time
@@ -23,21 +20,17 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
-from channels.exceptions import ChannelFull  # type: ignore[import-untyped]
 from channels.layers import BaseChannelLayer  # type: ignore[import-untyped]
 
 from ... import _native, checks
 from ...default import get_peers
-from ...presence import Here
 from .._parts import MESSAGE_BYTES_MAX
 from .._sender import Sender
+from ._shared import SharedChannels
 from ._topics import Topics, until_begun
 from .mailbox import Mailbox
 
-log = logging.getLogger("peerage")
-
 PLAIN = _native.encode([], False)[0]
-FORWARD_S = 0.5
 SWEEP_S_MIN = 1.0
 
 
@@ -75,7 +68,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     def _begin(self) -> None:
         """In a new process."""
         self._process = secrets.token_hex(8)
-        self._lock = threading.Lock()                   # for shared channels
+        self._lock = threading.Lock()                   # for `_topics`
         self._sweeper: asyncio.AbstractEventLoop | None = None      # the loop on which `_sweep` is due
         self._clear()
 
@@ -83,17 +76,15 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         self.channels: dict[str, Mailbox] = {}
         self.groups: dict[str, dict[str, Mailbox]] = {}
         self._silent: dict[str, float] = {}             # own channels that nobody receives from, and since when
-        self._unread: set[str] = set()                  # shared channels with messages that wait for a reader
         self._joined: dict[tuple[str, str], float] = {}     # when each channel was last added to each group
-        self._reading: dict[str, Here] = {}             # shared channels that are read here
+        self._shared = SharedChannels(self)
         self._topics: Topics | None = None
 
     async def flush(self) -> None:
         """Forget all channels and groups of this process."""
         if self._topics is not None:
             self._topics.close()
-        for channel in tuple(self._reading):
-            self._stop_reading(channel)
+        self._shared.close()
         self._clear()
 
     async def close(self) -> None:
@@ -121,13 +112,13 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         if "!" in channel:
             self._tell(process_of(channel), "put", channel, content)
         else:
-            self._send_to_one(channel, content)
+            self._shared.send(channel, content)
         self._catch_up()
 
     async def receive(self, channel: str) -> Any:
         """The next message. If several wait, one of them gets it."""
         if "!" not in channel:
-            return await self._receive_shared(channel)
+            return decode(await self._shared.receive(channel))
         mailbox = self.channels.get(channel)
         if mailbox is None:             # it was silent for too long, or the layer was flushed
             self.require_valid_channel_name(channel)
@@ -180,14 +171,16 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     # -- groups --------------------------------------------------------------------------------
 
     async def group_add(self, group: str, channel: str) -> None:
-        """The channel gets every message that is sent to the group after this has returned. A channel of another
-        process joins a moment later."""
+        """The channel gets every message that is sent to the group after this has returned. A consumer's channel in
+        another process joins a moment later."""
         self.require_valid_group_name(group)
         self.require_valid_channel_name(channel)
         if self._is_elsewhere(channel):
             self._tell(process_of(channel), "add", channel, group)
-            return
-        await until_begun(self._join(await self._watch(), group, channel))
+        elif "!" in channel:
+            await until_begun(self._join(await self._watch(), group, channel))
+        else:
+            await self._shared.group_add(group, channel)
 
     def _join(self, topics: Topics, group: str, channel: str) -> Future[None]:
         mailbox = self._mailbox(channel)
@@ -202,10 +195,13 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         if self._is_elsewhere(channel):
             self._tell(process_of(channel), "discard", channel, group)
             return
+        if "!" not in channel:
+            await self._shared.group_discard(group, channel)
         self._catch_up()
         self._leave(group, channel)
 
     def _leave(self, group: str, channel: str) -> None:
+        self._shared.leave(group, channel)
         self._joined.pop((group, channel), None)
         members = self.groups.get(group, {})
         if channel in members:
@@ -222,20 +218,23 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         self._sender.publish(group, content)
         self._catch_up()
 
-    def _members(self, group: str) -> tuple[Mailbox, ...]:
+    def _members(self, group: str) -> dict[str, Mailbox]:
         if self.group_expiry is not None:
             oldest = time.monotonic() - self.group_expiry
             for channel in tuple(self.groups.get(group, ())):
                 if self._joined.get((group, channel), oldest) < oldest:
                     self._leave(group, channel)
-        return tuple(self.groups.get(group, {}).values())
+        return self.groups.get(group, {}).copy()
 
     def _put_to_group(self, group: str, content: bytes) -> None:
-        for mailbox in self._members(group):
-            mailbox.put(content)
+        for channel, mailbox in self._members(group).items():
+            if "!" in channel:
+                mailbox.put(content)
+            else:
+                self._shared.take_for(group, channel, content)
 
     def _miss_in_group(self, group: str) -> None:
-        for mailbox in self._members(group):
+        for mailbox in self._members(group).values():
             mailbox.miss()
 
     # -- from process to process ---------------------------------------------------------------
@@ -243,7 +242,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     def _is_elsewhere(self, channel: str) -> bool:
         return "!" in channel and process_of(channel) != self._process
 
-    def _tell(self, process: str, verb: str, channel: str, what: str | bytes) -> None:
+    def _tell(self, process: str, verb: str, channel: str, what: str | bytes | tuple[str]) -> None:
         self._sender.publish(topic_of(process), (verb, channel, what))
 
     def _told(self, topics: Topics, said: tuple[str, str, Any]) -> None:
@@ -253,6 +252,8 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
                 self._mailbox(channel).put(what)
         elif verb == "add":
             self._join(topics, what, channel)
+        elif verb == "share":       # the group is in a tuple, because protocol 1 takes an unknown verb for "discard"
+            self._shared.join(topics, what[0], channel, time.time())
         else:
             self._leave(what, channel)
 
@@ -261,9 +262,10 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
             if "!" in channel:
                 mailbox.miss()
 
-    async def _open_process(self) -> None:
+    async def _open_process(self) -> Topics:
         topics = await self._watch()
         await until_begun(topics.subscribe(topic_of(self._process), partial(self._told, topics), self._miss))
+        return topics
 
     async def _watch(self) -> Topics:
         """The subscriptions, which the running loop delivers from now on."""
@@ -273,7 +275,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
             if topics is None or not topics.is_current:
                 if topics is not None:
                     topics.close()
-                self._reading.clear()
+                self._shared.restart()
                 topics = self._topics = Topics(self._bus)
         topics.watch()
         return topics
@@ -282,82 +284,6 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         """For sync code: a message goes to those who are in its group now, and its time counts from now."""
         if self._topics is not None:
             self._topics.catch_up()
-
-    # -- shared channels -----------------------------------------------------------------------
-
-    async def _receive_shared(self, channel: str) -> Any:
-        self.require_valid_channel_name(channel)
-        await self._open_process()
-        with self._lock:
-            if channel not in self._reading:
-                here = self._readers.here(channel, self._process)
-                here._begin()
-                self._reading[channel] = here
-            self._unread.discard(channel)
-            self._drop_empty(*self._unread)
-            mailbox = self._mailbox(channel)
-        try:
-            return decode(await mailbox.get())
-        except asyncio.CancelledError:
-            if not mailbox.is_awaited:
-                self._stop_reading(channel)
-            raise
-        finally:
-            with self._lock:
-                self._drop_empty(channel)
-
-    def _stop_reading(self, channel: str) -> None:
-        if here := self._reading.pop(channel, None):
-            here._end()
-
-    def _drop_empty(self, *channels: str) -> None:
-        """Nothing stays of a shared channel without messages: its name may come from outside."""
-        for channel in channels:
-            mailbox = self.channels.get(channel)
-            if mailbox is not None and not (len(mailbox) or mailbox.groups or mailbox.is_awaited):
-                del self.channels[channel]
-
-    def _send_to_one(self, channel: str, content: bytes) -> None:
-        """Send it to a reader of a shared channel, or keep it until there is one."""
-        with self._lock:
-            here = self.channels.get(channel)
-            if here is not None and here.is_awaited:
-                here.put(content)
-            elif channel in self._unread or not self._send_away(channel, content):
-                if not self._mailbox(channel).put(content):
-                    raise ChannelFull(channel)
-                is_first = not self._unread
-                self._unread.add(channel)
-                if is_first:        # the event loop of a sync view ends with its call, so this needs a thread
-                    threading.Thread(target=self._forward, name="peerage-channels", daemon=True).start()
-
-    def _send_away(self, channel: str, content: bytes) -> bool:
-        readers = self._readers.keys(channel)
-        if readers:
-            self._tell(random.choice(readers), "put", channel, content)
-        return bool(readers)
-
-    def _forward(self) -> None:
-        """Send what waits in this process, as soon as somebody reads its channel."""
-        while self._unread:
-            time.sleep(FORWARD_S)
-            with self._lock:
-                for channel in tuple(self._unread):
-                    try:
-                        self._forward_from(channel)
-                    except _native.ClosedError:         # the peer layer may start again
-                        pass
-                    except _native.Error as error:      # such as a fleet with too many members
-                        log.error("a message to the channel %s is lost: %s", channel, error)
-
-    def _forward_from(self, channel: str) -> None:
-        mailbox = self._mailbox(channel)
-        while len(mailbox) and self._readers.keys(channel) and (content := mailbox.take()) is not None:
-            self._sender.wait()
-            self._send_away(channel, content)
-        if not len(mailbox):
-            self._unread.discard(channel)
-            self._drop_empty(channel)
 
 
 def encode(message: Any) -> bytes:

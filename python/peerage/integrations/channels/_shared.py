@@ -1,0 +1,181 @@
+"""Shared channels: several workers may read them, and each message goes to one. Presence says which processes read."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import random
+import threading
+import time
+from concurrent.futures import Future
+from typing import TYPE_CHECKING
+
+from channels.exceptions import ChannelFull  # type: ignore[import-untyped]
+
+from ... import _native
+from ...presence import Here
+from ._memberships import Memberships
+from ._topics import Topics, until_begun
+
+if TYPE_CHECKING:
+    from .layer import PeerageChannelLayer
+
+log = logging.getLogger("peerage")
+
+FORWARD_S = 0.5
+
+
+class SharedChannels:
+    """Those of one layer in one process."""
+
+    def __init__(self, layer: PeerageChannelLayer) -> None:
+        self._layer, self._readers, self._process = layer, layer._readers, layer._process
+        self._lock = threading.Lock()
+        self._unread: set[str] = set()      # channels with messages that wait for a reader
+        self._is_keeping_up = False
+        self.restart()
+
+    def restart(self) -> None:
+        """A node begins with nobody present."""
+        self._reading: dict[str, Here] = {}
+        self._memberships = Memberships(self._readers, self._process)
+
+    def close(self) -> None:
+        self._unread = set()
+        self._memberships.close()
+        for channel in tuple(self._reading):
+            self._stop_reading(channel)
+
+    async def receive(self, channel: str) -> bytes:
+        self._layer.require_valid_channel_name(channel)
+        topics = await self._layer._open_process()
+        with self._lock:
+            is_new = channel not in self._reading
+            if is_new:
+                here = self._readers.here(channel, self._process)
+                here._begin()
+                self._reading[channel] = here
+            self._unread.discard(channel)
+            self._drop_empty(*self._unread)
+            mailbox = self._layer._mailbox(channel)
+        if is_new:
+            for group, added in self._memberships.groups(channel).items():
+                self.join(topics, group, channel, added)
+        try:
+            return await mailbox.get()
+        except asyncio.CancelledError:
+            if not mailbox.is_awaited:
+                self._stop_reading(channel)
+            raise
+        finally:
+            with self._lock:
+                self._drop_empty(channel)
+
+    async def group_add(self, group: str, channel: str) -> None:
+        topics = await self._layer._open_process()
+        await until_begun(self.join(topics, group, channel, time.time()))
+        with self._lock:
+            if not self._is_keeping_up:
+                self._is_keeping_up = True
+                threading.Thread(target=self._keep_up, name="peerage-channels", daemon=True).start()
+        for process in self._concerned(group, channel):
+            self._layer._tell(process, "share", channel, (group,))
+        if self._readers.keys(channel):
+            await self._memberships.until_read(group, channel)
+
+    async def group_discard(self, group: str, channel: str) -> None:
+        await self._layer._open_process()
+        for process in self._concerned(group, channel):
+            self._layer._tell(process, "discard", channel, group)
+
+    def leave(self, group: str, channel: str) -> None:
+        self._memberships.end(group, channel)
+
+    def join(self, topics: Topics, group: str, channel: str, added: float) -> Future[None]:
+        def announce(_: Future[None]) -> None:
+            if (group, channel) in self._layer._joined:
+                with contextlib.suppress(_native.ClosedError):
+                    self._memberships.announce(group, channel, channel in self._reading, added)
+
+        begun = self._layer._join(topics, group, channel)
+        self._layer._joined[group, channel] = time.monotonic() - (time.time() - added)
+        begun.add_done_callback(announce)
+        return begun
+
+    def _keep_up(self) -> None:
+        """A sync view has no event loop between its calls, but must hear of a discard and pass messages on."""
+        while True:
+            time.sleep(FORWARD_S)
+            self._layer._catch_up()
+            with self._lock:
+                self._is_keeping_up = bool(self._memberships)
+                if not self._is_keeping_up:
+                    return
+
+    def _concerned(self, group: str, channel: str) -> set[str]:
+        """The other processes that must know whether this shared channel is in this group."""
+        return {*self._readers.keys(channel), *self._memberships.processes(group, channel)} - {self._process}
+
+    def take_for(self, group: str, channel: str, content: bytes) -> None:
+        """A message to a group that this channel is in."""
+        if not self._memberships.takes(group, channel):
+            return
+        if channel in self._reading:
+            self._layer._mailbox(channel).put(content)
+        else:
+            with contextlib.suppress(ChannelFull):
+                self.send(channel, content)
+
+    def _stop_reading(self, channel: str) -> None:
+        if here := self._reading.pop(channel, None):
+            here._end()
+
+    def _drop_empty(self, *channels: str) -> None:
+        """Nothing stays of a shared channel without messages: its name may come from outside."""
+        for channel in channels:
+            mailbox = self._layer.channels.get(channel)
+            if mailbox is not None and not (len(mailbox) or mailbox.groups or mailbox.is_awaited):
+                del self._layer.channels[channel]
+
+    def send(self, channel: str, content: bytes) -> None:
+        """Send it to a reader of a shared channel, or keep it until there is one."""
+        with self._lock:
+            here = self._layer.channels.get(channel)
+            if here is not None and here.is_awaited:
+                here.put(content)
+            elif channel in self._unread or not self._send_away(channel, content):
+                if not self._layer._mailbox(channel).put(content):
+                    raise ChannelFull(channel)
+                is_first = not self._unread
+                self._unread.add(channel)
+                if is_first:        # the event loop of a sync view ends with its call, so this needs a thread
+                    threading.Thread(target=self._forward, name="peerage-channels", daemon=True).start()
+
+    def _send_away(self, channel: str, content: bytes) -> bool:
+        readers = self._readers.keys(channel)
+        if readers:
+            self._layer._tell(random.choice(readers), "put", channel, content)
+        return bool(readers)
+
+    def _forward(self) -> None:
+        """Send what waits in this process, as soon as somebody reads its channel."""
+        while self._unread:
+            time.sleep(FORWARD_S)
+            with self._lock:
+                for channel in tuple(self._unread):
+                    try:
+                        self._forward_from(channel)
+                    except _native.ClosedError:         # the peer layer may start again
+                        pass
+                    except _native.Error as error:      # such as a fleet with too many members
+                        log.error("a message to the channel %s is lost: %s", channel, error)
+
+    def _forward_from(self, channel: str) -> None:
+        mailbox = self._layer._mailbox(channel)
+        while len(mailbox) and self._readers.keys(channel) and (content := mailbox.take()) is not None:
+            self._layer._sender.wait()
+            self._send_away(channel, content)
+        if not len(mailbox):
+            self._unread.discard(channel)
+            self._drop_empty(channel)
