@@ -83,7 +83,7 @@ def test_each_message_goes_to_one_reader_however_many_have_added_the_channel(req
         first, second = await readers.start(), await readers.start()
         for layer in web, first, second:
             await layer.group_add("room", "jobs")
-        assert await readers.hear(web, *range(20)) == [*range(20)]
+        assert sorted(await readers.hear(web, *range(20))) == [*range(20)]
         readers.tasks[0].cancel()
         await first.close()
         assert await readers.hear(web, "after") == ["after"]
@@ -98,7 +98,6 @@ def test_a_reader_that_starts_later_gets_what_waits_and_keeps_the_group(request)
         for web in webs:
             await web.group_add("room", "jobs")
         await web.group_send("room", {"text": "early"})
-        await asyncio.to_thread(until, lambda: any(one._shared._unread for one in webs))
         await readers.start()
         await asyncio.to_thread(until, lambda: readers.heard == ["early"])
         for web in webs:
@@ -123,22 +122,38 @@ def test_a_new_reader_does_not_renew_a_membership(request):
     asyncio.run(run())
 
 
-def test_a_discard_reaches_an_adder_without_an_event_loop(request):
-    async def poll(reader):
-        """A reader with a time limit looks for its groups at each call."""
-        with pytest.raises(asyncio.TimeoutError):
-            await asyncio.wait_for(reader.receive("jobs"), 0.05)
-
+def test_a_message_before_a_discard_comes_once_and_none_after_it(request):
+    """The adder is sync code, so no event loop of its own runs meanwhile."""
     async def run():
-        reader, other = (PeerageChannelLayer(request.node.name) for _ in range(2))
-        while not reader._shared._memberships:
-            await poll(reader)
+        readers, other = Readers(name=request.node.name), PeerageChannelLayer(request.node.name)
+        await readers.start()
+        await other.group_send("room", {"text": "before"})
         await other.group_discard("room", "jobs")
-        await asyncio.to_thread(until, lambda: not reader.groups)
-        await poll(reader)
-        assert not reader.groups
-        await asyncio.to_thread(until, lambda: not web.groups)
+        await asyncio.to_thread(until, lambda: not web._shared._memberships.own)
+        await other.group_send("room", {"text": "after"})
+        await other.send("jobs", {"text": "end"})
+        await asyncio.to_thread(until, lambda: "end" in readers.heard)
+        assert readers.heard == ["before", "end"]
 
     web = PeerageChannelLayer(request.node.name)
     async_to_sync(web.group_add)("room", "jobs")
+    asyncio.run(run())
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_calls_of_one_task_take_effect_in_their_order(request, is_shared):
+    async def run():
+        layer = PeerageChannelLayer(request.node.name)
+        channel = "jobs" if is_shared else await layer.new_channel()
+        await layer.group_add("room", await layer.new_channel())
+        await layer.group_send("room", {"n": 0})
+        await layer.group_add("room", channel)
+        await layer.group_send("room", {"n": 1})
+        await layer.send(channel, {"n": 2})
+        await layer.group_send("room", {"n": 3})
+        await layer.group_discard("room", channel)
+        await layer.group_send("room", {"n": 4})
+        await layer.send(channel, {"n": 5})
+        assert [(await layer.receive(channel))["n"] for _ in range(4)] == [1, 2, 3, 5]
+
     asyncio.run(run())

@@ -8,7 +8,6 @@ import logging
 import random
 import threading
 import time
-from concurrent.futures import Future
 from typing import TYPE_CHECKING
 
 from channels.exceptions import ChannelFull  # type: ignore[import-untyped]
@@ -16,7 +15,6 @@ from channels.exceptions import ChannelFull  # type: ignore[import-untyped]
 from ... import _native
 from ...presence import Here
 from ._memberships import Memberships
-from ._topics import Topics, until_begun
 
 if TYPE_CHECKING:
     from .layer import PeerageChannelLayer
@@ -24,6 +22,9 @@ if TYPE_CHECKING:
 log = logging.getLogger("peerage")
 
 FORWARD_S = 0.5
+KEEP_UP_S = 0.1
+POLL_S = 0.002
+PATIENCE_S = 1.0        # for other processes; one of protocol 1 never answers
 
 
 class SharedChannels:
@@ -39,7 +40,7 @@ class SharedChannels:
     def restart(self) -> None:
         """A node begins with nobody present."""
         self._reading: dict[str, Here] = {}
-        self._memberships = Memberships(self._readers, self._process)
+        self._memberships = Memberships(self._readers, self._process, self._layer.group_expiry)
 
     def close(self) -> None:
         self._unread = set()
@@ -49,19 +50,16 @@ class SharedChannels:
 
     async def receive(self, channel: str) -> bytes:
         self._layer.require_valid_channel_name(channel)
-        topics = await self._layer._open_process()
+        await self._layer._open_process()
         with self._lock:
-            is_new = channel not in self._reading
-            if is_new:
+            if channel not in self._reading:
                 here = self._readers.here(channel, self._process)
                 here._begin()
                 self._reading[channel] = here
+                self._memberships.adopt(channel)
             self._unread.discard(channel)
             self._drop_empty(*self._unread)
             mailbox = self._layer._mailbox(channel)
-        if is_new:
-            for group, added in self._memberships.groups(channel).items():
-                self.join(topics, group, channel, added)
         try:
             return await mailbox.get()
         except asyncio.CancelledError:
@@ -72,61 +70,6 @@ class SharedChannels:
             with self._lock:
                 self._drop_empty(channel)
 
-    async def group_add(self, group: str, channel: str) -> None:
-        topics = await self._layer._open_process()
-        await until_begun(self.join(topics, group, channel, time.time()))
-        with self._lock:
-            if not self._is_keeping_up:
-                self._is_keeping_up = True
-                threading.Thread(target=self._keep_up, name="peerage-channels", daemon=True).start()
-        for process in self._concerned(group, channel):
-            self._layer._tell(process, "share", channel, (group,))
-        if self._readers.keys(channel):
-            await self._memberships.until_read(group, channel)
-
-    async def group_discard(self, group: str, channel: str) -> None:
-        await self._layer._open_process()
-        for process in self._concerned(group, channel):
-            self._layer._tell(process, "discard", channel, group)
-
-    def leave(self, group: str, channel: str) -> None:
-        self._memberships.end(group, channel)
-
-    def join(self, topics: Topics, group: str, channel: str, added: float) -> Future[None]:
-        def announce(_: Future[None]) -> None:
-            if (group, channel) in self._layer._joined:
-                with contextlib.suppress(_native.ClosedError):
-                    self._memberships.announce(group, channel, channel in self._reading, added)
-
-        begun = self._layer._join(topics, group, channel)
-        self._layer._joined[group, channel] = time.monotonic() - (time.time() - added)
-        begun.add_done_callback(announce)
-        return begun
-
-    def _keep_up(self) -> None:
-        """A sync view has no event loop between its calls, but must hear of a discard and pass messages on."""
-        while True:
-            time.sleep(FORWARD_S)
-            self._layer._catch_up()
-            with self._lock:
-                self._is_keeping_up = bool(self._memberships)
-                if not self._is_keeping_up:
-                    return
-
-    def _concerned(self, group: str, channel: str) -> set[str]:
-        """The other processes that must know whether this shared channel is in this group."""
-        return {*self._readers.keys(channel), *self._memberships.processes(group, channel)} - {self._process}
-
-    def take_for(self, group: str, channel: str, content: bytes) -> None:
-        """A message to a group that this channel is in."""
-        if not self._memberships.takes(group, channel):
-            return
-        if channel in self._reading:
-            self._layer._mailbox(channel).put(content)
-        else:
-            with contextlib.suppress(ChannelFull):
-                self.send(channel, content)
-
     def _stop_reading(self, channel: str) -> None:
         if here := self._reading.pop(channel, None):
             here._end()
@@ -135,7 +78,7 @@ class SharedChannels:
         """Nothing stays of a shared channel without messages: its name may come from outside."""
         for channel in channels:
             mailbox = self._layer.channels.get(channel)
-            if mailbox is not None and not (len(mailbox) or mailbox.groups or mailbox.is_awaited):
+            if mailbox is not None and not (len(mailbox) or mailbox.is_awaited):
                 del self._layer.channels[channel]
 
     def send(self, channel: str, content: bytes) -> None:
@@ -179,3 +122,58 @@ class SharedChannels:
         if not len(mailbox):
             self._unread.discard(channel)
             self._drop_empty(channel)
+
+    # -- as members of groups ------------------------------------------------------------------
+
+    async def group_add(self, group: str, channel: str) -> None:
+        """Waits until a reader announces it too: a script may end right after this call."""
+        await self._layer._open_process()
+        self.join(group, channel)
+        readers = set(self._readers.keys(channel))
+        for process in readers - {self._process}:
+            self._layer._tell(process, "share", channel, (group,))
+        end = time.monotonic() + PATIENCE_S
+        while readers and readers.isdisjoint(self._memberships.holders(group, channel)) and time.monotonic() < end:
+            await asyncio.sleep(POLL_S)
+
+    async def group_discard(self, group: str, channel: str) -> None:
+        """Waits until nobody announces it."""
+        await self._layer._open_process()
+        end = time.monotonic() + PATIENCE_S
+        told: set[str] = set()
+        while (holders := self._memberships.holders(group, channel).keys()) and time.monotonic() < end:
+            for process in {*holders, *self._readers.keys(channel)} - told:
+                self._layer._tell(process, "discard", channel, group)
+            told = set(holders)     # a new reader may adopt it meanwhile
+            await asyncio.sleep(POLL_S)
+
+    def group_send(self, group: str, content: bytes) -> None:
+        for channel in self._memberships.channels(group):
+            with contextlib.suppress(ChannelFull):
+                self.send(channel, content)
+
+    def join(self, group: str, channel: str) -> None:
+        with self._lock:
+            self._memberships.announce(group, channel, time.time())
+            if not self._is_keeping_up:
+                self._is_keeping_up = True
+                threading.Thread(target=self._keep_up, name="peerage-channels", daemon=True).start()
+
+    def leave(self, group: str, channel: str) -> None:
+        with self._lock:
+            self._memberships.end(group, channel)
+
+    def members(self) -> set[str]:
+        """The channels that this process reads, and that are in a group."""
+        return {channel for _, channel in tuple(self._memberships.own) if channel in self._reading}
+
+    def _keep_up(self) -> None:
+        """A sync view has no event loop between its calls, but must hear of a discard."""
+        while True:
+            time.sleep(KEEP_UP_S)
+            self._layer._catch_up()
+            with self._lock:
+                self._memberships.end_expired()
+                self._is_keeping_up = bool(self._memberships.own)
+                if not self._is_keeping_up:
+                    return

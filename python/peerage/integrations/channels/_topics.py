@@ -52,8 +52,10 @@ class Topics:
 
     def catch_up(self) -> None:
         """Deliver what waits, unless a loop does."""
-        if any(loop.is_running() for loop in self._loops):
-            return
+        if not any(loop.is_running() for loop in self._loops):
+            self.deliver_waiting()
+
+    def deliver_waiting(self) -> None:
         with self._lock, contextlib.suppress(_native.ClosedError):
             for _ in range(CATCH_UP_RUNS_MAX):
                 if not self._inbox.wait(0):

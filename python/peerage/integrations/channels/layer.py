@@ -79,6 +79,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         self._joined: dict[tuple[str, str], float] = {}     # when each channel was last added to each group
         self._shared = SharedChannels(self)
         self._topics: Topics | None = None
+        self._opened: Topics | None = None              # the same, once this process's own topic has begun
 
     async def flush(self) -> None:
         """Forget all channels and groups of this process."""
@@ -171,14 +172,16 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     # -- groups --------------------------------------------------------------------------------
 
     async def group_add(self, group: str, channel: str) -> None:
-        """The channel gets every message that is sent to the group after this has returned. A consumer's channel in
-        another process joins a moment later."""
+        """The channel gets every message that is sent to the group after this has returned. A channel of another
+        process joins a moment later."""
         self.require_valid_group_name(group)
         self.require_valid_channel_name(channel)
         if self._is_elsewhere(channel):
             self._tell(process_of(channel), "add", channel, group)
         elif "!" in channel:
-            await until_begun(self._join(await self._watch(), group, channel))
+            topics = await self._watch()
+            topics.deliver_waiting()
+            await until_begun(self._join(topics, group, channel))
         else:
             await self._shared.group_add(group, channel)
 
@@ -194,14 +197,14 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         self.require_valid_channel_name(channel)
         if self._is_elsewhere(channel):
             self._tell(process_of(channel), "discard", channel, group)
-            return
-        if "!" not in channel:
+        elif "!" not in channel:
             await self._shared.group_discard(group, channel)
-        self._catch_up()
-        self._leave(group, channel)
+        else:
+            if self._topics is not None:
+                self._topics.deliver_waiting()
+            self._leave(group, channel)
 
     def _leave(self, group: str, channel: str) -> None:
-        self._shared.leave(group, channel)
         self._joined.pop((group, channel), None)
         members = self.groups.get(group, {})
         if channel in members:
@@ -214,27 +217,27 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     async def group_send(self, group: str, message: Mapping[str, Any]) -> None:
         self.require_valid_group_name(group)
         content = encode(message)
+        if self._opened is None or not self._opened.is_current:
+            await self._open_process()      # then it knows the shared channels in the group
         await self._sender.await_turn()
         self._sender.publish(group, content)
+        self._shared.group_send(group, content)
         self._catch_up()
 
-    def _members(self, group: str) -> dict[str, Mailbox]:
+    def _members(self, group: str) -> tuple[Mailbox, ...]:
         if self.group_expiry is not None:
             oldest = time.monotonic() - self.group_expiry
             for channel in tuple(self.groups.get(group, ())):
                 if self._joined.get((group, channel), oldest) < oldest:
                     self._leave(group, channel)
-        return self.groups.get(group, {}).copy()
+        return tuple(self.groups.get(group, {}).values())
 
     def _put_to_group(self, group: str, content: bytes) -> None:
-        for channel, mailbox in self._members(group).items():
-            if "!" in channel:
-                mailbox.put(content)
-            else:
-                self._shared.take_for(group, channel, content)
+        for mailbox in self._members(group):
+            mailbox.put(content)
 
     def _miss_in_group(self, group: str) -> None:
-        for mailbox in self._members(group).values():
+        for mailbox in self._members(group):
             mailbox.miss()
 
     # -- from process to process ---------------------------------------------------------------
@@ -253,19 +256,23 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         elif verb == "add":
             self._join(topics, what, channel)
         elif verb == "share":       # the group is in a tuple, because protocol 1 takes an unknown verb for "discard"
-            self._shared.join(topics, what[0], channel, time.time())
-        else:
+            self._shared.join(what[0], channel)
+        elif "!" in channel:
             self._leave(what, channel)
+        else:
+            self._shared.leave(what, channel)
 
     def _miss(self) -> None:
         for channel, mailbox in tuple(self.channels.items()):
             if "!" in channel:
                 mailbox.miss()
+        for channel in self._shared.members():
+            self._mailbox(channel).miss()
 
-    async def _open_process(self) -> Topics:
+    async def _open_process(self) -> None:
         topics = await self._watch()
         await until_begun(topics.subscribe(topic_of(self._process), partial(self._told, topics), self._miss))
-        return topics
+        self._opened = topics
 
     async def _watch(self) -> Topics:
         """The subscriptions, which the running loop delivers from now on."""
