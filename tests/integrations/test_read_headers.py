@@ -154,3 +154,40 @@ def test_a_header_that_is_read_while_the_body_is_sent_counts(cache, is_compresse
 
     answers = asyncio.run(ask())
     assert [one.text for one in answers] == ["0ann", "1bob"] * 2 and "x-token" in answers[-1].headers["vary"]
+
+
+def test_what_outer_middleware_reads_during_a_compressed_response_does_not_count(cache):
+    app, runs = FastAPI(), itertools.count()
+
+    @app.get("/")
+    async def news():
+        async def rows():
+            await asyncio.sleep(0.01)
+            yield str(next(runs))
+            await asyncio.sleep(0.01)
+
+        return StreamingResponse(rows(), headers={"cache-control": "max-age=60"})
+
+    app.add_middleware(GZipMiddleware)
+    app.add_middleware(ResponseCache, cache=cache)
+
+    @app.middleware("http")
+    async def log(request, call_next):
+        response = await call_next(request)
+        assert request.client.host and request.headers["user-agent"]
+        return response
+
+    async def server(scope, receive, send):
+        async def write(message):
+            assert (b"connection", b"close") not in scope["headers"]        # as uvicorn asks
+            await send(message)
+
+        await app(scope, receive, write)
+
+    async def ask(number):
+        transport = httpx.ASGITransport(server, client=(f"127.0.0.{number}", 1))
+        async with httpx.AsyncClient(transport=transport, base_url="http://site") as http:
+            return await http.get("/", headers={"user-agent": str(number)})
+
+    answers = [asyncio.run(ask(number)) for number in (1, 2, 3)]
+    assert [one.text for one in answers] == ["0"] * 3 and answers[-1].headers["vary"].lower() == "accept-encoding"

@@ -8,7 +8,10 @@ page varies on which headers a request has. The client's address counts like a h
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 from collections.abc import Iterable, Iterator, Mapping
+from contextvars import ContextVar
 from fnmatch import fnmatchcase
 from typing import Any
 
@@ -20,6 +23,21 @@ TRACING = (
 )
 # In place of headers.
 ALL_NAMES, CLIENT = b":names", b":client"
+
+NESTED_MAX = 8      # a server may hand one request's context on to the next
+
+_inside: ContextVar[tuple[int, ...]] = ContextVar("inside", default=())     # the ids of `_Reads`
+
+
+class _Reads(set[bytes]):
+    """Once the response has begun, the server and outer middleware read headers too. Other threads always count: they
+    may have no context."""
+
+    has_begun = False
+
+    def add(self, name: bytes) -> None:
+        if not self.has_begun or id(self) in _inside.get() or asyncio._get_running_loop() is None:
+            super().add(name)
 
 
 class _Name(bytes):
@@ -60,6 +78,16 @@ class _Client(tuple[Any, ...]):
         return super().__getitem__(at)
 
 
+@contextlib.contextmanager
+def _within(reads: tuple[int, ...]) -> Iterator[None]:
+    token = _inside.set(reads[-NESTED_MAX:])
+    try:
+        yield
+    finally:
+        with contextlib.suppress(ValueError):       # the garbage collector ends a coroutine in any context
+            _inside.reset(token)
+
+
 def with_client(scope: Mapping[str, Any]) -> Headers:
     """The headers of a request, and its client's address."""
     client = scope.get("client")
@@ -71,7 +99,15 @@ class ReadHeaders:
 
     def __init__(self, ignored: Iterable[str]) -> None:
         self._ignored = ignored
-        self._names: set[bytes] = set()
+        self._names = _Reads()
+
+    def in_application(self) -> contextlib.AbstractContextManager[None]:
+        return _within((*_inside.get(), id(self._names)))
+
+    def in_server(self) -> contextlib.AbstractContextManager[None]:
+        """While a part of the response is sent."""
+        self._names.has_begun = True
+        return _within(tuple(one for one in _inside.get() if one != id(self._names)))
 
     def watch(self, name: bytes, value: bytes) -> tuple[bytes, bytes]:
         """The header as the application gets it."""

@@ -211,7 +211,7 @@ class Request(Work):
         if scope.get("client"):
             scope["client"] = self._read.watch_client(scope["client"])
         try:
-            with self.terms.usage.run():
+            with self.terms.usage.run(), self._read.in_application():
                 await self.function(scope, self.receive, self.send)
         except Exception:
             if self._whole is not None and running is not None and self._running is None:       # shared too early
@@ -317,7 +317,10 @@ class Request(Work):
 
     async def _pass_on(self, message: Message) -> None:
         self.has_answered = True
-        await self._asgi[2](message)
+        if not self.has_run:
+            return await self._asgi[2](message)
+        with self._read.in_server():
+            await self._asgi[2](message)
 
     async def answer(self, response: Response, stored_s: int = 0) -> None:
         """Send the response, or a 304 if the client has it. `stored_s`: for how long it has been in the cache."""
