@@ -9,18 +9,25 @@ from datetime import datetime, timedelta, timezone
 from types import MethodType, SimpleNamespace
 
 import django_site  # noqa: F401
+import gevent.local
+import pymongo
 import pytest
+import redis
+import werkzeug.local
+from django.contrib.sessions.backends.signed_cookies import SessionStore
+from django.db import connection
 from django.http import HttpResponse
 from django.test import RequestFactory
 from django.utils.functional import SimpleLazyObject
 from sqlalchemy import create_engine
-from sqlalchemy.orm import Session
+from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 import peerage.testing
 from peerage.integrations.django import cache_page
 
 pytestmark = pytest.mark.quick
-LOCAL = threading.local()
+LOCAL, SESSION = threading.local(), scoped_session(sessionmaker())
+OF_WERKZEUG, STACK, OF_GEVENT = werkzeug.local.Local(), werkzeug.local.LocalStack(), gevent.local.local()
 VISITORS = "ann", "bob", "ann", "bob"
 HOURS = {"ann": 1, "bob": 2}
 
@@ -29,7 +36,11 @@ HOURS = {"ann": 1, "bob": 2}
 def clean():
     peerage.testing.clean()
     yield
-    vars(LOCAL).clear()
+    for held in vars(LOCAL), OF_GEVENT.__dict__:
+        held.clear()
+    for local in OF_WERKZEUG, STACK:
+        werkzeug.local.release_local(local)
+    SESSION.remove()
 
 
 def visit(show, keep=lambda request, who: None, make=lambda who: RequestFactory().get("/")):
@@ -114,7 +125,8 @@ def test_the_present_time_counts_by_its_zone():
 
 @pytest.mark.parametrize("name,measure", [
     ("now", datetime.now), ("now", lambda: datetime.now(timezone.utc)),
-    ("now", lambda: datetime.now(timezone.utc).replace(tzinfo=None)), ("start", time.perf_counter_ns),
+    ("now", lambda: datetime.now(timezone.utc).replace(tzinfo=None)), ("t0", time.time_ns),
+    ("start", time.perf_counter_ns),
     ("start_time", lambda: time.time() * 1000), ("started", time.process_time), ("timer", object),
     ("request_count", time.time_ns), ("db_queries", lambda: [secrets.token_hex(8)]),
     ("visit", lambda: SimpleNamespace(at=datetime.now()))])
@@ -126,9 +138,45 @@ def test_a_measurement_is_no_obstacle(name, measure):
     (sqlite3.connect, lambda db: db.execute("pragma database_list").fetchone()[2]),
     (lambda file: create_engine(f"sqlite:///{file}"), lambda db: db.url.database),
     (lambda file: Session(create_engine(f"sqlite:///{file}")), lambda db: db.bind.url.database)])
-def test_a_connection_counts_by_its_address(connect, show, tmp_path):
-    seen = visit(lambda _: show(LOCAL.db), lambda _, who: setattr(LOCAL, "db", connect(tmp_path / who)))
+@pytest.mark.parametrize("name", ["db", "store"])
+def test_a_connection_counts_by_its_address(connect, show, name, tmp_path):
+    seen = visit(lambda _: show(getattr(LOCAL, name)), lambda _, who: setattr(LOCAL, name, connect(tmp_path / who)))
     assert seen == ([str(tmp_path / who) for who in VISITORS], 2)
+
+
+@pytest.mark.parametrize("connect,show", [
+    (lambda who: pymongo.MongoClient("127.0.0.1", connect=False)[who], lambda db: db.name),
+    (lambda who: redis.Redis("127.0.0.1", username=who), lambda db: db.connection_pool.connection_kwargs["username"])])
+@pytest.mark.parametrize("name", ["db", "store"])
+def test_a_client_counts_by_its_options(connect, show, name):
+    seen = visit(lambda _: show(getattr(LOCAL, name)), lambda _, who: setattr(LOCAL, name, connect(who)))
+    assert seen == ([*VISITORS], 2)
+
+
+def bind(who):
+    SESSION.remove()
+    SESSION(info={"who": who})
+
+
+@pytest.mark.parametrize("keep,show", [
+    (lambda who: setattr(OF_WERKZEUG, "who", who), lambda: OF_WERKZEUG.who), (STACK.push, lambda: STACK.top),
+    (lambda who: setattr(OF_GEVENT, "who", who), lambda: OF_GEVENT.who), (bind, lambda: SESSION.info["who"])])
+def test_the_locals_of_libraries_count_too(keep, show):
+    assert visit(lambda _: show(), lambda _, who: keep(who)) == ([*VISITORS], 2)
+
+
+def test_the_database_that_middleware_has_chosen_counts(monkeypatch):
+    def keep(_, who):
+        monkeypatch.setitem(connection.settings_dict, "NAME", who)
+
+    assert visit(lambda _: connection.settings_dict["NAME"], keep) == ([*VISITORS], 2)
+
+
+def test_an_unread_session_in_a_thread_local_is_no_obstacle():
+    def keep(request, who):
+        LOCAL.session = request.session = SessionStore(who * 8)
+
+    assert visit(lambda _: "all", keep)[1] == 1
 
 
 @pytest.mark.parametrize("header,show", [

@@ -4,6 +4,7 @@ import dataclasses
 import functools
 import io
 import secrets
+import sqlite3
 import subprocess
 import sys
 import threading
@@ -351,7 +352,7 @@ def test_a_view_that_changes_its_input_stores_no_page_for_each_request():
 
 
 @pytest.mark.parametrize("view,is_shared", [
-    (in_local(OF_THREAD, "request_id"), True), (in_local(OF_THREAD, "db", lambda who: [who, object()]), True),
+    (in_local(OF_THREAD, "request_id"), True), (in_local(OF_THREAD, "db", lambda _: sqlite3.connect(":memory:")), True),
     (in_local(OF_THREAD, "shop", lambda who: [who, object()]), False),
     (in_local(OF_THREAD, "client", lambda who: Current()), False),
     (in_local(OF_THREAD, "cid", lambda who: secrets.token_hex(16)), True),

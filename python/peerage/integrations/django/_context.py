@@ -13,7 +13,7 @@ import re
 import sys
 import threading
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from datetime import datetime
 from types import FunctionType, MethodType, ModuleType, SimpleNamespace
@@ -26,8 +26,10 @@ from django.db import connections
 from django.db.models import Model
 from django.utils.functional import SimpleLazyObject
 
+from ..._values import tools
 from ..._values.held import readable_digest
 from ..._values.held_parts import own_attributes
+from ..._values.modules import package_of
 from ..._values.plain import base_of
 from ._telemetry import REQUEST_ID, is_now, is_telemetry
 
@@ -37,6 +39,15 @@ OF_THREADS = {*vars(threading.Thread()), "_raw_ident"}      # the latter is geve
 IDENTIFIERS = str, int, dict, UUID, Model, SimpleNamespace, SimpleLazyObject
 FUNCTIONS = FunctionType, MethodType
 OPENED_MAX = 32     # objects in one variable whose members count one by one
+DATABASE = "default database"
+# How to read the thread-locals of libraries.
+LOCALS: dict[tuple[str, str], Callable[[Any], dict[str, Any]]] = {
+    ("gevent", "local"): lambda local: dict(local.__dict__),
+    ("sqlalchemy", "scoped_session"): lambda local: {"session": local.registry()} if local.registry.has() else {},
+    ("werkzeug", "Local"): lambda local: dict(iter(local)),
+    ("werkzeug", "LocalStack"): lambda local: {"stack": local.top},
+}
+OF_CLIENTS = {"pymongo", "redis", "valkey"}
 OF_TOOLS = re.compile(
     r"(^|[\W_])(db|conn|connections?|cursor|engine|pool|client|http|session|lock|loop|cache|parser)([\W_]|$)",
     re.IGNORECASE)
@@ -89,12 +100,24 @@ def _closed_over(function: Any) -> dict[str, Any]:
     return held | (function.__kwdefaults__ or {})
 
 
-def is_tool(name: str, value: Any) -> bool:
+def is_tool(name: str, cls: Any) -> bool:
     """Is this a library's connection, pool or the like? An application's own `client` may be a customer."""
-    return bool(OF_TOOLS.search(name)) and not is_of_application(type(value).__module__)
+    is_client = package_of(cls) in OF_CLIENTS or tools.is_connection(cls) or tools.has_session(cls)
+    return bool(is_client or OF_TOOLS.search(name)) and not is_of_application(cls.__module__)
+
+
+@functools.lru_cache(maxsize=4096)
+def _reader_of(cls: Any) -> Callable[[Any], dict[str, Any]] | None:
+    return next(filter(None, (LOCALS.get((package_of(base), base.__name__)) for base in cls.__mro__)), None)
 
 
 def _contents(holder: Any) -> dict[str, Any]:
+    cls: Any = type(holder)
+    if read := _reader_of(cls):
+        try:
+            return read(holder)
+        except Exception:       # such as a scope that exists only in a task
+            return {}
     if isinstance(holder, ContextVar):
         return {holder.name: holder.get(None)}
     if isinstance(holder, ByThread):
@@ -119,9 +142,11 @@ def _of_thread() -> dict[str, Any]:
 
 
 def _of_connections() -> dict[str, Any]:
-    """Middleware chooses a tenant's schema there, as django-tenants does."""
-    return {f"tenant of {one.alias}": vars(one).get("schema_name") or _about_tenant(vars(one))
-            for one in connections.all(initialized_only=True)}
+    """Middleware chooses a tenant's schema there, as django-tenants does, or another database."""
+    opened = connections.all(initialized_only=True)
+    chosen = next((one.settings_dict for one in opened if one.alias == "default"), connections.settings["default"])
+    return {DATABASE: f"{chosen.get('NAME')} {chosen.get('USER')}"} | {
+        f"tenant of {one.alias}": vars(one).get("schema_name") or _about_tenant(vars(one)) for one in opened}
 
 
 def _about_tenant(held: dict[str, Any]) -> dict[str, Any]:
@@ -147,10 +172,14 @@ def _holders(package: str, module_count: int) -> list[Any]:
             classes = [one for one in values if issubclass(type(one), type) and one.__module__ == name]
             values += [value for cls in classes for value in list(vars(cls).values())]
             values += [value for one in values for value in _attributes(one, package)]
-            found |= {id(one): one for one in values if issubclass(type(one), ContextVar | threading.local | Local)}
+            found |= {id(one): one for one in values if _is_local(type(one))}
             if any(one is tool for one in values for tool in NAME_THREADS):
                 found |= {id(one.table): one for holder in (module, *classes) for one in _tables(holder)}
     return list(found.values())
+
+
+def _is_local(cls: Any) -> bool:
+    return issubclass(cls, ContextVar | threading.local | Local) or _reader_of(cls) is not None
 
 
 def _tables(holder: Any) -> list[ByThread]:

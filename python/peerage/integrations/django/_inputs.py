@@ -18,7 +18,6 @@ from django.db.models import Model, QuerySet
 from django.http import HttpRequest
 from django.utils.functional import LazyObject, Promise, SimpleLazyObject, empty
 
-from ..._values import tools
 from ..._values.held import readable_digest
 from ...key_values import text
 from .._read_headers import TRACING
@@ -86,17 +85,18 @@ class Inputs:
         self._context = sorted({*self._context, *self._digests_of(_context.variables(self._module))})
 
     def _digests_of(self, variables: Iterable[tuple[str, Any]]) -> Iterator[tuple[str, str]]:
-        """The request is watched, and so is its lazy user."""
+        """The request is watched, and so are its session and its lazy user."""
+        session = getattr(self._plain, "session", None)
         for name, value in variables:
             if value is self._request or (value is self._lazy_user and _is_pending(value)):
+                continue
+            if value is session and hasattr(type(session), "session_key"):
                 continue
             cls: Any = type(value)
             if not issubclass(cls, HttpRequest):
                 digest = _digest({name: value})
-                if digest != OPAQUE or not _context.is_tool(name, value):
-                    yield name, digest
-                elif tools.is_connection(cls) or tools.has_session(cls):     # perhaps a tenant's own
-                    yield name, readable_digest(value).hex()
+                is_tool = digest == OPAQUE and _context.is_tool(name, cls)
+                yield name, readable_digest(value).hex() if is_tool else digest
 
     def opaque(self, values: Mapping[str, str | None]) -> list[str]:
         """Those of these inputs that have no digest, as a user would name them."""
@@ -186,7 +186,7 @@ class Inputs:
     def has_state(self) -> bool:
         """Has the application's middleware left something that a view may read? Each language has its own pages."""
         names = self._before.get("request", {}).keys() - IDS - {"LANGUAGE_CODE", "GET"}
-        return bool(self._context) or any(
+        return any(name != _context.DATABASE for name, _ in self._context) or any(
             self._is_input("request", name) and self._value(f"request {name}") for name in names)
 
     def names_read(self) -> list[str]:

@@ -30,7 +30,7 @@ CLOCKS = time.time, time.monotonic, time.perf_counter
 def is_telemetry(name: str, value: Any) -> bool:
     if OF_MEASURES.search(name) and not issubclass(type(value), NO_MEASURES):
         return True
-    if OF_MOMENTS.search(name) and _may_be_now(value):
+    if (OF_MOMENTS.search(name) or (type(value) is int and value > 10**11)) and _may_be_now(value):
         return True
     return bool(OF_LOGS.search(name) or (is_random_id(value) and MAY_BE_REQUEST_ID.search(name)))
 
