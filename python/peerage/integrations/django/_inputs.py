@@ -124,7 +124,7 @@ class Inputs:
         if name == VISITOR:
             return str(self.knows_visitor())
         if name == CONTEXT:
-            return _digest({name: self._context}) if self._context else None
+            return hashlib.sha256(ascii(self._context).encode()).hexdigest()[:32]
         kind, _, attribute = name.partition(" ")
         if not attribute:
             header: str | None = self._request.headers.get(name)
