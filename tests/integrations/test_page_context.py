@@ -172,11 +172,21 @@ def test_the_database_that_middleware_has_chosen_counts(monkeypatch):
     assert visit(lambda _: connection.settings_dict["NAME"], keep) == ([*VISITORS], 2)
 
 
-def test_an_unread_session_in_a_thread_local_is_no_obstacle():
+def test_a_session_in_a_thread_local_is_watched():
     def keep(request, who):
         LOCAL.session = request.session = SessionStore(who * 8)
 
+    assert visit(lambda _: LOCAL.session.session_key[:3], keep) == ([*VISITORS], 4)
+    peerage.testing.clean()
     assert visit(lambda _: "all", keep)[1] == 1
+
+
+def test_a_client_that_is_too_large_to_read_makes_the_page_personal():
+    def keep(_, who):
+        LOCAL.client = redis.Redis("127.0.0.1", username=who)
+        LOCAL.client.known = [[number, who, SimpleNamespace()] for number in range(10_000)]
+
+    assert visit(lambda _: LOCAL.client.known[0][1], keep) == ([*VISITORS], 4)
 
 
 @pytest.mark.parametrize("header,show", [

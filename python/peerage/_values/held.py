@@ -302,12 +302,12 @@ def class_digest(cls: Any) -> bytes:
     return secrets.token_hex(16).encode()
 
 
-def readable_digest(value: Any) -> bytes:
-    """Covers what can be read of an object, such as a connection's address, but never its identity."""
-    try:
-        return Reader(SLOW_VALUES)._shared("", value, _Place(type(value), ""))
-    except Exception:       # another thread changes it, for example
-        return secrets.token_bytes(16)
+def readable_digest(value: Any) -> str | None:
+    """Covers what can be read of an object, such as a connection's address, but never its identity. None: it is too
+    large, or another thread changes it."""
+    with contextlib.suppress(Exception):
+        return Reader(SLOW_VALUES)._read(value, _Place(type(value), "", is_shared=True)).hex()
+    return None
 
 
 @functools.lru_cache(maxsize=1024)

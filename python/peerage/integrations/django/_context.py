@@ -47,7 +47,7 @@ LOCALS: dict[tuple[str, str], Callable[[Any], dict[str, Any]]] = {
     ("werkzeug", "Local"): lambda local: dict(iter(local)),
     ("werkzeug", "LocalStack"): lambda local: {"stack": local.top},
 }
-OF_CLIENTS = {"pymongo", "redis", "valkey"}
+OF_CLIENTS = {"botocore", "httpx", "pymongo", "redis", "requests", "sqlite3"}
 OF_TOOLS = re.compile(
     r"(^|[\W_])(db|conn|connections?|cursor|engine|pool|client|http|session|lock|loop|cache|parser)([\W_]|$)",
     re.IGNORECASE)
@@ -102,11 +102,10 @@ def _closed_over(function: Any) -> dict[str, Any]:
 
 def is_tool(name: str, cls: Any) -> bool:
     """Is this a library's connection, pool or the like? An application's own `client` may be a customer."""
-    is_client = package_of(cls) in OF_CLIENTS or tools.is_connection(cls) or tools.has_session(cls)
+    is_client = package_of(cls) in OF_CLIENTS or tools.has_session(cls)
     return bool(is_client or OF_TOOLS.search(name)) and not is_of_application(cls.__module__)
 
 
-@functools.lru_cache(maxsize=4096)
 def _reader_of(cls: Any) -> Callable[[Any], dict[str, Any]] | None:
     return next(filter(None, (LOCALS.get((package_of(base), base.__name__)) for base in cls.__mro__)), None)
 

@@ -77,6 +77,8 @@ class Inputs:
         self._module = getattr(method, "__module__", None) or ""
         user = self._before.get("request", {}).get("user")
         self._lazy_user = user if _is_pending(user) else None
+        self._kept_session: Any = None      # if a thread-local has it too
+        self._read_in_session: set[str] = set()
         self._context: list[tuple[str, str]] = []
         self.note_context()
 
@@ -91,12 +93,14 @@ class Inputs:
             if value is self._request or (value is self._lazy_user and _is_pending(value)):
                 continue
             if value is session and hasattr(type(session), "session_key"):
+                self._kept_session = session
                 continue
             cls: Any = type(value)
             if not issubclass(cls, HttpRequest):
                 digest = _digest({name: value})
-                is_tool = digest == OPAQUE and _context.is_tool(name, cls)
-                yield name, readable_digest(value).hex() if is_tool else digest
+                if digest == OPAQUE and _context.is_tool(name, cls):
+                    digest = readable_digest(value) or OPAQUE
+                yield name, digest
 
     def opaque(self, values: Mapping[str, str | None]) -> list[str]:
         """Those of these inputs that have no digest, as a user would name them."""
@@ -177,7 +181,7 @@ class Inputs:
         """Has it read the user or the session under another name, such as the view's `self.user`?"""
         if KEPT_USER & self._before.get("request", {}).keys() & self._read.get("request", set()):
             return True
-        if self._lazy_user is not None and not _is_pending(self._lazy_user):
+        if "session_key" in self._read_in_session or not (self._lazy_user is None or _is_pending(self._lazy_user)):
             return True
         own = [self._before.get(kind, {}).get(name) for kind in ("request", "api") for name in OF_VISITOR]
         read = [self._before["view"].get(name) for name in self._read.get("view", ())]
@@ -219,6 +223,8 @@ class Inputs:
             with contextlib.ExitStack() as stack:
                 for kind, holder in self._holders.items():
                     stack.enter_context(noting_attributes(holder, self._read[kind]))
+                if self._kept_session is not None:
+                    stack.enter_context(noting_attributes(self._kept_session, self._read_in_session))
                 yield
         finally:
             meta.update(unwatched(plain.META))

@@ -43,7 +43,7 @@ def is_now(value: Any) -> bool:
     """Has a clock just said this? Its numbers are greater than a coordinate, and finer than a price."""
     if issubclass(type(value), datetime):
         utc = datetime.now(timezone.utc)
-        nows = [utc] if value.utcoffset() is not None else [datetime.now(), utc.replace(tzinfo=None)]
+        nows = [utc] if value.tzinfo else [datetime.now(), utc.replace(tzinfo=None)]
         return any(0 <= (now - value).total_seconds() < NOW_S for now in nows)
     return _is_fine(value) and value > 1000 and any(0 <= clock() - value < NOW_S for clock in CLOCKS)
 
