@@ -1,6 +1,7 @@
 """`cache_page` sees what reaches a view indirectly: through another name, a closure or an earlier lookup."""
 
 import functools
+import logging
 import secrets
 import sqlite3
 import threading
@@ -15,7 +16,7 @@ import pytest
 import redis
 import werkzeug.local
 from django.contrib.sessions.backends.signed_cookies import SessionStore
-from django.db import connection
+from django.db import connection, connections
 from django.http import HttpResponse
 from django.test import RequestFactory
 from django.utils.functional import SimpleLazyObject
@@ -110,7 +111,8 @@ def test_a_function_that_holds_only_the_request_is_no_obstacle():
 @pytest.mark.parametrize("name,make", [
     ("as_of", lambda n: datetime(2020 + n, 1, 1)), ("start", lambda n: datetime(2020 + n, 1, 1, tzinfo=timezone.utc)),
     ("unread_count", int), ("start_year", int), ("time_offset", float), ("stats", lambda n: [n]), ("time_span", str),
-    ("request_identity", str)])
+    ("request_identity", str), ("metrics", lambda n: [n]), ("queries", lambda n: [n]), ("friend_request_count", int),
+    ("log_context", lambda n: {"tenant": n}), ("activity_log", lambda n: [n]), ("span", int)])
 def test_a_value_that_only_looks_like_a_measurement_counts(name, make):
     seen = visit(lambda _: getattr(LOCAL, name), lambda _, who: setattr(LOCAL, name, make(HOURS[who])))
     assert seen == ([str(make(HOURS[who])) for who in VISITORS], 2)
@@ -129,7 +131,9 @@ def test_the_present_time_counts_by_its_zone():
     ("start", time.perf_counter_ns),
     ("start_time", lambda: time.time() * 1000), ("started", time.process_time), ("timer", object),
     ("request_count", time.time_ns), ("db_queries", lambda: [secrets.token_hex(8)]),
-    ("visit", lambda: SimpleNamespace(at=datetime.now()))])
+    ("log", lambda: logging.LoggerAdapter(logging.getLogger(), {"id": secrets.token_hex(8)})),
+    ("log_context", lambda: {"trace_id": secrets.token_hex(8)}), ("trace", lambda: secrets.token_hex(8)),
+    ("lock", threading.Lock), ("visit", lambda: SimpleNamespace(at=datetime.now()))])
 def test_a_measurement_is_no_obstacle(name, measure):
     assert visit(lambda _: "all", lambda *_: setattr(LOCAL, name, measure()))[1] == 1
 
@@ -170,6 +174,19 @@ def test_the_database_that_middleware_has_chosen_counts(monkeypatch):
         monkeypatch.setitem(connection.settings_dict, "NAME", who)
 
     assert visit(lambda _: connection.settings_dict["NAME"], keep) == ([*VISITORS], 2)
+
+
+def test_another_database_counts_too(monkeypatch):
+    def keep(_, who):
+        monkeypatch.setitem(connections.settings, "shop", {**connection.settings_dict, "HOST": who})
+
+    assert visit(lambda _: connections.settings["shop"]["HOST"], keep) == ([*VISITORS], 2)
+
+
+def test_a_connection_that_hides_its_address_makes_the_page_personal():
+    """A generator hides its state, as the connection of a driver in C does."""
+    assert visit(lambda _: next(LOCAL.db), lambda _, who: setattr(LOCAL, "db", (one for one in [who]))) == (
+        [*VISITORS], 4)
 
 
 def test_a_session_in_a_thread_local_is_watched():

@@ -28,7 +28,7 @@ from django.utils.functional import SimpleLazyObject
 
 from ..._values import tools
 from ..._values.held import readable_digest
-from ..._values.held_parts import own_attributes
+from ..._values.held_parts import own_attributes, shows_state, stand_in_for
 from ..._values.modules import package_of
 from ..._values.plain import base_of
 from ._telemetry import REQUEST_ID, is_now, is_telemetry
@@ -39,7 +39,8 @@ OF_THREADS = {*vars(threading.Thread()), "_raw_ident"}      # the latter is geve
 IDENTIFIERS = str, int, dict, UUID, Model, SimpleNamespace, SimpleLazyObject
 FUNCTIONS = FunctionType, MethodType
 OPENED_MAX = 32     # objects in one variable whose members count one by one
-DATABASE = "default database"
+DATABASES = "databases"
+OF_ADDRESS = "HOST", "PORT", "NAME", "USER"
 # How to read the thread-locals of libraries.
 LOCALS: dict[tuple[str, str], Callable[[Any], dict[str, Any]]] = {
     ("gevent", "local"): lambda local: dict(local.__dict__),
@@ -101,9 +102,11 @@ def _closed_over(function: Any) -> dict[str, Any]:
 
 
 def is_tool(name: str, cls: Any) -> bool:
-    """Is this a library's connection, pool or the like? An application's own `client` may be a customer."""
+    """Is this a library's connection, pool or the like, whose options can be read? An application's own `client` may
+    be a customer."""
     is_client = package_of(cls) in OF_CLIENTS or tools.has_session(cls)
-    return bool(is_client or OF_TOOLS.search(name)) and not is_of_application(cls.__module__)
+    is_readable = shows_state(cls) or tools.stand_in_for(cls) or stand_in_for(cls) or tools.is_lock(cls)
+    return bool((is_client or OF_TOOLS.search(name)) and is_readable) and not is_of_application(cls.__module__)
 
 
 def _reader_of(cls: Any) -> Callable[[Any], dict[str, Any]] | None:
@@ -143,8 +146,8 @@ def _of_thread() -> dict[str, Any]:
 def _of_connections() -> dict[str, Any]:
     """Middleware chooses a tenant's schema there, as django-tenants does, or another database."""
     opened = connections.all(initialized_only=True)
-    chosen = next((one.settings_dict for one in opened if one.alias == "default"), connections.settings["default"])
-    return {DATABASE: f"{chosen.get('NAME')} {chosen.get('USER')}"} | {
+    settings = connections.settings | {one.alias: one.settings_dict for one in opened}
+    return {DATABASES: ascii(sorted((alias, *map(one.get, OF_ADDRESS)) for alias, one in settings.items()))} | {
         f"tenant of {one.alias}": vars(one).get("schema_name") or _about_tenant(vars(one)) for one in opened}
 
 

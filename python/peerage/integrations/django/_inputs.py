@@ -190,7 +190,7 @@ class Inputs:
     def has_state(self) -> bool:
         """Has the application's middleware left something that a view may read? Each language has its own pages."""
         names = self._before.get("request", {}).keys() - IDS - {"LANGUAGE_CODE", "GET"}
-        return any(name != _context.DATABASE for name, _ in self._context) or any(
+        return any(name != _context.DATABASES for name, _ in self._context) or any(
             self._is_input("request", name) and self._value(f"request {name}") for name in names)
 
     def names_read(self) -> list[str]:

@@ -11,28 +11,34 @@ from uuid import UUID
 
 from django.db.models import Model
 
+from ..._values.modules import package_of
+
 
 def _words(pattern: str) -> re.Pattern[str]:
     return re.compile(rf"(^|[\W_])({pattern})([\W_]|$)", re.IGNORECASE)
 
 
-OF_LOGS = _words(r"\w*req(uest)?.?(uu)?id|\w*correlation\w*|trace|(?<!time_)(?<!date_)span|log|logger|logging")
-OF_MEASURES = _words(r"timer|timings?|queries|metrics|(requests?|query|sql|db)_(count|counter|time|stats)")
+OF_IDS = _words(r"\w*(req(uest)?|trace|span).?(uu)?id|\w*correlation\w*|traceparent")
+OF_MEASURES = re.compile(
+    r"(^|[\W_])(timer|timings?)([\W_]|$)|(^|\.)_?(requests?|query|sql|db)_(count|counter|time|stats|queries)$",
+    re.IGNORECASE)
 OF_MOMENTS = _words("start|started|time")       # these count, unless a clock has just said them
 NO_MEASURES = str, date, tzinfo, Enum, Model
 REQUEST_ID = re.compile(r"(req(uest)?|correlation|trace|span).?(uu)?id$", re.IGNORECASE)
-MAY_BE_REQUEST_ID = re.compile(r"(^|[\W_])[rc]id$", re.IGNORECASE)
+MAY_BE_REQUEST_ID = re.compile(r"(^|[\W_])([rc]id|trace|span)$", re.IGNORECASE)
+LIBRARIES = {"ddtrace", "logging", "loguru", "opentelemetry", "sentry_sdk", "structlog"}
 RANDOM_ID_MIN = 16      # characters
 NOW_S = 10
 CLOCKS = time.time, time.monotonic, time.perf_counter
 
 
 def is_telemetry(name: str, value: Any) -> bool:
-    if OF_MEASURES.search(name) and not issubclass(type(value), NO_MEASURES):
+    cls = type(value)
+    if package_of(cls) in LIBRARIES or (OF_MEASURES.search(name) and not issubclass(cls, NO_MEASURES)):
         return True
-    if (OF_MOMENTS.search(name) or (type(value) is int and value > 10**11)) and _may_be_now(value):
+    if (OF_MOMENTS.search(name) or (cls is int and value > 10**11)) and _may_be_now(value):
         return True
-    return bool(OF_LOGS.search(name) or (is_random_id(value) and MAY_BE_REQUEST_ID.search(name)))
+    return bool(OF_IDS.search(name) or (is_random_id(value) and MAY_BE_REQUEST_ID.search(name)))
 
 
 def is_random_id(value: Any) -> bool:
