@@ -12,11 +12,12 @@ from workers import Worker, until
 pytest.importorskip("channels")
 pytest.importorskip("socketio")
 
+from backend_worker import MAIN  # noqa: E402
+
 from peerage.integrations.channels import PeerageChannelLayer  # noqa: E402
 
 pytestmark = pytest.mark.timeout(600)       # the first run builds the release
 
-MAIN = "import backend_worker, peer_worker; peer_worker.main(backend_worker.COMMANDS)"
 SCRIPT = """
 from asgiref.sync import async_to_sync
 from peerage.integrations.channels import PeerageChannelLayer

@@ -11,7 +11,7 @@ from workers import Failed, Worker, until
 pytest.importorskip("channels")
 pytest.importorskip("socketio")
 
-from backend_worker import summary, text_of  # noqa: E402
+from backend_worker import MAIN, summary, text_of  # noqa: E402
 
 import peerage  # noqa: E402
 from peerage.integrations._parts import MISSED, Joiner, split  # noqa: E402
@@ -22,7 +22,6 @@ pytestmark = pytest.mark.timeout(600)       # the first run builds the release
 BACKENDS = ["channels", "socketio"]
 LARGEST = (32 << 20) - 100
 SIZES = [1, (1 << 20) + 1, 1, LARGEST, 1]
-MAIN = "import backend_worker, peer_worker; peer_worker.main(backend_worker.COMMANDS)"
 
 
 @pytest.fixture

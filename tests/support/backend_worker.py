@@ -11,6 +11,8 @@ import peerage
 from peerage.integrations.channels import PeerageChannelLayer
 from peerage.integrations.socketio import AsyncPeerageManager, PeerageManager
 
+MAIN = "import backend_worker, peer_worker; peer_worker.main(backend_worker.COMMANDS)"
+
 heard = {"channels": [], "socketio": []}
 made = {}
 

@@ -19,11 +19,8 @@ import sys
 import weakref
 from collections import OrderedDict, deque
 from collections.abc import Collection, Iterable
-from datetime import date, datetime, time, timedelta
-from decimal import Decimal
 from types import FunctionType, SimpleNamespace
 from typing import Any, NamedTuple
-from uuid import UUID
 
 from .._config.environment import warn_once
 from .._native import TooBigError, encode
@@ -43,10 +40,8 @@ from .held_parts import (
 from .made_classes import has_variables, is_made, may_change, traits
 from .memos import unexplained
 from .modules import is_installed, is_named, is_of_known_library, module_name
-from .plain import CONTENTS, base_of
+from .plain import CONTENTS, SCALARS, WRITTEN, base_of
 
-SCALARS = {type(None), bool, str, bytes, int, float}
-WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)
 COLLECTIONS = (list, tuple, set, frozenset, dict, deque, SimpleNamespace)
 OWN_KEY = operator.methodcaller("__cache_key__")
 TABLE_MIN = 100     # members of a collection that counts by its variable's name alone

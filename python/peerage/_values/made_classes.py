@@ -6,16 +6,14 @@ import enum
 import functools
 import inspect
 import re
-from datetime import date, time, timedelta
-from decimal import Decimal
 from types import FunctionType, MemberDescriptorType
 from typing import Any
-from uuid import UUID
 
 from .._native import CachedFunction
 from .held_parts import HEAP_TYPE, IMMUTABLE_TYPE
 from .memos import getters
 from .modules import is_named, package_of
+from .plain import SCALARS, WRITTEN
 
 FRAMEWORKS = {"attr", "builtins", "collections", "dataclasses", "enum", "pydantic", "reprlib", "typing"}
 # What Python and these frameworks note in a class.
@@ -26,7 +24,7 @@ BOOKKEEPING = re.compile(
     r"_abc_impl|_field_defaults|_fields|model_(computed_fields|config|fields)")
 WRAPPED = "__func__", "fget", "func", "__wrapped__"     # where descriptors keep their functions
 CONSTANT = type(None), bool, int, float, str, bytes, type, FunctionType
-DATA = type(None), int, float, str, bytes, Decimal, UUID, date, time, timedelta, enum.Enum      # a key spells them out
+DATA = (*SCALARS, *WRITTEN, enum.Enum)      # a key spells them out
 OF_MEMBERS = re.compile(r"_(name|value|sort_order|inverted)_|__objclass__")      # what `enum` notes in each
 
 

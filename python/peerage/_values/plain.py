@@ -19,6 +19,8 @@ from uuid import UUID
 
 from .zones import in_standard_zone
 
+SCALARS = {type(None), bool, str, bytes, int, float}
+WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)      # their text says all about them
 # What the base type holds, whatever a subclass overrides: `str(member)` of an enum is not its value.
 CONTENTS: dict[type, Callable[[Any], Any]] = {
     str: str.__str__,

@@ -26,7 +26,7 @@ export function write(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
-/* For text that wraps: it may take another line, but gives none back, or all below it would jump up and down. */
+/* Writes text that wraps. The element may grow but never shrinks, so the page below it does not jump up and down. */
 export function writeLines(element, text) {
   element.style.minHeight = `${element.getBoundingClientRect().height}px`;
   write(element, text);

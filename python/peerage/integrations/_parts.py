@@ -12,7 +12,7 @@ from .._native import decode, encode
 MESSAGE_BYTES_MAX = 32 << 20    # where Redis disconnects a subscriber
 ENVELOPE_BYTES = 1 << 20        # for the names of channels, rooms and events
 PART_BYTES_MAX = 4 << 20
-SILENCE_S = 30.0        # parts are sent at once, so their sender has ended
+SILENCE_S = 30.0        # a sender sends all parts at once; after so long without one, it has ended
 MISSED = object()
 
 

@@ -30,8 +30,9 @@ _inside: ContextVar[tuple[int, ...]] = ContextVar("inside", default=())     # th
 
 
 class _Reads(set[bytes]):
-    """Once the response has begun, the server and outer middleware read headers too. Other threads always count: they
-    may have no context."""
+    """The names that the application has read. Once the response has begun, the server and outer middleware read
+    headers too, and the context tells their reads apart. A read on another thread always counts, because that thread
+    may lack the context."""
 
     has_begun = False
 
@@ -105,7 +106,7 @@ class ReadHeaders:
         return _within((*_inside.get(), id(self._names)))
 
     def in_server(self) -> contextlib.AbstractContextManager[None]:
-        """While a part of the response is sent."""
+        """Reads in this block do not count: it sends a part of the response."""
         self._names.has_begun = True
         return _within(tuple(one for one in _inside.get() if one != id(self._names)))
 

@@ -14,7 +14,7 @@ from ...presence import Here, Presence
 
 
 class Memberships:
-    """Those that one process announces, and its view of all. Times are seconds since 1970."""
+    """Announces the memberships of one process, and looks up those of all. Times are seconds since 1970."""
 
     def __init__(self, presence: Presence, process: str, expiry: float | None) -> None:
         self._presence, self._process, self._expiry = presence, process, expiry

@@ -24,11 +24,11 @@ log = logging.getLogger("peerage")
 FORWARD_S = 0.5
 KEEP_UP_S = 0.1
 POLL_S = 0.002
-PATIENCE_S = 1.0        # for other processes; one of protocol 1 never answers
+PATIENCE_S = 1.0        # how long a call waits for other processes; one of protocol 1 never answers
 
 
 class SharedChannels:
-    """Those of one layer in one process."""
+    """Reads and sends to the shared channels of one layer in one process."""
 
     def __init__(self, layer: PeerageChannelLayer) -> None:
         self._layer, self._readers, self._process = layer, layer._readers, layer._process
@@ -38,7 +38,7 @@ class SharedChannels:
         self.restart()
 
     def restart(self) -> None:
-        """A node begins with nobody present."""
+        """Forget what this process has announced: a new node knows none of it."""
         self._reading: dict[str, Here] = {}
         self._memberships = Memberships(self._readers, self._process, self._layer.group_expiry)
 
@@ -126,7 +126,7 @@ class SharedChannels:
     # -- as members of groups ------------------------------------------------------------------
 
     async def group_add(self, group: str, channel: str) -> None:
-        """Waits until a reader announces it too: a script may end right after this call."""
+        """Waits until a reader announces the membership too: a script may end right after this call."""
         await self._layer._open_process()
         self.join(group, channel)
         readers = set(self._readers.keys(channel))
@@ -137,7 +137,7 @@ class SharedChannels:
             await asyncio.sleep(POLL_S)
 
     async def group_discard(self, group: str, channel: str) -> None:
-        """Waits until nobody announces it."""
+        """Waits until no process announces the membership."""
         await self._layer._open_process()
         end = time.monotonic() + PATIENCE_S
         told: set[str] = set()
@@ -163,7 +163,7 @@ class SharedChannels:
         with self._lock:
             self._memberships.end(group, channel)
 
-    def members(self) -> set[str]:
+    def read_in_groups(self) -> set[str]:
         """The channels that this process reads, and that are in a group."""
         return {channel for _, channel in tuple(self._memberships.own) if channel in self._reading}
 

@@ -40,6 +40,11 @@ class Topics:
         """False once the peer layer has started again."""
         return self._inboxes is self._bus._node.inboxes
 
+    def has_begun(self, topic: str) -> bool:
+        """Do all workers know of this subscription?"""
+        found = self._open.get(topic)
+        return self.is_current and found is not None and found[1].done()
+
     def watch(self) -> None:
         """Deliver on the running loop too."""
         loop = asyncio.get_running_loop()
@@ -56,6 +61,7 @@ class Topics:
             self.deliver_waiting()
 
     def deliver_waiting(self) -> None:
+        """Deliver now, so that a change of a group can't overtake an earlier message."""
         with self._lock, contextlib.suppress(_native.ClosedError):
             for _ in range(CATCH_UP_RUNS_MAX):
                 if not self._inbox.wait(0):

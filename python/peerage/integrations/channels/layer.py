@@ -79,7 +79,6 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         self._joined: dict[tuple[str, str], float] = {}     # when each channel was last added to each group
         self._shared = SharedChannels(self)
         self._topics: Topics | None = None
-        self._opened: Topics | None = None              # the same, once this process's own topic has begun
 
     async def flush(self) -> None:
         """Forget all channels and groups of this process."""
@@ -217,7 +216,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     async def group_send(self, group: str, message: Mapping[str, Any]) -> None:
         self.require_valid_group_name(group)
         content = encode(message)
-        if self._opened is None or not self._opened.is_current:
+        if self._topics is None or not self._topics.has_begun(topic_of(self._process)):
             await self._open_process()      # then it knows the shared channels in the group
         await self._sender.await_turn()
         self._sender.publish(group, content)
@@ -266,13 +265,12 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         for channel, mailbox in tuple(self.channels.items()):
             if "!" in channel:
                 mailbox.miss()
-        for channel in self._shared.members():
+        for channel in self._shared.read_in_groups():
             self._mailbox(channel).miss()
 
     async def _open_process(self) -> None:
         topics = await self._watch()
         await until_begun(topics.subscribe(topic_of(self._process), partial(self._told, topics), self._miss))
-        self._opened = topics
 
     async def _watch(self) -> Topics:
         """The subscriptions, which the running loop delivers from now on."""
