@@ -15,7 +15,8 @@ FOLDER = ROOT / "build" / "releases"
 
 FIRST = "12028b4"           # its wire format is another, so it joins no later release
 PROTOCOL_1 = "f43e0bc"
-RELEASES = (FIRST, PROTOCOL_1)
+V0_2 = "588afd2"            # 0.2.0: protocol 2, snapshots and journals of version 1
+RELEASES = (FIRST, PROTOCOL_1, V0_2)
 PRESENT = "present"
 
 
