@@ -1,23 +1,42 @@
 /* XChaCha20-Poly1305 (see xchacha.h). */
 #include "core/protocol/xchacha.h"
 
+#include <openssl/err.h>
 #include <openssl/evp.h>
 #include <sodium.h>
 
 #include "core/base/bytes.h"
 #include "core/base/memory.h"
+#include "core/protocol/chacha_sodium.h"
 
 bool xchacha_init(struct xchacha *x)
 {
     memset(x, 0, sizeof *x);
+    ERR_set_mark();             /* the application shares this thread's queue of errors */
     x->cipher = EVP_CIPHER_CTX_new();
-    return x->cipher && EVP_CipherInit_ex(x->cipher, EVP_chacha20_poly1305(), NULL, NULL, NULL, 1);
+    if (!x->cipher || !EVP_CipherInit_ex(x->cipher, EVP_chacha20_poly1305(), NULL, NULL, NULL, 1)) {
+        EVP_CIPHER_CTX_free(x->cipher);
+        x->cipher = NULL;
+        x->fallback = chacha_sodium_new();
+    }
+    ERR_pop_to_mark();
+    return x->cipher || x->fallback;
 }
 
 void xchacha_deinit(struct xchacha *x)
 {
     EVP_CIPHER_CTX_free(x->cipher);     /* wipes its own key */
+    chacha_sodium_free(x->fallback);
     memset(x, 0, sizeof *x);
+}
+
+/* `subkey` NULL: the last one. */
+static bool start(struct xchacha *x, const uint8_t *subkey, const uint8_t *nonce, bool encrypt)
+{
+    if (x->cipher)
+        return EVP_CipherInit_ex(x->cipher, NULL, NULL, subkey, nonce, encrypt);
+    chacha_sodium_begin(x->fallback, subkey, nonce, encrypt);
+    return true;
 }
 
 static bool aim(struct xchacha *x, struct xchacha_nonce n, bool encrypt)
@@ -28,11 +47,11 @@ static bool aim(struct xchacha *x, struct xchacha_nonce n, bool encrypt)
     put_u32(&w, 0);
     put_u64(&w, n.counter);
     if (x->key == n.key && memcmp(x->random, n.random, sizeof x->random) == 0)
-        return EVP_CipherInit_ex(x->cipher, NULL, NULL, NULL, nonce, encrypt);
+        return start(x, NULL, nonce, encrypt);
 
     x->key = NULL;
     crypto_core_hchacha20(subkey, n.random, n.key, NULL);
-    bool ok = EVP_CipherInit_ex(x->cipher, NULL, NULL, subkey, nonce, encrypt);
+    bool ok = start(x, subkey, nonce, encrypt);
     mem_wipe(subkey, sizeof subkey);
     if (ok) {
         x->key = n.key;
@@ -50,13 +69,22 @@ static bool bind(struct xchacha *x, struct span s)
 bool xchacha_begin(struct xchacha *x, struct xchacha_nonce n, struct span a, struct span b,
                    bool encrypt)
 {
-    return aim(x, n, encrypt) && bind(x, a) && bind(x, b);
+    if (!aim(x, n, encrypt))
+        return false;
+    if (x->cipher)
+        return bind(x, a) && bind(x, b);
+    chacha_sodium_bind(x->fallback, a, b);
+    return true;
 }
 
 bool xchacha_run(struct xchacha *x, struct span in, uint8_t *out)
 {
     int n;
-    return in.bytes == 0 || EVP_CipherUpdate(x->cipher, out, &n, in.at, (int)in.bytes);
+
+    if (x->cipher)
+        return in.bytes == 0 || EVP_CipherUpdate(x->cipher, out, &n, in.at, (int)in.bytes);
+    chacha_sodium_run(x->fallback, in, out);
+    return true;
 }
 
 static bool finish(struct xchacha *x)
@@ -68,14 +96,22 @@ static bool finish(struct xchacha *x)
 
 bool xchacha_tag(struct xchacha *x, uint8_t out[XCHACHA_TAG_BYTES])
 {
-    return finish(x) &&
-           EVP_CIPHER_CTX_ctrl(x->cipher, EVP_CTRL_AEAD_GET_TAG, XCHACHA_TAG_BYTES, out);
+    if (x->cipher)
+        return finish(x) && EVP_CIPHER_CTX_ctrl(x->cipher, EVP_CTRL_AEAD_GET_TAG, XCHACHA_TAG_BYTES, out);
+    chacha_sodium_tag(x->fallback, out);
+    return true;
 }
 
 bool xchacha_verify(struct xchacha *x, const uint8_t tag[XCHACHA_TAG_BYTES])
 {
     uint8_t copy[XCHACHA_TAG_BYTES];
 
+    if (x->fallback) {
+        chacha_sodium_tag(x->fallback, copy);
+        bool matches = crypto_verify_16(copy, tag) == 0;
+        mem_wipe(copy, sizeof copy);
+        return matches;
+    }
     memcpy(copy, tag, sizeof copy);
     return EVP_CIPHER_CTX_ctrl(x->cipher, EVP_CTRL_AEAD_SET_TAG, sizeof copy, copy) && finish(x);
 }

@@ -4,6 +4,8 @@
  * libsodium's HChaCha20 makes a subkey of key and random, once for each connection. OpenSSL's
  * ChaCha20-Poly1305 (RFC 8439) does the rest, with the nonce 00000000 || counter. The bytes are the
  * same as from libsodium's own AEAD, which takes three times as long at 56 KB (`make bench`).
+ *
+ * In FIPS mode OpenSSL has no such cipher. Then libsodium does all of it (chacha_sodium.h).
  */
 #ifndef PEERAGE_PROTOCOL_XCHACHA_H
 #define PEERAGE_PROTOCOL_XCHACHA_H
@@ -15,6 +17,7 @@
 
 struct xchacha {
     struct evp_cipher_ctx_st *cipher;
+    struct chacha_sodium *fallback;         /* instead of `cipher` */
     const uint8_t *key;                     /* `cipher` has the subkey of these; NULL: none */
     uint8_t random[XCHACHA_RANDOM_BYTES];
 };

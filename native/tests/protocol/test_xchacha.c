@@ -5,6 +5,8 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <openssl/err.h>
+#include <openssl/evp.h>
 #include <sodium.h>
 
 #include "core/base/bytes.h"
@@ -162,6 +164,19 @@ static void forgeries_fail_and_the_context_goes_on(void **state)
     xchacha_deinit(&x);
 }
 
+static int enter_fips_mode(void **state)
+{
+    struct xchacha x;
+
+    (void)state;
+    assert_true(EVP_set_default_properties(NULL, "fips=yes"));
+    assert_true(xchacha_init(&x));
+    assert_non_null(x.fallback);
+    assert_int_equal(ERR_peek_error(), 0);
+    xchacha_deinit(&x);
+    return 0;
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -171,5 +186,8 @@ int main(void)
         cmocka_unit_test(parts_make_the_whole),
         cmocka_unit_test(forgeries_fail_and_the_context_goes_on),
     };
-    return sodium_init() < 0 ? 1 : cmocka_run_group_tests(tests, NULL, NULL);
+    if (sodium_init() < 0)
+        return 1;
+    return cmocka_run_group_tests_name("openssl", tests, NULL, NULL) ||
+           cmocka_run_group_tests_name("fips", tests, enter_fips_mode, NULL);
 }
