@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from .figures import REPLICA_STATS as STATS
+
 HORIZON_S = 900
-LOSSES = ("evicted_sets", "sets_emptied", "replica_pairs_lost")
-STATS = ("under_replicated", "repairs", "entries_repaired", "horizon_seconds", *LOSSES)
 
 
 def total(workers: Sequence[Mapping[str, Any]]) -> dict[str, int]:

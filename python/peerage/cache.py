@@ -6,21 +6,19 @@ import asyncio
 import functools
 import inspect
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overload
 
+from . import _deletions as deletions
 from . import _native, checks
-from ._listing.search import Search, in_thread
-from ._compat import arguments
+from ._compat import OldAttribute, module_names, warn
 from ._native import MISS, ClosedError, Hit, encode
-from ._values import deletions
-from ._values.braces import spellings
 from .asking import (
     Change, Report, Verb, achange, achange_many, aget_many, aload, alookup, aupdate, change, change_many, get_many,
     load, lookup, update,
 )  # fmt: skip
 from .checks import Seconds
 from .functions import BoundFunction, Definition, OfClass, cached_result
-from .keys import MARKS, Key, Names, channel_name, deletion, tags_for, with_others
+from .keys import MARKS, Key, Names, channel_name, deletion, spellings, tags_for, with_others
 from .loads import Work
 from .node import Node
 from .options import STANDARD, Options, check
@@ -29,6 +27,7 @@ from .terms import FOREVER_MS, Item, Loaded, Terms, to_ms, to_ttl_ms
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
+    from ._listing.search import Search
     from ._native import CachedFunction, ClassFunction
 
 UNSET: Any = object()
@@ -64,6 +63,9 @@ class Cache:
     Keys are str or bytes. They never meet the keys of decorated functions. For the result of a function, use
     `function.key(...)` as the key. With `channel`, keys have one owner and can be deleted together; then give it
     with each call."""
+
+    _peers: Any
+    peers = OldAttribute("the Peers that made it", lambda cache: cache._peers)
 
     def __init__(
         self, node: Node, name: str, version: int | str | None, vary: Any, copies: bool, options: Options
@@ -115,7 +117,7 @@ class Cache:
     ) -> Decorator: ...  # fmt: skip
     def cached(
         self, template: Any = None, /, *, channel: str | None = None, ignore: Iterable[str] = (),
-        name: str | None = None, version: int | str | None = None, at_owner: bool = False,
+        name: str | None = None, version: int | str | None = None, at_owner: bool | None = None,
         around: Callable[[], Any] | None = None, tags: Iterable[str] = (), **options: Unpack[Options],
     ) -> Any:  # fmt: skip
         """Decorate a function, `def` or `async def`. Calls with equal arguments share a result.
@@ -143,6 +145,9 @@ class Cache:
         - `at_owner`: run the function at the key's owner, like a background job, inside `around()`, a context
           manager. Without it, the function runs where it was called, for one caller at a time.
         - For the other options, which replace those of the cache, see `Options`."""
+        if template is None and "template" in options:
+            warn("cached(template=...)", "pass the template as the first argument")
+            template = cast("dict[str, Any]", options).pop("template")
         if callable(template) or isinstance(template, classmethod):
             return self.cached()(template)
         if template is not None and not isinstance(template, str):
@@ -151,13 +156,19 @@ class Cache:
         terms = self._make_terms(options)
         ignored = tuple(checks.several("parameters to ignore", ignore))
         tags = tuple(checks.several("tags", tags))
+        if template is not None and terms.early_ms and at_owner is None and around is None:
+            from ._compat.arguments import early_at_owner
+
+            return early_at_owner(functools.partial(
+                self.cached, template, channel=channel, ignore=ignored, name=name, version=version, tags=tags,
+                **options))
 
         def decorate(function: Any) -> Any:
             if inspect.ismethod(function):      # its object is an argument like any other
                 return BoundFunction(decorate(function.__func__), function.__self__)
             made = Definition(
                 self._node, self._names, function, template, channel, terms, name, ignored, version,
-                at_owner, around, tags)
+                bool(at_owner), around, tags)
             return OfClass(made) if made.of_class or made.is_static else made.cached
 
         return decorate
@@ -177,7 +188,9 @@ class Cache:
         """The value of a key. If nobody has it, `loader()` makes it, once for all nodes. The options replace those of
         the cache."""
         if inspect.iscoroutinefunction(loader):
-            loader = arguments.blocking(loader)
+            from ._compat.arguments import blocking
+
+            loader = blocking(loader)
         work = self._work(key, loader, options)
         return self._usage.count(load(self._node, *self._names.place(key, channel), work)).value
 
@@ -422,15 +435,22 @@ class Cache:
 
     # -- patterns --------------------------------------------------------------------------------
 
+    def _search(self, pattern: str | bytes, channel: str | bytes | None) -> Search:
+        from ._listing.search import Search
+
+        return Search(self, pattern, channel)
+
     def iter_keys(self, pattern: str | bytes = "*", *, channel: str | bytes | None = None) -> Iterator[Any]:
         """The keys that match a pattern such as `user:*`, in no order, fetched a page at a time. They are bytes if the
         pattern is. If workers come or go meanwhile, a key may appear twice. Results of decorated functions are not
         listed."""
-        return (key for page in Search(self, pattern, channel).find() for key in page)
+        return (key for page in self._search(pattern, channel).find() for key in page)
 
     def aiter_keys(self, pattern: str | bytes = "*", *, channel: str | bytes | None = None) -> AsyncIterator[Any]:
         """`iter_keys`, for `async for`."""
-        return (key async for page in in_thread(Search(self, pattern, channel).find()) for key in page)
+        from ._listing.search import in_thread
+
+        return (key async for page in in_thread(self._search(pattern, channel).find()) for key in page)
 
     def keys(self, pattern: str | bytes = "*", *, channel: str | bytes | None = None) -> list[Any]:
         """`iter_keys` as a list, with each key once."""
@@ -443,11 +463,13 @@ class Cache:
     def delete_pattern(self, pattern: str | bytes, *, channel: str | bytes | None = None) -> int:
         """Delete the keys that match, and return their number. It looks at every entry of every worker, which
         `invalidate_tag` and `clear` need not. After an UnreachableError, some keys may be left."""
-        return sum(Search(self, pattern, channel).delete())
+        return sum(self._search(pattern, channel).delete())
 
     async def adelete_pattern(self, pattern: str | bytes, *, channel: str | bytes | None = None) -> int:
         """`delete_pattern`, from an event loop."""
-        return sum([count async for count in in_thread(Search(self, pattern, channel).delete())])
+        from ._listing.search import in_thread
+
+        return sum([count async for count in in_thread(self._search(pattern, channel).delete())])
 
     # -- many keys -------------------------------------------------------------------------------
 
@@ -535,3 +557,9 @@ def _sum(key: Any, done: bool, sum: int) -> int:
     if not done:
         raise KeyError(key)
     return sum
+
+
+if not TYPE_CHECKING:
+    __getattr__ = module_names(
+        __name__, KEY_BYTES_MAX=("peerage.keys:KEY_BYTES_MAX", "peerage.keys.KEY_BYTES_MAX"),
+        CHANNEL_BYTES_MAX=("peerage.keys:CHANNEL_BYTES_MAX", "peerage.keys.CHANNEL_BYTES_MAX"))

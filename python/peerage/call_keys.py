@@ -13,10 +13,8 @@ from typing import Any, NamedTuple
 
 from . import checks, key_values, keys
 from ._values import variants
-from ._values.braces import in_order
-from ._values.signatures import signature_of
+from ._values.signatures import POSITIONAL, Outer, signature_of
 from ._values.variants import VARIANT
-from ._values.wrappers import POSITIONAL, outer_signature
 
 VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
@@ -43,7 +41,7 @@ class Signature:
         self._prefix = name + b":"
         self._vary = vary
         self.varies = vary is not None
-        self._signature, self._is_certain, may_fill = outer_signature(function)
+        self._signature, self._is_certain, may_fill = callers_signature(function)
         self._parameters = dict(self._signature.parameters)
         self._supplied = signature_of(function).parameters.keys() - self._parameters.keys()
         ignore = tuple(name for name in ignore if name not in self._supplied)
@@ -239,7 +237,7 @@ class Signature:
         texts = {name: self._spoken(name, value) for name, value in values.items()}
         filled = "".join([literal + texts.get(name, "") for literal, name in parts])
         has_braces = "{" in filled and any("{" in texts[name] and not isinstance(values[name], str) for name in texts)
-        return in_order(filled) if has_braces else filled
+        return keys.spellings(filled)[-1] if has_braces else filled
 
     def _spoken(self, name: str, value: Any) -> str:
         try:
@@ -278,6 +276,14 @@ class Signature:
                      if p.kind is p.POSITIONAL_OR_KEYWORD and p.default is not p.empty and name not in omitted}
         ignored = self._parameters.keys() - self._chosen
         return call.args, {name: value for name, value in (call.kwargs | named).items() if name not in ignored}
+
+
+def callers_signature(function: Callable[..., Any]) -> Outer:
+    if not hasattr(function, "__wrapped__"):
+        return Outer(signature_of(function))
+    from ._values.wrappers import outer_signature
+
+    return outer_signature(function)
 
 
 def _count_defaults(parts: list[_Part]) -> int:

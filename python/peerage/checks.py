@@ -10,7 +10,7 @@ from datetime import timedelta
 from typing import Any
 
 from ._native import TooBigError
-from ._values.log_lines import printable
+from ._log_lines import printable
 
 SHOWN_CHARS_MAX = 60
 KEY_TEXT_MAX = 32 << 20     # before it is hashed

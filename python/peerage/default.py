@@ -14,21 +14,23 @@ from collections.abc import Callable
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Any
 
-from .bus import Bus
+from .asking import Report
 from .cache import Cache
 from .checks import Seconds
-from .counters import Counter
-from .keys import Vary
-from .leases.lease import Lease
-from .leases.once import Once
+from .keys import CHANNEL_BYTES_MAX, KEY_BYTES_MAX, Vary
 from .options import Options
-from .owned.owned import Owned
-from .owned.placement import Names
 from .peers import F, Peers
-from .presence import Presence
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+    from .bus import Bus
+    from .counters import Counter
+    from .leases.lease import Lease
+    from .leases.once import Once
+    from .owned.owned import Owned
+    from .owned.placement import Names
+    from .presence import Presence
 
 _made: dict[str, Peers] = {}
 
@@ -56,6 +58,10 @@ def cache(
 ) -> Cache:  # fmt: skip
     """The cache of this name, which all workers share. `Peers.cache` explains the parameters."""
     return get_peers().cache(name, version=version, vary=vary, copies=copies, **options)
+
+
+# In 12028b4, `peerage.cache` was the module that this function hides.
+vars(cache).update(Cache=Cache, Report=Report, KEY_BYTES_MAX=KEY_BYTES_MAX, CHANNEL_BYTES_MAX=CHANNEL_BYTES_MAX)
 
 
 def counter(name: str, *, window: Seconds = 60.0) -> Counter:

@@ -15,12 +15,13 @@ import sys
 import time
 import traceback
 from types import GetSetDescriptorType, MemberDescriptorType
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from urllib.parse import unquote_to_bytes
 
 from . import _native, checks
+from ._compat import OldAttribute, module_names, warn
+from ._log_lines import escape_record
 from ._native import Error, TooBigError
-from ._values.log_lines import escape_record
 
 log = logging.getLogger("peerage")
 log.addFilter(escape_record)
@@ -44,9 +45,14 @@ class RemoteLoadError(Error):
     """A function with `at_owner=True` raised an exception that can't be rebuilt in this process. `type_name` is its
     class, `text` its message, and the cause shows its traceback."""
 
-    def __init__(self, text: str, type_name: str = "") -> None:
+    def __init__(self, text: str, type_name: str = "", remote_traceback: str = "") -> None:
         super().__init__(text, type_name)
         self.text, self.type_name = text, type_name
+        if remote_traceback:
+            warn("remote_traceback=", "use raise ... from")
+            self.__cause__ = RemoteTraceback(remote_traceback)
+
+    remote_traceback = OldAttribute("__cause__", lambda error: str(error.__cause__ or "").removeprefix("\n"))
 
     def __str__(self) -> str:
         return f"{self.type_name}: {self.text}" if self.type_name else self.text
@@ -209,3 +215,7 @@ def log_hidden(function: str, error: Exception) -> None:
         return
     _hidden[function] = now
     log.warning("%s failed, so its callers get the old result", function, exc_info=error)
+
+
+if not TYPE_CHECKING:
+    __getattr__ = module_names(__name__, LoopError=("peerage._compat.arguments:LoopError", "TypeError"))

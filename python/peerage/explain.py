@@ -7,8 +7,10 @@ import json
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from . import _deletions as deletions
 from . import greenlets, metrics
-from ._values import deletions
+from ._compat import OldAttribute
+from ._native import MISS
 from .asking import Report
 from .keys import Key, place
 from .typed_keys import Unknown, key_of_answer, make_key
@@ -31,15 +33,22 @@ class Worker(NamedTuple):
     ttl_s: float | None = None      # None: it does not end
 
 
-class Place(NamedTuple):
+class _PlaceFields(NamedTuple):
+    key: Key
+    channel: bytes
+    workers: tuple[Worker, ...]
+
+
+class Place(_PlaceFields):
     """Where a key is, as `Peers.explain` finds it. `would` says in a sentence who would answer.
 
     `workers` are the owner, the backup, and all others that have a copy. Each has an `address`, a `role` ("owner",
     "backup" or ""), and says whether it `has` the value, with its `bytes`, `age_s` and `ttl_s` (None: it does not end)."""
 
-    key: Key
-    channel: bytes
-    workers: tuple[Worker, ...]
+    _node: Node
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Place, tuple(self)
 
     @property
     def is_private(self) -> bool:
@@ -63,6 +72,29 @@ class Place(NamedTuple):
         return {"key": str(self.key), "channel": self.channel.decode("utf-8", "backslashreplace"),
                 "would": self.would, "workers": [one._asdict() for one in self.workers]}  # fmt: skip
 
+    # -- the attributes of 12028b4's Explanation ---------------------------------------------------
+
+    def _address_of(self, role: str) -> str | None:
+        return next((worker.address for worker in self.workers if worker.role == role), None)
+
+    def _local_hit(self) -> Any:
+        definition = self._node.registry.find(self.key)
+        hit = self._node.native.peek(bytes(self.key), definition is not None and definition.terms.pickle)
+        return None if hit is MISS else hit
+
+    def _ranks(self) -> tuple[tuple[str, int], ...]:
+        ranks = self._node.native.owner(self.channel or bytes(self.key))
+        return tuple((member.address, score) for member, score in ranks)
+
+    heir = OldAttribute("workers", lambda place: place._address_of("backup"))
+    local = OldAttribute("workers", _local_hit)
+    owned_here = OldAttribute(
+        "Peers.owner", lambda place: place._address_of("owner") in (None, place._node.native.address()))
+    owner = OldAttribute("workers", lambda place: place._address_of("owner"))
+    ranks = OldAttribute("the command `peerage owner`", _ranks)
+    registered = OldAttribute(
+        "at_owner= of the decorator", lambda place: getattr(place._node.registry.find(place.key), "at_owner", False))
+
 
 def find(peers: Peers, words: Sequence[str], channel: str | None = None) -> Place:
     """Where the key is that the words stand for, as a user has typed them. Raises Unknown if no worker knows it. Blocks
@@ -78,7 +110,9 @@ def locate(node: Node, key: Key, channel: str | bytes | None) -> Place:
     found = {address: metrics.read(said)[1] for address, said in answers if said is not None}
     workers = [_worker(address, role, found.get(address, {})) for address, role in roles.items()]
     workers += [_worker(address, "", entry) for address, entry in found.items() if entry and address not in roles]
-    return Place(key, routed, tuple(workers))
+    made = Place(key, routed, tuple(workers))
+    made._node = node
+    return made
 
 
 def _ask_for_key(peers: Peers, words: Sequence[str]) -> Key:

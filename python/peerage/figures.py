@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterable
 from functools import reduce
 from typing import TYPE_CHECKING, Any
 
-from . import _native, _replica_health
+from . import _native
 from .keys import Names
 from .usage import Totals, Usage
 
@@ -91,7 +91,7 @@ class Figures:
         # A fork's child has the counts of its parent.
         self._before = weakref.WeakKeyDictionary({usage: usage.totals() for usage in self._live()})
         self._evicted = 0.0
-        self._losses = deque([dict.fromkeys(_replica_health.LOSSES, 0.0)], maxlen=STEPS)      # their counts at each step
+        self._losses = deque([dict.fromkeys(LOSSES, 0.0)], maxlen=STEPS)      # their counts at each step
         self._now = b""             # the answer to "figures", the same for a whole step
         self._events: deque[tuple[float, int, str]] = deque(maxlen=EVENTS)
 
@@ -141,7 +141,7 @@ class Figures:
         stats = self._native.stats()
         sums[NODE][6:] = stats["evicted"] - self._evicted, stats["cache_bytes"]
         self._evicted = stats["evicted"]
-        losses = {name: stats[name] for name in _replica_health.LOSSES}
+        losses = {name: stats[name] for name in LOSSES}
         self._losses.append(self._losses[-1] if losses == self._losses[-1] else losses)
         for name, row in sums.items():
             self._steps.setdefault(name, Steps()).add(step, row)
@@ -179,7 +179,7 @@ class Figures:
             "pid": os.getpid(), "host": socket.gethostname(), "release": _native.VERSION,
             "python": platform.python_version(),
             "rates": _per_second(rates.get(NODE, [0.0] * WIDTH)[: len(RATES)]),
-            "stats": {name: stats[name] for name in STATS + _replica_health.STATS},
+            "stats": {name: stats[name] for name in STATS + REPLICA_STATS},
             "losses": {name: stats[name] - before for name, before in self._losses[0].items()},
             "names": sum(len(owned.here) for owned in self.owned), "schedules": self.schedules(),
             "caches": sorted(caches, key=lambda row: -row[1])[:SHOWN],
@@ -194,6 +194,8 @@ class Figures:
 
 
 STATS = ("entries", "cache_bytes", "cache_bytes_max", "owned_share", "redis_state", "connections_in")
+LOSSES = ("evicted_sets", "sets_emptied", "replica_pairs_lost")
+REPLICA_STATS = ("under_replicated", "repairs", "entries_repaired", "horizon_seconds", *LOSSES)
 
 
 def _encoded(found: Any) -> bytes:

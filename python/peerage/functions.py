@@ -13,14 +13,14 @@ import inspect
 import operator
 import secrets
 import types
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple
 
+from . import _deletions as deletions
 from . import checks
+from ._compat import OldAttribute, warn
 from ._native import FRESH, LOADS, MISS, CachedFunction, Hit
-from ._values import deletions
 from ._values.variants import VARIANT, Churn, is_unknown
-from ._values.wrappers import settings_of
 from .asking import Report, aload, load
 from .call_keys import Signature
 from .key_values import module_name
@@ -32,10 +32,7 @@ from .terms import Terms
 LOADER_BYTES_MAX = 255
 
 
-class CacheInfo(NamedTuple):
-    """Where the results of a function's calls in this process came from: its own store, the owner, the backup, Redis,
-    or a run of the function, also one for which several callers waited."""
-
+class _CacheInfoFields(NamedTuple):
     local: int
     owner: int
     backup: int
@@ -43,6 +40,34 @@ class CacheInfo(NamedTuple):
     load: int
     error: int
     name: str
+
+
+class CacheInfo(_CacheInfoFields):
+    """Where the results of a function's calls in this process came from: its own store, the owner, the backup, Redis,
+    or a run of the function, also one for which several callers waited."""
+
+    _at_owner = False
+    heir = OldAttribute("backup", lambda info: info.backup)
+    registered = OldAttribute("at_owner= of the decorator", lambda info: info._at_owner)
+
+
+class _Counts(Mapping[str, int]):
+    """`function.counts` of 12028b4: a view of `cache_info()`."""
+
+    NAMES = ("local", "owner", "heir", "redis", "load", "error")
+
+    def __init__(self, cache_info: Callable[[], Sequence[Any]]) -> None:
+        self._cache_info = cache_info
+
+    def __getitem__(self, name: str) -> int:
+        warn("function.counts", "use cache_info()")
+        return int(dict(zip(self.NAMES, self._cache_info()[:6], strict=True))[name])
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.NAMES)
+
+    def __len__(self) -> int:
+        return len(self.NAMES)
 
 
 class Definition:
@@ -122,7 +147,7 @@ class Definition:
         cached: Any = self.cached
         for method in METHODS:
             setattr(cached, method, getattr(self, method))
-        cached.definition = self
+        cached.definition, cached.counts = self, _Counts(self.cache_info)
         if self.is_async:
             mark = getattr(inspect, "markcoroutinefunction", None)
             if mark is not None:
@@ -264,7 +289,9 @@ class Definition:
     def cache_info(self) -> CacheInfo:
         """How many calls in this process were answered from where."""
         counts = {**self.usage.answers, "local": self.usage.answers["local"] + self.cached.hits}
-        return CacheInfo(**counts, error=self.usage.errors, name=self.name)
+        info = CacheInfo(**counts, error=self.usage.errors, name=self.name)
+        info._at_owner = self.at_owner
+        return info
 
 
 METHODS = ("key", "lookup", "refresh", "invalidate", "ainvalidate", "cache_info")
@@ -285,6 +312,8 @@ def _codes(function: Any) -> list[Any]:
     decorator was given counts too, such as the name of a database."""
     codes = [getattr(function, "__code__", function)]
     while hasattr(function, "__wrapped__"):
+        from ._values.wrappers import settings_of
+
         codes.append(settings_of(function))
         function = function.__wrapped__
         codes.append(getattr(function, "__code__", function))

@@ -7,22 +7,21 @@ import datetime
 import decimal
 import functools
 import itertools
+import pathlib
 import re
 import sys
 import uuid
 import zoneinfo
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from . import checks
 from ._native import TooBigError
 from ._values import variants
-from ._values.arguments import Record, state_of
-from ._values.braces import in_order, shows_address
-from ._values.held import Reader, class_digest
-from ._values.made_classes import is_made
-from ._values.modules import module_name as module_name
-from ._values.zones import zone_name
+from ._values.plain import zone_name
+
+if TYPE_CHECKING:
+    from ._values.held import Reader
 
 VALUES_MAX = 1 << 20        # in one argument
 
@@ -103,6 +102,10 @@ def spoken(value: Any) -> str:
     written = format(value)
     if isinstance(value, (str, bytes)):
         return written
+    if "{" not in written and " at 0x" not in written:
+        return written
+    from ._values.braces import in_order, shows_address
+
     return variants.plain(text(value)).decode() if shows_address(written) else in_order(written)
 
 
@@ -155,6 +158,10 @@ class _Writer:
         if kind is dict:
             texts = self._write_each(itertools.chain.from_iterable(value.items()), 2 * len(value))
             return b"m(" + b",".join(sorted(key + b"," + next(texts) for key in texts)) + b")"
+        from ._values.arguments import Record
+        from ._values.held import class_digest
+        from ._values.made_classes import is_made
+
         if isinstance(value, type):
             _check_name(value, None)
             made: Any = value
@@ -167,6 +174,8 @@ class _Writer:
         return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and variants.VARIANT + variant)
 
     def _digest(self, record: Any, beside: dict[str, Any]) -> bytes:
+        from ._values.held import Reader
+
         self._reader = self._reader or Reader(VALUES_MAX)
         found = self._reader.digest(record, beside)
         return variants.unknown() if found is None else found
@@ -184,6 +193,19 @@ class _Writer:
 def _too_big() -> TooBigError:
     return TooBigError(
         f"too big: an argument in a key has at most {checks.KEY_TEXT_MAX >> 20} MiB and {VALUES_MAX:,} values")
+
+
+def module_name(named: Any) -> str:
+    """The module from which other processes import a function or class. The script that was started is
+    `__main__`, and so is every other script, so it goes by its file's name: `app` for `python app.py`."""
+    name: str = named.__module__
+    if name not in ("__main__", "__mp_main__"):     # the latter in a process of multiprocessing
+        return name
+    main = sys.modules.get(name)
+    spec, file = getattr(main, "__spec__", None), getattr(main, "__file__", None)
+    if spec is not None:                            # python -m app
+        return str(spec.name)
+    return pathlib.Path(file).stem if file else "__main__"
 
 
 def _class_name(kind: type) -> bytes:
@@ -207,6 +229,8 @@ def _plain(value: Any) -> Any:
     kind: Any = type(value)
     if hasattr(kind, "__cache_key__"):
         return value.__cache_key__()
+    from ._values.arguments import state_of
+
     _check_name(kind, kind)
     return state_of(value)
 

@@ -150,6 +150,15 @@ def channel_name(channel: str | bytes) -> bytes:
     return shortened(raw, CHANNEL_BYTES_MAX)
 
 
+def spellings(name: Any) -> list[Any]:
+    """The tags or channels that an invalidation of this one deletes: templates write sets and dicts in order."""
+    if not isinstance(name, str) or "{" not in name:
+        return [name]
+    from ._values.braces import in_order
+
+    return list(dict.fromkeys((name, in_order(name))))
+
+
 def place(key: Key, channel: str | bytes | None) -> tuple[Key, bytes]:
     """A key and the channel of a question for it: the given one, or its own. An empty one counts as
     none, for a key as for a decorated function."""

@@ -21,7 +21,6 @@ from typing import Any, Protocol
 
 from . import checks, errors, greenlets
 from ._native import Hit, Load, Node, chain
-from .integrations._connections import async_job_connections
 from .terms import Loaded, Terms
 from .tracing import trace_here, within_trace
 
@@ -194,6 +193,8 @@ def task_apart(
 
 
 async def _arun_at(trace: bytes, run_it: Callable[[Running], Awaitable[Any]], running: Running) -> Any:
+    from .processes._connections import async_job_connections
+
     with within_trace(trace):
         async with async_job_connections():
             return await run_it(running)

@@ -26,6 +26,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import greenlets
+from ._compat import module_names
+from ._compat.renamed import STATISTICS
 from .help_texts import TEXTS
 from .leases import _schedule_status
 
@@ -81,7 +83,14 @@ def families(peers: Peers) -> list[Family]:
             kind = "gauge" if name in GAUGES else "counter"
             family = Family(f"peerage_{name}", kind, TEXTS[name], [])
             found.setdefault(name, family).samples.append((port, numbers[name]))
-    return [up, info, *(found[name] for name in sorted(found)), *_schedule_families(peers)]
+    return [up, info, *(found[name] for name in sorted(found)), *_schedule_families(peers), *_old_families(found, up)]
+
+
+def _old_families(found: dict[str, Family], up: Family) -> Iterator[Family]:
+    zeros = [(labels, 0.0) for labels, is_up in up.samples if is_up]
+    for old, new in STATISTICS.items():
+        yield (found[new]._replace(metric=f"peerage_{old}", help=f"Deprecated name of peerage_{new}") if new
+               else Family(f"peerage_{old}", "counter", "Deprecated, and always 0", zeros))
 
 
 def _schedule_families(peers: Peers) -> Iterator[Family]:
@@ -122,3 +131,8 @@ class Collector:
                 name = metric if kind == "gauge" else metric + "_total"
                 family.add_sample(name, labels, value)
             yield family
+
+
+if not TYPE_CHECKING:
+    __getattr__ = module_names(__name__, Sample=("peerage._compat.samples:Sample", "Family"),
+                               samples=("peerage._compat.samples:samples", "families"))

@@ -18,11 +18,10 @@ import weakref
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from . import _native, greenlets, settings, tracing, typed_keys
+from . import _native, greenlets, settings, tracing
 from ._native import ClosedError, Load
 from .figures import Figures
 from .inboxes import Inboxes
-from .integrations._connections import job_connections
 from .loads import Registry, run_apart
 from .loops import Loops, in_loop, weakly
 from .processes import _exits, _uwsgi
@@ -377,10 +376,16 @@ class Node:
         """Answer another worker's question about this process (STATS in docs/PROTOCOL.md). None: it does not know the
         question."""
         what, _, rest = question.partition(" ")
-        return typed_keys.answer(self, rest) if what == "key" else self.figures.answer(question)
+        if what != "key":
+            return self.figures.answer(question)
+        from . import typed_keys
+
+        return typed_keys.answer(self, rest)
 
     def _run_load(self, load: Load) -> None:
         """A plain function that runs at the owner, on a thread of its own."""
+        from .processes._connections import job_connections
+
         work = self.registry.work_of(load)
         if work is not None:
             with contextlib.suppress(BaseException), job_connections(keeps=True):   # it has been told to those who wait

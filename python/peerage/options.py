@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, TypedDict
 
 from . import checks
-from ._compat import arguments
+from ._compat import warn
 from .checks import Seconds
 
 
@@ -44,7 +44,8 @@ def check(given: Options, standard: dict[str, Any]) -> dict[str, Any]:
     found = dict(standard)
     for name, value in given.items():
         if name not in STANDARD:
-            if arguments.is_retired(name):
+            if name == "raises":
+                warn("raises=", "leave it out, since every exception keeps its class")
                 continue
             raise TypeError(f"there is no option {checks.shown(name)}")
         is_plain = name == "pickle" or (value is None and STANDARD[name] is None)

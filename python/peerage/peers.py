@@ -3,35 +3,40 @@ node, and says who the others are and who owns what."""
 
 from __future__ import annotations
 
+import atexit
+import sys
 from collections.abc import Callable, Mapping
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
 from . import _native, checks, settings
+from ._compat import OldAttribute, module_names, warn
+from ._compat.renamed import STATISTICS
 from ._config import environment
-from .bus import Bus
 from .cache import Cache
 from .checks import Seconds
-from .explain import Place, locate
 from .functions import Definition
 from .keys import Key, Vary, channel_name
 from .node import DRAIN_S, Node
-from .counters import Counter
-from .leases._schedules import Schedules
-from .leases._timetables import Cron, Interval
-from .leases.lease import Lease
-from .leases.leases import Leases
-from .leases.once import Once
 from .options import Options
-from .owned.owned import Owned
-from .owned.placement import Names
-from .owned.relays import Relays
-from .presence import Presence
 
-if TYPE_CHECKING:
+if TYPE_CHECKING:       # each is imported by the method that needs it
     from typing_extensions import Unpack
 
+    from .bus import Bus
+    from .counters import Counter
+    from .explain import Place
+    from .leases._schedules import Schedules
+    from .leases.lease import Lease
+    from .leases.leases import Leases
+    from .leases.once import Once
+    from .owned.owned import Owned
+    from .owned.placement import Names
+    from .owned.relays import Relays
+    from .presence import Presence
+
+T = TypeVar("T")
 F = TypeVar("F", bound=Callable[[], Any])
 STATES = ("new", "discovering", "joining", "ready", "draining", "closed", "conflict")
 
@@ -57,6 +62,8 @@ class Member(_MemberFields):
     coordinates: bool = False
     guest: bool = False
     zone: int = 0
+    live = OldAttribute("members(), which lists only live ones", lambda member: True)
+    warming = OldAttribute("joining", lambda member: member.joining)
 
     def __str__(self) -> str:
         return self.address
@@ -76,8 +83,30 @@ class Peers:
         given = settings.hide(given)
         self._node = Node(settings.check(given), observer)
         self._caches: WeakValueDictionary[Any, Cache] = WeakValueDictionary()
-        self._leases, self._relays = Leases(self._node), Relays(self._node)
-        self._schedules = Schedules(self._leases)
+        self._parts: dict[Any, Any] = {}
+
+    def _part(self, cls: Callable[[Any], T], argument: Any) -> T:
+        """Made on first use. Two threads may both make one. Nothing has started in it, and both get the same."""
+        made: T = self._parts.get(cls) or self._parts.setdefault(cls, cls(argument))
+        return made
+
+    @property
+    def _leases(self) -> Leases:
+        from .leases.leases import Leases
+
+        return self._part(Leases, self._node)
+
+    @property
+    def _schedules(self) -> Schedules:
+        from .leases._schedules import Schedules
+
+        return self._part(Schedules, self._leases)
+
+    @property
+    def _relays(self) -> Relays:
+        from .owned.relays import Relays
+
+        return self._part(Relays, self._node)
 
     @classmethod
     def from_env(cls, env: Mapping[str, str] | None = None, **overrides: Any) -> Peers:
@@ -153,12 +182,22 @@ class Peers:
           without share nothing, even under one name.
         - For the other options see `Options`."""
         made = Cache(self._node, name, version, vary, copies, options)
+        made._peers = self
         return self._caches.setdefault(made.identity, made)
 
     def counter(self, name: str, *, window: Seconds = 60.0) -> Counter:
         """A counter that is summed over all nodes, and begins anew with each window of time. The same name and window
         are the same counts."""
+        from .counters import Counter
+
         return Counter(self._node, name, window)
+
+    def _tally(self, name: str, *, window: float = 60.0) -> Counter:
+        counter = self.counter(name, window=window)
+        counter._peers = self
+        return counter
+
+    tally = OldAttribute("counter", lambda peers: peers._tally)
 
     # -- what must happen once -------------------------------------------------------------------
 
@@ -166,6 +205,8 @@ class Peers:
         """Work of this name is done by one worker at a time. `PEER_ARBITER` says who decides. If nobody does, `hold`
         raises a SettingError. With `best_effort=True` the workers decide: while they can't reach each other, each side may
         have a holder."""
+        from .leases.lease import Lease
+
         return Lease(self._leases, name, best_effort)
 
     def every(
@@ -188,6 +229,8 @@ class Peers:
         - `grace`: a run that fell due while no worker ran is made up if one starts within this time. Otherwise it is
           logged as missed.
         - `best_effort`: as for `lease`."""
+        from .leases._timetables import Interval
+
         return self._schedules.decorator(Interval(interval, offset), name, grace, best_effort)
 
     def cron(
@@ -200,6 +243,8 @@ class Peers:
             def send_invoices(): ...
 
         A fixed time of day runs once, also on the days when the clocks change. It needs the package cronsim."""
+        from .leases._timetables import Cron
+
         return self._schedules.decorator(Cron(expression, tz), name, grace, best_effort)
 
     def owned(self, name: str, names: Names, *, best_effort: bool = False) -> Owned:
@@ -209,16 +254,22 @@ class Peers:
         - `names`: texts, such as a list, or a function that returns them, `def` or `async def`. All workers must get the
           same names. They ask again every five seconds, and after `Owned.refresh`.
         - `best_effort`: as for `lease`."""
+        from .owned.owned import Owned
+
         return Owned(self._node, self._leases, self._relays, name, names, best_effort)
 
     def once(self, name: str, *, ttl: Seconds) -> Once:
         """Codes that work once, and things that only the first caller may do. They end after `ttl`."""
+        from .leases.once import Once
+
         return Once(self._leases, name, ttl)
 
     # -- messages and presence ---------------------------------------------------------------------
 
     def bus(self, name: str) -> Bus:
         """Messages for all workers. Each topic of the bus has its own subscribers."""
+        from .bus import Bus
+
         return Bus(self._node, name)
 
     def presence(
@@ -230,6 +281,8 @@ class Peers:
           who uses the name.
         - `on_change(key, id, here)` is called when an id has come (`here` is true) or gone. It runs on a thread of
           peerage."""
+        from .presence import Presence
+
         return Presence(self._node, name, linger, on_change)
 
     # -- the fleet -----------------------------------------------------------------------------
@@ -238,6 +291,12 @@ class Peers:
     def enabled(self) -> bool:
         """Is the peer layer on (`ENABLE_PEERS`)?"""
         return self._node.enabled
+
+    @enabled.setter
+    def enabled(self, enabled: bool) -> None:
+        warn("assigning Peers.enabled", "use configure")
+        if bool(enabled) != self.enabled:
+            self.configure(**self._node.settings | {"enable_peers": bool(enabled)})
 
     @property
     def state(self) -> str:
@@ -282,12 +341,15 @@ class Peers:
 
     def stats(self) -> dict[str, Any]:
         """Statistics of this node by name, and its `state` in words. docs/STATISTICS.md explains each."""
-        return {**self._node.native.stats(), "state": self.state}
+        stats = self._node.native.stats()
+        return {**stats, "state": self.state} | {old: stats[new] if new else 0 for old, new in STATISTICS.items()}
 
     def explain(self, key: Any, *args: Any, channel: str | bytes | None = None, **kwargs: Any) -> Place:
         """Which workers have a result or a value, and which would answer: `explain(function, *arguments)` for a call of a
         decorated function, `explain(cache.key("name"))` for a key. It asks all workers, and blocks until they have
         answered, or for `PEER_TIMEOUT`."""
+        from .explain import locate
+
         if isinstance(getattr(key, "definition", None), Definition):
             key = key.key(*args, **kwargs)
         elif args or kwargs or not isinstance(key, Key):
@@ -304,3 +366,15 @@ def _member(found: _native.Member) -> Member:
 
 def _members(native: _native.Node) -> list[Member]:
     return [_member(found) for found in native.members()]
+
+
+@atexit.register
+def _end_leases() -> None:
+    """Registered on import, so that the application's exit handlers run first and may still hold a lease."""
+    if keeper := sys.modules.get("peerage.leases.keeper"):
+        keeper.end_all()
+
+
+if not TYPE_CHECKING:
+    __getattr__ = module_names(__name__, Explanation=("peerage:Place", "peerage.Place"),
+                               close_all=("peerage.node:close_all", "peerage.node.close_all"))

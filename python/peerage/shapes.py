@@ -20,7 +20,6 @@ from enum import Enum
 from hashlib import blake2b
 from typing import Any
 
-from ._values import library_types, subclasses
 from ._values.signatures import annotations_of
 
 Packed = tuple[str, Any]            # the fingerprint of a class, and a plain value: the object's state
@@ -64,6 +63,8 @@ class ResultClasses:
         try:
             return self._annotated[cls]
         except KeyError:
+            from ._values import library_types, subclasses
+
             if form := library_types.form_of(cls):
                 return functools.partial(library_types.pack, form)
             if subclasses.can_pack(cls):
@@ -185,6 +186,9 @@ class Builders(dict[str, Callable[[Any], Any]]):
     name, once these have been read."""
 
     def __missing__(self, name: str) -> Callable[[Any], Any]:
+        from ._values import library_types, subclasses
+
+        self.update({subclasses.NAME: subclasses.build, library_types.NAME: library_types.build})
         for returned in list(_unread):
             returned.read()
         if name not in self:
@@ -192,4 +196,4 @@ class Builders(dict[str, Callable[[Any], Any]]):
         return self[name]
 
 
-builders = Builders({subclasses.NAME: subclasses.build, library_types.NAME: library_types.build})
+builders = Builders()

@@ -19,8 +19,6 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 from . import _native
-from .help_texts import TEXTS
-from .metrics import GAUGES
 
 if TYPE_CHECKING:
     from .usage import Usage
@@ -118,6 +116,9 @@ def export(node: _native.Node) -> None:
     _nodes.add(node)
     if not is_first:
         return
+    from .help_texts import TEXTS
+    from .metrics import GAUGES
+
     meter = api.get_meter("peerage", _native.VERSION)
     for name in node.stats():
         make = meter.create_observable_gauge if name in GAUGES else meter.create_observable_counter

@@ -17,9 +17,8 @@ pytestmark = [pytest.mark.timeout(600), pytest.mark.filterwarnings("ignore:peera
 # Forwards that no signature shows. first_release.py passes each of them.
 UNLISTED = {
     "peerage:Cache.aget_or_load(raises)", "peerage:Cache.cached(raises)", "peerage:Cache.cached(template)",
-    "peerage:Cache.get_or_load(raises)", "peerage:RemoteLoadError(remote_traceback)",
+    "peerage:Cache.get_or_load(raises)",
     "peerage:Peers.tally(self)", "peerage:Peers.tally(name)", "peerage:Peers.tally(window)",
-    "peerage.integrations.asgi:Lifespan(peers)",
 }
 
 

@@ -24,29 +24,14 @@ def blocking(loader: Callable[[], Coroutine[Any, Any, Any]]) -> Callable[[], Any
     return lambda: asyncio.run(loader())
 
 
-def is_retired(option: str) -> bool:
-    """Is it an option that nobody needs any more?"""
-    if option == "raises":
-        warn("raises=", "leave it out, since every exception keeps its class")
-    return option == "raises"
-
-
-def cached(present: Callable[..., Any], cache: Any, /, *args: Any, **given: Any) -> Any:
-    """`Cache.cached` with `template=`, and with `early=` where 12028b4 chose the owner by itself."""
-    if "template" in given and not args:
-        warn("cached(template=...)", "pass the template as the first argument")
-        args = (given.pop("template"),)
-    decorator = present(cache, *args, **given)
-    has_template = bool(args) and isinstance(args[0], str)
-    is_early = given.get("early", cache._options["early"])
-    if not (has_template and is_early) or given.keys() & {"at_owner", "around"}:
-        return decorator
+def early_at_owner(cached: Callable[..., Any]) -> Callable[[Any], Any]:
+    """`cached(template, early=...)`, where 12028b4 chose the owner by itself."""
 
     def decorate(function: Any) -> Any:
         warn("early= without at_owner=True", "add at_owner=True")
         try:
-            return present(cache, *args, **given, at_owner=True)(function)
+            return cached(at_owner=True)(function)
         except ValueError:      # it can't run there, and 12028b4 did not refresh such a function
-            return present(cache, *args, **given | {"early": 0})(function)
+            return cached(early=0)(function)
 
     return decorate

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from typing import Any
 
 DEPTH_MAX = 100
 UNCLOSED_MAX = 10
@@ -26,11 +25,6 @@ def in_order(text: str) -> str:
         parts += text[at:start], group
         at = end
     return "".join([*parts, text[at:]])
-
-
-def spellings(name: Any) -> list[Any]:
-    """The tags or channels that an invalidation of this one deletes: templates write sets and dicts in order."""
-    return list(dict.fromkeys((name, in_order(name)))) if isinstance(name, str) else [name]
 
 
 def _group(text: str, start: int) -> tuple[str, int]:

@@ -25,6 +25,7 @@ from typing import Any, NamedTuple
 from .._config.environment import warn_once
 from .._native import TooBigError, encode
 from ..checks import KEY_TEXT_MAX
+from ..key_values import module_name
 from . import constructors, tools
 from .held_parts import (
     SIZES,
@@ -39,7 +40,7 @@ from .held_parts import (
 )
 from .made_classes import has_variables, is_made, may_change, traits
 from .memos import unexplained
-from .modules import is_installed, is_named, is_of_known_library, module_name
+from .modules import is_installed, is_named, is_of_known_library
 from .plain import CONTENTS, SCALARS, WRITTEN, base_of
 
 COLLECTIONS = (list, tuple, set, frozenset, dict, deque, SimpleNamespace)

@@ -32,12 +32,12 @@ from types import (
 from typing import Any
 
 from .._native import CachedFunction
+from ..key_values import module_name
 from .constructors import assigned
 from .library_types import form_of
 from .memos import getters, names_in
-from .modules import is_of_known_library, module_name, package_of
-from .plain import CONTENTS, attributes_of
-from .zones import zone_name
+from .modules import is_of_known_library, package_of
+from .plain import CONTENTS, attributes_of, zone_name
 
 # What attrs, SQLAlchemy and Pydantic note in an object.
 BOOKKEEPING = ("_attrs_cached_hash", "_sa_instance_state", "__pydantic")

@@ -8,17 +8,17 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import zoneinfo
 from collections import OrderedDict
 from collections.abc import Callable
 from contextvars import ContextVar
-from datetime import date, datetime, time, timedelta
+from datetime import date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
 from types import GetSetDescriptorType, MemberDescriptorType
-from typing import Any
+from typing import Any, TypeVar
 from uuid import UUID
 
-from .zones import in_standard_zone
-
+Moment = TypeVar("Moment", datetime, time)
 SCALARS = {type(None), bool, str, bytes, int, float}
 WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)      # their text says all about them
 # What the base type holds, whatever a subclass overrides: `str(member)` of an enum is not its value.
@@ -83,3 +83,32 @@ def _slots(cls: type) -> list[str]:
         name for base in cls.__mro__ if base not in CONTENTS for name, member in vars(base).items()
         if isinstance(member, kinds) and name not in ("__dict__", "__weakref__", "__class__")
     ]  # fmt: skip
+
+
+# -- time zones of other libraries, such as Pydantic, pytz and dateutil ---------------------------------
+
+
+def zone_name(zone: tzinfo | None) -> str | None:
+    """Its IANA name, if it has one. dateutil only remembers the file that it read."""
+    name: str | None = getattr(zone, "key", None) or getattr(zone, "zone", None)
+    return name or getattr(zone, "_filename", "").partition("/zoneinfo/")[2] or None
+
+
+def in_standard_zone(moment: Moment) -> Moment | None:
+    """The same wall time and offset, in a ZoneInfo if one agrees, else at a fixed offset. None: it has no offset."""
+    try:
+        offset = moment.utcoffset()
+    except NotImplementedError:
+        return None
+    if name := zone_name(moment.tzinfo):
+        with contextlib.suppress(LookupError, ValueError, OSError):
+            named = moment.replace(tzinfo=zoneinfo.ZoneInfo(name))
+            if named == moment:
+                return named
+    if offset is None:
+        return None
+    zone = timezone(offset)
+    with contextlib.suppress(NotImplementedError):
+        if (label := moment.tzname()) and label != zone.tzname(None):
+            zone = timezone(offset, label)
+    return moment.replace(tzinfo=zone)

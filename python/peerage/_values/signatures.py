@@ -9,7 +9,17 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Callable, Mapping
-from typing import Any
+from inspect import Parameter
+from typing import Any, NamedTuple
+
+POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+
+
+class Outer(NamedTuple):
+    signature: inspect.Signature            # without the positional parameters that wrappers supply
+    is_certain: bool = True                 # that they supply no others
+    may_fill: bool = False                  # a wrapper may put in another default for what the caller leaves out
+
 
 if sys.version_info >= (3, 14):
     from annotationlib import Format, get_annotations

@@ -12,13 +12,11 @@ import functools
 import inspect
 import textwrap
 from enum import Enum
-from inspect import Parameter
 from types import CodeType, FunctionType
-from typing import Any, NamedTuple
+from typing import Any
 
-from .signatures import signature_of
+from .signatures import POSITIONAL, Outer, signature_of
 
-POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 # These call a function with the arguments that follow it.
 CALLERS = {"partial", "to_thread", "run_in_executor", "run_in_threadpool", "run_sync", "submit"}
 # The decorators of these libraries add no argument.
@@ -29,12 +27,6 @@ PASSING_ON = {
 }  # fmt: skip
 LRU_CACHE = type(functools.cache(len))
 LOGGERS = {"print", "log", "debug", "info", "warning", "error", "exception"}
-
-
-class Outer(NamedTuple):
-    signature: inspect.Signature            # without the positional parameters that wrappers supply
-    is_certain: bool = True                 # that they supply no others
-    may_fill: bool = False                  # a wrapper may put in another default for what the caller leaves out
 
 
 def outer_signature(function: Any) -> Outer:

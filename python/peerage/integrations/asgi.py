@@ -17,6 +17,7 @@ import traceback
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any
 
+from .._compat import warn
 from ..node import aclose_all, astart_all
 
 log = logging.getLogger("peerage")
@@ -33,8 +34,11 @@ class Lifespan:
     which still run have their database. `app` may handle lifespan events, or not. If a start fails, the server
     stops."""
 
-    def __init__(self, app: Application) -> None:
+    def __init__(self, app: Application, peers: Any = None) -> None:
         self.app = app
+        if peers is not None:
+            warn("Lifespan(app, peers)", "Lifespan(app) starts every Peers")
+            self.peers = peers
 
     async def __aenter__(self) -> None:
         await astart_all()

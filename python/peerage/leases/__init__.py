@@ -14,3 +14,12 @@ application calls, and rules.py for why it is safe.
     arbiter.py        the questions that each arbiter answers: host.py, redis.py, postgresql.py, members.py
     _host_*, _redis_*, _postgres_*, _urls.py      their files and connections
 """
+
+from typing import TYPE_CHECKING
+
+from .._compat import module_names
+
+if not TYPE_CHECKING:
+    __getattr__ = module_names(
+        __name__, "arbiter", "clock", "every", "host", "keeper", "lease", "leases", "members", "once", "once_stores",
+        "postgresql", "redis", "rules")

@@ -13,7 +13,7 @@ from typing import Any
 from .. import checks
 from .._values.signatures import signature_of
 from ..greenlets import Wakeup
-from ..integrations._connections import async_job_connections, job_connections
+from ..processes._connections import async_job_connections, job_connections
 from ..node import Node
 from .lease import Held
 

@@ -7,7 +7,6 @@ confirmed in time. They start with the first claim, and end when there is nothin
 
 from __future__ import annotations
 
-import atexit
 import contextlib
 import logging
 import math
@@ -341,6 +340,6 @@ def end(keepers: Iterable[Keeper], drain: float) -> None:
         pause.wait(0.01)
 
 
-@atexit.register
-def _end_all() -> None:
+def end_all() -> None:
+    """At exit."""
     end(list(_of_process), EXIT_S)

@@ -27,7 +27,8 @@ from django.utils.http import parse_http_date_safe
 from ... import checks
 from ..._config.environment import warn_once
 from ..._native import MISS, Error
-from ..._values.wrappers import POSITIONAL, outer_signature
+from ..._values.signatures import POSITIONAL
+from ..._values.wrappers import outer_signature
 from ...asking import achange, alookup, change, lookup
 from ...checks import Seconds
 from ...keys import Key, place

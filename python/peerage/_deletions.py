@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from ..asking import Report, achange, achange_many, change, change_many
-from ..keys import Key, deletion, place
-from ..node import Node
+from .asking import Report, achange, achange_many, change, change_many
+from .keys import Key, deletion, place
+from .node import Node
 
 Channel = str | bytes | None
 Group = tuple[bytes, bytes] | None
