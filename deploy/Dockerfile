@@ -2,8 +2,7 @@
 #
 #   docker build -f deploy/Dockerfile -t peerage-demo .
 #
-# PYTHON may be any slim tag of Debian 12 or 13. In Debian 12 (3.12-slim-bookworm) rediss:// does
-# not work.
+# PYTHON may be any slim tag of Debian 12 or 13.
 #
 # For another application, build an image on top of this one, and set APPLICATION and HEALTH_PATH:
 #

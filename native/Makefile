@@ -59,7 +59,7 @@ SHELL_SOURCES := $(filter-out $(if $(REDIS),$(WITHOUT_REDIS),$(WITH_REDIS)),$(wi
 # WERROR and VARIANT are set by our own check targets only: a stranger's newer
 # compiler with a new warning must not stop an installation.
 WARNINGS := -Wall -Wextra -Wconversion -Wshadow
-FOUND_CPPFLAGS = $(strip $(DEPS_CFLAGS) $(if $(REDIS_TLS),-DPEERAGE_REDIS_TLS))
+FOUND_CPPFLAGS = $(strip $(DEPS_CFLAGS))
 # PEERAGE_SHARED: the functions of the public header, and only those, are visible.
 CPPFLAGS_ALL = -I. -Iinclude -DPEERAGE_SHARED $(FOUND_CPPFLAGS) $(CPPFLAGS) -UNDEBUG
 # GCC for x86 copies structs with `rep`, which is slow to begin. memcpy saves an owner 7% of its time.

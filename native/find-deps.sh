@@ -1,7 +1,7 @@
 #!/bin/sh
 # Finds the libraries peerage stands on and prints them as make variables.
 #
-#   find-deps.sh CC      DEPS_CFLAGS, DEPS_LIBS, REDIS and REDIS_TLS (1 or empty) on stdout,
+#   find-deps.sh CC      DEPS_CFLAGS, DEPS_LIBS and REDIS (1 or empty) on stdout,
 #                        or status 1 and one line on stderr that names what is
 #                        missing together with its Debian package.
 #
@@ -14,8 +14,8 @@
 set -eu
 
 if [ -n "${PEERAGE_LIBS:-}" ]; then
-    printf 'DEPS_CFLAGS := -isystem %s/include\nREDIS := 1\nREDIS_TLS := 1\nDEPS_LIBS :=' "$PEERAGE_LIBS"
-    printf " $PEERAGE_LIBS/lib/lib%s.a" hiredis_ssl hiredis ssl crypto sodium ev
+    printf 'DEPS_CFLAGS := -isystem %s/include\nREDIS := 1\nDEPS_LIBS :=' "$PEERAGE_LIBS"
+    printf " $PEERAGE_LIBS/lib/lib%s.a" hiredis ssl crypto sodium ev
     echo ' -ldl'
     exit
 fi
@@ -28,7 +28,6 @@ trap 'exit 1' HUP INT TERM
 cflags=
 libs=
 redis=
-redis_tls=
 missing=
 
 # links LIBS HEADER CALL: does a program with this header and call compile and link?
@@ -71,11 +70,7 @@ else
     need libev libev-dev '' '' -lev '<ev.h>' 'return ev_loop_new(EVFLAG_AUTO) == NULL'
     if find hiredis '' -lhiredis '<hiredis/hiredis.h>' 'redisFree(NULL)'; then
         redis=1
-        # its TLS part came with 1.0, and stands on OpenSSL's
-        if find hiredis_ssl '' -lhiredis_ssl '<hiredis/hiredis_ssl.h>' 'redisInitOpenSSL()' &&
-            find libssl 3.0 -lssl '<openssl/ssl.h>' 'SSL_CTX_free(NULL)'; then
-            redis_tls=1
-        fi
+        need "OpenSSL's libssl" libssl-dev libssl 3.0 -lssl '<openssl/ssl.h>' 'SSL_CTX_free(NULL)'
     fi
 fi
 
@@ -83,4 +78,4 @@ if [ -n "$missing" ]; then
     echo "peerage: missing $missing" >&2
     exit 1
 fi
-printf 'DEPS_CFLAGS := %s\nDEPS_LIBS := %s\nREDIS := %s\nREDIS_TLS := %s\n' "$cflags" "$libs" "$redis" "$redis_tls"
+printf 'DEPS_CFLAGS := %s\nDEPS_LIBS := %s\nREDIS := %s\n' "$cflags" "$libs" "$redis"

@@ -7,13 +7,11 @@ import logging
 import os
 import pickle
 import signal
-import ssl
 import struct
 import subprocess
 import sys
 import threading
 import time
-import urllib.parse
 
 import peerage
 import pytest
@@ -652,58 +650,6 @@ def test_a_wrong_redis_url_is_reported_in_one_line(url):
     with pytest.raises(peerage.SettingError) as raised:
         peerage.Peers(redis_url=url)
     assert str(raised.value).startswith("REDIS_URL: ") and "secret" not in str(raised.value)
-
-
-def test_a_build_without_tls_names_the_systems_that_have_it(caplog, ports, secret):
-    with peerage.Peers(redis_url=f"rediss://127.0.0.1:{ports.base}", secret=secret) as peers:
-        with contextlib.suppress(peerage.UnreachableError):
-            peers.start()
-        line = until(lambda: [r.getMessage() for r in caplog.records])[0]
-    if "is away" in line:
-        pytest.skip("this build has TLS")
-    assert "rediss:// is not used" in line and "Debian 13" in line
-
-
-def test_rediss_trusts_the_authorities_that_python_trusts(ports, secret, tmp_path, monkeypatch, caplog):
-    """The OpenSSL inside a wheel does not know where every system has its certificates."""
-    certificate, key = str(tmp_path / "certificate.pem"), str(tmp_path / "key.pem")
-    subprocess.run(
-        ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-         "-keyout", key, "-out", certificate, "-subj", "/CN=t", "-addext", "subjectAltName=IP:127.0.0.1"],
-        check=True, capture_output=True,
-    )  # fmt: skip
-    port = ports.base + ports.count - 1
-    server = RedisServer(
-        port, tmp_path, "--tls-port", str(port - 1), "--tls-cert-file", certificate,
-        "--tls-key-file", key, "--tls-auth-clients", "no")
-
-    def state(options="", host="127.0.0.1"):
-        url = f"rediss://{host}:{port - 1}?{options}"
-        with peerage.Peers(redis_url=url, secret=secret, timeout=PATIENT_S) as peers:
-            with contextlib.suppress(peerage.UnreachableError):
-                peers.start()
-            return peers.stats()["redis_state"]
-
-    try:
-        untrusted = state()
-        until(lambda: "rediss:// is not used" in caplog.text or "certificate verify failed" in caplog.text)
-        if "rediss:// is not used" in caplog.text:
-            pytest.skip("this build has no TLS for Redis")
-        assert untrusted == AWAY
-        assert "certificate verify failed" in caplog.text
-        assert state("ssl_cert_reqs=none") == state(f"ssl_ca_certs={certificate}") == UP
-        assert state(urllib.parse.urlencode({"ssl_ca_data": (tmp_path / "certificate.pem").read_text()})) == UP
-        assert state(f"ssl_ca_certs={certificate}", "localhost") == AWAY
-        assert state(f"ssl_ca_certs={certificate}&ssl_check_hostname=false", "localhost") == UP
-        trusted = ssl.get_default_verify_paths()._replace(cafile=certificate)
-        monkeypatch.setattr(ssl, "get_default_verify_paths", lambda: trusted)
-        assert state() == UP
-        server("CONFIG", "SET", "tls-ca-cert-file", certificate)
-        server("CONFIG", "SET", "tls-auth-clients", "yes")
-        assert state() == state(f"ssl_certfile={tmp_path}/absent") == AWAY
-        assert state(f"ssl_certfile={certificate}&ssl_keyfile={key}") == UP
-    finally:
-        server.kill()
 
 
 def test_redis_is_reached_by_name_with_a_user_and_over_a_unix_socket(ports, secret, tmp_path):

@@ -153,7 +153,7 @@ int peerage_new(const struct peerage_options *o, peerage **out, char line[PEERAG
         peerage_free(p);
         return rc;
     }
-    const char *missing = redis_missing(p->settings.redis.tls);
+    const char *missing = redis_missing();
     if (!p->settings.sealed)
         missing = "REDIS_URL is not used without PEER_SECRET (openssl rand -hex 32): without it, "
                   "values there could be forged";

@@ -3,7 +3,8 @@
  *
  *   redis_connection.c    the connection's life: greet, deadlines, backoff
  *   redis_dial.c          connecting, with hiredis
- *   redis_tls.c           TLS for that
+ *   redis_tls.c           TLS for that: the session,
+ *   redis_tunnel.c        and the bytes between it and hiredis
  *   redis_sentinel.c      which server is the primary
  *   redis_epoch.c         voids the values in Redis when it has missed writes
  *   redis_writes.c        the queue of sets and deletes
@@ -24,8 +25,8 @@
 struct ev_loop;
 struct redis;
 
-/* Why this build can't use Redis, or not with TLS, as a line for the log. NULL: it can. */
-const char *redis_missing(bool tls);
+/* Why this build can't use Redis, as a line for the log. NULL: it can. */
+const char *redis_missing(void);
 
 /* Under `life`, before the loop thread runs. It connects at the first redis_tick. NULL: REDIS_URL
  * is not set, or out of memory. The functions below accept NULL. */

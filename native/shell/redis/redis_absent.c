@@ -1,9 +1,8 @@
 /* A build without hiredis: redis_start returns NULL, so there is nothing to do for the others. */
 #include "shell/redis/redis.h"
 
-const char *redis_missing(bool tls)
+const char *redis_missing(void)
 {
-    (void)tls;
     return "REDIS_URL is set, but this build has no Redis: it was made without hiredis";
 }
 

@@ -3,27 +3,33 @@
  * It works with hiredis 0.14 and 1.x. hiredis blocks when it resolves a name and when a connect has
  * a timeout. So it gets numeric addresses only, and the deadlines are ours.
  */
+#include <errno.h>
 #include <ev.h>
 #include <fcntl.h>
 #include <hiredis/adapters/libev.h>
 #include <stdio.h>
 
 #include "shell/redis/redis_state.h"
+#include "shell/redis/redis_tls.h"
 #include "shell/system/clock.h"
 #include "shell/system/fork.h"
 
 #define CONNECT_MS 2000u
 
-static const char *why(const redisAsyncContext *context)
+const char *redis_missing(void) { return NULL; }
+
+static const char *why(const struct redis_dial *d, const redisAsyncContext *context)
 {
+    const char *of_tls = redis_tunnel_failure(d->tunnel);
+
     if (!context)
         return "out of memory";
+    if (of_tls && context->err == REDIS_ERR_EOF)
+        return of_tls;
     /* hiredis gives errno's text also if no system call failed. */
     if (context->errstr && *context->errstr && strcmp(context->errstr, "Success") != 0)
         return context->errstr;
-    /* It does not always ask OpenSSL why a handshake failed. */
-    const char *refused = redis_tls_failure(context);
-    return refused ? refused : "the connection ended";
+    return "the connection ended";
 }
 
 /* hiredis calls this before it frees a connection. Here the descriptor is closed, so that the list
@@ -33,12 +39,14 @@ static void clean_up(void *adapter)
     redisAsyncContext *context = ((redisLibevEvents *)adapter)->context;
     struct redis_dial *d = context->data;
 
+    /* The tunnel may have fed it an event before hiredis began to read. */
+    ev_clear_pending(d->redis->ev, &((redisLibevEvents *)adapter)->rev);
     redisLibevCleanup(adapter);
     fork_close(context->c.fd);
     context->c.fd = -1;
     if (d->context == context) {
         d->context = NULL;
-        redis_dial_fail(d, why(context));
+        redis_dial_fail(d, why(d, context));
     }
 }
 
@@ -54,6 +62,31 @@ static void logged_in(redisAsyncContext *context, void *reply, void *unused)
     }
 }
 
+/* All that can fail is done before the connect callback, in which hiredis 0.14 can't be freed. */
+static const char *prepare_tunnel(struct redis_dial *d)
+{
+    SSL *tls = NULL;
+    const char *wrong = redis_tls_new(&d->redis->settings->redis, d->server.host, &tls);
+
+    if (wrong)
+        return wrong;
+    d->tunnel = redis_tunnel_new(d->redis->ev, tls);
+    return d->tunnel ? NULL : strerror(errno);
+}
+
+/* The tunnel takes the socket that hiredis has connected, and hiredis goes on with a plain one. */
+static void enter_tunnel(struct redis_dial *d)
+{
+    redisLibevEvents *adapter = d->context->ev.data;
+    int *fd = &d->context->c.fd;
+
+    redisLibevDelRead(adapter);
+    redisLibevDelWrite(adapter);
+    *fd = redis_tunnel_start(d->tunnel, *fd, &adapter->rev);
+    ev_io_set(&adapter->rev, *fd, EV_READ);
+    ev_io_set(&adapter->wev, *fd, EV_WRITE);
+}
+
 static void connected(const redisAsyncContext *context, int status)
 {
     struct redis_dial *d = context->data;
@@ -61,6 +94,8 @@ static void connected(const redisAsyncContext *context, int status)
 
     if (status != REDIS_OK)
         return;                 /* clean_up follows */
+    if (d->tunnel)
+        enter_tunnel(d);
     d->due_ms = clock_now_ms() + CONNECT_MS;
     /* "%s%s" is one word: without a user there is only the password. If a command can't be sent,
      * the attempt times out. */
@@ -92,12 +127,12 @@ static void try_next_address(struct redis_dial *d)
     }
     d->context = context;
     if (!open) {
-        redis_dial_fail(d, why(context));
+        redis_dial_fail(d, why(d, context));
         return;
     }
     context->data = d;
     context->ev.cleanup = clean_up;
-    const char *wrong = u->tls ? redis_tls_start(context, u, d->server.host) : NULL;
+    const char *wrong = u->tls ? prepare_tunnel(d) : NULL;
     if (wrong)
         redis_dial_fail(d, wrong);
     else
@@ -148,6 +183,8 @@ void redis_dial_close(struct redis_dial *d)
 
     resolve_stop(d->resolver);
     d->resolver = NULL;
+    redis_tunnel_free(d->tunnel);
+    d->tunnel = NULL;
     d->context = NULL;          /* the commands that get no answer now can't send others */
     d->due_ms = NEVER_MS;
     if (context)

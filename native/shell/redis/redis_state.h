@@ -28,6 +28,7 @@ struct redis_dial {
     struct addr addrs[16];
     unsigned addr_count, tried;
     redisAsyncContext *context;     /* NULL: no connection */
+    struct redis_tunnel *tunnel;    /* NULL: no TLS */
     uint64_t due_ms;                /* it fails then */
 };
 
@@ -127,10 +128,6 @@ void redis_dial_settle(struct redis_dial *);    /* this address is the right one
 void redis_dial_fail(struct redis_dial *, const char *why);     /* the next address, or `ended` */
 void redis_dial_close(struct redis_dial *);     /* without `ended` */
 void redis_dial_tick(struct redis_dial *, uint64_t now_ms);
-
-/* redis_tls.c: both return NULL, or what is wrong. */
-const char *redis_tls_start(redisAsyncContext *connection, const struct redis_url *, const char *host);
-const char *redis_tls_failure(const redisAsyncContext *connection);
 
 /* redis_sentinel.c */
 void redis_sentinel_init(struct redis *);

@@ -1,17 +1,11 @@
-/* TLS for a connection to Redis or a Sentinel, if hiredis has it (1.0 and later). */
-#include "shell/redis/redis_state.h"
+/* Whom a TLS session with Redis trusts, and what it shows: the ssl_ options of the URL. */
+#include "shell/redis/redis_tls.h"
 
-#ifdef PEERAGE_REDIS_TLS
-#include <hiredis/hiredis_ssl.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 
-const char *redis_missing(bool tls)
-{
-    (void)tls;
-    return NULL;
-}
+#include "core/base/address.h"
 
 static bool trust_pem(SSL_CTX *context, const char *pem)
 {
@@ -64,48 +58,20 @@ static bool expect_name(SSL *tls, const char *host, bool any_name)
     return SSL_set_tlsext_host_name(tls, host) == 1 && (any_name || SSL_set1_host(tls, host) == 1);
 }
 
-/* An SSL object of our own: before 1.5, hiredis does not compare the name in the certificate. */
-const char *redis_tls_start(redisAsyncContext *connection, const struct redis_url *url,
-                            const char *host)
+const char *redis_tls_new(const struct redis_url *url, const char *host, SSL **out)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     const char *wrong = context ? configure(context, url) : "out of memory";
     SSL *tls = wrong ? NULL : SSL_new(context);
 
     SSL_CTX_free(context);      /* tls has a reference of its own */
+    if (tls && expect_name(tls, host, url->ssl.any_name)) {
+        SSL_set_connect_state(tls);
+        *out = tls;
+    } else {
+        SSL_free(tls);
+        wrong = wrong ? wrong : "TLS could not be set up";
+    }
     ERR_clear_error();
-    if (wrong)
-        return wrong;
-    if (tls && expect_name(tls, host, url->ssl.any_name) &&
-        redisInitiateSSL(&connection->c, tls) == REDIS_OK)
-        return NULL;
-    SSL_free(tls);
-    return connection->c.err ? connection->c.errstr : "TLS could not be set up";
+    return wrong;
 }
-
-const char *redis_tls_failure(const redisAsyncContext *connection)
-{
-    return connection->c.privctx ? ERR_reason_error_string(ERR_peek_last_error()) : NULL;
-}
-#else
-const char *redis_missing(bool tls)
-{
-    return tls ? "REDIS_URL: rediss:// is not used, because this build has no TLS for Redis. It "
-                 "needs hiredis 1.0 or newer, as in Debian 13 and Ubuntu 24.04; Debian 12 has 0.14"
-               : NULL;
-}
-
-const char *redis_tls_start(redisAsyncContext *connection, const struct redis_url *url,
-                            const char *host)
-{
-    (void)connection;
-    (void)host;
-    return redis_missing(url->tls);
-}
-
-const char *redis_tls_failure(const redisAsyncContext *connection)
-{
-    (void)connection;
-    return NULL;
-}
-#endif

@@ -1,0 +1,35 @@
+/* TLS for a connection to Redis or a Sentinel. Only redis_dial.c uses it.
+ *
+ * hiredis has TLS only from 1.0 on, and Debian 12 has 0.14. So every version speaks plain text to
+ * one end of a socket pair, and a tunnel on the same event loop does the rest with OpenSSL:
+ *
+ *   hiredis <-> plain socket | our socket <-> tunnel <-> TCP socket <-> server
+ *
+ * When TLS ends or fails, hiredis reads what has arrived, and then the end of the stream.
+ */
+#ifndef PEERAGE_SHELL_REDIS_REDIS_TLS_H
+#define PEERAGE_SHELL_REDIS_REDIS_TLS_H
+
+#include <ev.h>
+#include <openssl/types.h>
+
+#include "shell/runtime/redis_url.h"
+
+/* redis_tls.c: a client session that verifies `host` as the URL says. Returns NULL, or what is
+ * wrong. */
+const char *redis_tls_new(const struct redis_url *, const char *host, SSL **out);
+
+/* redis_tunnel.c */
+struct redis_tunnel;
+
+/* Takes the session, also if it fails: NULL, with errno. */
+struct redis_tunnel *redis_tunnel_new(struct ev_loop *, SSL *);
+/* Takes a connected socket, and returns the plain one, which the caller closes. `reader` watches
+ * that one. It runs in the loop iteration in which a reply arrives, before a timer can find the
+ * reply late. */
+int redis_tunnel_start(struct redis_tunnel *, int connected, ev_io *reader);
+/* Why TLS has failed. NULL: it has not, or there is no tunnel. */
+const char *redis_tunnel_failure(const struct redis_tunnel *);
+void redis_tunnel_free(struct redis_tunnel *);      /* NULL is fine */
+
+#endif

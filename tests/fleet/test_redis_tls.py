@@ -1,0 +1,141 @@
+"""rediss:// with a real server: whom a worker trusts, and what goes through the tunnel."""
+
+import contextlib
+import os
+import random
+import socket
+import ssl
+import subprocess
+import urllib.parse
+
+import pytest
+from environment import PATIENT_S
+from redis_sentinel import Sentinel
+from redis_server import PROGRAM, RedisServer
+from workers import until
+
+import peerage
+
+pytestmark = pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
+UP, AWAY = 2, 3
+
+
+@pytest.fixture
+def certificate(tmp_path):
+    """Signed by itself, for 127.0.0.1. Its key is key.pem beside it."""
+    path = tmp_path / "certificate.pem"
+    subprocess.run(
+        ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
+         "-keyout", tmp_path / "key.pem", "-out", path, "-subj", "/CN=t", "-addext", "subjectAltName=IP:127.0.0.1"],
+        check=True, capture_output=True,
+    )  # fmt: skip
+    return path
+
+
+@pytest.fixture
+def server(base_port, tmp_path, certificate):
+    """It has TLS on `base_port`, and plain text for the test on the next port."""
+    made = RedisServer(
+        base_port + 1, tmp_path, "--tls-port", str(base_port), "--tls-cert-file", certificate,
+        "--tls-key-file", tmp_path / "key.pem", "--tls-auth-clients", "no")
+    yield made
+    made.kill()
+
+
+@pytest.fixture
+def url(server, base_port, certificate):
+    return f"rediss://127.0.0.1:{base_port}?ssl_ca_certs={certificate}"
+
+
+@pytest.fixture
+def start(secret, label):
+    with contextlib.ExitStack() as stack:
+        yield lambda url: stack.enter_context(
+            peerage.Peers(enable_peers=False, redis_url=url, secret=secret, label=label, timeout=PATIENT_S)).start()
+
+
+@pytest.fixture
+def state(start):
+    def of(url):
+        with start(url) as peers:
+            return peers.stats()["redis_state"]
+
+    return of
+
+
+def test_the_certificate_and_its_name_are_verified(server, state, base_port, certificate, monkeypatch, caplog):
+    by_address, by_name = f"rediss://127.0.0.1:{base_port}", f"rediss://localhost:{base_port}"
+    assert state(by_address) == AWAY
+    until(lambda: "certificate verify failed: self" in caplog.text)
+    assert state(f"{by_address}?ssl_cert_reqs=none") == state(f"{by_address}?ssl_ca_certs={certificate}") == UP
+    assert state(f"{by_address}?{urllib.parse.urlencode({'ssl_ca_data': certificate.read_text()})}") == UP
+    assert state(f"{by_name}?ssl_ca_certs={certificate}") == AWAY
+    assert state(f"{by_name}?ssl_ca_certs={certificate}&ssl_check_hostname=false") == UP
+
+    # The OpenSSL inside a wheel does not know where every system has its certificates, but Python does.
+    trusted = ssl.get_default_verify_paths()._replace(cafile=str(certificate))
+    monkeypatch.setattr(ssl, "get_default_verify_paths", lambda: trusted)
+    assert state(by_address) == UP
+
+
+def test_a_server_may_ask_for_a_certificate_and_a_password(server, state, url, certificate, tmp_path, caplog):
+    server("CONFIG", "SET", "tls-ca-cert-file", certificate, "tls-auth-clients", "yes", "requirepass", "word")
+    assert state(f"{url}&password=word") == state(f"{url}&password=word&ssl_certfile={tmp_path}/absent") == AWAY
+    until(lambda: "ssl_certfile or ssl_keyfile can't be read" in caplog.text)
+    url += f"&ssl_certfile={certificate}&ssl_keyfile={tmp_path}/key.pem"
+    assert state(f"{url}&password=wrong") == AWAY
+    until(lambda: "WRONGPASS" in caplog.text)
+    assert state(f"{url}&password=word") == UP
+
+
+@pytest.mark.parametrize("protocol", ["TLSv1.2", "TLSv1.3"])
+def test_a_burst_of_large_values_arrives_whole(server, start, url, protocol):
+    server("CONFIG", "SET", "tls-protocols", protocol)
+    writer = start(url)
+    sizes = [1, 16_383, 16_384, 16_385, *[500_000] * 16]
+    values = {f"k{n}": random.Random(n).randbytes(size) for n, size in enumerate(sizes)}
+    for key, value in values.items():
+        writer.cache("t", ttl=600).get_or_load(key, lambda: value)
+    until(lambda: writer.stats()["redis_writes"] == len(values))
+    reader = start(url)
+    assert reader.cache("t", ttl=600).get_many(values) == values
+
+
+def test_a_connection_that_ends_is_replaced_and_leaves_no_descriptor(server, start, url):
+    def sockets():
+        links = []
+        for fd in os.listdir("/proc/self/fd"):
+            with contextlib.suppress(FileNotFoundError):
+                links.append(os.readlink(f"/proc/self/fd/{fd}"))
+        return {link for link in links if link.startswith("socket:")}
+
+    before = sockets()
+    peers = start(url)
+    server("CLIENT", "KILL", "TYPE", "normal")      # with close_notify
+    until(lambda: peers.stats()["redis_connects"] >= 2)
+    server.kill()                                   # without
+    server.start()
+    until(lambda: peers.stats()["redis_connects"] >= 3)
+    peers.cache("t", ttl=600).set("a", "again")
+    until(server.values)
+    peers.close()
+    assert sockets() <= before
+
+
+def test_no_password_goes_to_a_server_without_tls(start, base_port):
+    with socket.create_server(("127.0.0.1", base_port)) as listener:
+        listener.settimeout(PATIENT_S)
+        peers = start(f"rediss://:hunter2@127.0.0.1:{base_port}?ssl_cert_reqs=none")    # the handshake times out
+        assert peers.stats()["redis_state"] == AWAY
+        with listener.accept()[0] as connection:
+            received = connection.recv(65536)
+    assert received.startswith(b"\x16\x03") and b"hunter2" not in received
+
+
+def test_sentinel_and_primary_both_have_tls(server, state, base_port, certificate, tmp_path):
+    sentinel = Sentinel(
+        base_port + 3, tmp_path, f"tls-port {base_port + 2}", f"tls-cert-file {certificate}",
+        f"tls-key-file {tmp_path}/key.pem", f"tls-ca-cert-file {certificate}", "tls-auth-clients no",
+        "tls-replication yes", f"sentinel monitor main 127.0.0.1 {base_port} 1")
+    with contextlib.closing(sentinel):
+        assert state(f"rediss+sentinel://127.0.0.1:{base_port + 2}/main?ssl_ca_certs={certificate}") == UP
