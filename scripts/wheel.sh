@@ -28,7 +28,7 @@ enter()
     attach --bind "$ROOT/dist" "$1/dist"
 }
 
-# Debian 12 has an hiredis without TLS, and a mirror may lack the newest sources of one release.
+# The newer sources, unless the mirror lacks them.
 make_libraries()
 {
     printf 'deb-src %s %s main\n' "$mirror" trixie "$mirror" bookworm >"$1/etc/apt/sources.list.d/sources.list"
@@ -64,7 +64,7 @@ for suite in bookworm trixie; do
         die "the tools could not be installed"
     }
     # made on the older release, so that they link on both
-    [ -e "$libraries/lib/libhiredis_ssl.a" ] || make_libraries "$build"
+    [ -e "$libraries/lib/libhiredis.a" ] || make_libraries "$build"
     # shellcheck disable=SC2016
     inside "$build" '
         export PATH=$PWD/tools/bin:$PATH PEERAGE_LIBS=/libraries

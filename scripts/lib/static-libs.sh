@@ -67,9 +67,9 @@ unpack libev 507eb7b8d1015fbec5b935f34ebed15bf346bed04a11ab82b8eee848c4205aea \
 quietly ./configure --prefix="$to" --disable-shared --with-pic
 quietly make install
 
-unpack hiredis 82ad632d31ee05da13b537c124f819eb88e18851d9cb0c30ae0552084811588c \
-    https://github.com/redis/hiredis/archive/refs/tags/v1.2.0.tar.gz
-quietly make static USE_SSL=1 OPENSSL_PREFIX="$to"
+unpack hiredis ca3180359a8b1275838a45415851f8cd5c411e27bdbf18f4823012e45507d2e4 \
+    https://github.com/redis/hiredis/archive/refs/tags/v1.4.1.tar.gz
+quietly make static
 cp ./*.h "$to/include/hiredis"
 cp adapters/libev.h "$to/include/hiredis/adapters"
-cp libhiredis.a libhiredis_ssl.a "$to/lib"
+cp libhiredis.a "$to/lib"
