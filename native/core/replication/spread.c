@@ -272,7 +272,7 @@ struct effect spread_tier_effect(const struct replication *r, const struct repli
         .kind = EFFECT_TIER_DELETE,
         .timeout_ms = PEER_TIMEOUTS * r->config.timeout_ms,
         .message = {.kind = MESSAGE_DROP, .key = e->item.key, .channel = replica_channel(e),
-                    .delete_id = e->item.version,
+                    .delete_id = e->item.version, .clock = versions_now(r),
                     .flags = (e->of_channel ? MESSAGE_BY_CHANNEL : 0) | (e->item.updated ? MESSAGE_NO_COPY : 0)},
     };
 }

@@ -7,13 +7,14 @@
  *   redis_tunnel.c        and the bytes between it and hiredis
  *   redis_sentinel.c      which server is the primary
  *   redis_epoch.c         voids the values in Redis when it has missed writes
+ *   redis_records.h       what holds when Redis evicts keys, or is full
  *   redis_writes.c        the queue of sets and deletes
  *   redis_values.c        values and leases (core's EFFECT_TIER_...)
  *   redis_scripts.h       what these run in the server
  *   redis_counters.c      sums of counters
  *   redis_updates.c       atomic changes of a key
  *   redis_keys.c          listing keys
- *   redis_discovery.c     markers
+ *   redis_discovery.c     the addresses of other nodes
  *   redis_absent.c        stands in for all of them in a build without hiredis
  */
 #ifndef PEERAGE_SHELL_REDIS_REDIS_H

@@ -73,6 +73,12 @@ static void go_with(struct redis *r)
     set_seen(r, REDIS_UP);
 }
 
+void redis_note_full(struct redis *r)
+{
+    notice_limited(&r->peerage->notices, &r->full, LOG_WARNING,
+                   "Redis at %s is full (maxmemory): it takes deletes, but no values", r->where);
+}
+
 /* Commands. */
 
 /* When the oldest command will have waited for `wait_ms`. A server that works through a burst is
@@ -340,7 +346,7 @@ struct redis *redis_start(struct peerage *p, struct ev_loop *ev)
     r->peerage = p;
     r->settings = &p->settings;
     r->totals = &p->redis;
-    gethostname(r->host, sizeof r->host - 1);
+    gethostname(r->discovery.host, sizeof r->discovery.host - 1);
     list_init(&r->commands);
     const struct redis_url *u = &p->settings.redis;
     r->dial = (struct redis_dial){.redis = r, .login = &u->login, .due_ms = NEVER_MS,
@@ -361,7 +367,7 @@ void redis_leave(struct redis *r)
 {
     if (!r)
         return;
-    redis_remove_marker(r);
+    redis_discovery_leave(r);
     redis_writes_echo(r, NEVER_MS);
     redis_values_leave(r);
     r->leaving = true;

@@ -1,31 +1,54 @@
-/* Markers, by which nodes find each other without PEERS.
+/* How nodes find each other without PEERS.
  *
- * Each node keeps `<prefix>:node:<host>:<pid>` = {"peer": "10.0.0.1:7946", ...} alive for 30 s, and
- * reads the others' every 10 s. The addresses that are not live members yet become a seed of
- * membership, and are asked like an entry of PEERS: an address in Redis is a hint, never a member.
- * SCAN goes through all names page by page, because KEYS would stop a large server.
+ *   <prefix>:nodes:<label>       the addresses of nodes, by the time of their last round
+ *   <prefix>:node:<host>:<pid>   a node's marker, {"peer": "10.0.0.1:7946", ...}
+ *
+ * Every 10 s a node renews its address for 30 s, and reads the others. Those that are not live members
+ * yet become a seed of membership, and are asked like an entry of PEERS: an address in Redis is a
+ * hint, never a member.
+ *
+ * Releases up to 0.2.0 know only markers, and search all keys for them. So they find every node by
+ * themselves. To meet them sooner, a node searches a few pages, once. An observer has no marker, so it
+ * searches all keys while it knows of nobody.
  */
 #include <stdio.h>
 #include <unistd.h>
 
 #include "core/base/bytes.h"
+#include "shell/redis/redis_epoch.h"
 #include "shell/redis/redis_state.h"
+#include "shell/system/clock.h"
 
 #define EVERY_MS 10000u
 #define ALONE_EVERY_MS 1000u        /* no other node was found yet: a fleet starts all at once */
+#define KEPT_MS 30000u
+#define SEARCH_PAGES 8u
 #define REDIS_SEED (SEEDS_MAX - 1)  /* PEERS has those from 1 on, see read_seeds */
 
-#define MARKER "%s:node:%s:%d"
-#define MARKER_OF(r) (r)->settings->redis_prefix, (r)->host, (int)getpid()
+#define NAMES "2 %s:nodes:%s %s:node:%s:%d "
+#define NAMES_OF(r) FLEET_OF(r), (r)->settings->redis_prefix, (r)->discovery.host, (int)getpid()
 
-/* ARGV cursor, prefix, fleet. {next cursor, address ...} */
-static const char scan_script[] =
+/* ARGV: own address, marker (empty: an observer), ms to keep them. Returns the addresses. It removes
+ * first, so that a full server allows the rest. */
+static const char round_script[] =
+    "local nodes, marker = unpack(KEYS) " TAKE_NOW
+    "redis.call('ZREMRANGEBYSCORE', nodes, 0, now - ARGV[3] * 1000) "
+    "redis.call('ZREMRANGEBYSCORE', nodes, now + ARGV[3] * 1000, 'inf') "   /* the clock was set back */
+    "if ARGV[2] ~= '' then redis.call('ZADD', nodes, now, ARGV[1]) redis.call('PEXPIRE', nodes, ARGV[3]) "
+    "redis.call('SET', marker, ARGV[2], 'PX', ARGV[3]) end "
+    "return redis.call('ZREVRANGE', nodes, 0, -1)";
+
+static const char leave_script[] = "redis.call('ZREM', KEYS[1], ARGV[1]) redis.call('DEL', KEYS[2])";
+
+/* ARGV: cursor, prefix, fleet. Returns {next cursor, address ...} of markers that `nodes` lacks. */
+static const char search_script[] =
     "local names = " GLOB_ESCAPED("ARGV[2]") " .. ':node:*' "
     "local page = redis.call('SCAN', ARGV[1], 'MATCH', names, 'COUNT', 500) "
     "local found = {page[1]} "
     "for _, name in ipairs(page[2]) do "
     "local read, marker = pcall(cjson.decode, redis.pcall('GET', name)) "
-    "if read and type(marker) == 'table' and (marker.fleet or ARGV[3]) == ARGV[3] then "
+    "if read and type(marker) == 'table' and (marker.fleet or ARGV[3]) == ARGV[3] and "
+    "type(marker.peer) == 'string' and not redis.call('ZSCORE', KEYS[1], marker.peer) then "
     "found[#found + 1] = marker.peer end end "
     "return found";
 
@@ -36,69 +59,107 @@ static uint64_t fleet(const struct redis *r)
     return take_u64(&label);
 }
 
-static void take_address(struct redis *r, const char *text)
+/* Appends the addresses of a reply, from its element `first` on. */
+static void take_addresses(struct redis *r, const redisReply *a, size_t first)
+{
+    struct redis_discovery *d = &r->discovery;
+    struct peerage *p = r->peerage;
+    struct addr at;
+
+    for (size_t i = first; i < a->elements && d->count < FOUND_MAX; i++) {
+        const char *text = a->element[i]->str;
+        if (text && addr_parse(text, &at) && at.port && !addr_equal(&at, &p->self) &&
+            settings_allow(r->settings, p->own_hosts, p->own_hosts_count, &at))
+            d->found[d->count++] = at;
+    }
+}
+
+static void seed_strangers(struct redis *r)
 {
     struct peerage *p = r->peerage;
-    struct addr a;
+    struct swim *swim = node_swim(p->node);
+    struct addr strangers[FOUND_MAX];
+    unsigned count = 0;
 
-    if (!text || !addr_parse(text, &a) || a.port == 0 || r->found_count == FOUND_MAX ||
-        !settings_allow(r->settings, p->own_hosts, p->own_hosts_count, &a))
-        return;
     pthread_mutex_lock(&p->lock);
-    const struct member_list *v = cache_members(node_cache(p->node));
-    bool known = addr_equal(&a, &p->self) || (v && member_list_find(v, &a) >= 0);
+    const struct member_list *members = cache_members(node_cache(p->node));
+    for (unsigned i = 0; i < r->discovery.count; i++) {
+        if (!members || member_list_find(members, &r->discovery.found[i]) < 0)
+            strangers[count++] = r->discovery.found[i];
+    }
     pthread_mutex_unlock(&p->lock);
-    if (!known)
-        r->found[r->found_count++] = a;
+    if (swim)
+        swim_set_seed(swim, REDIS_SEED, strangers, count);
 }
 
-static void scan(struct redis *r, const char *cursor);
+static void search(struct redis *r, const char *cursor, uint64_t pages);
 
-static void got_page(struct redis *r, uint64_t token, const redisReply *a)
+static void page_searched(struct redis *r, uint64_t pages_left, const redisReply *a)
 {
+    struct redis_discovery *d = &r->discovery;
     const char *cursor = a && a->elements ? a->element[0]->str : NULL;
-    struct swim *swim = node_swim(r->peerage->node);
 
-    (void)token;
-    r->scanning = false;
+    d->searching = false;
     if (!cursor)
         return;
-    for (size_t i = 1; i < a->elements; i++)
-        take_address(r, a->element[i]->str);
-    if (strcmp(cursor, "0") != 0)
-        scan(r, cursor);
-    else if (swim)
-        swim_set_seed(swim, REDIS_SEED, r->found, r->found_count);
+    d->searched_ms = clock_now_ms();
+    if (a->elements > 1) {
+        d->count = d->marker_count;
+        take_addresses(r, a, 1);
+        d->marker_count = d->count;
+    }
+    if (pages_left && strcmp(cursor, "0") != 0)
+        search(r, cursor, pages_left);
+    else if (d->marker_count)
+        r->phase_ms = 0;        /* a round seeds them, with the others */
 }
 
-static void scan(struct redis *r, const char *cursor)
+static void search(struct redis *r, const char *cursor, uint64_t pages)
 {
-    r->scanning = redis_send(r, got_page, 0, "EVAL %s 0 %s %s " HEX, scan_script, cursor,
-                             r->settings->redis_prefix, fleet(r));
+    r->discovery.searching = redis_send(r, page_searched, pages - 1, "EVAL %s " NAMES "%s %s " HEX, search_script,
+                                        NAMES_OF(r), cursor, r->settings->redis_prefix, fleet(r));
+}
+
+static void round_answered(struct redis *r, uint64_t token, const redisReply *a)
+{
+    struct redis_discovery *d = &r->discovery;
+    struct swim *swim = node_swim(r->peerage->node);
+    uint64_t now_ms = clock_now_ms();
+
+    (void)token;
+    if (!a || a->type != REDIS_REPLY_ARRAY || !swim)
+        return;
+    if (!d->searching && now_ms >= d->searched_ms + KEPT_MS)
+        d->marker_count = 0;
+    d->count = d->marker_count;
+    take_addresses(r, a, 0);
+    seed_strangers(r);
+    bool is_lost = r->settings->observer && !d->count && swim_is_alone(swim);
+    if (!d->searching && (!d->searched_ms || (is_lost && now_ms >= d->searched_ms + EVERY_MS)))
+        search(r, "0", is_lost ? UINT64_MAX : SEARCH_PAGES);
 }
 
 void redis_discover(struct redis *r, uint64_t now_ms)
 {
     struct peerage *p = r->peerage;
     struct swim *swim = node_swim(p->node);
-    char marker[256], self[ADDR_TEXT_MAX];
+    char marker[256] = "", self[ADDR_TEXT_MAX];
 
     r->phase_ms = swim ? now_ms + (swim_is_alone(swim) ? ALONE_EVERY_MS : EVERY_MS) : NEVER_MS;
     if (!swim)
         return;
-    snprintf(marker, sizeof marker, "{\"peer\": \"%s\", \"node\": \"" HEX "\", "
-             "\"started_ms\": %" PRIu64 ", \"fleet\": \"" HEX "\"}", addr_format(&p->self, self),
-             p->node_id, swim_self(swim)->started_ms, fleet(r));
+    addr_format(&p->self, self);
     if (!(swim_self(swim)->flags & SWIM_OBSERVER))
-        redis_send(r, NULL, 0, "SET " MARKER " %s PX 30000", MARKER_OF(r), marker);
-    if (r->scanning)
-        return;                 /* the last round is still under way */
-    r->found_count = 0;
-    scan(r, "0");
+        snprintf(marker, sizeof marker, "{\"peer\": \"%s\", \"node\": \"" HEX "\", "
+                 "\"started_ms\": %" PRIu64 ", \"fleet\": \"" HEX "\"}", self,
+                 p->node_id, swim_self(swim)->started_ms, fleet(r));
+    redis_send(r, round_answered, 0, "EVAL %s " NAMES "%s %s %u", round_script, NAMES_OF(r), self, marker, KEPT_MS);
 }
 
-void redis_remove_marker(struct redis *r)
+void redis_discovery_leave(struct redis *r)
 {
+    char self[ADDR_TEXT_MAX];
+
     if (r->settings->enabled)
-        redis_send(r, NULL, 0, "DEL " MARKER, MARKER_OF(r));
+        redis_send(r, NULL, 0, "EVAL %s " NAMES "%s", leave_script, NAMES_OF(r), addr_format(&r->peerage->self, self));
 }

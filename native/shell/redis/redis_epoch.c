@@ -9,7 +9,8 @@
  *   - this node has emptied its store after a long partition: its side may have written values
  *     that the other one had deleted;
  *   - nobody reached Redis during an outage, and this node can't know who ended meanwhile, because
- *     it has no peer layer or has just started.
+ *     it has no peer layer or has just started;
+ *   - Redis has lost its marks or the epoch itself (redis_records.h). Every heartbeat checks that.
  *
  * The epoch rises to the time of the loss, not to the present. So a node that reconnects late
  * spares what the others have written since. A heartbeat writes, so it also finds out that the
@@ -17,37 +18,60 @@
  */
 #include "shell/redis/redis_epoch.h"
 
-#include "core/cache/second_tier.h"
+#include "core/replication/outside_clock.h"
+#include "shell/redis/redis_records.h"
 #include "shell/redis/redis_state.h"
 #include "shell/system/clock.h"
 
 #define HEARTBEAT_MS 1000U
 
-/* ARGV: node id, run id, ms since a write was lost, ms since an outage began (both -1: none), ms
- * to keep the names. Returns {now, 1 if it raised the epoch, 1 during a sweep}.
+enum { RAISED_NOT, RAISED_FOR_WRITES, RAISED_FOR_RECORDS };
+
+/* ARGV: node id, run id, ms since a write was lost, ms since an outage began (both -1: none), ms that
+ * tombstones last, when the epoch that this node knows was born. Returns {now, why it raised the
+ * epoch, 1 during a sweep, when that was born, the greatest version}.
  * The first write removes something: a server whose memory is full then allows the rest. */
 static const char heartbeat_script[] =
-    "local epoch, written, writers = unpack(KEYS) " TAKE_NOW TAKE_EPOCH
-    "local server, last, resumed = unpack(redis.call('HMGET', epoch, 'server', 'heartbeat', 'resumed')) "
+    "local epoch, written, writers, marks = unpack(KEYS) " IS_LATER TAKE_RECORDS
+    "local server, last, resumed, open = "
+    "unpack(redis.call('HMGET', epoch, 'server', 'heartbeat', 'resumed', 'open')) "
+    "local has_writers = open and open == last "
     "last, resumed = tonumber(last or 0), tonumber(resumed or 0) "
     "redis.call('ZREMRANGEBYSCORE', writers, 0, last - 30e6) "
     "local function ago(ms) return ms ~= '-1' and now - ms * 1000 end "
-    "local lost, outage = ago(ARGV[3]) or 0, ago(ARGV[4]) "
+    "local lost, outage, evicted = ago(ARGV[3]) or 0, ago(ARGV[4]), 0 "
+    "local has_written = redis.call('ZSCORE', written, 'whole') "
+    "local last_mark = redis.call('HGET', marks, 'last') "
+    "if last_mark and is_later(last_mark, clock) then clock = last_mark end "
+    /* An epoch may be missing because no release that keeps one has run yet. */
+    "if not has_marks or not born and (has_written or redis.call('HEXISTS', marks, 'whole') == 1) "
+    "then evicted = now end "
+    "if not has_marks or born and not has_written or blind > now then "
+    "redis.call('HSET', epoch, 'blind', now, 'floor', clock) end "
+    "born = born or now "
+    "if ARGV[6] ~= '0' and born ~= tonumber(ARGV[6]) then evicted = math.max(evicted, math.min(born, now)) end "
     "local replaced = server and ARGV[2] ~= '' and server ~= ARGV[2] "
     /* Times of another clock say nothing. */
     "if replaced or now < last then redis.call('UNLINK', written) "
     "redis.call('HDEL', epoch, 'at') epoch_at, resumed = 0, now "
-    "if cursor or replaced and redis.call('EXISTS', writers) == 1 then lost = now end end "
+    "if cursor or replaced and (has_writers or redis.call('EXISTS', writers) == 1) then lost = now end end "
     "if now - last > 2e6 or outage and last <= outage then resumed = now end "
     "if outage and resumed >= outage then lost = math.max(lost, resumed) end "
-    "local raises = lost > epoch_at "
-    "if raises then " RAISE_EPOCH("lost")
-    "elseif not cursor then redis.call('ZREMRANGEBYSCORE', written, 0, now - 30e6) end "
-    "redis.call('HSET', epoch, 'heartbeat', now, 'resumed', resumed) "
+    "local raises = lost > epoch_at and 1 or evicted > epoch_at and 2 "
+    "if raises then " RAISE_EPOCH("math.max(lost, evicted)")
+    "elseif not cursor then redis.call('ZREMRANGEBYSCORE', written, 0, now - math.max(30e6, ARGV[5] * 1000)) end "
+    "redis.call('HSET', epoch, 'heartbeat', now, 'open', now, 'resumed', resumed, 'born', born, 'clock', clock) "
     "if ARGV[2] ~= '' then redis.call('HSET', epoch, 'server', ARGV[2]) end "
-    "redis.call('ZADD', writers, now, ARGV[1]) "
-    "for _, name in ipairs(KEYS) do redis.call('PEXPIRE', name, ARGV[5]) end "
-    "return {now, raises and 1 or 0, (raises or cursor) and 1 or 0}";
+    "if last_mark then " WITNESS_MARKS "else redis.call('HDEL', epoch, 'marks_end') end "
+    "redis.call('ZADD', written, -1, 'whole') redis.call('ZADD', writers, now, ARGV[1]) "
+    "for _, name in ipairs({epoch, written, writers}) do redis.call('PEXPIRE', name, " RECORDS_KEPT_MS ") end "
+    "return {now, raises or 0, (raises or cursor) and 1 or 0, born, clock}";
+
+/* ARGV: node id. */
+static const char leave_script[] =
+    "local epoch, writers = unpack(KEYS) "
+    "if redis.call('ZREM', writers, ARGV[1]) == 1 and redis.call('EXISTS', writers) == 0 then "
+    "redis.call('HDEL', epoch, 'open') end";
 
 /* One page. ARGV: how the names of values begin. Returns 1 if there are more. */
 static const char sweep_script[] =
@@ -77,11 +101,29 @@ static void sweep(struct redis *r)
                                        sweep_script, EPOCH_NAMES_OF(r), FLEET_OF(r));
 }
 
+#define DROPS "Redis at %s drops its older values, so that no deleted one returns: "
+
 void redis_epoch_raised(struct redis *r, const char *why)
 {
     count(&r->totals->epochs);
-    notice_log(&r->peerage->notices, LOG_WARNING,
-               "Redis at %s drops its older values, so that no deleted one returns: %s", r->where, why);
+    notice_log(&r->peerage->notices, LOG_WARNING, DROPS "%s", r->where, why);
+}
+
+/* A server that is short of memory may cause this at every heartbeat. */
+static void note_lost_records(struct redis *r)
+{
+    count(&r->totals->epochs);
+    notice_limited(&r->peerage->notices, &r->evicted, LOG_WARNING,
+                   DROPS "its record of deletes was evicted or flushed", r->where);
+}
+
+void redis_hear_version(struct redis *r, uint64_t version)
+{
+    struct peerage *p = r->peerage;
+
+    pthread_mutex_lock(&p->lock);
+    replication_hear_clock(node_replication(p->node), version, clock_now_ms());
+    pthread_mutex_unlock(&p->lock);
 }
 
 static uint64_t members_version(struct peerage *p)
@@ -115,7 +157,7 @@ static void heartbeat_answered(struct redis *r, uint64_t sent_ms, const redisRep
 
     if (!a)
         return;
-    if (a->elements != 3) {
+    if (a->elements != 5) {
         redis_refused(r, a->str ? a->str : "it does not run scripts as Redis does");
         return;
     }
@@ -124,8 +166,13 @@ static void heartbeat_answered(struct redis *r, uint64_t sent_ms, const redisRep
     e->members_version = members_version(r->peerage);
     e->lost_ms = e->ended_ms = e->failed_ms = 0;
     e->replaced = false;
-    if (a->element[1]->integer)
+    e->born_us = (uint64_t)a->element[3]->integer;
+    redis_hear_version(r, redis_read_id(a->element[4]));
+    if (a->element[1]->integer == RAISED_FOR_WRITES)
         redis_epoch_raised(r, "it may have missed writes");
+    else if (a->element[1]->integer == RAISED_FOR_RECORDS)
+        note_lost_records(r);
+    redis_writes_unpark(r);
     redis_ready(r);
     if (a->element[2]->integer)
         sweep(r);
@@ -149,10 +196,17 @@ void redis_heartbeat(struct redis *r)
         redis_epoch_lose(r, e->failed_ms);
     uint64_t outage_ms = e->replaced || (saw_outage && !knows_members) ? e->ended_ms : 0;
     bool sent = redis_send_always(
-        r, heartbeat_answered, now_ms, "EVAL %s 3 " EPOCH_NAMES "%s:writers:%s " HEX " %s %lld %lld %u",
-        heartbeat_script, EPOCH_NAMES_OF(r), FLEET_OF(r), r->peerage->node_id, e->run_id,
-        ms_since(e->lost_ms, now_ms), ms_since(outage_ms, now_ms), 2 * TIER_EVER_MS);
+        r, heartbeat_answered, now_ms,
+        "EVAL %s 4 " EPOCH_NAMES "%s:writers:%s %s:marks:%s " HEX " %s %lld %lld %u %" PRIu64,
+        heartbeat_script, EPOCH_NAMES_OF(r), FLEET_OF(r), FLEET_OF(r), r->peerage->node_id, e->run_id,
+        ms_since(e->lost_ms, now_ms), ms_since(outage_ms, now_ms), r->settings->load_timeout_ms, e->born_us);
     e->heartbeat_ms = sent ? NEVER_MS : now_ms + HEARTBEAT_MS;
+}
+
+void redis_heartbeat_soon(struct redis *r)
+{
+    if (r->epoch.heartbeat_ms != NEVER_MS)      /* else one is on its way, behind that write */
+        r->epoch.heartbeat_ms = 0;
 }
 
 void redis_epoch_lose(struct redis *r, uint64_t at_ms)
@@ -190,5 +244,6 @@ uint64_t redis_server_time_us(const struct redis *r, uint64_t at_ms)
 
 bool redis_epoch_leave(struct redis *r, redis_done *done)
 {
-    return redis_send_always(r, done, 0, "ZREM %s:writers:%s " HEX, FLEET_OF(r), r->peerage->node_id);
+    return redis_send_always(r, done, 0, "EVAL %s 2 %s:epoch:%s %s:writers:%s " HEX, leave_script, FLEET_OF(r),
+                             FLEET_OF(r), r->peerage->node_id);
 }

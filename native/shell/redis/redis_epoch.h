@@ -9,11 +9,11 @@
  *
  *   <prefix>:epoch:<label>       a hash: `at`; `cursor` during a sweep; the run id of the `server`;
  *                                the last `heartbeat`; when heartbeats last `resumed` after a gap
- *   <prefix>:written:<label>     names of values, by the time of their write
+ *   <prefix>:written:<label>     names of values and tombstones, by the time of their write
  *   <prefix>:writers:<label>     nodes that have not left gracefully, by their last heartbeat
  *
- * redis_epoch.c decides when the epoch rises. Here are the parts that all scripts share. They need
- * the names `epoch` and `written`. Times are microseconds.
+ * redis_records.h has the hash's other fields, and redis_epoch.c decides when the epoch rises. Here are
+ * the parts that all scripts share. They need the names `epoch` and `written`. Times are microseconds.
  */
 #ifndef PEERAGE_SHELL_REDIS_REDIS_EPOCH_H
 #define PEERAGE_SHELL_REDIS_REDIS_EPOCH_H

@@ -41,6 +41,7 @@ struct redis_sentinel {
 struct redis_epoch {
     char run_id[RUN_ID_BYTES];      /* of the server; empty: it does not say */
     uint64_t ahead_us;              /* the server's clock minus ours, at most */
+    uint64_t born_us;               /* of the epoch's hash (redis_records.h); 0: not known yet */
     uint64_t heartbeat_ms;          /* the next one */
     uint64_t members_version;       /* at the last one */
     uint64_t wrote_ms;              /* the last write was sent */
@@ -55,7 +56,16 @@ struct redis_epoch {
 struct redis_writes {
     struct list queue, awaited;     /* struct queued_write, the oldest first */
     struct list echoes;             /* the same, not in the queue yet */
+    struct list parked;             /* of the queue: sent again after the next heartbeat */
     size_t count, value_bytes;
+};
+
+struct redis_discovery {
+    char host[256];                 /* this host's name */
+    struct addr found[FOUND_MAX];   /* those of markers come first */
+    unsigned count, marker_count;
+    bool searching;
+    uint64_t searched_ms;           /* 0: never */
 };
 
 struct redis {
@@ -76,10 +86,11 @@ struct redis {
     bool was_up;
     bool late;                      /* UP, but an answer is late: it gets no questions until then */
     bool leaving, left;
-    struct log_limit error, away;
+    struct log_limit error, away, full, evicted;
     struct redis_sentinel sentinel;
     struct redis_epoch epoch;
     struct redis_writes writes;
+    struct redis_discovery discovery;
     /* redis_values.c */
     struct map asks;                /* struct ask by its load id */
     char key_script_sha[41];        /* empty: this connection has not sent that script yet */
@@ -90,11 +101,6 @@ struct redis {
     uint64_t values_ms;             /* when redis_values_tick is due */
     /* redis_counters.c */
     unsigned counters_behind;       /* adds on their way without a waiting caller */
-    /* redis_discovery.c */
-    char host[256];                 /* this host's name */
-    bool scanning;
-    struct addr found[FOUND_MAX];   /* by the scan under way */
-    unsigned found_count;
 };
 
 /* redis_connection.c */
@@ -120,6 +126,7 @@ void redis_ready(struct redis *);                       /* a heartbeat was answe
 void redis_refused(struct redis *, const char *error);  /* or not */
 void redis_drop(struct redis *, const char *why);       /* end the connection, or the attempt */
 void redis_unavailable(struct redis *, const char *why);
+void redis_note_full(struct redis *);                   /* logs that a value found no room */
 void redis_follow(struct redis *, const struct redis_server *primary);
 
 /* redis_dial.c */
@@ -135,6 +142,7 @@ void redis_sentinel_tick(struct redis *, uint64_t now_ms);
 
 /* redis_epoch.c */
 void redis_heartbeat(struct redis *);
+void redis_heartbeat_soon(struct redis *);      /* after WRITE_UNGUARDED */
 void redis_epoch_check_store(struct redis *);   /* before a read; may end the connection */
 void redis_epoch_meet(struct redis *, const char run_id[RUN_ID_BYTES]);     /* a new connection */
 /* `is_outage`: more than a connection that was closed. */
@@ -143,6 +151,7 @@ void redis_epoch_disconnected(struct redis *, bool is_outage);
 void redis_epoch_lose(struct redis *, uint64_t at_ms);
 void redis_epoch_raised(struct redis *, const char *why);       /* counts and logs it */
 bool redis_epoch_leave(struct redis *, redis_done *);           /* as redis_send */
+void redis_hear_version(struct redis *, uint64_t version);      /* later writes get greater ones */
 uint64_t redis_server_time_us(const struct redis *, uint64_t at_ms);    /* never too early */
 
 /* redis_writes.c */
@@ -150,6 +159,7 @@ void redis_writes_init(struct redis *);
 void redis_writes_deinit(struct redis *);
 void redis_writes_take(struct redis *, struct effect *);        /* EFFECT_TIER_DELETE */
 void redis_writes_resend(struct redis *);                       /* on a new connection */
+void redis_writes_unpark(struct redis *);                       /* after a heartbeat */
 void redis_writes_echo(struct redis *, uint64_t until_ms);      /* queues those due by then */
 uint64_t redis_writes_due_ms(const struct redis *);
 void redis_writes_tick(struct redis *, uint64_t now_ms);
@@ -173,9 +183,16 @@ struct redis_write {
     uint64_t issued_ms;         /* the value was current then */
 };
 
-/* The first three scripts return {one of these, 1 if there was a value, the later version}. A set
- * that is too old has only removed the former value. */
-enum { WRITE_APPLIED, WRITE_SUPERSEDED, WRITE_TOO_OLD, WRITE_RAISED_EPOCH };
+/* The first three scripts return {outcome, 1 if there was a value, the later version}, the others just
+ * the outcome. A set that is too old, finds no room or is unguarded has only removed the former value. */
+enum write_outcome {
+    WRITE_APPLIED,
+    WRITE_SUPERSEDED,
+    WRITE_TOO_OLD,
+    WRITE_RAISED_EPOCH,
+    WRITE_FULL,
+    WRITE_UNGUARDED,            /* a record is lost, or was: it takes a heartbeat to go on */
+};
 
 bool redis_send_write(struct redis *, const struct redis_write *, redis_done *, uint64_t token);
 struct loaded redis_item_of(const struct effect *);     /* borrows the value */
@@ -184,7 +201,7 @@ void redis_age_item(const struct redis *, struct loaded *, uint64_t waited_ms);
 uint64_t redis_read_id(const redisReply *);             /* as the scripts return it; 0: none */
 
 /* For redis_updates.c. Ask: {value, ms left, its digest, the last mark}, or the texts are empty.
- * Swap: write the value unless the old one has another digest; 1, or 0. False: not sent. */
+ * Swap: write the value unless the old one has another digest. False: not sent. */
 bool redis_ask_value(struct redis *, redis_done *, uint64_t token, struct span key,
                      struct span channel);
 bool redis_swap_value(struct redis *, redis_done *, uint64_t token, const struct message *,
@@ -201,6 +218,6 @@ void redis_counter(struct redis *, const struct effect *);      /* EFFECT_TIER_C
 
 /* redis_discovery.c */
 void redis_discover(struct redis *, uint64_t now_ms);   /* one round; sets phase_ms to the next */
-void redis_remove_marker(struct redis *);
+void redis_discovery_leave(struct redis *);
 
 #endif

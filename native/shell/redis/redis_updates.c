@@ -47,14 +47,21 @@ static void was_swapped(struct redis *r, uint64_t token, const redisReply *got)
 {
     struct redis_update *u = (struct redis_update *)(uintptr_t)token;
 
-    if (!got)
+    if (!got) {
         tell(r, u, MESSAGE_LOST, NULL);         /* perhaps it was written */
-    else if (got->type != REDIS_REPLY_INTEGER)
+    } else if (got->type != REDIS_REPLY_INTEGER) {
         fail(r, u);
-    else if (got->integer == 0)
+    } else if (got->integer == WRITE_FULL) {
+        redis_note_full(r);
+        tell(r, u, MESSAGE_UNSUPPORTED, NULL);  /* as if it were away */
+    } else if (got->integer == WRITE_UNGUARDED) {
+        redis_heartbeat_soon(r);
+        fail(r, u);
+    } else if (got->integer == WRITE_SUPERSEDED) {
         ask_and_update(r, u);
-    else
+    } else {
         tell(r, u, MESSAGE_UPDATED, NULL);
+    }
 }
 
 static void was_read(struct redis *r, uint64_t token, const redisReply *got)

@@ -6,6 +6,7 @@
  *   <prefix>:gone:<label>:<key>                the id of its last delete, until every load that
  *   <prefix>:gone-channel:<label>:<channel>    began before it must have ended
  *   <prefix>:channel:<label>:<channel>         the names of the channel's values
+ *   <prefix>:channel-of:<label>:<key>          the name of that set, for each of them
  *   <prefix>:marks:<label>                     each marked tag with its mark's id, and the last id
  *   <prefix>:tags:<label>                      the same without clears, and with each tag's cache
  */
@@ -60,8 +61,8 @@ static struct span value_name(const struct redis *r, struct span key, char out[N
     return span_of(out, n + key.bytes);
 }
 
-/* NULL: out of memory. */
-static struct blob *seal_value(const struct redis *r, struct span key, const struct loaded *item)
+/* The nonce is the stamp (redis_records.h) and 128 random bits. NULL: out of memory. */
+static struct blob *seal_value(const struct redis *r, struct span key, const struct loaded *item, bool in_channel)
 {
     struct span value = blob_span(item->blob);
     struct blob *sealed = blob_new(SEAL_REST_BYTES + TIER_HEAD_BYTES + value.bytes);
@@ -72,6 +73,9 @@ static struct blob *seal_value(const struct redis *r, struct span key, const str
         blob_unref(sealed);
         return NULL;
     }
+    struct writer stamp = writer_of(nonce + 4, 4);
+    memcpy(nonce, in_channel ? STAMP_IN_CHANNEL : STAMP_PLAIN, 4);
+    put_u32(&stamp, (uint32_t)r->epoch.born_us);
     uint8_t *clear = blob_fill(sealed) + SEAL_REST_FRONT_BYTES;
     tier_write(item, clear);
     if (value.bytes)
@@ -184,7 +188,7 @@ static void read_marks(struct redis *r, uint64_t token, const redisReply *got)
         uint64_t id = redis_read_id(got->element[i + 1]);
         r->marks_id = max_u64(r->marks_id, id);
         if (got->element[i]->len != 16)
-            continue;           /* "last" */
+            continue;           /* "last", "whole" */
         /* Older releases mark all tags when the marks in Redis overflow. That concerns no entry
          * here, but later values must carry its id. */
         uint64_t tag = redis_read_id(got->element[i]);
@@ -332,7 +336,7 @@ bool redis_send_write(struct redis *r, const struct redis_write *c, redis_done *
     bool indexed = !span_equal(c->channel, c->key);
 
     warn_of_ttl(r, c);
-    if (c->item && !(sealed = seal_value(r, c->key, c->item)))
+    if (c->item && !(sealed = seal_value(r, c->key, c->item, indexed)))
         return false;
     if (c->script == SCRIPT_MARK) {
         tags_bytes = (size_t)snprintf(tags, sizeof tags, HEX, c->tag);
@@ -342,12 +346,12 @@ bool redis_send_write(struct redis *r, const struct redis_write *c, redis_done *
     }
     struct span value = blob_span(sealed);
     bool sent = redis_send_always(
-        r, done, token, "%s %s" NAMES "%b%b %u %u " HEX " " HEX " %u %" PRIu64 " " HEX,
+        r, done, token, "%s %s" NAMES "%b%b %u %u " HEX " " HEX " %u %" PRIu64 " " HEX " %" PRIu64,
         by_sha ? "EVALSHA" : "EVAL", by_sha ? r->key_script_sha : scripts[c->script],
         NAMES_OF(r, c->key, c->channel), tags, tags_bytes, value.at, value.bytes, kept_ms, indexed,
         c->delete_ids[0], c->delete_ids[1], r->settings->load_timeout_ms,
         redis_server_time_us(r, c->issued_ms),
-        cache_channel_hash(node_cache(r->peerage->node), marks_cache_of(c->key)));
+        cache_channel_hash(node_cache(r->peerage->node), marks_cache_of(c->key)), r->epoch.born_us);
     blob_unref(sealed);
     if (c->script == SCRIPT_KEY && !by_sha)
         remember_key_script(r);
@@ -392,10 +396,16 @@ bool redis_swap_value(struct redis *r, redis_done *done, uint64_t token, const s
 static void put_done(struct redis *r, uint64_t bytes, const redisReply *a)
 {
     r->put_bytes -= bytes;
-    if (!a)
+    if (a && a->type != REDIS_REPLY_INTEGER)
+        return;
+    if (a && a->integer == WRITE_FULL)
+        redis_note_full(r);
+    if (a && a->integer == WRITE_UNGUARDED)
+        redis_heartbeat_soon(r);
+    if (!a || a->integer == WRITE_FULL || a->integer == WRITE_UNGUARDED)
         count(&r->totals->writes_lost);
-    else if (a->type == REDIS_REPLY_INTEGER)
-        count(a->integer == 1 ? &r->totals->writes : &r->totals->writes_refused);
+    else
+        count(a->integer == WRITE_APPLIED ? &r->totals->writes : &r->totals->writes_refused);
 }
 
 static void take_put(struct redis *r, const struct effect *e)

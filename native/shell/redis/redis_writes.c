@@ -10,6 +10,7 @@
  */
 #include "core/base/limits.h"
 #include "core/base/memory.h"
+#include "core/replication/outside_clock.h"
 #include "shell/redis/redis_state.h"
 #include "shell/runtime/locked.h"
 #include "shell/system/clock.h"
@@ -19,17 +20,20 @@
 #define VALUE_BYTES_MAX (64U << 20U)    /* beyond that, a set only removes the old value */
 #define ERRORS_MAX 2U
 #define ECHO_MS 500U
+#define CLOCK_LAG_MS 250U               /* a peer's clock may be so far ahead */
 
 struct queued_write {
     struct list of;
     struct list of_awaited;     /* until core has its reply */
+    struct list of_parked;
     struct redis_write write;
     struct loaded item;         /* a set's value, with a reference */
     uint8_t *text;              /* holds the spans */
     uint64_t call_id;
     uint64_t taken_ms, reply_ms;
+    uint64_t clock_ms;          /* the time of this node's versions when it was made */
     unsigned errors;
-    bool value_dropped, repeated, is_echo;
+    bool value_dropped, repeated, was_parked, is_echo, existed;
 };
 
 static void reply_to_core(struct redis *r, struct queued_write *w, bool acknowledged, bool existed)
@@ -46,13 +50,20 @@ static void reply_to_core(struct redis *r, struct queued_write *w, bool acknowle
     locked_end(p, &t);
 }
 
+static void release_value(struct redis *r, struct queued_write *w)
+{
+    r->writes.value_bytes -= blob_span(w->item.blob).bytes;
+    blob_unref(w->item.blob);
+    w->item.blob = NULL;
+}
+
 static void free_write(struct redis *r, struct queued_write *w)
 {
     list_remove(&w->of);
     list_remove(&w->of_awaited);
+    list_remove(&w->of_parked);
     r->writes.count--;
-    r->writes.value_bytes -= blob_span(w->item.blob).bytes;
-    blob_unref(w->item.blob);
+    release_value(r, w);
     mem_free(w->text);
     mem_free(w);
 }
@@ -73,6 +84,7 @@ static void send_queued(struct redis *r, struct queued_write *w)
     struct redis_write write = w->write;
     struct loaded item = w->item;
 
+    list_remove(&w->of_parked);
     redis_age_item(r, &item, now_ms - w->taken_ms);
     write.item = item.blob && item.ttl_ms ? &item : NULL;
     /* While its caller waits, a write may take effect at any moment. */
@@ -89,13 +101,48 @@ static bool is_alone(struct peerage *p)
     return alone;
 }
 
-/* Processes without peers share no clock, so their versions do not say which write is later. If
- * the caller still waits, this one is, and it gets a version beyond the other's. */
-static bool outbid(struct redis *r, struct queued_write *w, uint64_t later_version)
+/* Redis has a greater version than the write. True: that does not show that the other is later, and
+ * the write now has a version beyond it.
+ *
+ * Processes without peers share no clock. If the caller still waits, this write is the later one.
+ * A version from the future was made before a clock was set back, or by a faster clock. Then nobody
+ * knows the order, so neither value may stay. */
+static bool outbid(struct redis *r, struct queued_write *w, uint64_t rival)
 {
-    if (!is_alone(r->peerage))
+    uint64_t clock_ms = w->clock_ms + clock_now_ms() - w->taken_ms;
+    bool is_later = w->write.script != SCRIPT_MARK && !list_empty(&w->of_awaited) && is_alone(r->peerage);
+
+    if (!is_later && replication_version_ms(rival) <= clock_ms + CLOCK_LAG_MS)
         return false;
-    w->write.delete_ids[0] = later_version + (later_version < UINT64_MAX);
+    if (!is_later) {
+        w->value_dropped |= w->item.blob != NULL;
+        release_value(r, w);
+    }
+    w->write.delete_ids[0] = rival + (rival < UINT64_MAX);
+    redis_hear_version(r, w->write.delete_ids[0]);
+    return true;
+}
+
+/* Each write gets one more try. */
+static bool repeat(struct redis *r, struct queued_write *w, enum write_outcome outcome, uint64_t rival)
+{
+    bool is_beaten = rival != w->write.delete_ids[0];
+
+    if (w->repeated || (outcome != WRITE_SUPERSEDED && outcome != WRITE_TOO_OLD) ||
+        (is_beaten ? !outbid(r, w, rival) : list_empty(&w->of_awaited)))
+        return false;
+    w->repeated = true;
+    send_queued(r, w);
+    return true;
+}
+
+static bool park(struct redis *r, struct queued_write *w)
+{
+    redis_heartbeat_soon(r);
+    if (w->was_parked || r->leaving)
+        return false;
+    w->was_parked = true;
+    list_add_tail(&r->writes.parked, &w->of_parked);
     return true;
 }
 
@@ -113,20 +160,18 @@ static void write_answered(struct redis *r, uint64_t token, const redisReply *a)
         redis_dial_fail(&r->dial, a->str ? a->str : "it refused a write");
         return;
     }
-    long long outcome = a->element[0]->integer;
-    if (!w->repeated && !list_empty(&w->of_awaited) &&
-        (outcome == WRITE_TOO_OLD ||
-         (outcome == WRITE_SUPERSEDED && outbid(r, w, redis_read_id(a->element[2]))))) {
-        w->repeated = true;
-        send_queued(r, w);
+    enum write_outcome outcome = (enum write_outcome)a->element[0]->integer;
+    w->existed |= a->element[1]->integer == 1;
+    if (outcome == WRITE_UNGUARDED ? park(r, w) : repeat(r, w, outcome, redis_read_id(a->element[2])))
         return;
-    }
     if (outcome == WRITE_RAISED_EPOCH)
         redis_epoch_raised(r, "too many tags were invalidated");
-    bool whole = !w->value_dropped && outcome != WRITE_TOO_OLD;
+    if (outcome == WRITE_FULL)
+        redis_note_full(r);
+    bool whole = !w->value_dropped && outcome != WRITE_TOO_OLD && outcome != WRITE_FULL && outcome != WRITE_UNGUARDED;
     if (!w->is_echo)
         count(whole ? &r->totals->deletes : &r->totals->writes_lost);
-    reply_to_core(r, w, whole, a->element[1]->integer == 1);
+    reply_to_core(r, w, whole, w->existed);
     free_write(r, w);
 }
 
@@ -194,7 +239,9 @@ void redis_writes_take(struct redis *r, struct effect *e)
     w->text = e->text;
     e->text = NULL;
     w->taken_ms = now_ms;
+    w->clock_ms = replication_version_ms(e->message.clock);
     list_init(&w->of_awaited);
+    list_init(&w->of_parked);
     w->is_echo = e->node_id != 0;
     if (w->is_echo) {
         w->write.delete_ids[0] -= w->write.script == SCRIPT_KEY;
@@ -233,6 +280,12 @@ void redis_writes_resend(struct redis *r)
     }
 }
 
+void redis_writes_unpark(struct redis *r)
+{
+    while (r->phase == PHASE_UP && !list_empty(&r->writes.parked))
+        send_queued(r, CONTAINER_OF(r->writes.parked.next, struct queued_write, of_parked));
+}
+
 static uint64_t reply_due_ms(const struct redis *r)
 {
     if (list_empty(&r->writes.awaited))
@@ -255,6 +308,7 @@ void redis_writes_tick(struct redis *r, uint64_t now_ms)
 void redis_writes_init(struct redis *r)
 {
     list_init(&r->writes.echoes);
+    list_init(&r->writes.parked);
     list_init(&r->writes.queue);
     list_init(&r->writes.awaited);
 }

@@ -1,0 +1,12 @@
+/* See outside_clock.h. */
+#include "core/replication/outside_clock.h"
+
+#include "core/replication/replication_state.h"
+
+void replication_hear_clock(struct replication *r, uint64_t version, uint64_t now_ms)
+{
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    versions_hear_clock(r, version);
+}
+
+uint64_t replication_version_ms(uint64_t version) { return version >> VERSION_TIME_SHIFT; }

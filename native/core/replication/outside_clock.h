@@ -1,0 +1,13 @@
+/* The clock of versions (clock.c), for stores outside the fleet. They may have versions from before
+ * the wall clock was set back. Call these functions under the node's lock. */
+#ifndef PEERAGE_REPLICATION_OUTSIDE_CLOCK_H
+#define PEERAGE_REPLICATION_OUTSIDE_CLOCK_H
+
+#include "core/replication/replication.h"
+
+/* Later writes get greater versions than this one. */
+void replication_hear_clock(struct replication *, uint64_t version, uint64_t now_ms);
+/* The time in a version. */
+uint64_t replication_version_ms(uint64_t version);
+
+#endif
