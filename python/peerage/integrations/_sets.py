@@ -11,19 +11,19 @@ from ..cache import UNSET, Cache
 from ..errors import log_too_big
 
 
-def set_one(cache: Cache, key: str, value: Any, ttl: Any = UNSET) -> bool:
+def set_one(cache: Cache, key: str, value: Any, ttl: Any = UNSET, tags: tuple[str, ...] = ()) -> bool:
     """False: it was too big."""
     with log_too_big(key):
-        cache.set(key, value, ttl=ttl)
+        cache.set(key, value, ttl=ttl, tags=tags)
         return True
     cache.delete(key)
     return False
 
 
-def set_many(cache: Cache, values: Mapping[str, Any], ttl: Any = UNSET) -> list[str]:
+def set_many(cache: Cache, values: Mapping[str, Any], ttl: Any = UNSET, tags: tuple[str, ...] = ()) -> list[str]:
     """Returns the keys whose values were too big."""
     try:
-        cache.set_many(values, ttl=ttl)
+        cache.set_many(values, ttl=ttl, tags=tags)
     except TooBigError:
-        return [key for key, value in values.items() if not set_one(cache, key, value, ttl)]
+        return [key for key, value in values.items() if not set_one(cache, key, value, ttl, tags)]
     return []

@@ -11,69 +11,171 @@ All workers then share what `cache` holds.
 
 from __future__ import annotations
 
+import sys
+from collections.abc import Callable, Mapping
 from datetime import timedelta
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from cachelib import BaseCache
-
+from .. import checks
+from .._compat.cachelib_values import SEPARATOR, Unprefixed
+from .._native import MISS
 from ..default import cache
 from ..errors import log_too_big
 from . import _sets
 
+if TYPE_CHECKING:
+    from cachelib import BaseCache
+else:
+    try:        # Flask-Caching calls `factory` only for its own subclasses
+        from flask_caching.backends.base import BaseCache
+    except ImportError:
+        from cachelib import BaseCache
+
 # Seconds, and 0 for ever; None: the default_timeout.
 Timeout = int | timedelta | None
 
+FLASK_PREFIX = "flask_cache_"       # Flask-Caching's default
+
 
 class PeerageCache(BaseCache):
-    """A cache of cachelib that all workers share. `name` keeps two caches apart. Values may be of any class, as in
-    cachelib's own caches, so they travel as pickles: all workers must trust each other.
+    """A cache of cachelib that all workers share. Values may be of any class, as in cachelib's own caches, so they
+    travel as pickles: all workers must trust each other.
+
+    `name` is like a database of Redis, and `key_prefix`, a text or a function, keeps caches of one name apart. With a
+    prefix, `clear` deletes only the values that have it. Flask-Caching gives its `CACHE_KEY_PREFIX`.
 
     Only two workers keep a value, and the others ask them. So everybody sees a `set` at once."""
 
     def __init__(
-        self, default_timeout: int | timedelta = 300, ignore_delete_many_errors: bool = True, name: str = "cachelib"
-    ) -> None:
-        super().__init__(default_timeout, ignore_delete_many_errors)
+        self, default_timeout: int | timedelta = 300, ignore_delete_many_errors: bool = True, name: str = "cachelib",
+        key_prefix: str | Callable[[], str] | None = None,
+    ) -> None:  # fmt: skip
+        super().__init__(default_timeout)
+        self.ignore_delete_many_errors = ignore_delete_many_errors
+        self._key_prefix = _checked(key_prefix)
         self._cache = cache(name, copies=False, pickle=True)
+        self._unprefixed = Unprefixed(self._cache)
+
+    @classmethod
+    def factory(cls, *args: Any, **options: Any) -> PeerageCache:
+        """For Flask-Caching, which makes its backend with this."""
+        if len(args) == 4 and isinstance(args[1], Mapping):
+            _, config, args, options = args
+        else:
+            # Flask-Caching 2.5 withholds its settings from a backend that has "cachelib" in its path.
+            config = sys._getframe(1).f_locals.get("config", {})
+        made = cls(*args, **options)
+        prefix = config.get("CACHE_KEY_PREFIX", FLASK_PREFIX)
+        # A name of its own is enough, and `PeerageCache(name=...)` then has the same values.
+        if not made._key_prefix and (prefix != FLASK_PREFIX or made._cache.name == "cachelib"):
+            made._key_prefix = _checked(prefix)
+        return made
+
+    def _prefix(self) -> str:
+        return self._key_prefix() if callable(self._key_prefix) else self._key_prefix
+
+    def _prefix_of_write(self) -> str:
+        prefix = self._prefix()
+        if not prefix:
+            self._unprefixed.note_plain_write()
+        return prefix
 
     def _ttl(self, timeout: Timeout) -> int | None:
-        return self._normalize_timeout(timeout) or None
+        return self._normalize_timeout(timeout) or None     # type: ignore[arg-type, unused-ignore]
+
+    def _get(self, key: str) -> Any:
+        prefix = self._prefix()
+        value = self._cache.get(_full(prefix, key), MISS)
+        if value is MISS and prefix and (hit := self._unprefixed.lookup(prefix, key)):
+            return hit.value
+        return value
 
     def get(self, key: str) -> Any:
-        return self._cache.get(key)
+        value = self._get(key)
+        return None if value is MISS else value
 
     def get_many(self, *keys: str) -> list[Any]:
-        found = self._cache.get_many(keys)
-        return [found.get(key) for key in keys]
+        prefix = self._prefix()
+        names = [_full(prefix, key) for key in keys]
+        found = self._cache.get_many(names)
+        missing = [key for key, name in zip(keys, names, strict=True) if name not in found]
+        older = self._unprefixed.get_many(prefix, missing) if prefix and missing else {}
+        return [found.get(name, older.get(key)) for key, name in zip(keys, names, strict=True)]
 
     def has(self, key: str) -> bool:
-        return self._cache.lookup(key) is not None
+        return self._get(key) is not MISS
 
     def set(self, key: str, value: Any, timeout: Timeout = None) -> bool:
-        return _sets.set_one(self._cache, key, value, self._ttl(timeout))
+        prefix = self._prefix_of_write()
+        is_stored = _sets.set_one(self._cache, _full(prefix, key), value, self._ttl(timeout), _tags(prefix))
+        if prefix:
+            self._unprefixed.delete(prefix, [key])
+        return is_stored
 
     def set_many(self, mapping: dict[str, Any], timeout: Timeout = None) -> list[Any]:
-        too_big = _sets.set_many(self._cache, mapping, self._ttl(timeout))
-        return [key for key in mapping if key not in too_big]
+        prefix = self._prefix_of_write()
+        values = {_full(prefix, key): value for key, value in mapping.items()}
+        too_big = _sets.set_many(self._cache, values, self._ttl(timeout), _tags(prefix))
+        if prefix:
+            self._unprefixed.delete(prefix, mapping)
+        return [key for key in mapping if _full(prefix, key) not in too_big]
 
     def add(self, key: str, value: Any, timeout: Timeout = None) -> bool:
+        prefix = self._prefix_of_write()
+        if prefix and self._unprefixed.lookup(prefix, key):
+            return False
         with log_too_big(key):
-            return self._cache.add(key, value, ttl=self._ttl(timeout))
+            return self._cache.add(_full(prefix, key), value, ttl=self._ttl(timeout), tags=_tags(prefix))
         return False
 
     def delete(self, key: str) -> bool:
-        return self._cache.delete(key).existed
+        prefix = self._prefix()
+        had_older = bool(prefix) and self._unprefixed.delete(prefix, [key])
+        return self._cache.delete(_full(prefix, key)).existed or had_older
 
     def delete_many(self, *keys: str) -> list[Any]:
-        self._cache.delete_many(keys)
+        prefix = self._prefix()
+        if prefix:
+            self._unprefixed.delete(prefix, keys)
+        self._cache.delete_many([_full(prefix, key) for key in keys])
         return list(keys)
 
     def clear(self) -> bool:
-        self._cache.clear()
+        if prefix := self._prefix():
+            self._unprefixed.close(prefix)
+            self._cache.invalidate_tag(prefix)
+        else:
+            self._cache.clear()
         return True
 
     def inc(self, key: str, delta: int = 1) -> int:
-        return self._cache.incr(key, delta, initial=0, ttl=self._ttl(None))
+        prefix = self._prefix_of_write()
+        if not prefix:
+            return self._cache.incr(key, delta, initial=0, ttl=self._ttl(None))
+        full = self._cache.key(_full(prefix, key))
+        full.tags = _tags(prefix)
+        older = self._unprefixed.lookup(prefix, key)
+        if older is None:
+            return self._cache.incr(full, delta, initial=0, ttl=self._ttl(None))
+        total = self._cache.incr(full, delta, initial=older.value, ttl=older.ttl_ms and older.ttl_ms / 1000)
+        self._unprefixed.delete(prefix, [key])
+        return total
 
     def dec(self, key: str, delta: int = 1) -> int:
         return self.inc(key, -delta)
+
+
+def _checked(prefix: Any) -> str | Callable[[], str]:
+    if prefix is not None and not isinstance(prefix, str) and not callable(prefix):
+        raise TypeError(f"a key prefix is a text, or a function that returns one, not {checks.kind(prefix)}")
+    return prefix or ""
+
+
+def _full(prefix: str, key: Any) -> Any:
+    if not prefix:
+        return key
+    return f"{prefix}{SEPARATOR}".encode() + key if isinstance(key, bytes) else f"{prefix}{SEPARATOR}{key}"
+
+
+def _tags(prefix: str) -> tuple[str, ...]:
+    return (prefix,) if prefix else ()
