@@ -3,14 +3,12 @@
 import datetime
 
 import flask
+import flask_caching
 import pytest
 from web_workers import Site
 
 from peerage import testing
-
-flask_caching = pytest.importorskip("flask_caching", reason="it needs Python 3.11")
-
-from peerage.integrations.cachelib import PeerageCache  # noqa: E402
+from peerage.integrations.cachelib import PeerageCache
 
 
 class Basket:
