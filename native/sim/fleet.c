@@ -411,10 +411,22 @@ static void gone(struct fleet *f, unsigned i, uint64_t node_id)
     }
 }
 
+static void check_invariants(struct fleet *f, unsigned i)
+{
+    const char *broken = replication_check(node_replication(f->stations[i].node));
+
+    if (!broken)
+        return;
+    fprintf(stderr, "FAILED seed %llu: n%u at %llu ms: %s\n", (unsigned long long)f->config.seed, i,
+            (unsigned long long)f->now_ms, broken);
+    abort();
+}
+
 void fleet_apply(struct fleet *f, unsigned i, struct effects *fx)
 {
     struct list done;
 
+    check_invariants(f, i);
     list_init(&done);
     list_move_all(&done, &fx->completed);
     for (size_t k = 0; k < fx->count; k++) {

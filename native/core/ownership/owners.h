@@ -62,7 +62,6 @@ struct listed_member {
     } health;
     struct standing {           /* as replication found it (view.h) */
         bool holds;             /* it may hold entries as a replica, or as a former one */
-        bool met;               /* its entries are not from beyond the horizon */
         bool done;              /* it has handed this node everything, for the same placement */
         bool unreachable;       /* a request failed, and it has not been heard since */
     } standing;

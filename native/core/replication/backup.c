@@ -104,7 +104,7 @@ void backup_handoff(struct replication *r, struct asker asker, const struct mess
 {
     const struct partner *p = partners_find(r, m->sender_id);
     struct reader in = reader_of(blob_span(value));
-    bool takes = p && p->member->standing.met && r->view->list->phase == PHASE_READY, whole = takes;
+    bool takes = p && partner_is_met(p) && r->view->list->phase == PHASE_READY, whole = takes;
     uint64_t transit_ms = (versions_now(r) - min_u64(m->clock, versions_now(r))) >> VERSION_TIME_SHIFT;
     struct replica e;
 

@@ -217,7 +217,7 @@ static bool step(struct replication *r)
 
 static bool is_ready(const struct partner *p)
 {
-    return debt_is_open(p->owed) && p->member->standing.met && !p->member->standing.unreachable;
+    return debt_is_open(p->owed) && partner_is_met(p) && !p->member->standing.unreachable;
 }
 
 static bool begin_paying(struct replication *r)
@@ -228,7 +228,7 @@ static bool begin_paying(struct replication *r)
         if (is_ready(p))
             at_ms = min_u64(at_ms, p->handoff_ms);
         if (debt_is_open(p->owed) && !p->member->standing.unreachable && !is_legacy(p->member) &&
-            p->placement != r->placement)
+            p->sync.placement != r->placement)
             agreed_ms = r->view->moved_ms + AGREE_MS;
     }
     if (r->now_ms < max_u64(at_ms, agreed_ms)) {

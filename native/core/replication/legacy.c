@@ -120,10 +120,10 @@ static void taken(struct replication *r, const struct request_sent *q, const str
     named.channel = w->given.channel;
     versions_hear(r, named.delete_id);
     if (named.kind == MESSAGE_TAKEN && read_state(r, &named, value, &e)) {
-        w->took_from_legacy = true;
+        w->collect.took_from_legacy = true;
         replica_merge(r, &e, FROM_PEER);
     } else {
-        w->refused = true;
+        run_note_answer(w, ANSWERS_REFUSED);
     }
     write_collected(r, w);
 }
@@ -134,9 +134,10 @@ void legacy_collect(struct replication *r, struct run *w, const struct listed_me
     struct message m = {.kind = MESSAGE_TAKE, .key = w->given.item.key, .channel = w->given.channel,
                         .delete_id = versions_next(r, 0) | 1};
 
-    w->refused |= !q;
     if (q)
         requests_send(r, q, from, &m, NULL);
+    else
+        run_note_answer(w, ANSWERS_REFUSED);
 }
 
 void legacy_replicate(struct replication *r, struct request_sent *q, const struct listed_member *to,
@@ -166,22 +167,24 @@ static void synced(struct replication *r, const struct request_sent *q, const st
     sync_pause(r, p);
     if (m && m->kind == MESSAGE_MARKS) {
         store_read_marks(r->store, blob_span(value), false);
-        p->wants_marks = false;
+        p->sync.errands &= ~(unsigned)ERRAND_FETCH_MARKS;
     }
 }
 
 void legacy_sync(struct replication *r, struct partner *p)
 {
-    struct message m = {.kind = p->wants_marks ? MESSAGE_MARKS : MESSAGE_PING};
+    bool wants_marks = p->sync.errands & ERRAND_FETCH_MARKS;
+    struct message m = {.kind = wants_marks ? MESSAGE_MARKS : MESSAGE_PING};
     struct request_sent how = {.done = synced, .owner = p}, *q;
 
-    p->missed_told = p->missed;
-    p->missed_since_ms = NEVER_MS;
-    p->has_news = false;
-    p->member->standing.done |= r->now_ms >= max_u64(r->view->moved_ms + DRAIN_MS_MAX, r->offered_ms + QUIET_MS);
+    p->missed.told = p->missed.times;
+    p->missed.since_ms = NEVER_MS;
+    p->sync.errands &= ~(unsigned)ERRAND_TELL_NEWS;
+    if (partner_is_met(p) && r->now_ms >= max_u64(r->view->moved_ms + DRAIN_MS_MAX, r->offered_ms + QUIET_MS))
+        partners_step(p, PARTNER_FINISHES);
     sync_pause(r, p);
-    if ((p->wants_marks || p->member->standing.unreachable) && (q = requests_open(r, &how, &p->requests))) {
-        p->syncing = true;
+    if ((wants_marks || p->member->standing.unreachable) && (q = requests_open(r, &how, &p->requests))) {
+        p->sync.awaited = q;
         requests_send(r, q, p->member, &m, NULL);
     }
 }

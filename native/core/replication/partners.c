@@ -1,4 +1,5 @@
-/* What this node owes each of the other members, and when its view is settled (ownership/view.h). */
+/* What this node owes each of the other members, and when its view is settled (ownership/view.h).
+ * partner_state.h draws a partner's states. */
 #include "core/replication/replication_state.h"
 
 #define STRAY_MS 1000u          /* strays wait for more to come, unless their replica asks */
@@ -9,6 +10,34 @@ struct partner *partners_find(const struct replication *r, uint64_t node_id)
     struct map_link *l = node_id ? map_find(&r->partners, node_id) : NULL;
 
     return l ? CONTAINER_OF(l, struct partner, link) : NULL;
+}
+
+static void tell_view(const struct partner *p)
+{
+    p->member->standing.holds = partner_holds(p);
+    p->member->standing.done = partner_is_done(p);
+}
+
+void partners_step(struct partner *p, enum partner_event event)
+{
+    enum {
+        NEVER, BYSTANDER = PARTNER_BYSTANDER, STRANGER = PARTNER_STRANGER, OWING = PARTNER_OWING,
+        DONE = PARTNER_DONE, LAPSED = PARTNER_LAPSED,
+    };
+    static const uint8_t next[PARTNER_STATES][PARTNER_EVENTS] = {
+        /*             HOLDS     LETS_GO    MEETS  PARTS      FINISHES  NEW_ROUND */
+        [BYSTANDER] = {STRANGER, BYSTANDER, NEVER, BYSTANDER, NEVER,    BYSTANDER},
+        [STRANGER]  = {NEVER,    BYSTANDER, OWING, STRANGER,  NEVER,    STRANGER},
+        [OWING]     = {NEVER,    BYSTANDER, OWING, STRANGER,  DONE,     OWING},
+        [DONE]      = {NEVER,    BYSTANDER, DONE,  LAPSED,    DONE,     OWING},
+        [LAPSED]    = {NEVER,    BYSTANDER, DONE,  LAPSED,    NEVER,    STRANGER},
+    };
+
+    assert(next[p->state][event] != NEVER);
+    p->state = next[p->state][event];
+    if (is_legacy(p->member) && partner_holds(p))
+        p->state = next[p->state][PARTNER_MEETS];
+    tell_view(p);
 }
 
 /* While all workers drain and none is ready, the first of them runs all writes. */
@@ -96,7 +125,7 @@ void partners_owe_replicas(struct replication *r, uint64_t channel_hash)
 bool partners_are_paid(const struct replication *r)
 {
     FOREACH_PARTNER(r, p) {
-        if (debt_is_open(p->owed) || debt_is_open(p->paying))
+        if (!partner_is_paid(p))
             return false;
     }
     return true;
@@ -104,8 +133,9 @@ bool partners_are_paid(const struct replication *r)
 
 void partners_warn(struct replication *r, struct partner *p)
 {
-    if (p->missed++ == p->missed_told)
+    if (partner_is_warned(p))
         sync_soon(r, p);
+    p->missed.times++;
 }
 
 void partners_missed(struct replication *r, struct partner *p, uint64_t since_ms, unsigned lacks)
@@ -113,10 +143,10 @@ void partners_missed(struct replication *r, struct partner *p, uint64_t since_ms
     if (!keeps_rule(r, RULE_REPAIR))
         return;
     partners_warn(r, p);
-    if (!p->member->standing.holds)
+    if (!partner_holds(p))
         return;
     p->lacks += lacks;
-    p->missed_since_ms = min_u64(p->missed_since_ms, max_u64(since_ms, r->woke_ms));
+    p->missed.since_ms = min_u64(p->missed.since_ms, max_u64(since_ms, r->side_notes.woke_ms));
     partners_owe(r, p, (struct debt){false, since_ms});
     sync_spread_hearsay(r);
 }
@@ -154,9 +184,15 @@ static void begin_round(struct replication *r)
     r->has_strays = true;
     unsettle(r);
     FOREACH_PARTNER(r, p) {
-        p->member->standing.done = false;
+        partners_step(p, PARTNER_NEW_ROUND);
         sync_soon(r, p);
     }
+}
+
+static void want_marks(const struct replication *r, struct partner *p)
+{
+    if (r->holds && partner_holds(p))
+        p->sync.errands |= ERRAND_FETCH_MARKS;
 }
 
 void partners_doubt(struct replication *r)
@@ -169,7 +205,7 @@ void partners_doubt(struct replication *r)
         store_drop_copies(r->store, r->view);
     flights_outdate_all(r->config.flights);
     FOREACH_PARTNER(r, p)
-        p->wants_marks |= r->holds && p->member->standing.holds;
+        want_marks(r, p);
     begin_round(r);
 }
 
@@ -182,7 +218,7 @@ void partners_hold(struct replication *r)
     r->holds = true;
     sides_reset(r);
     FOREACH_PARTNER(r, p)
-        p->wants_marks = p->member->standing.holds;
+        want_marks(r, p);
     begin_round(r);
 }
 
@@ -193,7 +229,7 @@ void partners_settle(struct replication *r)
     if (!v->list || !v->list->candidates || !r->holds || !partners_are_paid(r))
         return;
     FOREACH_PARTNER(r, p) {
-        if (p->member->standing.holds && !p->member->standing.done)
+        if (partner_holds(p) && !partner_is_done(p))
             return;
     }
     if (!v->settled) {
@@ -223,8 +259,9 @@ void partners_cleaned(struct replication *r)
         return;
     r->holds = r->view->settled = false;
     FOREACH_PARTNER(r, p) {
-        p->member->standing.met = p->known = false;
-        p->has_news = p->member->standing.holds;
+        partners_step(p, PARTNER_PARTS);
+        if (partner_holds(p))
+            p->sync.errands |= ERRAND_TELL_NEWS;
         sync_soon(r, p);
     }
 }
@@ -248,10 +285,11 @@ static struct partner *add_partner(struct replication *r, struct listed_member *
 
     if (!p)
         return NULL;
-    *p = (struct partner){.member = m, .missed_since_ms = NEVER_MS, .owed = NO_DEBT, .paying = NO_DEBT};
+    *p = (struct partner){.state = PARTNER_BYSTANDER, .member = m, .last = *m, .missed.since_ms = NEVER_MS,
+                          .owed = NO_DEBT, .paying = NO_DEBT};
     list_init(&p->requests);
     map_add(&r->partners, &p->link, m->node_id);
-    m->standing = (struct standing){.met = is_legacy(m)};
+    m->standing = (struct standing){.holds = false};
     /* It has served without this node, unless it is still joining. */
     if (!m->joining && r->has_writes)
         partners_warn(r, p);
@@ -262,11 +300,10 @@ static struct partner *add_partner(struct replication *r, struct listed_member *
 
 void partners_add_holder(struct replication *r, struct partner *p)
 {
-    if (p->member->standing.holds)
+    if (partner_holds(p))
         return;
-    p->member->standing.holds = true;
-    p->member->standing.done = false;
-    p->wants_marks = r->holds;
+    partners_step(p, PARTNER_HOLDS);
+    want_marks(r, p);
     unsettle(r);
     sync_soon(r, p);
 }
@@ -289,7 +326,7 @@ static void remove_partner(struct replication *r, struct partner *p)
     if (vanished && p->last.candidate && r->holds) {
         bool is_second = r->lost.node_id && !(r->lost_among_zones && member_shares_zone(&r->lost, &p->last));
         /* After a stall, it may have been alone with the writes that this node missed. */
-        r->stats.replica_pairs_lost += r->has_writes && (is_second || r->side.stalled);
+        r->stats.replica_pairs_lost += r->has_writes && (is_second || r->side.state == SIDE_STALLED);
         r->lost_among_zones = r->lost.node_id ? r->lost_among_zones : r->spans_zones;
         r->lost = p->last;
     }
@@ -309,6 +346,7 @@ void partners_follow(struct replication *r)
         if (p) {
             p->member = m;
             p->listed = listed;
+            tell_view(p);
         }
     }
     LIST_FOREACH_SAFE(&r->partners.all, l) {

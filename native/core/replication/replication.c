@@ -97,7 +97,7 @@ static void refuse_late(struct replication *r, struct asker asker, const struct 
     const struct partner *p = partners_find(r, m->sender_id);
 
     /* This node has stalled, and others have written without it. */
-    if (p && !r->view->doubts && (m->kind == MESSAGE_REPLICATE || (m->kind == MESSAGE_WRITE && p->known)))
+    if (p && !r->view->doubts && (m->kind == MESSAGE_REPLICATE || (m->kind == MESSAGE_WRITE && shares_side(p))))
         partners_doubt(r);
     requests_answer_kind(r, asker, MESSAGE_LATE);
 }
@@ -142,19 +142,17 @@ void replication_members(struct replication *r, uint64_t now_ms)
 
 void replication_doubt(struct replication *r, bool stalled, uint64_t now_ms)
 {
-    if (stalled && !r->side.stalled)
-        r->before_stall = versions_next(r, 0);
+    if (stalled)
+        sides_stall(r, now_ms);
     enter(r, now_ms, NULL);
     if (has_legacy(r)) {
         sides_empty(r);
         return;
     }
-    r->side.stalled |= stalled;
-    if (stalled) {
-        r->woke_ms = r->now_ms;     /* its own stall is nobody else's absence */
+    if (stalled) {              /* its own stall is nobody else's absence */
         handoff_abort(r);
         FOREACH_PARTNER(r, p)
-            p->missed_since_ms = p->missed_since_ms == NEVER_MS ? NEVER_MS : r->now_ms;
+            p->missed.since_ms = p->missed.since_ms == NEVER_MS ? NEVER_MS : r->now_ms;
     }
     partners_doubt(r);
 }
@@ -192,7 +190,7 @@ bool replication_handed_off(const struct replication *r)
     FOREACH_PARTNER(r, p) {
         if (p->member->standing.unreachable)
             continue;
-        if (debt_is_open(p->owed) || debt_is_open(p->paying))
+        if (!partner_is_paid(p))
             return false;
         has_heir |= p->member->candidate;
     }

@@ -89,6 +89,8 @@ void replication_doubt(struct replication *, bool stalled, uint64_t now_ms);
 void replication_tick(struct replication *, uint64_t now_ms, uint64_t wall_ms, struct effects *);
 /* Has every entry reached its replicas, and every write ended? */
 bool replication_handed_off(const struct replication *);
+/* For the simulator: the first invariant that does not hold (invariants.c), or NULL. */
+const char *replication_check(struct replication *);
 
 /* Snapshots (export.c). */
 

@@ -7,7 +7,10 @@
 #include "core/base/random.h"
 #include "core/base/siphash.h"
 #include "core/protocol/frame.h"
+#include "core/replication/partner_state.h"
 #include "core/replication/replication.h"
+#include "core/replication/run_state.h"
+#include "core/replication/side_state.h"
 #include "core/store/bundled.h"
 
 #define PAGE_BYTES (128u << 10)     /* a page or batch ends before this, unless one value is larger */
@@ -17,56 +20,6 @@
 #define OWNER_TIMEOUTS 3u           /* and an owner, which asks others first */
 #define RETRY_MS 4u                 /* the first pause before a request is repeated; it doubles */
 #define RETRY_MS_MAX 128u
-
-/* What a partner may lack. */
-struct debt {
-    bool moved;                 /* keys whose replicas have changed, or that this node should not hold */
-    uint64_t since_ms;          /* all that was written since then; NEVER_MS: nothing */
-};
-
-#define NO_DEBT ((struct debt){false, NEVER_MS})
-
-static inline bool debt_is_open(struct debt d) { return d.moved || d.since_ms != NEVER_MS; }
-
-/* Another live member. */
-struct partner {
-    struct map_link link;       /* by its node id */
-    struct listed_member *member;
-    struct listed_member last;  /* as the last list had it */
-    struct list requests;       /* for which no write waits */
-    uint64_t listed, told;      /* the last list that had it, and the last round that it was in */
-    bool known;                 /* it was met, so its disappearance is a loss */
-    /* sync.c */
-    bool syncing, wants_marks, has_news;
-    uint64_t missed, missed_told;       /* how often it has missed writes, and knows of it */
-    uint64_t missed_since_ms;   /* the first of this node's that it was not told of; or NEVER_MS */
-    uint64_t sync_ms, sync_round, placement;
-    uint32_t pause_ms;
-    uint8_t times_emptied;
-    /* handoff.c */
-    struct debt owed, paying;
-    struct page page;
-    uint64_t lacks;             /* set values */
-    uint64_t handoff_ms;        /* not before */
-};
-
-#define LOSSES_MAX 64u
-
-/* sides.c. Its times may lie before the clock's zero. */
-struct side {
-    int64_t born_ms;            /* its entries, or those that they replaced, go back so far */
-    uint64_t away_ms;           /* they come from a snapshot of this age */
-    uint32_t horizon_ms;
-    uint16_t workers;           /* when it was last settled, */
-    struct addr lowest;         /* and the lowest of their addresses */
-    bool stalled;               /* since then */
-    uint8_t loss_count;
-    struct loss {
-        uint64_t node_id, stamp;
-        int64_t at_ms;
-        bool beyond;            /* the horizon */
-    } losses[LOSSES_MAX];
-};
 
 struct walk {
     enum { WALK_NONE, WALK_HANDOFF, WALK_CLEANUP } kind;
@@ -112,13 +65,7 @@ struct replication {
     uint64_t floors_since_ms, floors_until_ms;
     struct listed_member lost;  /* a candidate that vanished since the view was settled, or all zero */
     struct side side;
-    uint64_t away_until_ms, verdict_until_ms, woke_ms;
-    uint64_t before_stall;      /* the clock then; 0 once the view has settled */
-    struct growth {             /* of the side, which counts from at_ms on; workers 0: none */
-        uint16_t workers;
-        struct addr lowest;
-        uint64_t at_ms;
-    } growth;
+    struct side_notes side_notes;
     struct walk walk;
     bool journals;
     struct page journal;
@@ -156,6 +103,8 @@ static inline uint64_t hash_name(const struct replication *r, struct span name)
 }
 
 static inline bool is_legacy(const struct listed_member *m) { return m->speaks_max < FRAME_VERSION; }
+/* Have the two compared their sides? Only then is its disappearance a loss. */
+static inline bool shares_side(const struct partner *p) { return partner_is_met(p) && !is_legacy(&p->last); }
 static inline bool has_legacy(const struct replication *r) { return r->view->list && r->view->list->legacy; }
 
 /* clock.c */
@@ -187,11 +136,6 @@ struct request_sent {
         uint64_t version;
         struct blob *value;
     } local;
-};
-
-/* Where an answer goes. conn_id 0: to a request of this node. */
-struct asker {
-    uint64_t conn_id, request_id;
 };
 
 /* A copy of `how`, in the owner's list. NULL: out of memory. */
@@ -247,39 +191,14 @@ bool caller_tier_decides(const struct replication *);
 void caller_tick(struct replication *);
 void caller_free_all(struct replication *);
 
-/* write.c, spread.c: a write at the node that runs it. */
-struct run {
-    struct list of, of_first, requests;
-    struct write_command command;
-    struct asker asker;
-    void *client;               /* of a caller in this process */
-    bool stands_in, for_legacy;
-    uint64_t deadline;          /* by the clock of versions */
-    uint64_t sent_clock;        /* the caller's, if the request was delayed on its way; else 0 */
-    uint64_t begun_ms, due_ms, changes, doubts;
-    uint32_t pause_ms;
-    unsigned rounds;
-    bool refused, asks_all, asked_tier, took_from_legacy;
-    bool broadcasts, repeats, backed_up, waits_for_first;
-    uint64_t version;
-    struct report report;
-    struct blob *text;          /* holds the spans of the items */
-    struct blob *receipts;      /* an atomic write has them once it is applied */
-    struct replica given;       /* of an atomic write; its item becomes the new state */
-    unsigned count;
-    struct run_item {
-        struct replica it;      /* with a reference to its blob */
-        uint64_t source_version;
-        bool existed, was_buried, is_latest;
-    } items[];
-};
-
+/* write.c, spread.c */
 enum { COLLECTED_EXISTS = 1, COLLECTED_BUNDLED = 2 };
 
 /* With room for the items, and a reference to `text`. NULL: out of memory. */
 struct run *write_new(struct replication *, const struct write_command *, struct asker, unsigned room,
                       struct blob *text);
 void write_add(struct run *, const struct replica *);
+void write_enter(struct run *, enum run_state);
 void write_begin(struct replication *, struct run *);
 void write_frame(struct replication *, struct asker, const struct message *, struct blob *);
 void write_collected(struct replication *, struct run *);       /* a source has answered */
@@ -304,6 +223,7 @@ void backup_echo(struct replication *, const struct replica *);
 
 /* partners.c */
 struct partner *partners_find(const struct replication *, uint64_t node_id);
+void partners_step(struct partner *, enum partner_event);
 void partners_follow(struct replication *);
 void partners_free_all(struct replication *);
 /* The node that runs the channel's writes. NULL: none yet, or this node has no members. */
@@ -325,8 +245,9 @@ void partners_settle(struct replication *);
 void partners_cleaned(struct replication *);
 
 /* sync.c */
+bool sync_is_wanted(const struct replication *, const struct partner *);
 void sync_soon(struct replication *, struct partner *);
-void sync_pause(struct replication *, struct partner *);
+void sync_pause(struct replication *, struct partner *);    /* the awaited one has ended */
 void sync_spread_hearsay(struct replication *);
 void sync_frame(struct replication *, struct asker, const struct message *, struct blob *);
 void sync_tick(struct replication *);
@@ -343,7 +264,8 @@ void export_journal(struct replication *, const struct replica *);
 /* sides.c */
 void sides_reset(struct replication *);
 void sides_settled(struct replication *);
-void sides_lose(struct replication *, struct partner *);
+void sides_stall(struct replication *, uint64_t now_ms);    /* call it before the clock moves on */
+void sides_lose(struct replication *, const struct partner *);
 void sides_restored(struct replication *, uint64_t away_ms);
 uint32_t sides_horizon_ms(const struct replication *, uint64_t now_ms);
 void sides_watch_horizon(struct replication *);     /* after a new tombstone */

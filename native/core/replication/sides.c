@@ -7,7 +7,7 @@
  * further, they have been apart since.
  *
  * Both nodes compute the verdict from the same two descriptions. A side's size grows only when its
- * view has settled, so it does not change while nodes go over one by one.
+ * view has settled, so it does not change while nodes go over one by one. side_state.h draws its states.
  */
 #include "core/replication/replication_state.h"
 
@@ -21,14 +21,14 @@ static void bring_up_to_date(struct replication *);
 
 void sides_reset(struct replication *r)
 {
-    r->side = (struct side){.born_ms = (int64_t)r->now_ms};
-    r->growth.workers = 0;
+    r->side = (struct side){.state = SIDE_UNCOUNTED, .born_ms = (int64_t)r->now_ms};
+    r->side_notes.growth.workers = 0;
 }
 
 void sides_restored(struct replication *r, uint64_t away_ms)
 {
     if (!r->side.away_ms)
-        r->away_until_ms = r->now_ms + AWAY_MS;
+        r->side_notes.away_until_ms = r->now_ms + AWAY_MS;
     r->side.away_ms = max_u64(r->side.away_ms, away_ms);
 }
 
@@ -52,8 +52,8 @@ void sides_shrink(struct replication *r)
 {
     struct growth size = measure(r->view->list);
 
-    if (size.workers && size.workers < r->side.workers && !r->side.stalled && !r->view->settled) {
-        r->growth = size;
+    if (size.workers && size.workers < r->side.workers && r->side.state != SIDE_STALLED && !r->view->settled) {
+        r->side_notes.growth = size;
         bring_up_to_date(r);
     }
 }
@@ -66,11 +66,19 @@ void sides_settled(struct replication *r)
 
     bring_up_to_date(r);
     if (r->side.workers && size.workers > r->side.workers)
-        size.at_ms = r->verdict_until_ms;
-    r->growth = size;
-    r->side.stalled = false;
-    r->before_stall = 0;
+        size.at_ms = r->side_notes.verdict_until_ms;
+    r->side_notes.growth = size;
+    r->side.state = r->side.workers ? SIDE_COUNTED : SIDE_UNCOUNTED;
+    r->side_notes.before_stall = 0;
     bring_up_to_date(r);
+}
+
+void sides_stall(struct replication *r, uint64_t now_ms)
+{
+    if (r->side.state != SIDE_STALLED)
+        r->side_notes.before_stall = versions_next(r, 0);
+    r->side.state = SIDE_STALLED;
+    r->side_notes.woke_ms = max_u64(r->now_ms, now_ms);
 }
 
 uint32_t sides_horizon_ms(const struct replication *r, uint64_t now_ms)
@@ -113,14 +121,14 @@ static void add_loss(struct side *s, const struct loss *loss)
 }
 
 /* After a stall the news of a death may be old. It must not pass for knowledge of what followed. */
-void sides_lose(struct replication *r, struct partner *p)
+void sides_lose(struct replication *r, const struct partner *p)
 {
-    uint64_t stamp = r->side.stalled && r->before_stall ? r->before_stall : versions_next(r, 0);
+    uint64_t before_stall = r->side.state == SIDE_STALLED ? r->side_notes.before_stall : 0;
+    uint64_t stamp = before_stall ? before_stall : versions_next(r, 0);
 
-    if (p->known)
+    if (shares_side(p))
         add_loss(&r->side, &(struct loss){.node_id = p->link.hash, .stamp = stamp,
-                                          .at_ms = (int64_t)min_u64(p->missed_since_ms, r->now_ms)});
-    p->known = false;
+                                          .at_ms = (int64_t)min_u64(p->missed.since_ms, r->now_ms)});
 }
 
 static uint64_t age_ms(const struct replication *r, int64_t at_ms)
@@ -132,12 +140,13 @@ static void bring_up_to_date(struct replication *r)
 {
     struct side *s = &r->side;
 
-    if (r->growth.workers && r->now_ms >= r->growth.at_ms) {
-        s->workers = r->growth.workers;
-        s->lowest = r->growth.lowest;
+    if (r->side_notes.growth.workers && r->now_ms >= r->side_notes.growth.at_ms) {
+        s->workers = r->side_notes.growth.workers;
+        s->lowest = r->side_notes.growth.lowest;
+        s->state = s->state == SIDE_STALLED ? SIDE_STALLED : SIDE_COUNTED;
     }
     s->horizon_ms = sides_horizon_ms(r, r->now_ms);
-    s->away_ms = r->now_ms < r->away_until_ms ? s->away_ms : 0;
+    s->away_ms = r->now_ms < r->side_notes.away_until_ms ? s->away_ms : 0;
     for (unsigned i = 0; i < s->loss_count; i++)
         s->losses[i].beyond |= age_ms(r, s->losses[i].at_ms) >= s->horizon_ms;
 }
@@ -168,7 +177,7 @@ void sides_put(struct replication *r, struct page *page)
     put_u32(&w, s->horizon_ms);
     put_u16(&w, s->workers);
     put_addr(&w, &s->lowest);
-    put_u8(&w, s->stalled);
+    put_u8(&w, s->state == SIDE_STALLED);
     put_u8(&w, s->loss_count);
     for (const struct loss *loss = s->losses; loss < s->losses + s->loss_count; loss++) {
         put_u64(&w, loss->node_id);
@@ -192,7 +201,7 @@ bool sides_take(const struct replication *r, struct reader *in, struct side *out
     out->horizon_ms = take_u32(in);
     out->workers = take_u16(in);
     out->lowest = take_addr(in);
-    out->stalled = take_u8(in);
+    out->state = take_u8(in) ? SIDE_STALLED : out->workers ? SIDE_COUNTED : SIDE_UNCOUNTED;
     out->loss_count = take_u8(in);
     if (out->loss_count > LOSSES_MAX)
         return false;
@@ -234,7 +243,7 @@ static unsigned size_of(const struct party *a, const struct party *b)
 {
     unsigned workers = a->side->workers;
 
-    if (a->objects || !b->news || !workers || (a->news && !a->side->stalled))
+    if (a->objects || !b->news || !workers || (a->news && a->side->state != SIDE_STALLED))
         return workers;
     return (unsigned)max_u64(1, min_u64(workers - min_u64(b->side->workers, workers), b->news));
 }
@@ -250,7 +259,7 @@ static bool stays(const struct party *a, const struct party *b)
     return (order ? order : addr_compare(&a->member->addr, &b->member->addr)) < 0;
 }
 
-void sides_note_verdict(struct replication *r) { r->verdict_until_ms = r->now_ms + GROWTH_MS; }
+void sides_note_verdict(struct replication *r) { r->side_notes.verdict_until_ms = r->now_ms + GROWTH_MS; }
 
 void sides_empty(struct replication *r)
 {
@@ -267,9 +276,8 @@ void sides_empty(struct replication *r)
     receipts_sweep(r, NEVER_MS);
     sides_reset(r);
     FOREACH_PARTNER(r, p) {
-        p->member->standing.met = is_legacy(p->member);
-        p->known = false;
-        p->missed_since_ms = NEVER_MS;
+        partners_step(p, PARTNER_PARTS);
+        p->missed.since_ms = NEVER_MS;
         partners_warn(r, p);
     }
     partners_doubt(r);
@@ -280,6 +288,7 @@ bool sides_meet(struct replication *r, struct partner *p, const struct side *the
     const struct member_list *list = r->view->list;
     struct side *ours = &r->side;
 
+    assert(r->holds && partner_holds(p));
     if (list->self < 0)
         return false;
     struct party us = {.side = ours, .member = &list->members[list->self]};
@@ -303,7 +312,7 @@ bool sides_meet(struct replication *r, struct partner *p, const struct side *the
     if (!ours->workers) {
         ours->workers = theirs->workers;
         ours->lowest = theirs->lowest;
-        ours->stalled = theirs->stalled;
+        ours->state = theirs->state;
     }
     return true;
 }

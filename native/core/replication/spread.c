@@ -51,7 +51,7 @@ static enum share share_of(const struct replication *r, const struct run *w, con
         return SHARE_NOTICE;
     if (!view_is_calm(v, hash) && view_is_source(v, hash, m))
         return m->draining || m->guest || view_times_kept(v, hash, m->node_id) ? SHARE_FORMER : SHARE_NOTICE;
-    return w->broadcasts ? SHARE_NOTICE : SHARE_NONE;
+    return w->spread.broadcasts ? SHARE_NOTICE : SHARE_NONE;
 }
 
 /* A set or delete keeps the key's receipts: a caller may yet retry an atomic write from before it. */
@@ -81,9 +81,10 @@ static bool follows_first(const struct replication *r, const struct run *w)
 
 void spread_confirm(struct replication *r, struct run *w)
 {
-    w->waits_for_first = w->receipts && follows_first(r, w);
-    if (w->waits_for_first)
+    if (w->receipts && follows_first(r, w)) {
+        write_enter(w, RUN_BEHIND_FIRST);
         return;
+    }
     for (unsigned i = 0; !w->receipts && i < w->count; i++)
         w->report.sum += w->items[i].existed;
     write_end(r, w, MESSAGE_WRITTEN);
@@ -91,10 +92,12 @@ void spread_confirm(struct replication *r, struct run *w)
 
 static void end_round(struct replication *r, struct run *w)
 {
+    assert(w->state == RUN_SPREADING);
     if (!list_empty(&w->requests))
         return;
-    bool superseded = w->receipts && (w->refused || w->doubts != r->doubts) && keeps_rule(r, RULE_FENCE);
-    if (!superseded && (w->repeats || w->changes != r->changes) && w->rounds < ROUNDS_MAX) {
+    bool refused = w->answers == ANSWERS_REFUSED;
+    bool superseded = w->receipts && (refused || w->spread.doubts != r->doubts) && keeps_rule(r, RULE_FENCE);
+    if (!superseded && (w->answers == ANSWERS_MISSING || w->changes != r->changes) && w->spread.rounds < ROUNDS_MAX) {
         begin_round(r, w);
         return;
     }
@@ -102,9 +105,9 @@ static void end_round(struct replication *r, struct run *w)
         tick_by(r, r->now_ms);
     list_remove(&w->of_first);
     bool has_backup = r->view->list && r->view->list->candidates > 1;
-    if (superseded || (w->receipts && has_backup && !w->backed_up)) {
+    if (superseded || (w->receipts && has_backup && !w->spread.backed_up)) {
         /* If the write is part of the state that wins, the next try finds its receipt. */
-        w->asks_all |= w->refused;
+        w->collect.asks_all |= refused;
         write_again(r, w);
     } else {
         spread_confirm(r, w);
@@ -131,7 +134,7 @@ static void retract(struct replication *r, struct run *w)
 {
     struct span key = w->given.item.key;
 
-    w->refused = true;
+    run_note_answer(w, ANSWERS_REFUSED);
     store_forget(r->store, key);
     receipts_keep(r, key, SPAN_NONE, true);
     partners_doubt(r);
@@ -152,12 +155,13 @@ static void member_answered(struct replication *r, const struct request_sent *q,
     } else if (m && (m->kind == MESSAGE_DONE || m->kind == MESSAGE_NOT_ME)) {
         versions_hear(r, m->delete_id);
         report_note(&w->report, &q->addr, true);
-        w->backed_up |= share >= SHARE_REPLICA;
-        w->refused |= share >= SHARE_REPLICA && m->kind == MESSAGE_NOT_ME;
+        w->spread.backed_up |= share >= SHARE_REPLICA;
+        if (w->receipts && share >= SHARE_REPLICA && m->kind == MESSAGE_NOT_ME)
+            run_note_answer(w, ANSWERS_REFUSED);
         /* Protocol 1 is not collected from, and says here that it had a value. */
         w->items[0].existed |= w->count == 1 && m->flags & MESSAGE_SET && !w->items[0].was_buried;
-    } else if (w->rounds < ROUNDS_MAX && (m || share >= SHARE_REPLICA)) {
-        w->repeats = true;
+    } else if (w->spread.rounds < ROUNDS_MAX && (m || share >= SHARE_REPLICA)) {
+        run_note_answer(w, ANSWERS_MISSING);
         if (p && !m)
             partners_missed(r, p, w->begun_ms, 0);
     } else if (p) {
@@ -178,7 +182,7 @@ static struct request_sent *open_request(struct replication *r, struct run *w, s
                                          enum share share)
 {
     struct request_sent awaited = {.done = member_answered, .owner = w, .tag = share,
-                                   .client = w->broadcasts ? NULL : w->client};
+                                   .client = w->spread.broadcasts ? NULL : w->client};
     struct request_sent *q =
         p->member->guest && !p->member->candidate && share == SHARE_NOTICE
             ? requests_open(r, &(struct request_sent){.done = guest_answered, .owner = p}, &p->requests)
@@ -226,8 +230,8 @@ static void begin_round(struct replication *r, struct run *w)
     uint64_t round = ++r->last_id;
     unsigned at[RANKS_MAX];
 
-    w->rounds++;
-    w->repeats = false;
+    w->spread.rounds++;
+    w->answers = ANSWERS_GOOD;
     w->changes = r->changes;
     for (struct run_item *one = w->items; one < w->items + w->count; one++) {
         /* In a later round this leaves a floor, if the value has expired meanwhile. */
@@ -242,7 +246,7 @@ static void begin_round(struct replication *r, struct run *w)
             tell_member(r, w, &list->members[at[i]], round);
         tell_member(r, w, stand_in_for(r, one->it.item.channel_hash), round);
     }
-    if (w->broadcasts || !r->view->settled) {
+    if (w->spread.broadcasts || !r->view->settled) {
         FOREACH_PARTNER(r, p)
             tell_member(r, w, p->member, round);
     }
@@ -300,12 +304,13 @@ void spread_begin(struct replication *r, struct run *w)
 {
     const struct member_list *list = r->view->list;
 
-    w->rounds = 0;
-    w->refused = w->backed_up = false;
-    w->doubts = r->doubts;
-    w->broadcasts |= has_legacy(r);
+    write_enter(w, RUN_SPREADING);
+    w->spread.rounds = 0;
+    w->spread.backed_up = false;
+    w->spread.doubts = r->doubts;
+    w->spread.broadcasts |= has_legacy(r);
     r->stats.writes_applied += w->count;
-    if (w->receipts && w->broadcasts && !has_legacy(r))
+    if (w->receipts && w->spread.broadcasts && !has_legacy(r))
         list_add_tail(&r->first_updates, &w->of_first);
     if (list && list->self >= 0)
         report_note(&w->report, &list->members[list->self].addr, true);

@@ -7,7 +7,12 @@
  * It also names the members that have missed writes and could not be told yet. The receiver warns them
  * too, because the sender may end first, or be the only one that can't reach them.
  *
- * A calm fleet sends none. docs/REPLICATION.md has the bytes.
+ * At most one is under way to each partner, and the pause after it doubles while more are wanted:
+ *
+ *     idle -- sync_is_wanted, and due_ms has come --> awaited -- answer or failure: sync_pause --> idle
+ *
+ * Both the request and its answer move the partner's state (partner_state.h). Only an answer can finish
+ * it, because only that is surely from this round. A calm fleet sends none. docs/REPLICATION.md has the bytes.
  */
 #include "core/replication/replication_state.h"
 
@@ -32,8 +37,7 @@ struct sync {
 
 static bool is_done_for(const struct replication *r, const struct partner *p)
 {
-    return r->view->list->candidates && p->member->standing.met && p->missed == p->missed_told &&
-           !debt_is_open(p->owed) && !debt_is_open(p->paying);
+    return r->view->list->candidates && partner_is_met(p) && partner_is_warned(p) && partner_is_paid(p);
 }
 
 static struct blob *encode(struct replication *r, const struct partner *to, unsigned flags, bool with_marks)
@@ -43,15 +47,15 @@ static struct blob *encode(struct replication *r, const struct partner *to, unsi
     struct page page = {.blob = NULL};
 
     put_u8(&w, (uint8_t)(flags | (r->holds ? SYNC_HOLDS : 0u) | (is_done_for(r, to) ? SYNC_DONE : 0u) |
-                         (to->member->standing.met ? SYNC_MET : 0u)));
+                         (partner_is_met(to) ? SYNC_MET : 0u)));
     put_u8(&w, (uint8_t)r->stats.times_emptied);
     put_u64(&w, store_marks(r->store)->digest);
     uint8_t *count = w.at;
     put_u8(&w, 0);
     FOREACH_PARTNER(r, p) {
-        if (!to->has_news || *count == HEARSAY_MAX)
+        if (!(to->sync.errands & ERRAND_TELL_NEWS) || *count == HEARSAY_MAX)
             break;
-        if (p->missed_since_ms != NEVER_MS) {
+        if (p->missed.since_ms != NEVER_MS) {
             put_u64(&w, p->link.hash);
             ++*count;
         }
@@ -81,23 +85,22 @@ static bool decode(const struct replication *r, struct span bytes, struct sync *
 
 static void hear(struct replication *r, struct partner *p, const struct message *m, const struct sync *said)
 {
-    struct standing *standing = &p->member->standing;
     struct reader hearsay = reader_of(said->hearsay);
 
-    p->placement = m->placement;
+    p->sync.placement = m->placement;
     if (said->flags & SYNC_HOLDS)
         partners_add_holder(r, p);
     else if (p->member->guest && !p->member->candidate)
-        standing->holds = standing->met = p->known = false;
+        partners_step(p, PARTNER_LETS_GO);
     if (r->holds && said->flags & SYNC_HOLDS) {
-        standing->met = sides_meet(r, p, &said->side, !standing->met || !(said->flags & SYNC_MET));
-        p->known = standing->met;
+        bool first = !partner_is_met(p) || !(said->flags & SYNC_MET);
+        partners_step(p, sides_meet(r, p, &said->side, first) ? PARTNER_MEETS : PARTNER_PARTS);
     }
-    if (said->times_emptied != p->times_emptied) {
+    if (said->times_emptied != p->sync.times_emptied) {
         partners_owe(r, p, (struct debt){true, 0});
         sides_note_verdict(r);
     }
-    p->times_emptied = said->times_emptied;
+    p->sync.times_emptied = said->times_emptied;
     while (reader_left(&hearsay)) {
         struct partner *other = partners_find(r, take_u64(&hearsay));
         if (other)
@@ -119,9 +122,9 @@ void sync_frame(struct replication *r, struct asker asker, const struct message 
     if (said.flags & SYNC_MISSED) {
         r->stats.repairs++;
         partners_doubt(r);
-        p->wants_marks = true;
+        p->sync.errands |= ERRAND_FETCH_MARKS;
     }
-    if (said.flags & SYNC_DONE && m->placement == r->placement && !p->syncing && p->pause_ms > RETRY_MS)
+    if (said.flags & SYNC_DONE && m->placement == r->placement && !p->sync.awaited && p->sync.pause_ms > RETRY_MS)
         sync_soon(r, p);
     if (m->placement == r->placement)
         p->handoff_ms = 0;      /* it waits */
@@ -131,10 +134,10 @@ void sync_frame(struct replication *r, struct asker asker, const struct message 
 
 void sync_pause(struct replication *r, struct partner *p)
 {
-    p->syncing = false;
-    p->pause_ms = next_pause_ms(p->pause_ms);
-    p->sync_ms = r->now_ms + p->pause_ms;
-    partners_due(r, p->sync_ms);
+    p->sync.awaited = NULL;
+    p->sync.pause_ms = next_pause_ms(p->sync.pause_ms);
+    p->sync.due_ms = r->now_ms + p->sync.pause_ms;
+    partners_due(r, p->sync.due_ms);
 }
 
 static void answered(struct replication *r, const struct request_sent *q, const struct message *m,
@@ -143,29 +146,31 @@ static void answered(struct replication *r, const struct request_sent *q, const 
     struct partner *p = q->owner;
     struct sync said;
 
+    assert(p->sync.awaited == q);
     sync_pause(r, p);
     if (!m || m->kind != MESSAGE_SYNC || !decode(r, blob_span(value), &said))
         return;
-    p->missed_told = q->tag;
-    if (p->missed == p->missed_told)
-        p->missed_since_ms = NEVER_MS;
-    if (p->sync_round != r->round)
+    p->missed.told = q->tag;
+    if (partner_is_warned(p))
+        p->missed.since_ms = NEVER_MS;
+    if (p->sync.round != r->round)
         return;                 /* this node may have stalled since */
     hear(r, p, m, &said);
-    bool current = p->sync_round == r->round;
-    if (p->member->standing.met || !r->holds || !p->member->standing.holds) {
+    bool current = p->sync.round == r->round;       /* unless this node has just emptied itself */
+    if (partner_is_met(p) || !r->holds || !partner_holds(p)) {
         if (keeps_rule(r, RULE_MARKS))
             store_read_marks(r->store, said.marks, true);
-        p->wants_marks &= !current;
+        if (current)
+            p->sync.errands &= ~(unsigned)ERRAND_FETCH_MARKS;
     }
-    if (current && said.flags & SYNC_DONE && m->placement == r->placement && p->member->standing.met)
-        p->member->standing.done = true;
+    if (current && said.flags & SYNC_DONE && m->placement == r->placement && partner_is_met(p))
+        partners_step(p, PARTNER_FINISHES);
 }
 
 void sync_soon(struct replication *r, struct partner *p)
 {
-    p->pause_ms = 0;
-    p->sync_ms = 0;
+    p->sync.pause_ms = 0;
+    p->sync.due_ms = 0;
     partners_due(r, r->now_ms);
 }
 
@@ -176,34 +181,34 @@ void sync_spread_hearsay(struct replication *r)
     r->has_hearsay = true;
 }
 
-static bool is_wanted(const struct replication *r, const struct partner *p)
+bool sync_is_wanted(const struct replication *r, const struct partner *p)
 {
-    const struct standing *s = &p->member->standing;
-
-    return s->unreachable || p->missed != p->missed_told || p->has_news || p->wants_marks ||
-           (r->holds && s->holds && (!s->done || !s->met));
+    return p->member->standing.unreachable || !partner_is_warned(p) || p->sync.errands ||
+           (r->holds && partner_holds(p) && p->state != PARTNER_DONE);
 }
 
 static void send_sync(struct replication *r, struct partner *p)
 {
-    struct request_sent how = {.done = answered, .owner = p, .tag = p->missed};
+    struct request_sent how = {.done = answered, .owner = p, .tag = p->missed.times};
     struct request_sent *q = requests_open(r, &how, &p->requests);
-    unsigned flags = (p->missed != p->missed_told ? SYNC_MISSED : 0u) | (p->wants_marks ? SYNC_WANTS_MARKS : 0u);
+    unsigned flags = (partner_is_warned(p) ? 0u : SYNC_MISSED) |
+                     (p->sync.errands & ERRAND_FETCH_MARKS ? SYNC_WANTS_MARKS : 0u);
 
+    assert(!p->sync.awaited);
     if (!q) {
         sync_pause(r, p);
         return;
     }
     /* It is still a member, but this node has forgotten deletes that it has missed. */
-    if (p->known && p->missed_since_ms != NEVER_MS &&
-        r->now_ms - p->missed_since_ms >= sides_horizon_ms(r, r->now_ms)) {
+    if (shares_side(p) && p->missed.since_ms != NEVER_MS &&
+        r->now_ms - p->missed.since_ms >= sides_horizon_ms(r, r->now_ms)) {
         sides_lose(r, p);
-        p->member->standing.met = false;
+        partners_step(p, PARTNER_PARTS);
     }
-    p->syncing = true;
-    p->sync_round = r->round;
+    p->sync.awaited = q;
+    p->sync.round = r->round;
     requests_send(r, q, p->member, &(struct message){.kind = MESSAGE_SYNC}, encode(r, p, flags, false));
-    p->has_news = false;
+    p->sync.errands &= ~(unsigned)ERRAND_TELL_NEWS;
 }
 
 void sync_tick(struct replication *r)
@@ -219,11 +224,12 @@ void sync_tick(struct replication *r)
     r->trip_ms_max = 0;
     FOREACH_PARTNER(r, p) {
         r->trip_ms_max = (uint32_t)max_u64(r->trip_ms_max, rtt_timeout_ms(&p->member->health.rtt, 0, TRIP_MS_MAX));
-        p->has_news |= spreads && p->member->candidate;
-        if (p->syncing || !is_wanted(r, p))
+        if (spreads && p->member->candidate)
+            p->sync.errands |= ERRAND_TELL_NEWS;
+        if (p->sync.awaited || !sync_is_wanted(r, p))
             continue;
-        if (r->now_ms < p->sync_ms)
-            partners_due(r, p->sync_ms);
+        if (r->now_ms < p->sync.due_ms)
+            partners_due(r, p->sync.due_ms);
         else if (is_legacy(p->member))
             legacy_sync(r, p);
         else

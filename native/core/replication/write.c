@@ -1,6 +1,4 @@
-/* A write at the node that runs it, mostly the owner:
- *
- *     collect, unless the key is calm -> [second tier] -> apply -> spread.c -> answer
+/* A write at the node that runs it, until it has its version. run_state.h draws the whole way.
  *
  * Collecting brings the key's latest state and the sources' clocks. It also fences a former owner: a
  * source answers only once it no longer runs the key's writes itself. An atomic write needs every
@@ -20,8 +18,8 @@ struct run *write_new(struct replication *r, const struct write_command *c, stru
         requests_answer_kind(r, asker, MESSAGE_BUSY);
         return NULL;
     }
-    *w = (struct run){.command = *c, .asker = asker, .text = blob_ref(text), .begun_ms = r->now_ms,
-                      .deadline = versions_now(r) + (budget_ms << VERSION_TIME_SHIFT), .due_ms = NEVER_MS};
+    *w = (struct run){.state = RUN_COLLECTING, .command = *c, .asker = asker, .text = blob_ref(text),
+                      .begun_ms = r->now_ms, .deadline = versions_now(r) + (budget_ms << VERSION_TIME_SHIFT)};
     list_init(&w->requests);
     list_init(&w->of_first);
     list_add_tail(&r->runs, &w->of);
@@ -32,6 +30,21 @@ void write_add(struct run *w, const struct replica *e)
 {
     w->items[w->count++] = (struct run_item){.it = *e};
     blob_ref(e->item.blob);
+}
+
+void write_enter(struct run *w, enum run_state state)
+{
+    static const unsigned may_follow[] = {
+        [RUN_COLLECTING] = 1u << RUN_ASKING_TIER | 1u << RUN_PAUSED | 1u << RUN_SPREADING,
+        [RUN_ASKING_TIER] = 1u << RUN_COLLECTING | 1u << RUN_PAUSED,
+        [RUN_PAUSED] = 1u << RUN_COLLECTING,
+        [RUN_SPREADING] = 1u << RUN_PAUSED | 1u << RUN_BEHIND_FIRST,
+        [RUN_BEHIND_FIRST] = 1u << RUN_BEHIND_FIRST,
+    };
+
+    assert(may_follow[w->state] >> state & 1);
+    w->state = state;
+    w->answers = ANSWERS_GOOD;
 }
 
 static void free_run(struct replication *r, struct run *w)
@@ -88,7 +101,7 @@ static void apply_sets(struct replication *r, struct run *w)
         e->item.stored_ms = r->now_ms;
         e->item.tags.mark_id = max_u64(e->item.tags.mark_id, last_mark);
         e->of_channel |= bundled_has(r->store, e->item.channel_hash, r->now_ms);
-        w->broadcasts |= e->of_channel || e->is_mark || key_has_copies(e->item.key);
+        w->spread.broadcasts |= e->of_channel || e->is_mark || key_has_copies(e->item.key);
     }
     spread_begin(r, w);
 }
@@ -101,8 +114,9 @@ static void tier_answered(struct replication *r, const struct request_sent *q, c
     struct run *w = q->owner;
     struct replica e = replica_here(r, &w->given);
 
+    assert(w->state == RUN_ASKING_TIER);
     if (m && m->kind == MESSAGE_BUSY && r->now_ms < w->begun_ms + r->config.timeout_ms) {
-        w->asked_tier = false;  /* it is still connecting */
+        w->collect.asked_tier = false;  /* it is still connecting */
         write_again(r, w);
         return;
     }
@@ -114,6 +128,7 @@ static void tier_answered(struct replication *r, const struct request_sent *q, c
         e.receipts = SPAN_NONE;
         replica_merge(r, &e, FROM_PEER);
     }
+    write_enter(w, RUN_COLLECTING);
     collect(r, w);
 }
 
@@ -122,11 +137,12 @@ static bool ask_tier(struct replication *r, struct run *w, const struct replica 
 {
     struct request_sent how = {.done = tier_answered, .owner = w, .tag = here->item.version}, *q;
 
-    if (!*r->config.has_tier || w->asked_tier || here->has_value ||
+    if (!*r->config.has_tier || w->collect.asked_tier || here->has_value ||
         store_last_write(r->store, here->item.key, here->item.channel_hash, r->now_ms).buried ||
         !(q = requests_open(r, &how, &w->requests)))
         return false;
-    w->asked_tier = true;
+    write_enter(w, RUN_ASKING_TIER);
+    w->collect.asked_tier = true;
     effects_add(r->fx, &(struct effect){.kind = EFFECT_TIER_UPDATE, .call_id = request_call_id(q),
                                         .message = {.key = here->item.key, .channel = replica_channel(here)}});
     return true;
@@ -161,7 +177,7 @@ static void apply_atomic(struct replication *r, struct run *w)
         w->report.said = result.said;
         w->report.sum = result.sum;
     }
-    if (result.said == WRITE_YES || w->took_from_legacy) {
+    if (result.said == WRITE_YES || w->collect.took_from_legacy) {
         uint64_t age_ms = state.item.stored_ms - min_u64(found.item.stored_ms, state.item.stored_ms);
         bool follows = result.derived && found.item.is_set;
         state.item.version = follows ? versions_successor(r, found.item.version, age_ms)
@@ -176,7 +192,7 @@ static void apply_atomic(struct replication *r, struct run *w)
     /* Readers keep no copy for UPDATED_MS, so only the first of a series is told to all. */
     bool in_series = found.has_value && found.item.updated && !repeated &&
                      r->now_ms < found.item.stored_ms + UPDATED_MS / 2;
-    w->broadcasts = key_has_copies(state.item.key) && !in_series;
+    w->spread.broadcasts = key_has_copies(state.item.key) && !in_series;
     if (hold_state(r, w, &state, found.receipts))
         spread_begin(r, w);
     else
@@ -199,21 +215,24 @@ static bool may_run(struct replication *r, struct run *w)
 
 void write_again(struct replication *r, struct run *w)
 {
-    w->pause_ms = next_pause_ms(w->pause_ms);
-    w->due_ms = r->now_ms + w->pause_ms;
+    write_enter(w, RUN_PAUSED);
+    w->pause.last_ms = next_pause_ms(w->pause.last_ms);
+    w->pause.due_ms = r->now_ms + w->pause.last_ms;
     /* Answer before the caller takes this node for unreachable. */
-    if (w->due_ms > w->begun_ms + (uint64_t)PEER_TIMEOUTS * r->config.timeout_ms && !w->took_from_legacy)
+    if (w->pause.due_ms > w->begun_ms + (uint64_t)PEER_TIMEOUTS * r->config.timeout_ms && !w->collect.took_from_legacy)
         write_end(r, w, MESSAGE_BUSY);
     else
-        tick_by(r, w->due_ms);
+        tick_by(r, w->pause.due_ms);
 }
 
 void write_collected(struct replication *r, struct run *w)
 {
+    assert(w->state == RUN_COLLECTING);
     if (!list_empty(&w->requests) || !may_run(r, w))
         return;
     bool insists = is_atomic(w) || r->now_ms < w->begun_ms + r->config.timeout_ms;
-    if (r->now_ms < r->view->paused_until_ms || (insists && (w->refused || w->changes != r->changes)))
+    bool is_complete = w->answers == ANSWERS_GOOD && w->changes == r->changes;
+    if (r->now_ms < r->view->paused_until_ms || (insists && !is_complete))
         write_again(r, w);
     else if (is_atomic(w))
         apply_atomic(r, w);
@@ -242,14 +261,14 @@ static void source_answered(struct replication *r, const struct request_sent *q,
     struct run *w = q->owner;
     struct replica e;
 
-    if (!m || m->kind != MESSAGE_COLLECT || !p || !p->member->standing.met)
-        w->refused |= m || is_atomic(w);
+    if (!m || m->kind != MESSAGE_COLLECT || !p || !partner_is_met(p))
+        run_note_answer(w, m || is_atomic(w) ? ANSWERS_REFUSED : ANSWERS_GOOD);
     else if (!is_atomic(w))
         take_versions(w, &in);
     else if (replica_decode(&in, r->now_ms, r->now_ms - q->sent_ms, &e))
         replica_merge(r, &e, FROM_PEER);
     else
-        w->refused = true;
+        run_note_answer(w, ANSWERS_REFUSED);
     write_collected(r, w);
 }
 
@@ -261,9 +280,10 @@ static void ask_source(struct replication *r, struct run *w, const struct listed
                         .flags = (is_atomic(w) ? MESSAGE_ATOMIC : 0) | (w->stands_in ? MESSAGE_STAND_IN : 0)};
     struct page page = {.blob = NULL};
 
-    w->refused |= !q;
-    if (!q)
+    if (!q) {
+        run_note_answer(w, ANSWERS_REFUSED);
         return;
+    }
     for (unsigned i = 0; i < w->count; i++) {
         struct replica name = replica_notice(&w->items[i].it);
         page_put_replica(&page, &name, r->now_ms);
@@ -278,15 +298,13 @@ static bool is_source(const struct replication *r, const struct run *w, const st
         if (!view_is_calm(r->view, channel_hash) && view_is_source(r->view, channel_hash, m))
             return true;
     }
-    return w->asks_all && m->standing.holds;
+    return w->collect.asks_all && m->standing.holds;
 }
 
 static void collect(struct replication *r, struct run *w)
 {
-    w->due_ms = NEVER_MS;
-    w->refused = false;
     w->changes = r->changes;
-    if ((r->view->settled && !w->stands_in && !w->asks_all) || !keeps_rule(r, RULE_COLLECT)) {
+    if ((r->view->settled && !w->stands_in && !w->collect.asks_all) || !keeps_rule(r, RULE_COLLECT)) {
         write_collected(r, w);
         return;
     }
@@ -297,7 +315,7 @@ static void collect(struct replication *r, struct run *w)
         if (!is_source(r, w, m))
             continue;
         if (m->standing.unreachable)
-            w->refused |= is_atomic(w) && (m->candidate || !m->guest);
+            run_note_answer(w, is_atomic(w) && (m->candidate || !m->guest) ? ANSWERS_REFUSED : ANSWERS_GOOD);
         else if (!is_legacy(m))
             ask_source(r, w, m);
         else if (is_atomic(w))
@@ -313,7 +331,7 @@ void write_begin(struct replication *r, struct run *w)
         blob_ref(w->given.item.blob);
     }
     /* A mark must be later than the entries of all owners. */
-    w->asks_all |= w->items[0].it.is_mark;
+    w->collect.asks_all |= w->items[0].it.is_mark;
     collect(r, w);
 }
 
@@ -349,12 +367,14 @@ void write_tick(struct replication *r)
 {
     LIST_FOREACH_SAFE(&r->runs, l) {
         struct run *w = CONTAINER_OF(l, struct run, of);
-        if (w->waits_for_first)
+        if (w->state == RUN_BEHIND_FIRST) {
             spread_confirm(r, w);
-        else if (r->now_ms >= w->due_ms)
+        } else if (w->state == RUN_PAUSED && r->now_ms >= w->pause.due_ms) {
+            write_enter(w, RUN_COLLECTING);
             collect(r, w);
-        else
-            tick_by(r, w->due_ms);
+        } else if (w->state == RUN_PAUSED) {
+            tick_by(r, w->pause.due_ms);
+        }
     }
 }
 

@@ -1,0 +1,119 @@
+/* What holds between any two calls from outside. The simulator checks it after each step of a node. */
+#include "core/replication/replication_state.h"
+
+#define REQUIRE(condition, or_else) \
+    do {                            \
+        if (!(condition))           \
+            return or_else;         \
+    } while (0)
+
+static bool implies(bool condition, bool consequence) { return !condition || consequence; }
+
+static bool is_among(const struct request_sent *q, struct list *requests)
+{
+    LIST_FOREACH(requests, l) {
+        if (l == &q->of_owner)
+            return true;
+    }
+    return false;
+}
+
+static const char *check_state(const struct replication *r, const struct partner *p)
+{
+    const struct member_list *list = r->view->list;
+    const struct listed_member *m = p->member;
+
+    REQUIRE(list && m >= list->members && m < list->members + list->count && m->node_id == p->link.hash,
+            "a partner is no member");
+    REQUIRE(m->standing.holds == partner_holds(p) && m->standing.done == partner_is_done(p),
+            "the view disagrees with a partner's state");
+    REQUIRE(implies(m->candidate || !m->guest, partner_holds(p)), "a worker or an owner is a bystander");
+    REQUIRE(implies(is_legacy(m), partner_is_met(p) == partner_holds(p)), "a node of protocol 1 is a stranger");
+    REQUIRE(implies(partner_is_met(p) && !is_legacy(m), r->holds), "a node without a side has met another");
+    REQUIRE(implies(r->view->settled && partner_holds(p), partner_is_done(p)),
+            "the view is settled, but a holder is not done");
+    return NULL;
+}
+
+static const char *check_sync(const struct replication *r, struct partner *p)
+{
+    REQUIRE(p->missed.told <= p->missed.times, "a partner knows of more missed writes than there were");
+    REQUIRE(implies(p->missed.since_ms != NEVER_MS, !partner_is_warned(p)), "a missed write will not be told");
+    REQUIRE(implies(p->sync.awaited, is_among(p->sync.awaited, &p->requests)), "an awaited SYNC has ended");
+    REQUIRE(implies(sync_is_wanted(r, p) && !p->sync.awaited, r->partners_ms <= max_u64(p->sync.due_ms, r->now_ms)),
+            "a SYNC is wanted, but not due");
+    return NULL;
+}
+
+static const char *check_debts(const struct replication *r, const struct partner *p)
+{
+    REQUIRE(implies(debt_is_open(p->paying) || p->page.bytes, r->walk.kind == WALK_HANDOFF),
+            "a debt is being paid without a walk");
+    if (partner_is_paid(p))
+        return NULL;
+    REQUIRE(r->holds && p->member->candidate, "a debt is not between replicas");
+    REQUIRE(r->floors_until_ms == NEVER_MS, "expiry leaves no floors, although a debt is open");
+    REQUIRE(r->walk.kind != WALK_CLEANUP, "the cleanup may drop what a partner lacks");
+    return NULL;
+}
+
+static const char *check_side(const struct replication *r)
+{
+    const struct side *s = &r->side;
+
+    REQUIRE(s->state == SIDE_STALLED || (s->state == SIDE_COUNTED) == (s->workers > 0),
+            "a side's size does not fit its state");
+    REQUIRE(s->loss_count <= LOSSES_MAX, "a side has too many losses");
+    for (unsigned i = 0; i < s->loss_count; i++) {
+        for (unsigned j = 0; j < i; j++)
+            REQUIRE(s->losses[i].node_id != s->losses[j].node_id, "a side has lost a node twice");
+    }
+    return NULL;
+}
+
+static const char *check_run(const struct replication *r, const struct run *w)
+{
+    bool is_idle = w->state == RUN_PAUSED || w->state == RUN_BEHIND_FIRST;
+    bool is_spread = w->state == RUN_SPREADING || w->state == RUN_BEHIND_FIRST;
+    bool is_atomic = verb_is_atomic(w->command.verb);
+
+    REQUIRE(list_empty(&w->requests) == is_idle, "a run's requests do not fit its state");
+    REQUIRE(implies(w->state == RUN_PAUSED, *r->config.due_ms <= w->pause.due_ms), "nothing ends a run's pause");
+    REQUIRE(implies(w->state == RUN_ASKING_TIER || w->state == RUN_BEHIND_FIRST || w->receipts, is_atomic),
+            "a set or delete is run like an atomic write");
+    REQUIRE(implies(is_spread, w->version && (w->receipts != NULL) == is_atomic), "a run spreads an unapplied write");
+    REQUIRE(implies(!list_empty(&w->of_first), w->state == RUN_SPREADING), "a run holds up its series for nothing");
+    REQUIRE(implies(w->state == RUN_BEHIND_FIRST, !list_empty(&r->first_updates) || *r->config.due_ms <= r->now_ms),
+            "a run waits behind nothing");
+    return NULL;
+}
+
+static const char *check_node(const struct replication *r)
+{
+    const struct member_list *list = r->view->list;
+    size_t others = 0;
+
+    for (unsigned i = 0; list && i < list->count; i++)
+        others += !list->members[i].self && !list->members[i].observer;
+    REQUIRE(r->lacks_partners || r->partners.count == others, "a member has no partner");
+    REQUIRE(*r->config.due_ms <= r->partners_ms, "the partners are due, but the node is not");
+    REQUIRE(implies(r->walk.kind == WALK_CLEANUP, r->view->settled), "the cleanup runs in an unsettled view");
+    REQUIRE(implies(!r->view->settled && r->holds, r->floors_until_ms == NEVER_MS),
+            "expiry leaves no floors, although the view is unsettled");
+    REQUIRE(implies(!list_empty(&r->pages), r->walk.kind == WALK_HANDOFF), "pages are under way without a walk");
+    return check_side(r);
+}
+
+const char *replication_check(struct replication *r)
+{
+    const char *broken = check_node(r);
+
+    FOREACH_PARTNER(r, p) {
+        broken = broken ? broken : check_state(r, p);
+        broken = broken ? broken : check_sync(r, p);
+        broken = broken ? broken : check_debts(r, p);
+    }
+    LIST_FOREACH(&r->runs, l)
+        broken = broken ? broken : check_run(r, CONTAINER_OF(l, struct run, of));
+    return broken;
+}

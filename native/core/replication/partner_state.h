@@ -1,0 +1,102 @@
+/* A partner: what this node knows of another live member, and what it owes it.
+ *
+ *                  HOLDS                MEETS              FINISHES
+ *     BYSTANDER ----------> STRANGER ----------> OWING -------------> DONE
+ *         ^                   ^  ^                | ^                 | | ^
+ *         | LETS_GO,          |  +---- PARTS -----+ +--- NEW_ROUND ---+ | | MEETS
+ *         | from any state    |                                   PARTS v |
+ *                             +-------------- NEW_ROUND -------------- LAPSED
+ *
+ * Entries move only between nodes that have met: they have compared their sides (side_state.h), so
+ * neither has entries from beyond the other's horizon. The view is settled when no partner is a STRANGER
+ * or OWING, and this node has paid its own debts. A node of protocol 1 has no side, and counts as met.
+ *
+ * Whether a partner answers is independent of all this, and is in `standing.unreachable`.
+ * invariants.c says what holds between two calls from outside.
+ */
+#ifndef PEERAGE_REPLICATION_PARTNER_STATE_H
+#define PEERAGE_REPLICATION_PARTNER_STATE_H
+
+#include "core/ownership/owners.h"
+#include "core/replication/replica.h"
+
+enum partner_state {
+    PARTNER_BYSTANDER = 1,      /* a guest that holds no entries as a replica */
+    PARTNER_STRANGER,           /* it may hold entries, perhaps from beyond the horizon */
+    PARTNER_OWING,              /* its entries are welcome, and its handoff may not have ended */
+    PARTNER_DONE,               /* it has handed over everything, for the same placement */
+    PARTNER_LAPSED,             /* it was done, and has to meet this node again */
+    PARTNER_STATES
+};
+
+enum partner_event {
+    PARTNER_HOLDS,              /* it is a worker or owns keys, or its SYNC says that it holds entries */
+    PARTNER_LETS_GO,            /* a guest says that it holds none any more */
+    PARTNER_MEETS,              /* sides_meet has agreed */
+    PARTNER_PARTS,              /* sides_meet has refused, it has missed writes for a whole horizon, or
+                                   this node has given up its own entries */
+    PARTNER_FINISHES,           /* it has answered SYNC_DONE, in this round */
+    PARTNER_NEW_ROUND,          /* the placement has changed, or this node doubts its entries */
+    PARTNER_EVENTS
+};
+
+/* Reasons for a SYNC that don't follow from the state. */
+enum partner_errand {
+    ERRAND_FETCH_MARKS = 1,
+    ERRAND_TELL_NEWS = 2,       /* who has missed writes, and how this node and its side stand */
+};
+
+/* What a partner may lack. */
+struct debt {
+    bool moved;                 /* keys whose replicas have changed, or that this node should not hold */
+    uint64_t since_ms;          /* all that was written since then; NEVER_MS: nothing */
+};
+
+#define NO_DEBT ((struct debt){false, NEVER_MS})
+
+static inline bool debt_is_open(struct debt d) { return d.moved || d.since_ms != NEVER_MS; }
+
+struct partner {
+    struct map_link link;       /* by its node id */
+    enum partner_state state;   /* only partners_step changes it, and tells the view */
+    struct listed_member *member;
+    struct listed_member last;  /* as the last list had it; this outlives its membership */
+    struct list requests;       /* for which no write waits */
+    uint64_t listed, told;      /* the last list that had it, and the last round of a write that it was in */
+    struct {                    /* writes that did not reach it */
+        uint64_t times, told;   /* how often that happened, and how often it knows of */
+        uint64_t since_ms;      /* the first of this node's that it was not told of; or NEVER_MS */
+    } missed;
+    struct {                    /* sync.c */
+        const struct request_sent *awaited;     /* in `requests`. NULL: none is under way */
+        unsigned errands;
+        uint64_t round;         /* in which the last one was sent */
+        uint64_t due_ms;        /* the next one not before */
+        uint32_t pause_ms;
+        uint64_t placement;     /* these two as it last said */
+        uint8_t times_emptied;
+    } sync;
+    /* handoff.c. A walk moves `owed` to `paying`, and a failure moves it back. */
+    struct debt owed, paying;
+    struct page page;
+    uint64_t lacks;             /* set values */
+    uint64_t handoff_ms;        /* not before */
+};
+
+static inline bool partner_holds(const struct partner *p) { return p->state != PARTNER_BYSTANDER; }
+static inline bool partner_is_met(const struct partner *p)
+{
+    return p->state == PARTNER_OWING || p->state == PARTNER_DONE;
+}
+static inline bool partner_is_done(const struct partner *p)
+{
+    return p->state == PARTNER_DONE || p->state == PARTNER_LAPSED;
+}
+static inline bool partner_is_paid(const struct partner *p)
+{
+    return !debt_is_open(p->owed) && !debt_is_open(p->paying);
+}
+/* Does it know of all the writes that it has missed? */
+static inline bool partner_is_warned(const struct partner *p) { return p->missed.times == p->missed.told; }
+
+#endif

@@ -1,0 +1,91 @@
+/* A run: one write at the node that runs it, mostly the owner.
+ *
+ *                    +-------------- superseded, or no backup has it (atomic) ----------+
+ *                    v                                                                  |
+ *     +---------> PAUSED <---- refused ----+                                            |
+ *     | busy         |                     |                                            |
+ *     |              +-----------------> COLLECTING ------ gets its version -----> SPREADING --> BEHIND_FIRST
+ *     |                                   |  ^   |                                      |             |
+ *     ASKING_TIER <-- no value (atomic) --+  |   v                                      v             v
+ *          +---------------------------------+  NOT_ME, LATE, or WRITTEN             WRITTEN       WRITTEN
+ *                                               if there is nothing to change
+ *
+ * It begins in COLLECTING, which a calm key leaves at once. Instead of a pause that would outlast its
+ * caller's patience, it answers BUSY. write.c has the left half, and spread.c the last two states.
+ */
+#ifndef PEERAGE_REPLICATION_RUN_STATE_H
+#define PEERAGE_REPLICATION_RUN_STATE_H
+
+#include "core/replication/replica.h"
+#include "core/replication/report.h"
+#include "core/replication/verbs.h"
+
+/* What it waits for. */
+enum run_state {
+    RUN_COLLECTING,             /* the sources' answers to COLLECT */
+    RUN_ASKING_TIER,            /* the value that the second tier may have */
+    RUN_PAUSED,                 /* due_ms */
+    RUN_SPREADING,              /* the answers to REPLICATE, and the second tier's */
+    RUN_BEHIND_FIRST,           /* the first atomic write of the key's series to reach all members */
+};
+
+/* The worst answer of a round of COLLECT or REPLICATE. */
+enum run_answers {
+    ANSWERS_GOOD,
+    ANSWERS_MISSING,            /* a REPLICATE has failed, and another round may succeed */
+    ANSWERS_REFUSED,            /* a source or the backup does not vouch for this node as the owner */
+};
+
+/* Where an answer goes. conn_id 0: to a request of this node. */
+struct asker {
+    uint64_t conn_id, request_id;
+};
+
+struct run {
+    struct list of, of_first, requests;
+    enum run_state state;       /* only write_enter changes it */
+    enum run_answers answers;
+    /* The request. These don't change. */
+    struct write_command command;
+    struct asker asker;
+    void *client;               /* of a caller in this process */
+    bool stands_in;             /* for an unreachable owner */
+    bool for_legacy;            /* the caller speaks protocol 1 */
+    uint64_t deadline;          /* by the clock of versions */
+    uint64_t sent_clock;        /* the caller's, if the request was delayed on its way; else 0 */
+    uint64_t begun_ms;
+    uint64_t changes;           /* replication.changes when the round began */
+    struct {
+        uint64_t due_ms;
+        uint32_t last_ms;       /* each is twice as long as the last */
+    } pause;
+    struct {                    /* these outlast a pause */
+        bool asks_all;          /* every holder, not only the key's sources */
+        bool asked_tier;
+        bool took_from_legacy;  /* such a node has given up its value, so this run must store it */
+    } collect;
+    struct {
+        bool broadcasts;        /* all members get a notice */
+        bool backed_up;         /* a replica or its stand-in has answered */
+        unsigned rounds;
+        uint64_t doubts;        /* replication.doubts when the first began */
+    } spread;
+    uint64_t version;
+    struct report report;
+    struct blob *text;          /* holds the spans of the items */
+    struct blob *receipts;      /* an atomic write has them once it is applied */
+    struct replica given;       /* of an atomic write; its item becomes the new state */
+    unsigned count;
+    struct run_item {
+        struct replica it;      /* with a reference to its blob */
+        uint64_t source_version;
+        bool existed, was_buried, is_latest;
+    } items[];
+};
+
+static inline void run_note_answer(struct run *w, enum run_answers answer)
+{
+    w->answers = answer > w->answers ? answer : w->answers;
+}
+
+#endif

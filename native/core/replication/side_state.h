@@ -1,0 +1,53 @@
+/* A side: the nodes whose entries have been merged, as one of them describes it in SYNC. When two sides
+ * can't merge, their descriptions decide which one empties itself (sides.c).
+ *
+ *                     the view settles with workers               the process stalls
+ *     UNCOUNTED -------------------------------------> COUNTED ------------------------> STALLED
+ *        |  ^                                           |  ^                               |
+ *        |  +-------- this node empties itself, --------+  +------ the view settles -------+
+ *        |            from any state
+ *        +-- it meets a node, and takes over that one's size and state; or it stalls
+ */
+#ifndef PEERAGE_REPLICATION_SIDE_STATE_H
+#define PEERAGE_REPLICATION_SIDE_STATE_H
+
+#include "core/base/address.h"
+
+#define LOSSES_MAX 64u
+
+enum side_state {
+    SIDE_UNCOUNTED,             /* no worker has settled on it, so it loses against any other */
+    SIDE_COUNTED,               /* `workers` and `lowest` are from the last settled view, or have shrunk */
+    SIDE_STALLED,               /* they are from before a stall, and so is all that this node knows */
+};
+
+/* Its times may lie before the clock's zero. */
+struct side {
+    enum side_state state;
+    int64_t born_ms;            /* its entries, or those that they replaced, go back so far */
+    uint64_t away_ms;           /* they come from a snapshot of this age */
+    uint32_t horizon_ms;
+    uint16_t workers;
+    struct addr lowest;         /* of their addresses */
+    uint8_t loss_count;
+    struct loss {               /* a member that vanished without a goodbye */
+        uint64_t node_id, stamp;
+        int64_t at_ms;
+        bool beyond;            /* the horizon */
+    } losses[LOSSES_MAX];
+};
+
+/* What this node keeps to itself about its side. */
+struct side_notes {
+    uint64_t away_until_ms;
+    uint64_t verdict_until_ms;  /* some node has emptied itself, so until then the side does not grow */
+    uint64_t woke_ms;           /* from the last stall */
+    uint64_t before_stall;      /* the clock then; 0 once the view has settled */
+    struct growth {             /* the size that counts from at_ms on; workers 0: none */
+        uint16_t workers;
+        struct addr lowest;
+        uint64_t at_ms;
+    } growth;
+};
+
+#endif
