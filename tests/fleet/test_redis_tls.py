@@ -9,7 +9,6 @@ import subprocess
 import urllib.parse
 
 import pytest
-from environment import PATIENT_S
 from redis_sentinel import Sentinel
 from redis_server import PROGRAM, RedisServer
 from workers import until
@@ -51,7 +50,7 @@ def url(server, base_port, certificate):
 def start(secret, label):
     with contextlib.ExitStack() as stack:
         yield lambda url: stack.enter_context(
-            peerage.Peers(enable_peers=False, redis_url=url, secret=secret, label=label, timeout=PATIENT_S)).start()
+            peerage.Peers(enable_peers=False, redis_url=url, secret=secret, label=label, timeout=60)).start()
 
 
 @pytest.fixture
@@ -124,7 +123,7 @@ def test_a_connection_that_ends_is_replaced_and_leaves_no_descriptor(server, sta
 
 def test_no_password_goes_to_a_server_without_tls(start, base_port):
     with socket.create_server(("127.0.0.1", base_port)) as listener:
-        listener.settimeout(PATIENT_S)
+        listener.settimeout(60)
         peers = start(f"rediss://:hunter2@127.0.0.1:{base_port}?ssl_cert_reqs=none")    # the handshake times out
         assert peers.stats()["redis_state"] == AWAY
         with listener.accept()[0] as connection:
