@@ -149,31 +149,46 @@ join()
 
 # ---- packages
 
+# Prints the best package of Compose that apt knows. Ubuntu's docker-compose is version 1, and Debian has no other.
+compose_package()
+{
+    local name names=(docker-compose-v2 docker-compose-plugin)
+    # Ubuntu's package would replace a Docker from Docker's own repository.
+    if dpkg -s docker-ce-cli 2>/dev/null | grep '^Status: .* installed' >/dev/null; then
+        names=(docker-compose-plugin)
+    fi
+    for name in "${names[@]}"; do
+        if apt-cache show "$name" >/dev/null 2>&1; then
+            echo "$name"
+            return
+        fi
+    done
+    echo docker-compose
+}
+
 install_packages()
 {
-    local packages=() compose
+    local packages=() lacks_compose='' compose
     if [ "$engine" = docker ]; then
         has docker || packages+=(docker.io)
-        if ! docker compose version >/dev/null 2>&1 && ! has docker-compose; then
-            # Ubuntu and Docker's own repository have a plugin, Debian the command
-            compose=docker-compose
-            for name in docker-compose-v2 docker-compose-plugin; do
-                if apt-cache show "$name" >/dev/null 2>&1; then
-                    compose=$name
-                    break
-                fi
-            done
-            packages+=("$compose")
-        fi
+        docker compose version >/dev/null 2>&1 || lacks_compose=yes
     fi
     [ "$firewall" != nftables ] || has nft || packages+=(nftables)
     has ip || packages+=(iproute2)
+    # A new server knows no package before this.
+    [ -z "${packages[*]}$lacks_compose" ] || apt update
+    if [ -n "$lacks_compose" ]; then
+        compose=$(compose_package)
+        if [ "$compose" != docker-compose ] || ! has docker-compose; then
+            packages+=("$compose")
+        fi
+        [ -z "$dry_run" ] || say "Note: after the update, apt may know a newer Compose than $compose"
+    fi
     if [ ${#packages[@]} -eq 0 ]; then
         say "Packages: nothing is missing"
         return
     fi
     say "Packages: installing ${packages[*]}"
-    apt update
     apt install "${packages[@]}"
 }
 
