@@ -55,11 +55,14 @@ in_compose()
         "${compose[@]}" -p peerage -f compose.prod.yaml "$@" >&2)
 }
 
+architecture() { docker version --format '{{.Server.Arch}}'; }
+
 compose_check()
 {
     command -v docker >/dev/null || fail "docker is not installed; run deploy/bootstrap-server.sh there"
     docker version >/dev/null 2>&1 || fail "docker does not answer; is it running, and may $(id -un) use it?"
     compose_command >/dev/null || fail "docker compose is not installed; run deploy/bootstrap-server.sh there"
+    echo "architecture=$(architecture)"
 }
 
 compose_running()
@@ -68,18 +71,38 @@ compose_running()
 }
 
 # The caller handles a failure, which turns `set -e` off in here. So the commands are joined with &&.
-compose_prepare()
+compose_prepare() { fetch_image "$(setting IMAGE next)" && check_image "$(setting IMAGE next)"; }
+
+fetch_image()
 {
     if [ -f "$folder/next/image.tar" ]; then
         docker load -q -i "$folder/next/image.tar" >&2 && rm -f "$folder/next/image.tar"
-    elif ! docker image inspect "$(setting IMAGE next)" >/dev/null 2>&1 || [ "$(setting PULL next)" = true ]; then
-        docker pull -q "$(setting IMAGE next)" >&2
+    elif ! docker image inspect "$1" >/dev/null 2>&1 || [ "$(setting PULL next)" = true ]; then
+        docker pull -q "$1" >&2
     fi
 }
 
+# Docker pulls and loads an image for another processor without an error. Only its start fails.
+check_image()
+{
+    local built_for needed
+    built_for=$(docker image inspect --format '{{.Architecture}}' "$1") && needed=$(architecture) || return
+    [ "$built_for" != "$needed" ] || return 0
+    echo "$1 is built for ${built_for:-another processor}, but this server is $needed; build it with --platform linux/$needed" >&2
+    return 1
+}
+
 # If the configuration of a container has changed, compose stops and replaces it. Its workers first hand off
-# their entries (stop_grace_period).
-compose_up() { in_compose "$1" up -d --remove-orphans; }
+# their entries (stop_grace_period). With a current Docker, Compose 1 can create a container but not replace one
+# (KeyError: 'ContainerConfig'), so there the old ones are removed first. The volume stays.
+compose_up()
+{
+    if [ "$(compose_command)" = docker-compose ]; then
+        in_compose "$1" rm --stop --force || return
+    fi
+    in_compose "$1" up -d --remove-orphans
+}
+
 compose_down() { in_compose "$1" down; }
 compose_ended() { false; }      # a container that has ended starts again
 compose_log() { in_compose "$1" logs --no-color --tail=50; }
@@ -107,6 +130,7 @@ process_prepare()
     [ -e "${wheel[0]}" ] || return 0
     python3 -m venv "$folder/next/venv" >&2 &&
         "$folder/next/venv/bin/pip" install -q "${wheel[0]}[demo,prometheus,server]" >&2 &&
+        "$folder/next/venv/bin/python" -c 'import peerage' &&
         echo "PYTHON=$folder/current/venv/bin/python" >>"$folder/next/.env"
 }
 

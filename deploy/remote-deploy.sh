@@ -20,9 +20,9 @@
 #   APPLICATION            module:app, if it is not the demo
 #   WEB_PORT               8000, published on WEB_BIND (0.0.0.0)
 #   WEB_CONCURRENCY        4 workers on each server
-#   ENABLE_PEERS           false; with true:
-#   PEER_SECRET            64 hex characters. Two secrets while you change it: first old,new, then new,old (see
-#                          docs/SECURITY.md). Never printed
+#   ENABLE_PEERS           false: the peers' addresses and ports are not passed on, all other settings are
+#   PEER_SECRET            64 hex characters, for the layer and for Redis. Two secrets while you change it: first
+#                          old,new, then new,old (see docs/SECURITY.md). Never printed
 #   PEER_SECRET_FILE       a file on this machine that holds PEER_SECRET
 #   PEERS                  default: the servers of this command line
 #   PEER_PORT              7946; each server uses one port per worker, and one more
@@ -33,7 +33,7 @@
 #   REMOTE_PYTHON          with process, without --wheel: a Python on the server that has your application,
 #                          peerage and gunicorn installed
 #   HEALTH_PATH            /readyz, a page that answers 200 when a worker is ready
-#   HEALTH_SECONDS         60
+#   HEALTH_SECONDS         60. The first server of a new fleet waits 20 s for the others
 #
 # The servers reach each other at the source addresses of their default routes. If those are public, name the
 # private ones in PEER_ADVERTISE_ADDR, one for each HOST, in the same order: 10.0.0.1,10.0.0.2
@@ -126,10 +126,13 @@ number PEER_PORT "$PEER_PORT" 1 $((65535 - WEB_CONCURRENCY))
 truth ENABLE_PEERS "$ENABLE_PEERS"
 [ -z "$PEER_ENCRYPTION" ] || truth PEER_ENCRYPTION "$PEER_ENCRYPTION"
 [[ $REMOTE_DIR =~ ^[A-Za-z0-9._/-]+$ ]] || die "REMOTE_DIR got '$REMOTE_DIR', takes a path of letters, digits, . _ - /"
-if [ "$ENABLE_PEERS" = true ]; then
-    [ -n "$PEER_SECRET" ] || die "PEER_SECRET is not set, takes 64 hex characters (openssl rand -hex 32)"
-    [[ $PEER_SECRET =~ ^[0-9a-fA-F]{64}(,[0-9a-fA-F]{64})?$ ]] ||
-        die "PEER_SECRET got ${#PEER_SECRET} characters, takes 64 hex characters, or two such with a comma between (it is not shown here)"
+[ "$ENABLE_PEERS" = false ] || [ -n "$PEER_SECRET" ] ||
+    die "PEER_SECRET is not set, takes 64 hex characters (openssl rand -hex 32)"
+if [[ -n $PEER_SECRET && ! $PEER_SECRET =~ ^[0-9a-fA-F]{64}(,[0-9a-fA-F]{64})?$ ]]; then
+    wrong="PEER_SECRET got ${#PEER_SECRET} characters, takes 64 hex characters, or two such with a comma between (it is not shown here)"
+    [[ $ENABLE_PEERS = false && -z ${PEER_REDIS_URL:-}${REDIS_URL:-} && $app_env != *REDIS_URL=* ]] || die "$wrong"
+    echo "remote-deploy.sh: $wrong; neither the layer nor Redis needs it, so it is left out" >&2
+    PEER_SECRET=
 fi
 IFS=, read -ra advertised <<<"$(with_commas "${PEER_ADVERTISE_ADDR:-}")"
 [ ${#advertised[@]} -eq 0 ] || [ ${#advertised[@]} -eq ${#hosts[@]} ] ||
@@ -178,6 +181,16 @@ private()
     [[ $1 =~ ^(10\.|192\.168\.|172\.(1[6-9]|2[0-9]|3[01])\.|127\.) ]]
 }
 
+# check_image HOST ARCHITECTURE: can that server run the local image? One that it pulls is checked there.
+check_image()
+{
+    local inspect=(docker image inspect --format '{{.Architecture}}') built_for
+    built_for=$("${inspect[@]}" "$IMAGE" 2>"$errors") || die "--send-image: $(last_line)"
+    # an image may hold several platforms
+    [ "$built_for" = "$2" ] || [ "$("${inspect[@]}" --platform "linux/$2" "$IMAGE" 2>/dev/null)" = "$2" ] ||
+        die "$1: $IMAGE is built for ${built_for:-another processor}, but this server is $2; build it with --platform linux/$2"
+}
+
 declare -A address folder members
 for i in "${!hosts[@]}"; do
     host=${hosts[i]}
@@ -195,6 +208,9 @@ for i in "${!hosts[@]}"; do
     [ -n "$incompatible" ] || members[$host]=$(sed -n 's/^members=//p' <<<"$facts")
     if [ "$ENABLE_PEERS" = true ] && [ -z "$PEER_ALLOW_CIDR" ] && ! private "${address[$host]}"; then
         die "$host: its address ${address[$host]} is not private; PEER_ADVERTISE_ADDR has to name its private one, or PEER_ALLOW_CIDR the servers' network"
+    fi
+    if [ -n "$send_image" ] && [ "$engine" = compose ]; then
+        check_image "$host" "$(sed -n 's/^architecture=//p' <<<"$facts")"
     fi
     say "$host: ready, its address is ${address[$host]}"
 done
@@ -237,8 +253,12 @@ environment()
     line PYTHON "${REMOTE_PYTHON:-}"
     [ -n "$send_image" ] || line PULL true
     line ENABLE_PEERS "$ENABLE_PEERS"
-    [ "$ENABLE_PEERS" = true ] || return 0
     line PEER_SECRET "$PEER_SECRET"
+    line PEER_DOCKER_SUBNET "$PEER_DOCKER_SUBNET"
+    line PEER_ENCRYPTION "$PEER_ENCRYPTION"
+    line PEER_LABEL "${PEER_LABEL:-}"
+    line PEER_CACHE_BYTES "${PEER_CACHE_BYTES:-}"
+    [ "$ENABLE_PEERS" = true ] || return 0
     line PEERS "$PEERS"
     line PEER_PORT "$PEER_PORT"
     line PEER_PORT_RANGE "$port_count"
@@ -246,10 +266,6 @@ environment()
     line PEER_BIND "${address[$1]}"
     line PEER_ADVERTISE_ADDR "${address[$1]}"
     line PEER_ALLOW_CIDR "$allow"
-    line PEER_DOCKER_SUBNET "$PEER_DOCKER_SUBNET"
-    line PEER_ENCRYPTION "$PEER_ENCRYPTION"
-    line PEER_LABEL "${PEER_LABEL:-}"
-    line PEER_CACHE_BYTES "${PEER_CACHE_BYTES:-}"
 }
 
 # send HOST: copies the release into next/, readable by its owner only

@@ -3,12 +3,14 @@
 #
 # Variables:  DEPLOY_HOSTS        user@host ..., in the order of the roll (required)
 #             DEPLOY_KNOWN_HOSTS  their lines of known_hosts (required)
+#             DEPLOY_RUNNER       ubuntu-24.04-arm for ARM servers: the image is built for the runner's processor.
+#                                 A variable of the repository, not of the environment
 #             ENABLE_PEERS        true or false
 #             PEERS, PEER_PORT, PEER_ADVERTISE_ADDR, PEER_ALLOW_CIDR, PEER_ENCRYPTION   optional
 #             WEB_CONCURRENCY, WEB_PORT, APPLICATION, HEALTH_PATH, DEMO_UPSTREAM         optional
 # Secrets:    DEPLOY_SSH_KEY      (required)
-#             PEER_SECRET         required where ENABLE_PEERS is true
-#             REDIS_URL           optional
+#             PEER_SECRET         required where ENABLE_PEERS is true, and for Redis
+#             PEER_REDIS_URL, REDIS_URL   optional
 #             APP_ENV             optional: the application's own settings, as NAME=value lines
 name: deploy
 on:
@@ -26,7 +28,7 @@ concurrency:
 
 jobs:
   deploy:
-    runs-on: ubuntu-latest
+    runs-on: ${{ vars.DEPLOY_RUNNER || 'ubuntu-latest' }}
     environment: production
     timeout-minutes: 40
     steps:

@@ -3,6 +3,9 @@
 # $HOME/engine, and a container is a process that gives the health answer its image stands
 # for. good: healthy with as many members as STUB_MEMBERS; sick: 503; lonely: one member;
 # broken: the engine fails; missing: not to be had; huge: no room for it on the disk.
+# An image is for amd64 unless its name has arm64, or multi for both; $HOME/architecture is the server's.
+# With $HOME/compose-1 there is no plugin. As docker-compose it is Compose 1, which stops a container that it
+# should replace, and then fails.
 set -eu
 state=$HOME/engine
 mkdir -p "$state"
@@ -20,7 +23,23 @@ down()
     fi
 }
 
+if [ "${0##*/}" = docker-compose ]; then
+    if [ -e "$state/container" ] && [ "$5" = up ]; then
+        down
+        echo "KeyError: 'ContainerConfig'" >&2 && exit 1
+    fi
+    set -- compose "$@"
+elif [ -e "$HOME/compose-1" ] && [ "$1" = compose ]; then
+    exit 1
+fi
+
 case "$*" in
+"version --format {{.Server.Arch}}") cat "$HOME/architecture" 2>/dev/null || echo amd64 ;;
+"image inspect --format "*missing*) echo "No such image" >&2 && exit 1 ;;
+"image inspect --format {{.Architecture}} --platform linux/arm64 "*multi*) echo arm64 ;;
+"image inspect --format {{.Architecture}} --platform "*) exit 1 ;;
+"image inspect --format {{.Architecture}} "*arm64*) echo arm64 ;;
+"image inspect --format {{.Architecture}} "*) echo amd64 ;;
 version | "compose version" | "image inspect local:"*) ;;
 "image inspect "*) exit 1 ;;
 "pull "*missing*) echo "manifest unknown" >&2 && exit 1 ;;
@@ -31,6 +50,7 @@ version | "compose version" | "image inspect local:"*) ;;
 "compose -p peerage -f compose.prod.yaml up -d --remove-orphans")
     down
     echo "Container started" >&2
+    touch "$state/container"
     image=$(sed -n 's/^IMAGE=//p' .env)
     port=$(sed -n 's/^WEB_PORT=//p' .env)
     case $image in
@@ -44,6 +64,7 @@ version | "compose version" | "image inspect local:"*) ;;
     echo "runs $image" >>"$state/log"
     ;;
 "compose -p peerage -f compose.prod.yaml down") down && echo "Network removed" >&2 ;;
+"compose -p peerage -f compose.prod.yaml rm --stop --force") down && rm -f "$state/container" ;;
 "compose -p peerage -f compose.prod.yaml logs --no-color --tail=50") echo "web | no database" ;;
 *) echo "the stub does not know: docker $*" >&2 && exit 1 ;;
 esac

@@ -81,11 +81,48 @@ nothing_changed()
     env_of 1 | grep -q "^PEER_SECRET=$PEER_SECRET,"
 }
 
-@test "without the layer, the server gets no peer setting and no secret" {
-    ENABLE_PEERS=false run deploy "$ONE"
+@test "without the layer, the server gets all settings but the peers' addresses and ports" {
+    local wanted settings=(ENABLE_PEERS=false PEER_SECRET="$PEER_SECRET" PEER_LABEL=shop PEER_CACHE_BYTES=1GiB
+        PEER_ENCRYPTION=true PEER_DOCKER_SUBNET=172.30.0.0/24 PEER_REDIS_URL=redis://10.77.0.9)
+    operator env "${settings[@]}" "$ROOT/deploy/remote-deploy.sh" "$ONE"
+    for wanted in "${settings[@]}"; do
+        env_of 1 | grep -qx "$wanted"
+    done
+    refute grep -q -E '^PEER(S|_BIND|_PORT)' "$(server_home 1)/peerage/current/.env"
+    ENABLE_PEERS=false PEER_SECRET=short REDIS_URL=redis://10.77.0.9 run deploy "$ONE"
+    [ "$status" -eq 1 ]
+    [[ $output == *"PEER_SECRET got 5 characters"* ]]
+    ENABLE_PEERS=false PEER_SECRET=short run deploy "$ONE"
     [ "$status" -eq 0 ]
-    env_of 1 | grep -qx ENABLE_PEERS=false
-    refute grep -q PEER_ "$(server_home 1)/peerage/current/.env"
+    refute grep -q PEER_SECRET "$(server_home 1)/peerage/current/.env"
+}
+
+@test "with Compose 1 and a current Docker, a second deploy and a rollback work" {
+    touch "$(server_home 1)/compose-1"
+    ln -s "$BATS_TEST_DIRNAME/docker-stub.sh" "$(server_home 1)/bin/docker-compose"
+    deploy "$ONE"
+    IMAGE=registry.example/app:good-2 deploy "$ONE"
+    IMAGE=registry.example/app:broken run deploy "$ONE"
+    [[ $output == *"the previous one is running again"* ]]
+    [ "$(running 1)" = "runs registry.example/app:good-2" ]
+}
+
+@test "an image for another processor stops the roll before a release is stopped" {
+    echo arm64 >"$(server_home 2)/architecture"
+    sending() { HOME=$BATS_TEST_TMPDIR PATH=$(server_home 1)/bin:$PATH deploy --send-image "$@"; }
+    run sending "$ONE" "$TWO"
+    [ "$status" -eq 1 ]
+    [[ ${lines[-1]} == *"$TWO: $IMAGE is built for amd64, but this server is arm64"* ]]
+    IMAGE=app:missing run sending "$ONE"
+    [[ ${lines[-1]} == *"--send-image: No such image" ]]
+    IMAGE=app:multi sending --dry-run "$TWO"
+    nothing_changed
+
+    IMAGE=registry.example/app:good-arm64 deploy "$TWO"
+    run deploy "$TWO"
+    [ "$status" -eq 1 ]
+    [[ $output == *"is built for amd64, but this server is arm64"*"the one that runs was left alone"* ]]
+    [ "$(engine_log 2 | grep -c ended)" -eq 0 ]
 }
 
 @test "PEER_ALLOW_CIDR also gets the network of the containers" {
