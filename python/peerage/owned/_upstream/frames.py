@@ -17,6 +17,7 @@ from typing import Any, cast
 VERSION = 1
 HEAD = struct.Struct(">BI")
 BODY_BYTES_MAX = 256 * 1024
+SOL_LOCAL, LOCAL_PEERCRED = 0, 1        # of <sys/un.h> on macOS
 
 
 class Kind(enum.IntEnum):
@@ -52,6 +53,18 @@ def fields_of(body: bytes, **types: Any) -> dict[str, Any]:
     return fields
 
 
+def peer_uid(connection: socket.socket) -> int | None:
+    """The user at the other end of a Unix socket, or None if the system does not say."""
+    if hasattr(socket, "SO_PEERCRED"):
+        level, option = socket.SOL_SOCKET, socket.SO_PEERCRED       # struct ucred: pid, uid, ...
+    else:
+        level, option = SOL_LOCAL, LOCAL_PEERCRED                   # struct xucred: version, uid, ...
+    try:
+        return int(struct.unpack_from("II", connection.getsockopt(level, option, 128))[1])
+    except OSError:
+        return None
+
+
 class Framed(asyncio.Protocol):
     """One end of a connection between worker and holder."""
 
@@ -62,8 +75,7 @@ class Framed(asyncio.Protocol):
         self.transport = cast(asyncio.Transport, transport)
 
     def is_own_user(self) -> bool:
-        credentials = self.transport.get_extra_info("socket").getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
-        return bool(struct.unpack("iII", credentials)[1] == os.geteuid())
+        return peer_uid(self.transport.get_extra_info("socket")) == os.geteuid()
 
     def data_received(self, data: bytes) -> None:
         self._received += data

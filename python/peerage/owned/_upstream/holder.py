@@ -26,6 +26,7 @@ REQUEST_S = 30.0
 CLOSED_MAX = 10_000         # closed connections whose epoch and reason are remembered
 NAME_CHARS_MAX = 2048
 ACCEPT_QUEUE = 4096
+OPEN_MAX = 10_240
 
 Name = tuple[str, str, str]     # the group of owned names, the name, and the connection's key
 
@@ -203,19 +204,27 @@ def _listener(path: Path) -> Iterator[socket.socket]:
         if probe.connect_ex(str(path)) == 0:
             raise FileExistsError(f"another program listens at {path}")
         path.unlink(missing_ok=True)
-        os.fchmod(listener.fileno(), 0o600)     # the file gets this mode
         listener.bind(str(path))
         try:
+            path.chmod(0o600)       # nobody can connect before it listens
             yield listener
         finally:
             path.unlink(missing_ok=True)
 
 
+def _allow_descriptors() -> None:
+    """A connection takes two. macOS reports no hard limit, but may refuse more than its OPEN_MAX."""
+    allowed, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    for wanted in (most, min(most, OPEN_MAX)):
+        if allowed < wanted:
+            with contextlib.suppress(ValueError, OSError):
+                resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, most))
+                return
+
+
 async def hold(path: str, budget: Budget) -> None:
     """Serve until SIGTERM or SIGINT."""
-    allowed, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if allowed < most:      # a connection takes two descriptors
-        resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
+    _allow_descriptors()
     loop, holder, stop = asyncio.get_running_loop(), Holder(budget), asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
