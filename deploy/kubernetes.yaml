@@ -54,11 +54,12 @@ spec:
         runAsUser: 10001
         runAsGroup: 10001
         seccompProfile: {type: RuntimeDefault}
-      # spread over hosts, so that an owner and its backup rarely share one
+      # A backup needs a second node. Pods of the release that is being replaced don't count.
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels: {app: peerage}
       containers:
@@ -75,6 +76,10 @@ spec:
             - name: PEER_ADVERTISE_ADDR
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}
+            # Pods of one node fail together, so a key's backup goes to another node.
+            - name: PEER_ZONE
+              valueFrom:
+                fieldRef: {fieldPath: spec.nodeName}
             - name: PEER_SECRET
               valueFrom:
                 secretKeyRef: {name: peerage, key: PEER_SECRET}
@@ -96,6 +101,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: ["ALL"]}
+          # for the workers' sockets and files
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
           resources:

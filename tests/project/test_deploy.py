@@ -93,6 +93,7 @@ def test_kubernetes_ports_selectors_and_names_agree(kubernetes):
 
     address = environment["PEER_ADVERTISE_ADDR"]["valueFrom"]["fieldRef"]["fieldPath"]
     assert address == "status.podIP"
+    assert environment["PEER_ZONE"]["valueFrom"]["fieldRef"]["fieldPath"] == "spec.nodeName"
     assert "value" not in environment["PEER_SECRET"]
     assert container["lifecycle"]["preStop"]
     for kind in ("Deployment",):
@@ -114,6 +115,13 @@ def test_workflows_are_valid_and_their_scripts_exist():
     assert {".ci/run", "scripts/demo.sh", "deploy/remote-deploy.sh"} <= called
     for name in called:
         assert (ROOT / name).is_file(), name
+
+
+def test_every_supported_python_gets_a_wheel():
+    text = (ROOT / "pyproject.toml").read_text()
+    (oldest,) = re.findall(r'^requires-python = ">=3\.(\d+)"$', text, re.MULTILINE)
+    built = [int(minor) for minor in re.findall(r'"cp3(\d+)-\*"', text)]
+    assert built == list(range(int(oldest), max(built) + 1))
 
 
 def test_the_deploy_workflow_passes_every_setting():
