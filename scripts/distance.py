@@ -4,7 +4,7 @@
     scripts/distance.py [--round-trips 20,90,200] [--losses 0,1] [--seconds 120] [--json]
 
 It makes a run for each round trip and each loss, so six by default. The hosts are network namespaces, so it
-needs root. `scripts/test.sh` installs everything else.
+needs root. `scripts/test.sh --prepare` installs everything else.
 Exit status: 0 if every figure is within its limit, 1 if not.
 """
 

@@ -3,6 +3,7 @@
 # If a sanitizer finds a fault, it ends the process, and the test fails.
 #
 #   scripts/sanitize.sh [arguments of pytest]
+#   scripts/sanitize.sh --prepare               only builds
 #   SANITIZER=thread scripts/sanitize.sh        with TSan, and fewer tests, because TSan does not
 #                                               support threads after a fork
 #
@@ -22,7 +23,8 @@ cd "$ROOT"
 lock_setup
 say "Checking what is installed"
 needs_build
-needs_test
+needs_plain_tests
+need "the compiler's sanitizers" "gcc libc6-dev" has_sanitizers
 install_packages
 make_venv
 install_peerage test
@@ -33,7 +35,7 @@ case ${SANITIZER:=address} in
         tests="tests/attacks/test_forged_frames.py tests/attacks/test_forged_members.py tests/cache/test_peers.py"
         tests+=" tests/cache/test_fork.py tests/cache/test_async_get.py tests/cache/test_async_answers.py"
         tests+=" tests/cache/test_values.py tests/cache/test_records.py"
-        tests+=" tests/fleet/test_unix_sockets.py"
+        tests+=" tests/fleet/test_unix_sockets.py tests/cache/test_patterns.py tests/processes/test_warm_restart.py"
         tests+=" --deselect tests/cache/test_fork.py::test_a_child_forked_while_threads_ask_does_not_hang"
         tests+=" --deselect tests/cache/test_async_answers.py::test_the_others_get_their_answers_although_one_task_forks"
         ;;
@@ -51,6 +53,7 @@ CFLAGS="-O1 -g $flags" LDFLAGS="$flags" PEERAGE_BUILD=$build/native quietly sani
     "$VENV/bin/python" setup.py -q build --build-base "$build" --build-lib "$build/lib" ||
     die "the sanitized extension could not be built, see above"
 unlock_setup
+[ "${1:-}" != --prepare ] || exit 0
 
 # lists of names
 # shellcheck disable=SC2086

@@ -1,10 +1,17 @@
 #!/usr/bin/env bash
-# Installs everything for the tests and runs all of them: the native ones (also with sanitizers), the
-# Python ones with real processes, and checks of the project's files. The last line is pytest's summary.
+# Installs and builds what the tests need, and then runs them. The last line is pytest's summary.
 #
-#   scripts/test.sh [arguments of pytest]
-#   scripts/test.sh --quick [arguments of pytest]       the tests that need no other process; they
-#                                                       take less than a minute
+#   scripts/test.sh [OPTION] [arguments of pytest]
+#
+#   no option   the native tests, the quick ones, and real processes for every feature: five minutes on two
+#               cores. Besides the build's packages it needs cmocka and redis-server
+#   --quick     the tests that need no other process: less than a minute
+#   --all       also sanitizers, browser, deployment, earlier releases, floods, benchmarks and long fault runs.
+#               It installs PostgreSQL, sshd, Chromium and more
+#   --rest      what --all adds
+#   --prepare   installs and builds for --all, and runs nothing
+#
+# Files and folders that the arguments name run whole, also without --all.
 #
 # Most tests wait most of the time, so three of them run at once for each processor. `-n 0` runs one after
 # the other. Tests that need a quiet machine run alone.
@@ -15,26 +22,87 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 cd "$ROOT"
 export PEERAGE_WERROR=1
+
+part=plain
+names_tests=
+arguments=()
+for argument in "$@"; do
+    case $argument in
+        --quick) part=quick ;;
+        --all) part=all ;;
+        --rest) part=rest ;;
+        --prepare) part=none ;;
+        *)
+            arguments+=("$argument")
+            [[ ! $argument =~ (^|/)tests(/|$) || ! -e ${argument%%::*} ]] || names_tests=yes
+            ;;
+    esac
+done
+
 processes=$((3 * JOBS))
-if [ "${1:-}" = --quick ]; then
-    shift
-    set -- -m quick "$@"
-    processes=$JOBS         # these compute, and each process takes its time to start
-fi
+selection=()
+case $part in
+    plain) [ -n "$names_tests" ] || selection=(--part plain) ;;
+    rest) selection=(--part rest) ;;
+    quick)
+        selection=(--part plain -m quick)
+        processes=$JOBS         # these compute, and each process takes its time to start
+        ;;
+esac
+
+build_native()
+{
+    quietly "make-$1.log" make -C native -j"$JOBS" "build-$1" || die "the native tests could not be built, see above"
+}
+
+prepare_plain()
+{
+    needs_plain_tests
+    install_packages
+    make_venv
+    local extras=smoke
+    [ ! -e "$VENV/peerage-extras-test" ] || extras="test"       # it includes smoke
+    install_peerage $extras
+    say "Building the native tests"
+    build_native check
+}
+
+prepare_all()
+{
+    needs_test
+    install_packages
+    make_venv
+    say "Building the native tests with sanitizers, in the background"
+    # pip uses one processor, and often waits for the network.
+    (
+        trap end_started EXIT
+        trap 'exit 143' TERM
+        build_native asan
+        build_native tsan
+    ) &
+    local builder=$!
+    # shellcheck disable=SC2064      # with the value of now
+    trap "kill $builder 2>/dev/null; end_started" EXIT
+    install_peerage test
+    say "Building the native tests and the earlier releases"
+    build_native check
+    quietly releases.log "$VENV/bin/python" tests/support/releases.py ||
+        die "an earlier release could not be built, see above"
+    wait $builder
+    trap end_started EXIT
+}
 
 lock_setup
 say "Checking what is installed"
 needs_build
-needs_test
-install_packages
-make_venv
-install_peerage test
-say "Building the native tests"
-quietly make-tests.log make -C native -j"$JOBS" build-check ||
-    die "the native tests could not be built, see above"
+case $part in
+    plain | quick) prepare_plain ;;
+    *) prepare_all ;;
+esac
 unlock_setup
+[ $part != none ] || exit 0
 
 say "Running the tests"
 status=0
-run "$VENV/bin/python" -m pytest -n "$processes" --dist worksteal "$@" || status=$?
+run "$VENV/bin/python" -m pytest -n "$processes" --dist worksteal "${selection[@]}" "${arguments[@]}" || status=$?
 exit $status

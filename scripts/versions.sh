@@ -26,7 +26,7 @@ uv=$folder/tools/bin/uv
 lock_setup
 say "Checking what is installed"
 needs_build
-needs_test
+needs_plain_tests
 install_packages
 if [ ! -x "$uv" ]; then
     "$PYTHON" -m venv "$folder/tools"
@@ -34,14 +34,14 @@ if [ ! -x "$uv" ]; then
 fi
 unlock_setup
 
-# What the extras require. `test` and `bench` are our tools, and promise nothing to users.
+# What the extras require. `smoke`, `test` and `bench` are our tools, and promise nothing to users.
 requirements()
 {
     "$1" - <<'PYTHON'
 import tomllib
 with open("pyproject.toml", "rb") as file:
     extras = tomllib.load(file)["project"]["optional-dependencies"]
-for name in sorted(extras.keys() - {"test", "bench"}):
+for name in sorted(extras.keys() - {"smoke", "test", "bench"}):
     print(*extras[name], sep="\n")
 PYTHON
 }
@@ -50,7 +50,6 @@ prepare()
 {
     local environment=$folder/$1 pins=()
     "$uv" venv --clear --python "${1/lowest/3.11}" "$environment" || return
-    echo uwsgi >"$environment/excluded.txt"     # it compiles for a minute, and no quick test needs it
     if [ "$1" = lowest ]; then      # a bound rises only where another package of the extras needs that
         requirements "$environment/bin/python" >"$environment/extras.in" || return
         "$uv" pip compile --python "$environment" --resolution lowest-direct --annotation-style line --no-header \
@@ -58,14 +57,14 @@ prepare()
         pins=(--requirements "$environment/pins.txt")
     fi
     PEERAGE_BUILD=${PEERAGE_BUILD:-$ROOT/native/build/python} "$uv" pip install --python "$environment" \
-        --excludes "$environment/excluded.txt" --reinstall-package peerage --editable ".[test]" "${pins[@]}"
+        --reinstall-package peerage --editable ".[smoke]" "${pins[@]}"
 }
 
 failed=()
 for target in "${targets[@]}"; do
     say "$target: installing, then testing"
     if ! quietly "versions-$target.log" prepare "$target" ||
-        ! run "$folder/$target/bin/python" -m pytest -q -m quick -n "$JOBS" "$@"; then
+        ! run "$folder/$target/bin/python" -m pytest -q --part plain -m quick -n "$JOBS" "$@"; then
         failed+=("$target")
     fi
 done

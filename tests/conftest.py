@@ -18,6 +18,7 @@ from pathlib import Path
 import pytest
 
 sys.path.insert(0, str(Path(__file__).parent / "support"))
+import parts  # noqa: E402
 from chromium import open_page  # noqa: E402, F401
 from environment import PATIENT_S, clean_environment  # noqa: E402
 from ports import Ports  # noqa: E402
@@ -27,6 +28,16 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 ROOT = Path(__file__).resolve().parent.parent
+
+
+def pytest_addoption(parser):
+    parser.addoption("--part", choices=("plain", "rest"), help="only the tests of plain scripts/test.sh, or the others")
+
+
+def pytest_ignore_collect(collection_path, config):
+    if config.getoption("part") == "plain" and collection_path.match("test_*.py"):
+        return None if parts.may_have_plain_tests(collection_path) else True
+    return None
 
 
 def pytest_sessionstart():
@@ -46,8 +57,10 @@ def is_alone(item):
     return item is not None and item.get_closest_marker("alone") is not None
 
 
-def pytest_collection_modifyitems(items):
+def pytest_collection_modifyitems(config, items):
     """Tests marked `alone` come first. So one process gets them all, and the others wait only once."""
+    if part := config.getoption("part"):
+        items[:] = [item for item in items if parts.is_plain(item) == (part == "plain")]
     items.sort(key=lambda item: not is_alone(item))
 
 

@@ -171,11 +171,17 @@ needs_build()
     need "Python's headers" "$prefix-dev" has_python_h
 }
 
-needs_test()
+# For scripts/test.sh without options. Keep it this short: newcomers run that.
+needs_plain_tests()
 {
     need cmocka libcmocka-dev has_cmocka
-    need "the compiler's sanitizers" "gcc libc6-dev" has_sanitizers
     need redis-server redis-server has_command redis-server
+}
+
+needs_test()
+{
+    needs_plain_tests
+    need "the compiler's sanitizers" "gcc libc6-dev" has_sanitizers
     need wrk wrk has_command wrk
     need curl curl has_command curl
     need git git has_command git

@@ -50,9 +50,9 @@ def cases(output):
 
 
 # The build with ASan also has small limits, so that the two builds differ as much as possible. Programs that
-# wait for timers and sockets would take long in every build, so they run only with ASan and TSan.
-BUILT = [pytest.param(name, "check", marks=pytest.mark.quick) for name in PROGRAMS if name not in THREADED]
-BUILT += [(name, "asan") for name in PROGRAMS]
+# wait for timers and sockets are not quick.
+BUILT = [pytest.param(name, "check", marks=() if name in THREADED else pytest.mark.quick) for name in PROGRAMS]
+BUILT += [pytest.param(name, "asan", marks=pytest.mark.slow) for name in PROGRAMS]
 
 
 @pytest.mark.timeout(900)
@@ -61,6 +61,7 @@ def test_native_unit_tests(native_build, name, variant):
     assert cases(run(native_build(variant) / "tests" / name)) > 0
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("name", THREADED)
 def test_native_tests_have_no_data_race(native_build, name):
@@ -76,6 +77,7 @@ def test_the_simulator_repeats_a_run_from_its_seed(native_build):
     assert first == run(program, "--seed", "7")
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("corpus", sorted((NATIVE / "fuzz" / "corpus").iterdir()), ids=lambda c: c.name)
 def test_fuzz_targets_survive_their_corpus(native_build, corpus):

@@ -1,4 +1,4 @@
-"""Earlier releases, taken from git history and kept under build/releases."""
+"""Earlier releases, taken from git history and kept under build/releases. As a program, it builds them all."""
 
 import contextlib
 import fcntl
@@ -6,6 +6,7 @@ import os
 import shutil
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -71,3 +72,10 @@ def python(release, code):
     path = str(built(release) / "python")
     prelude = f"import sys; sys.path.insert(0, {path!r}); import peerage; assert peerage.__file__.startswith({path!r})"
     return [sys.executable, "-c", f"{prelude}\n{code}"]
+
+
+if __name__ == "__main__":
+    with ThreadPoolExecutor() as builders:
+        for build in [builders.submit(built, release) for release in RELEASES]:
+            with contextlib.suppress(pytest.skip.Exception):        # its tests say why they are skipped
+                build.result()
