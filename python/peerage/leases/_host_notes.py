@@ -1,6 +1,6 @@
 """The notes of the host arbiter: one small file for each lock.
 
-They lie beside the lock file, where every process of the host finds them, whatever its release and settings. A copy in
+They lie beside each lock file, where every process of the host finds them, whatever its release and settings. A copy in
 PEER_STATE_DIR outlives /tmp.
 """
 
@@ -16,19 +16,22 @@ log = logging.getLogger("peerage")
 
 
 class HostNotes:
-    def __init__(self, state_dir: str | None) -> None:
-        self._state_dir = Path(state_dir) if state_dir else None
+    def __init__(self, state_dir: Path | None) -> None:
+        self._state_dir = state_dir
         self._has_warned = False
 
-    def write(self, folder: Path, offsets: list[int], text: str) -> None:
+    def write(self, folders: list[Path], offsets: list[int], text: str) -> None:
         for name in _names(offsets):
-            _replace(folder / name, text, durably=False)
+            for folder in folders:
+                _replace(folder / name, text, durably=folder == self._state_dir)
             self._copy(name, text)
 
-    def read(self, folder: Path, offsets: list[int]) -> str | None:
+    def read(self, folders: list[Path], offsets: list[int]) -> str | None:
+        """The newest, because its writer may not see all of these folders."""
         for name in _names(offsets):
-            if (text := _read(folder / name)) is not None:
-                self._copy(name, text)      # its writer may have had no PEER_STATE_DIR
+            if (text := _read(max((folder / name for folder in folders), key=_written_ns))) is not None:
+                if self._state_dir not in folders:
+                    self._copy(name, text)      # its writer may have had no PEER_STATE_DIR
                 return text
         if self._state_dir is not None:
             for name in _names(offsets):
@@ -56,6 +59,12 @@ class HostNotes:
 
 def _names(offsets: list[int]) -> list[str]:
     return [f"note-{offset:x}" for offset in offsets]
+
+
+def _written_ns(path: Path) -> int:
+    with contextlib.suppress(FileNotFoundError):
+        return path.stat().st_mtime_ns
+    return -1
 
 
 def _read(path: Path) -> str | None:

@@ -1,0 +1,151 @@
+"""The lock files of the host arbiter, and where they lie.
+
+Every release locks a file in the user's folder in /tmp. A process that can't write there makes spare files, in
+PEER_STATE_DIR and TMPDIR. Each process locks all of these files that exist, so two exclude each other if they see one in
+common. A file that can only be read takes a shared lock, which keeps out those who can write it.
+
+These are record locks (POSIX). They belong to the process, so a forked child does not inherit them. But the process
+loses all of them when it closes any descriptor of a file, so it opens each file only here, once. Hold `lock` for all calls.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import fcntl
+import os
+import struct
+from collections.abc import Iterator
+from pathlib import Path
+
+from ..greenlets import real_lock
+from .arbiter import RefusedError
+from .clock import boot_time
+
+HEAD = struct.Struct("<dQ")     # when the file was made, by boot_time(), and the last epoch
+UNWRITABLE = errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOENT, errno.ENOTDIR
+
+
+class LockFile:
+    def __init__(self, path: Path, flags: int) -> None:
+        self.path, self.is_writable = path, bool(flags & os.O_RDWR)
+        self._fd = os.open(path, flags | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+        self._taken: set[int] = set()       # the kernel lets a process lock twice
+        try:
+            if self.is_writable:
+                with self._head():
+                    if not os.fstat(self._fd).st_size:
+                        os.pwrite(self._fd, HEAD.pack(boot_time(), 0), 0)
+        except OSError:
+            self.close()
+            raise
+
+    def close(self) -> None:
+        self._taken.clear()
+        os.close(self._fd)
+
+    def is_at(self, path: Path) -> bool:
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError, PermissionError):
+            return os.path.samestat(os.stat(path), os.fstat(self._fd))
+        return False
+
+    def take(self, offsets: list[int]) -> bool:
+        """Lock all of these bytes, or none."""
+        for i, offset in enumerate(offsets):
+            if offset in self._taken or not self._lock(offset):
+                self.free(offsets[:i])
+                return False
+            self._taken.add(offset)
+        return True
+
+    def free(self, offsets: list[int]) -> None:
+        for offset in self._taken.intersection(offsets):
+            self._taken.remove(offset)
+            fcntl.lockf(self._fd, fcntl.LOCK_UN, 1, offset)
+
+    def _lock(self, offset: int) -> bool:
+        try:
+            fcntl.lockf(self._fd, (fcntl.LOCK_EX if self.is_writable else fcntl.LOCK_SH) | fcntl.LOCK_NB, 1, offset)
+        except (BlockingIOError, PermissionError):      # both mean that another process has it
+            return False
+        return True
+
+    @contextlib.contextmanager
+    def _head(self) -> Iterator[None]:
+        fcntl.lockf(self._fd, fcntl.LOCK_EX, HEAD.size, 0)
+        try:
+            yield
+        finally:
+            fcntl.lockf(self._fd, fcntl.LOCK_UN, HEAD.size, 0)
+
+    def _read_head(self) -> tuple[float, int]:
+        return HEAD.unpack(os.pread(self._fd, HEAD.size, 0).ljust(HEAD.size, b"\0"))
+
+    def is_younger(self, seconds: float) -> bool:
+        """A time in the future is from before the last start of the machine."""
+        return 0 <= boot_time() - self._read_head()[0] < seconds
+
+    def next_epoch(self, least: int) -> int:
+        with self._head() if self.is_writable else contextlib.nullcontext():
+            made_at, last = self._read_head()
+            epoch = max(last + 1, least)
+            if self.is_writable:
+                os.pwrite(self._fd, HEAD.pack(made_at, epoch), 0)
+        return epoch
+
+
+lock = real_lock()
+_files: list[LockFile] = []
+
+
+def is_open(file: LockFile) -> bool:
+    return file in _files
+
+
+def find(home: Path, state_dir: Path | None) -> list[LockFile]:
+    """The files in which a lease is locked now. `home` is the folder in /tmp. Raises OSError or RefusedError."""
+    for file in [file for file in _files if not file.is_at(file.path)]:
+        _files.remove(file)
+        file.close()
+    main = _open(home / "leases", os.O_RDWR | os.O_CREAT, True) or _open(home / "leases", os.O_RDONLY, True)
+    flags = os.O_RDWR if main and main.is_writable else os.O_RDWR | os.O_CREAT
+    found = [main]
+    if state_dir:
+        found.append(_open(state_dir / f"leases-{os.geteuid()}", flags, False))
+    if temporary := os.environ.get("TMPDIR"):
+        found.append(_open(Path(temporary, home.name, "leases").absolute(), flags, True))
+    files = [file for file in dict.fromkeys(found) if file]
+    if not any(file.is_writable for file in files):
+        raise RefusedError(f"PEER_ARBITER=host: {home} can't be written: set PEER_STATE_DIR or TMPDIR to a writable directory")
+    return files
+
+
+def _open(path: Path, flags: int, must_be_private: bool) -> LockFile | None:
+    """None: it is not there, or can't be opened in this way."""
+    if known := next((file for file in _files if file.is_at(path)), None):
+        return known
+    try:
+        if flags & os.O_CREAT:
+            path.parent.mkdir(mode=0o700, parents=not must_be_private, exist_ok=True)
+        else:
+            path.lstat()
+        folder = path.parent.lstat()
+        if must_be_private and (folder.st_uid != os.geteuid() or folder.st_mode & 0o077):
+            raise RefusedError(f"PEER_ARBITER=host: {path.parent} must belong to this user, with the mode 700")
+        _files.append(LockFile(path, flags))
+    except OSError as error:
+        if error.errno not in UNWRITABLE:
+            raise
+        return None
+    return _files[-1]
+
+
+def _forget() -> None:
+    """In a forked child, which has none of its parent's locks."""
+    global lock
+    lock = real_lock()
+    while _files:
+        _files.pop().close()
+
+
+os.register_at_fork(after_in_child=_forget)
