@@ -7,8 +7,19 @@ from __future__ import annotations
 
 import re
 
+from .. import checks
+from .._native import TooBigError
+
+PATTERN_BYTES_MAX = 16 << 10        # sixteen times the longest key that is stored as it is
 _TOKEN = re.compile(rb"(?P<wild>\*+|\?)|\[(?P<negated>\^?)(?P<set>(?:\\.|[^\]])*)\]?|\\?(?P<literal>.)", re.DOTALL)
 _MEMBER = re.compile(rb"\\(.)|(.)(?:-(.))?", re.DOTALL)
+
+
+def checked(pattern: str | bytes) -> bytes:
+    raw = checks.encoded("a pattern", pattern[: PATTERN_BYTES_MAX + 1] if isinstance(pattern, (str, bytes)) else pattern)
+    if len(raw) > PATTERN_BYTES_MAX:
+        raise TooBigError(f"too big: a pattern has at most {PATTERN_BYTES_MAX >> 10} KiB")
+    return raw
 
 
 def escape(text: str) -> str:
@@ -18,17 +29,18 @@ def escape(text: str) -> str:
 class Glob:
     """Every match starts with `prefix`. `is_open`: the pattern ends with a star."""
 
-    def __init__(self, pattern: bytes) -> None:
+    def __init__(self, pattern: str | bytes) -> None:
         self.prefix, is_literal = b"", True
-        parts = [b""]       # the expressions between the stars
-        for token in _TOKEN.finditer(pattern):
+        runs: list[list[bytes]] = [[]]      # the expressions between the stars
+        for token in _TOKEN.finditer(checked(pattern)):
             is_literal = is_literal and token["literal"] is not None
             if is_literal:
                 self.prefix += token["literal"]
             if token[0].startswith(b"*"):
-                parts.append(b"")
+                runs.append([])
             else:
-                parts[-1] += _one_byte(token)
+                runs[-1].append(_one_byte(token))
+        parts = [b"".join(run) for run in runs]
         self.is_open = len(parts) > 1 and not parts[-1]
         # A lookahead is never re-entered, so many stars can't cause exponential backtracking.
         middle = b"".join(b"(?=(?P<p%d>.*?%s))(?P=p%d)" % (i, part, i) for i, part in enumerate(parts[1:-1]))

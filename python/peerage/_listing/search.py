@@ -14,7 +14,6 @@ import time
 from collections.abc import AsyncIterator, Iterator
 from typing import TYPE_CHECKING, TypeVar
 
-from .. import checks
 from .._native import UnreachableError
 from ..asking import change_many
 from ..keys import KEY_BYTES_MAX, READABLE_BYTES, Key, channel_name
@@ -33,11 +32,14 @@ T = TypeVar("T")
 
 
 class Search:
-    def __init__(self, cache: Cache, pattern: str | bytes, channel: str | bytes | None) -> None:
+    """`of_all_variants`: list what any caller has stored in a cache that varies, not only what this one would find."""
+
+    def __init__(self, cache: Cache, pattern: str | bytes, channel: str | bytes | None, of_all_variants: bool = False) -> None:
         self._cache, self._node, self._names = cache, cache._node, cache._names
-        self._glob, self._as_text = Glob(checks.encoded("a pattern", pattern)), isinstance(pattern, str)
+        self._glob, self._as_text = Glob(pattern), isinstance(pattern, str)
         self._channel = channel_name(channel) if channel else b""
         self._variant = self._names.vary() if self._names.vary else b""
+        self._listed_end = b"" if of_all_variants else self._variant
         self._has_warned, self._settle_until = False, 0.0
 
     def find(self) -> Iterator[list[str | bytes]]:
@@ -56,12 +58,20 @@ class Search:
                 listed.update(page)
 
     def delete(self) -> Iterator[int]:
-        """Delete page by page, and yield how many keys each had."""
+        """Delete page by page, and yield how many keys of each are new. The listing counts, not the answer to the delete:
+        a delete that is sent again after a stall finds its keys gone."""
         self._node.ready()
+        counted: set[int] = set()       # hashes of the keys; a stalled backup lists them once more
         for source in self._members():
-            yield from map(self._delete, self._pages(source, is_listing=False))
-        if pages.uses_redis(self._node):
-            yield from map(self._delete, self._pages(pages.REDIS, is_listing=False))
+            for page in self._pages(source, is_listing=False):
+                self._delete(page)
+                before = len(counted)
+                counted.update(map(hash, page))
+                yield len(counted) - before
+        for page in self._pages(pages.REDIS, is_listing=False) if pages.uses_redis(self._node) else ():
+            # Only the delete tells whether a value there had been cleared.
+            self._delete([key for key in page if hash(key) in counted])
+            yield self._delete([key for key in page if hash(key) not in counted])
 
     def _delete(self, keys: list[str | bytes]) -> int:
         if not self._variant:
@@ -96,7 +106,7 @@ class Search:
         if full[start - 1] == ord("/"):
             if _HASHED.fullmatch(full):
                 return self._match_hashed(full, full[start:READABLE_BYTES])
-            if not self._variant or (is_listing and not key.endswith(self._variant)):
+            if not self._variant or (is_listing and not key.endswith(self._listed_end)):
                 return None
             key = key.rpartition(b"/v=")[0]
         if not self._glob.matches(key):

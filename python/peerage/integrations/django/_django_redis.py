@@ -11,7 +11,7 @@ from django.utils.module_loading import import_string
 
 from ... import _native
 from ..._config.environment import warn_once
-from ..._listing.glob import escape
+from ..._listing.glob import checked, escape
 from ...cache import Cache
 from ._open_locks import OpenLocks
 
@@ -29,6 +29,8 @@ class DjangoRedisMethods(BaseCache):
         self._reverse_key = import_string(reverse) if isinstance(reverse, str) else reverse
 
     def _pattern(self, pattern: str, version: int | None, prefix: str | None = None) -> str:
+        if isinstance(pattern, (str, bytes)):
+            checked(pattern)        # before the key function copies it
         prefix = self.key_prefix if prefix is None else prefix
         return str(self.key_func(pattern, escape(str(prefix)), self.version if version is None else version))
 
