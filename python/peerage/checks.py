@@ -13,6 +13,7 @@ from ._native import TooBigError
 from ._log_lines import printable
 
 SHOWN_CHARS_MAX = 60
+DURATION_CHARS_MAX = 256
 KEY_TEXT_MAX = 32 << 20     # before it is hashed
 
 
@@ -123,10 +124,12 @@ def duration(what: str, value: object) -> float:
 
 def is_duration(text: str) -> bool:
     """In its short form. "7days" may well be a name."""
-    return re.fullmatch(r"(\d+(\.\d+)?\s*(ms|[smhd])\s*)+", text, re.ASCII) is not None
+    return len(text) <= DURATION_CHARS_MAX and bool(re.fullmatch(r"(\d+(\.\d+)?\s*(ms|[smhd])\s*)+", text, re.ASCII))
 
 
 def _read_seconds(what: str, text: str) -> float:
+    if len(text) > DURATION_CHARS_MAX:
+        raise ValueError(f"{what}: a duration has at most {DURATION_CHARS_MAX} characters, not {len(text):,}")
     parts = text.strip()
     if parts.replace(".", "", 1).isdigit():
         parts += "s"

@@ -13,6 +13,8 @@ from textual.binding import BindingType
 from textual.containers import Horizontal
 from textual.widgets import DataTable, Footer, Sparkline, Static
 
+from ._log_lines import printable
+
 if TYPE_CHECKING:
     from .fleet import Fleet
 
@@ -61,7 +63,7 @@ class Table(DataTable[Text]):
             self.remove_row(str(key))
         for name, row in found.items():
             style = COLOURS.get(LEVELS.get(row.get("state", ""), ""), "")
-            cells = [Text(say(row), style=style, justify="right" if at else "left")
+            cells = [Text(printable(say(row)), style=style, justify="right" if at else "left")
                      for at, say in enumerate(self._columns.values())]  # fmt: skip
             if name not in self.rows:
                 self.add_row(*cells, key=name)
@@ -131,7 +133,7 @@ class Top(App[None]):
         chosen = {"member": name} if event.data_table.id == "workers" else {"cache": cache, "function": function}
         self._chosen = {} if chosen == self._chosen else chosen
         of = (function or name) if self._chosen else "all workers"
-        self.query_one("#chosen", Static).update(Text(f"Requests/s of {of}, in the last five minutes"))
+        self.query_one("#chosen", Static).update(Text(f"Requests/s of {printable(of)}, in the last five minutes"))
 
     @work(thread=True, exclusive=True)
     def ask(self) -> None:
@@ -143,7 +145,7 @@ class Top(App[None]):
 
     def show(self, found: Row, history: Row) -> None:
         level, words = found["verdict"]
-        self.query_one("#state", Static).update(Text(words, style=COLOURS[level]))
+        self.query_one("#state", Static).update(Text(printable(words), style=COLOURS[level]))
         total = found["total"]
         self.query_one("#total", Static).update(Text(
             f"{rate(total['requests'])} requests/s, {part(total['hits'], total['requests'])} from cache, "
@@ -154,4 +156,4 @@ class Top(App[None]):
         self.query_one("#functions", Table).show(found["functions"])
         self.query_one("#caches", Table).show(found["caches"])
         lines = [f"{time.strftime('%H:%M:%S', time.localtime(one['time']))}  {one['text']}" for one in found["events"]]
-        self.query_one("#events", Static).update(Text("\n".join(lines)))
+        self.query_one("#events", Static).update(Text("\n".join(map(printable, lines))))

@@ -16,7 +16,8 @@ _MEMBER = re.compile(rb"\\(.)|(.)(?:-(.))?", re.DOTALL)
 
 
 def checked(pattern: str | bytes) -> bytes:
-    raw = checks.encoded("a pattern", pattern[: PATTERN_BYTES_MAX + 1] if isinstance(pattern, (str, bytes)) else pattern)
+    start = pattern[: PATTERN_BYTES_MAX + 1] if isinstance(pattern, (str, bytes)) else pattern
+    raw = checks.encoded("a pattern", start)
     if len(raw) > PATTERN_BYTES_MAX:
         raise TooBigError(f"too big: a pattern has at most {PATTERN_BYTES_MAX >> 10} KiB")
     return raw

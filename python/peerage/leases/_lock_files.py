@@ -1,11 +1,12 @@
 """The lock files of the host arbiter, and where they lie.
 
 Every release locks a file in the user's folder in /tmp. A process that can't write there makes spare files, in
-PEER_STATE_DIR and TMPDIR. Each process locks all of these files that exist, so two exclude each other if they see one in
-common. A file that can only be read takes a shared lock, which keeps out those who can write it.
+PEER_STATE_DIR and TMPDIR. Each process locks all of these files that exist, so two exclude each other if they see one
+in common. A file that can only be read takes a shared lock, which keeps out those who can write it.
 
 These are record locks (POSIX). They belong to the process, so a forked child does not inherit them. But the process
-loses all of them when it closes any descriptor of a file, so it opens each file only here, once. Hold `lock` for all calls.
+loses all of them when it closes any descriptor of a file, so it opens each file only here, once.
+Hold `lock` for all calls.
 """
 
 from __future__ import annotations
@@ -116,7 +117,8 @@ def find(home: Path, state_dir: Path | None) -> list[LockFile]:
         found.append(_open(Path(temporary, home.name, "leases").absolute(), flags, True))
     files = [file for file in dict.fromkeys(found) if file]
     if not any(file.is_writable for file in files):
-        raise RefusedError(f"PEER_ARBITER=host: {home} can't be written: set PEER_STATE_DIR or TMPDIR to a writable directory")
+        raise RefusedError(
+            f"PEER_ARBITER=host: {home} can't be written: set PEER_STATE_DIR or TMPDIR to a writable directory")
     return files
 
 

@@ -15,6 +15,8 @@ from .._native import UnsupportedError
 from ..checks import Seconds
 
 LEAST_S = 1.0
+EXPRESSION_CHARS_MAX = 1024     # twice what it takes to list every value of every field
+ZONE_CHARS_MAX = 255
 ALIASES = {
     "@hourly": "0 * * * *", "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@weekly": "0 0 * * 0",
     "@monthly": "0 0 1 * *", "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *",
@@ -49,6 +51,8 @@ class Cron:
     def __init__(self, expression: str, tz: str | datetime.tzinfo) -> None:
         if not isinstance(expression, str):
             raise TypeError(f'expression: a text such as "30 2 * * *", not {checks.kind(expression)}')
+        if len(expression) > EXPRESSION_CHARS_MAX:
+            raise ValueError(f"expression: at most {EXPRESSION_CHARS_MAX:,} characters, not {len(expression):,}")
         try:
             from cronsim import CronSim, CronSimError
         except ImportError as error:
@@ -91,6 +95,8 @@ def _zone(tz: object) -> datetime.tzinfo:
         return tz
     if not isinstance(tz, str):
         raise TypeError(f'tz: a name such as "Europe/Berlin", or a tzinfo, not {checks.kind(tz)}')
+    if len(tz) > ZONE_CHARS_MAX:
+        raise ValueError(f"tz: a name of at most {ZONE_CHARS_MAX} characters, not {len(tz):,}")
     try:
         return datetime.timezone.utc if tz.upper() == "UTC" else zoneinfo.ZoneInfo(tz)
     except (KeyError, ValueError, OSError):
