@@ -11,6 +11,7 @@ from ... import checks
 from ..._config.environment import warn_once
 from ..._config.location import without_password
 
+EMPTY: tuple[Any, ...] = None, "", (), [], {}       # such an option asks for nothing
 OF_DJANGO = {"MAX_ENTRIES", "CULL_FREQUENCY"}       # PEER_CACHE_BYTES bounds the memory
 OF_DJANGO_REDIS = {
     "CLIENT_CLASS", "CLOSE_CONNECTION", "COMPRESSOR", "CONNECTION_FACTORY", "CONNECTION_POOL_CLASS",
@@ -32,7 +33,7 @@ def cache_name(location: Any, options: Mapping[str, Any]) -> str:
 
 
 def _check_options(options: Mapping[str, Any], *, has_server: bool) -> None:
-    ignored = options.keys() - OF_DJANGO
+    ignored = {name for name, value in options.items() if value not in EMPTY} - OF_DJANGO
     if not has_server and (unknown := ignored - OF_DJANGO_REDIS):
         raise ImproperlyConfigured(
             f"CACHES: PeerageCache takes no OPTIONS, but got {', '.join(sorted(unknown))}. Its settings stand in the "
