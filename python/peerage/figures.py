@@ -115,6 +115,9 @@ class Figures:
     def caches(self) -> list[str]:
         return sorted({usage.cache for usage in self._live()})
 
+    def all_names(self) -> list[Names]:
+        return [usage.names for usage in self._live()]
+
     def names_of(self, cache: str) -> Names | None:
         """How the cache of this name names its keys."""
         return next((usage.names for usage in self._live() if usage.cache == cache), None)

@@ -16,7 +16,7 @@ import secrets
 import threading
 import weakref
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from . import _native, greenlets, settings, tracing
 from ._native import ClosedError, Load
@@ -30,6 +30,9 @@ from .processes._role import Role
 from .processes._warm_restart import WarmRestart
 from .terms import to_ms
 from .threads import Threads
+
+if TYPE_CHECKING:
+    from ._config.private_cache import PrivateCache
 
 log = logging.getLogger("peerage")
 
@@ -47,7 +50,7 @@ class Node:
         self._read(checked, observer)
         self.role = Role()
         self._on_notice: dict[int, list[Callable[[str], Any]]] = {}
-        self._at_close: list[Callable[[float], None]] = []
+        self._at_close: list[Callable[[float], float | None]] = []
         self._at_start: dict[Any, tuple[Callable[..., Any], tuple[Any, ...]]] = {}
         self._at_loop: list[Callable[[], Any]] = []
         self.warn_of_due_runs: Callable[[], None] = lambda: None
@@ -65,6 +68,7 @@ class Node:
     def _read(self, checked: Mapping[str, Any], observer: bool) -> None:
         self.settings = dict(checked)
         self.enabled: bool = checked["enable_peers"]
+        self.may_lack_settings = False      # ENABLE_PEERS is unset, perhaps by mistake
         self._may_own = self.enabled and not observer
         # A native thread runs: for the peers, or for Redis alone.
         self._has_thread = self.enabled or bool(settings.show(checked.get("redis_url")))
@@ -91,7 +95,9 @@ class Node:
         self._threads = Threads(
             self.native, self._loaders, weakly(self._tick), weakly(self._notice), weakly(self._run_load))
         self._restart = WarmRestart(self.native, self.settings, self.role, self._may_own)
-        self._at_end = weakref.finalize(self, _end, self.native, self._restart, self._threads)
+        self.private_cache: PrivateCache | None = None
+        self._last_lines: list[Callable[[], None]] = []     # they log before the node leaves
+        self._at_end = weakref.finalize(self, _end, self.native, self._restart, self._threads, self._last_lines)
 
     def _renewed(self) -> None:
         """The native node is a new one: in a fork's child, or opened again."""
@@ -125,6 +131,7 @@ class Node:
                 self._lock = lock       # held by this call
             self._take_role()
             greenlets.run_blocking(self._restart.start, demanded)
+            self._begin_logs()
             self._running = True
             self._threads.start()
             tracing.find_provider()
@@ -135,6 +142,16 @@ class Node:
             self._through_hub()
         if in_loop():
             self.loops.adopt(asyncio.get_running_loop())
+
+    def _begin_logs(self) -> None:
+        from ._config.private_cache import PrivateCache
+        from .processes._member_log import MemberLog
+
+        self._member_log = MemberLog(self.native)
+        self._last_lines.append(self._member_log.close)
+        if self.may_lack_settings and not self._has_thread:
+            self.private_cache = PrivateCache(self.native, "secret" in self.settings)
+            self._last_lines.append(self.private_cache.check)
 
     def _take_role(self) -> None:
         self.role.decide(self.settings.get("role"))
@@ -292,15 +309,15 @@ class Node:
 
     # -- ending ----------------------------------------------------------------------------------
 
-    def at_close(self, function: Callable[[float], None]) -> None:
-        """Call a function before the node leaves, with the time that it may take. The newest comes first, so schedules
-        end before the leases that they use."""
+    def at_close(self, function: Callable[[float], float | None]) -> None:
+        """Call a function before the node leaves, with the time that it may take. It may return a shorter time for the
+        next ones. The newest comes first, so schedules end before the leases that they use."""
         self._at_close.append(function)
 
     def end_work(self, drain: float) -> None:
         """End schedules and leases, which may need the others for it."""
         for call in reversed(self._at_close):
-            greenlets.run_blocking(call, drain)
+            drain = greenlets.run_blocking(call, drain) or drain
 
     def close(self, drain: float) -> None:
         self._closed, self._is_between_servers = True, False        # nothing begins any more
@@ -308,6 +325,8 @@ class Node:
         if self.native.inherited():
             return
         with self._lock:
+            while self._last_lines:
+                self._last_lines.pop()()
             greenlets.run_blocking(self._restart.close, to_ms(drain))
             self._running = False
             self.loops.forget_first()
@@ -342,6 +361,9 @@ class Node:
         """Once a second, on the callback thread."""
         self._restart.catch_up()
         self.figures.tick()
+        self._member_log.tick()
+        if self.private_cache:
+            self.private_cache.check()
         tracing.find_provider()
         if self.role.has_changed() and not self._closed:
             self._take_role()
@@ -358,12 +380,12 @@ class Node:
 
     def _notice(self, kind: int, level: int, line: str, asker: _native.Asker) -> None:
         if kind == _native.NOTICE_LOG:
-            log.log(level, "%s", line)
+            self._member_log.hear(level, line)
             self.figures.hear(level, line)
         elif kind == _native.NOTICE_ASKED:
             self.native.tell(asker, self.answer(line))
         elif kind == _native.NOTICE_MEMBERS:
-            log.info("%s", line)
+            self._member_log.note_change()
         elif kind == _native.NOTICE_POOL:
             self._threads.add_loader()
         for callback in list(self._on_notice.get(kind, ())):
@@ -376,6 +398,10 @@ class Node:
         """Answer another worker's question about this process (STATS in docs/PROTOCOL.md). None: it does not know the
         question."""
         what, _, rest = question.partition(" ")
+        if what == "cache":
+            from ._listing import known
+
+            return known.answer(self, rest)
         if what != "key":
             return self.figures.answer(question)
         from . import typed_keys
@@ -390,6 +416,10 @@ class Node:
         if work is not None:
             with contextlib.suppress(BaseException), job_connections(keeps=True):   # it has been told to those who wait
                 run_apart(self.native, work, load)
+
+
+def has_nodes() -> bool:
+    return bool(_of_process)
 
 
 def isolate_all() -> None:
@@ -450,9 +480,11 @@ def _closing() -> list[Node]:
     return [node for node in _of_process if node.is_running and (node._has_thread or node._has_work)]
 
 
-def _end(native: _native.Node, restart: WarmRestart, threads: Threads) -> None:
+def _end(native: _native.Node, restart: WarmRestart, threads: Threads, last_lines: list[Callable[[], None]]) -> None:
     """At exit, or when nobody uses the node any more."""
     if not native.inherited():
+        while last_lines:
+            last_lines.pop()()
         restart.close(int(DRAIN_S * 1000))
         threads.join()
 

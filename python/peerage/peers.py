@@ -82,6 +82,7 @@ class Peers:
     def __init__(self, *, observer: bool = False, **given: Any) -> None:
         given = settings.hide(given)
         self._node = Node(settings.check(given), observer)
+        self._node.may_lack_settings = given.get("enable_peers") is None and "secret" in self._node.settings
         self._caches: WeakValueDictionary[Any, Cache] = WeakValueDictionary()
         self._parts: dict[Any, Any] = {}
 
@@ -115,7 +116,10 @@ class Peers:
         found, given = environment.variables(env), settings.hide(overrides)
         del env, overrides      # a traceback may show local variables, and these hold the secret
         observer = given.pop("observer", False)
-        return cls(observer=observer, **environment.select(found, given))
+        given = environment.select(found, given)
+        made = cls(observer=observer, **given)
+        made._node.may_lack_settings = given.get("enable_peers") is None
+        return made
 
     def __repr__(self) -> str:
         if not hasattr(self, "_node"):      # in a traceback that shows why it could not be made
@@ -163,6 +167,7 @@ class Peers:
         """Use these settings in place of all former ones. If the node has started, it leaves the others. Its caches,
         counters and decorated functions stay, and are empty."""
         self._node.configure(settings.check(settings.hide(given)), observer)
+        self._node.may_lack_settings = given.get("enable_peers") is None and "secret" in self._node.settings
 
     # -- caches and counters ------------------------------------------------------------------
 

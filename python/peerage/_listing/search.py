@@ -34,7 +34,9 @@ T = TypeVar("T")
 class Search:
     """`of_all_variants`: list what any caller has stored in a cache that varies, not only what this one would find."""
 
-    def __init__(self, cache: Cache, pattern: str | bytes, channel: str | bytes | None, of_all_variants: bool = False) -> None:
+    def __init__(
+        self, cache: Cache, pattern: str | bytes, channel: str | bytes | None, of_all_variants: bool = False
+    ) -> None:
         self._cache, self._node, self._names = cache, cache._node, cache._names
         self._glob, self._as_text = Glob(pattern), isinstance(pattern, str)
         self._channel = channel_name(channel) if channel else b""
@@ -58,9 +60,11 @@ class Search:
                 listed.update(page)
 
     def delete(self) -> Iterator[int]:
-        """Delete page by page, and yield how many keys of each are new. The listing counts, not the answer to the delete:
+        """Delete page by page, and yield how many keys of each are new. The listing counts, not the delete's answer:
         a delete that is sent again after a stall finds its keys gone."""
         self._node.ready()
+        if self._node.private_cache:
+            self._node.private_cache.check(has_deleted=True)
         counted: set[int] = set()       # hashes of the keys; a stalled backup lists them once more
         for source in self._members():
             for page in self._pages(source, is_listing=False):

@@ -19,6 +19,7 @@ from typing import Any
 
 from .._compat import warn
 from ..node import aclose_all, astart_all
+from ._hooks import expect_caches
 
 log = logging.getLogger("peerage")
 
@@ -41,6 +42,7 @@ class Lifespan:
             self.peers = peers
 
     async def __aenter__(self) -> None:
+        expect_caches()
         await astart_all()
 
     async def __aexit__(self, *error: object) -> None:
@@ -69,7 +71,7 @@ class Lifespan:
             answered = True
             if message["type"] == "lifespan.startup.failed":
                 await aclose_all()
-            await send(message)
+            await send(await _complete_startup() if message["type"] == "lifespan.startup.complete" else message)
 
         try:
             await self.app(scope, receive_event, answer)
@@ -82,7 +84,20 @@ class Lifespan:
                 raise
             log.info("the application seems to have no lifespan: %r", error)
         if not answered:
-            await send({"type": "lifespan.startup.complete"})
+            outcome = await _complete_startup()
+            await send(outcome)
+            if outcome["type"] == "lifespan.startup.failed":
+                return
             await receive()     # shutdown
             await aclose_all()
             await send({"type": "lifespan.shutdown.complete"})
+
+
+async def _complete_startup() -> Message:
+    """Only now is it known whether the application makes a `Peers` of its own."""
+    try:
+        expect_caches()
+        await astart_all()
+    except Exception as error:
+        return {"type": "lifespan.startup.failed", "message": str(error)}
+    return {"type": "lifespan.startup.complete"}

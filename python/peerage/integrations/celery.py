@@ -15,6 +15,7 @@ from typing import Any
 from celery import signals  # type: ignore[import-untyped]
 
 from ..node import close_all, start_all
+from ._hooks import expect_caches
 
 
 def connect() -> None:
@@ -27,13 +28,14 @@ def connect() -> None:
 
 
 def _start(**said: Any) -> None:
+    expect_caches()
     start_all()
 
 
 def _start_without_processes(sender: Any, **said: Any) -> None:
     """The main process of a prefork pool runs no tasks."""
     if not getattr(sender.pool, "uses_semaphore", False):
-        start_all()
+        _start()
 
 
 def _close(**said: Any) -> None:

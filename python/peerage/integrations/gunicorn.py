@@ -12,6 +12,7 @@ import os
 from typing import Any
 
 from ..node import close_all, start_all, suspend_all
+from ._hooks import expect_caches
 from .asgi import Application, Lifespan, Receive, Scope, Send
 
 
@@ -29,6 +30,7 @@ def post_worker_init(worker: Any) -> None:
         app = worker.wsgi if worker.config.lifespan != "off" else _without_lifespan(worker.wsgi)
         worker.wsgi, worker.config.lifespan = Lifespan(app), "on"
     else:
+        expect_caches()
         start_all()
 
 

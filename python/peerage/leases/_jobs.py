@@ -13,13 +13,18 @@ from typing import Any
 from .. import checks
 from .._values.signatures import signature_of
 from ..greenlets import Wakeup
-from ..processes._connections import async_job_connections, job_connections
 from ..node import Node
+from ..processes._connections import async_job_connections, job_connections
+from ..processes._shutdown import shutdown
 from .lease import Held
 
 CHECK_S = 0.05      # between looks at the lease of an async run
 STOPPED_S = 2.5     # a server stops its loop for a moment between its phases
 GENERATOR = "a schedule can't run a generator: its body would never begin"
+
+
+class CutError(Exception):
+    """The worker shuts down, and can't wait for the run any longer."""
 
 
 def check(function: Any) -> None:
@@ -52,12 +57,15 @@ def run(function: Callable[[], Any], held: Held, node: Node) -> None:
 class _LastingTask(asyncio.Task[None]):
     """At its end, `asyncio.run` stops the loop, cancels all tasks, and waits for them. This one goes on."""
 
+    is_awaited = False
+
     def cancel(self, msg: Any = None) -> bool:
+        self.is_awaited |= not self.get_loop().is_running()
         return self.get_loop().is_running() and super().cancel(msg)
 
 
 def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held, node: Node) -> None:
-    kind = _LastingTask if node.is_guest else asyncio.Task
+    kind = _LastingTask if node.is_guest or node.role.is_served else asyncio.Task
     tasks: list[asyncio.Task[None]] = []
     has_ended = Wakeup()
 
@@ -70,6 +78,9 @@ def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held
     while not (tasks and tasks[0].done()):
         if loop.is_closed():
             raise RuntimeError("its event loop was closed")
+        if not node.is_guest and tasks and getattr(tasks[0], "is_awaited", False) and not shutdown.allows_waiting():
+            loop.call_soon_threadsafe(tasks[0].cancel)
+            raise CutError
         if loop.is_running():
             ran_at = time.monotonic()
         elif time.monotonic() - ran_at > STOPPED_S:

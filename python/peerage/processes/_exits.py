@@ -19,8 +19,13 @@ HANDLERS_WAIT_S = 60.0      # for uWSGI to load the application and install its 
 
 def close_with_server(close: Callable[[], None], aclose: Callable[[], Awaitable[None]]) -> None:
     """Call it in a server's worker."""
+    from ._shutdown import shutdown
+
+    shutdown.learn()
     if "uvicorn.server" in sys.modules:
         _close_with_uvicorn(aclose)
+    if "hypercorn.asyncio.lifespan" in sys.modules:
+        _finish_runs_with_hypercorn()
     if "granian" in sys.modules:
         _close_with_granian(close, os.getpid())
     if _uwsgi.module():
@@ -68,17 +73,38 @@ def _guard_uwsgi_exit(pid: int) -> None:
 def _close_with_uvicorn(aclose: Callable[[], Awaitable[None]]) -> None:
     """uvicorn raises its signal again after its shutdown, and has no hook but the application's lifespan. SIGTERM then
     kills the process, and under gunicorn so does SIGINT."""
+    from ._shutdown import shutdown as of_process
+
     server = sys.modules["uvicorn.server"].Server
     own_shutdown = server.shutdown
 
     @functools.wraps(own_shutdown)
     async def shutdown(self: Any, *args: Any, **kwargs: Any) -> None:
+        of_process.is_forced = lambda: self.force_exit
+        self.lifespan.shutdown = _after_runs(self.lifespan.shutdown)
         await own_shutdown(self, *args, **kwargs)
         signals = getattr(self, "_captured_signals", ())
         if signal.SIGTERM in signals or (signals and "gunicorn.workers.base" in sys.modules):
             await aclose()
 
     server.shutdown = shutdown
+
+
+@functools.cache
+def _finish_runs_with_hypercorn() -> None:
+    lifespan = sys.modules["hypercorn.asyncio.lifespan"].Lifespan
+    lifespan.wait_for_shutdown = _after_runs(lifespan.wait_for_shutdown)
+
+
+def _after_runs(end_application: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[None]]:
+    """Like a request, a scheduled run needs the application's connections, which its lifespan is about to close."""
+    @functools.wraps(end_application)
+    async def end(*args: Any) -> None:
+        if schedules := sys.modules.get("peerage.leases._schedules"):
+            await schedules.finish_runs()
+        await end_application(*args)
+
+    return end
 
 
 @functools.cache

@@ -6,6 +6,7 @@ its environment.
 
 from __future__ import annotations
 
+import asyncio
 import os
 import sys
 from collections.abc import Callable
@@ -13,7 +14,7 @@ from types import FrameType
 from typing import Literal, NamedTuple
 
 from . import _uwsgi
-from ._stacks import callers, local, place_of, search
+from ._stacks import callers, local, place_of, running_loops, search, task_frames
 
 
 class Process(NamedTuple):
@@ -100,6 +101,13 @@ MARKERS: dict[tuple[str, str], Callable[[FrameType], Process]] = {
     # A child of multiprocessing, in which no server has begun.
     ("multiprocessing.process", "_bootstrap"): lambda frame: OTHER,
 }
+# Coroutines that a program with an event loop of its own awaits.
+AWAITED: dict[tuple[str, str], Callable[[FrameType], Process]] = {
+    ("uvicorn.server", "serve"): _uvicorn,
+    ("hypercorn.asyncio.run", "worker_serve"): _hypercorn,
+}
+DEVELOPMENT = "werkzeug.serving.", "django.core.servers.basehttp."
+TEST_RUNNERS = "_pytest.", "unittest.", "django.test.runner.", "doctest."
 MAY_SERVE = "django.core.management.", "flask.cli."
 TOOLS = "_pytest.", "unittest.main.", "celery.bin.", "celery.worker.", "rq.cli.", "rq.worker.", "IPython.", "alembic."
 
@@ -110,7 +118,7 @@ def recognise() -> Process:
     """What this process is now. A script becomes a worker when it starts its server."""
     if _worker_pid not in (0, os.getpid()):
         return OTHER
-    found = embedded() or _search_stacks()
+    found = embedded() or _search_stacks() or _search_tasks()
     if "true" in (os.environ.get("WERKZEUG_RUN_MAIN"), os.environ.get("RUN_MAIN")):
         return found._replace(in_development=True)
     return found
@@ -125,8 +133,30 @@ def embedded() -> Process | None:
     return Process("worker", os.getppid()) if hasattr(sys.modules.get("mod_wsgi"), "process_group") else None
 
 
-def _search_stacks() -> Process:
-    return (search(_innermost) or OTHER) if any(module in sys.modules for module, _ in MARKERS) else OTHER
+def _search_stacks() -> Process | None:
+    return search(_innermost) if any(module in sys.modules for module, _ in MARKERS) else None
+
+
+def _search_tasks() -> Process:
+    awaited = awaited_server()
+    return AWAITED[place_of(awaited[1])](awaited[1]) if awaited else OTHER
+
+
+def awaited_server() -> tuple[asyncio.AbstractEventLoop, FrameType] | None:
+    """Its event loop and its frame, which is on a stack only while its task runs."""
+    for loop in running_loops() if any(module in sys.modules for module, _ in AWAITED) else ():
+        for frame in task_frames(loop):
+            if place_of(frame) in AWAITED:
+                return loop, frame
+        if running := search(lambda stack: next((frame for frame in stack if place_of(frame) in AWAITED), None)):
+            return loop, running
+    return None
+
+
+def server_frames() -> list[FrameType]:
+    found: list[FrameType] = []
+    search(lambda stack: found.extend(frame for frame in stack if place_of(frame) in MARKERS))
+    return [*found, awaited[1]] if (awaited := awaited_server()) else found
 
 
 def _innermost(stack: list[FrameType]) -> Process | None:
@@ -138,9 +168,25 @@ def _innermost(stack: list[FrameType]) -> Process | None:
 
 def is_tool() -> bool:
     """Is it a command, a shell, a test run or a task worker? These import an application without serving it."""
-    if any(word == "run" or word.startswith("runserver") for word in sys.argv[1:]) and _runs(MAY_SERVE):
-        return False
-    return hasattr(sys, "ps1") or _runs(MAY_SERVE + TOOLS)
+    return not _is_run_command() and (hasattr(sys, "ps1") or _runs(MAY_SERVE + TOOLS))
+
+
+def _is_run_command() -> bool:
+    return any(word == "run" or word.startswith("runserver") for word in sys.argv[1:]) and _runs(MAY_SERVE)
+
+
+def is_command() -> bool:
+    """Of `manage.py` or `flask`."""
+    return _runs(MAY_SERVE)
+
+
+def is_development() -> bool:
+    """Is it a development server, or one that reloads its code?"""
+    return recognise().in_development or _is_run_command() or _runs(DEVELOPMENT)
+
+
+def is_test_run() -> bool:
+    return _runs(TEST_RUNNERS) or (sys.argv[1:2] == ["test"] and is_command())
 
 
 def is_pool_child() -> bool:

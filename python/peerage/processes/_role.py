@@ -27,6 +27,11 @@ class Role:
         if not self.is_guest:
             self._worker_pid = os.getpid()
 
+    @property
+    def is_served(self) -> bool:
+        """Is it a worker that a server shuts down?"""
+        return not self.is_guest and (self.process.kind == "worker" or bool(self.process.master_pid))
+
     def has_changed(self) -> bool:
         """Has a script started its server since `decide`?"""
         return self.process.kind != "worker" and recognise().kind not in ("other", self.process.kind)

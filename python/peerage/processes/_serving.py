@@ -7,14 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from collections.abc import Iterator
 from types import FrameType
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ..greenlets import Wakeup
 from . import _uwsgi
-from ._recognition import MARKERS, embedded, recognise
-from ._stacks import local, package_of, place_of, search
+from ._recognition import MARKERS, awaited_server, embedded, recognise
+from ._stacks import ASYNC_SERVERS, RUNNERS, loop_of, package_of, place_of, search, task_frames
 
 LOOP_WAIT_S = 5.0
 # Where servers without an event loop wait for requests.
@@ -23,8 +22,7 @@ ACCEPTING = {
     ("granian.server.mp", "_spawn_wsgi_worker"), ("waitress.server", "run"), ("socketserver", "serve_forever"),
 }  # fmt: skip
 LOADING = {"<module>", "load_wsgi", "load_target"}
-ASYNC_SERVERS = {"gunicorn", "uvicorn", "hypercorn", "granian", "aiohttp"}
-# Their coroutines that wait for the application's lifespan.
+# The coroutines of servers that wait for the application's lifespan.
 LIFESPAN = {"startup", "wait_for_startup", "setup", "shutdown", "wait_for_shutdown", "cleanup"}
 
 
@@ -45,6 +43,8 @@ def serving() -> Serving | None:
     if embedded():      # the server is written in C, and has no frames
         return None if search(lambda stack: any(frame.f_code.co_name in LOADING for frame in stack)) else Serving()
     found = search(_of_stack)
+    if found is None and (awaited := awaited_server()):
+        found = Serving(awaited[0])
     return None if found and found.loop and not _is_past_startup(found.loop) else found
 
 
@@ -55,18 +55,8 @@ def _of_stack(stack: list[FrameType]) -> Serving | None:
             return Serving()
         if frame.f_code.co_name in LOADING:
             break
-        if loop := _loop_of(frame):
+        if package_of(frame) in RUNNERS and (loop := loop_of(frame)):
             return Serving(loop)
-    return None
-
-
-def _loop_of(frame: FrameType) -> asyncio.AbstractEventLoop | None:
-    """uvloop has no frames of its own, so ask those that run it."""
-    if package_of(frame) in (*ASYNC_SERVERS, "asyncio", "uvloop", "taskgroup"):
-        for names in ("loop",), ("self",), ("self", "loop"), ("self", "_loop"):
-            found = local(frame, *names)
-            if isinstance(found, asyncio.AbstractEventLoop) and found.is_running():
-                return found
     return None
 
 
@@ -74,7 +64,7 @@ def _is_past_startup(loop: asyncio.AbstractEventLoop) -> bool:
     answers, answered = [], Wakeup()
 
     def look() -> None:
-        frames = (frame for task in asyncio.all_tasks() for frame in _awaited(task.get_coro()))
+        frames = task_frames(loop)
         answers.append(not any(package_of(one) in ASYNC_SERVERS and one.f_code.co_name in LIFESPAN for one in frames))
         answered.set()
 
@@ -83,9 +73,3 @@ def _is_past_startup(loop: asyncio.AbstractEventLoop) -> bool:
     except RuntimeError:        # it has been closed
         return False
     return answered.wait(LOOP_WAIT_S) and answers[0]
-
-
-def _awaited(coroutine: Any) -> Iterator[FrameType]:
-    while frame := getattr(coroutine, "cr_frame", None):
-        yield frame
-        coroutine = coroutine.cr_await

@@ -1,16 +1,19 @@
-"""Reads the stacks of this process's threads."""
+"""Reads the stacks of this process's threads and tasks."""
 
 from __future__ import annotations
 
+import asyncio
 import gc
 import sys
 from collections.abc import Callable, Iterator
 from types import FrameType
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from .. import greenlets
 
 T = TypeVar("T")
+ASYNC_SERVERS = {"gunicorn", "uvicorn", "hypercorn", "granian", "aiohttp"}
+RUNNERS = {*ASYNC_SERVERS, "asyncio", "uvloop", "taskgroup"}        # packages that run event loops
 
 
 def search(look: Callable[[list[FrameType]], T | None]) -> T | None:
@@ -24,6 +27,31 @@ def search(look: Callable[[list[FrameType]], T | None]) -> T | None:
     finally:
         if collects:
             gc.enable()
+
+
+def running_loops() -> set[asyncio.AbstractEventLoop]:
+    """uvloop has no frames of its own, so these are the loops that a frame has in a variable of the usual names."""
+    loops = {asyncio._get_running_loop()}
+    search(lambda stack: loops.update(
+        loop_of(frame) for frame in stack if frame is stack[0] or package_of(frame) in RUNNERS))
+    return {loop for loop in loops if loop}
+
+
+def loop_of(frame: FrameType) -> asyncio.AbstractEventLoop | None:
+    for names in ("loop",), ("self",), ("self", "loop"), ("self", "_loop"):
+        found = local(frame, *names) if names == ("loop",) or package_of(frame) in RUNNERS else None
+        if isinstance(found, asyncio.AbstractEventLoop) and found.is_running():
+            return found
+    return None
+
+
+def task_frames(loop: asyncio.AbstractEventLoop) -> Iterator[FrameType]:
+    """Of the coroutines that wait in its tasks. They are on no thread's stack."""
+    for task in asyncio.all_tasks(loop):
+        coroutine: Any = task.get_coro()
+        while frame := getattr(coroutine, "cr_frame", None):
+            yield frame
+            coroutine = coroutine.cr_await
 
 
 def callers(frame: FrameType | None) -> Iterator[FrameType]:

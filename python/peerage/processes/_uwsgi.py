@@ -25,6 +25,8 @@ NO_THREADS = (
     "uWSGI runs Python threads only during requests, so schedules, leases and messages would stall: "
     "start it with --enable-threads")
 
+MERCY_S = 60        # uWSGI's default
+
 _loader_pid = os.getpid()
 
 
@@ -45,6 +47,13 @@ def is_master() -> bool:
 
 def autoreloads() -> bool:
     return any(_has_option(f"{python}-{name}") for python in ("py", "python") for name in ("autoreload", "auto-reload"))
+
+
+def reload_mercy() -> int:
+    """Seconds until the master kills a worker that it has told to end."""
+    with contextlib.suppress(TypeError, ValueError):
+        return int(module().opt.get("worker-reload-mercy")) or MERCY_S
+    return MERCY_S
 
 
 def _has_option(name: str) -> bool:

@@ -1,0 +1,38 @@
+"""Warns of a process that has a cache of its own, but seems to be meant for a fleet. Only if ENABLE_PEERS is unset."""
+
+from __future__ import annotations
+
+from .. import _native
+from ..processes._recognition import is_command, is_development, is_test_run, recognise
+from .environment import warn_once
+
+UNUSED_SECRET = (
+    "PEER_SECRET is set, but ENABLE_PEERS is not, so each process has a cache of its own. Set ENABLE_PEERS=true, "
+    "or false if that is meant")
+UNSHARED_WRITE = (
+    "This command has changed a cache of its own, which no worker sees: ENABLE_PEERS is unset. Give it the workers' "
+    "environment, or ENABLE_PEERS=false if that is meant")
+
+
+class PrivateCache:
+    """Make it at the node's start, when the stacks show what kind of process this is.
+
+    A command of Django or Flask is warned of any write. Another program may want a cache of its own, but not if it
+    deletes before it has stored anything."""
+
+    def __init__(self, native: _native.Node, has_secret: bool) -> None:
+        self._native, self._is_command = native, is_command()
+        self._is_watched = not (has_secret or recognise().kind != "other" or is_development() or is_test_run())
+        if has_secret and not is_development():
+            warn_once(UNUSED_SECRET)
+
+    def check(self, has_deleted: bool = False) -> None:
+        """It reads the statistics, so that a write costs nothing more. `has_deleted`: by a pattern, which they omit."""
+        if not self._is_watched:
+            return
+        stats = self._native.stats()
+        if stats["stored"] and not self._is_command:
+            self._is_watched = False
+        elif has_deleted or stats["deletes_applied"]:
+            self._is_watched = False
+            warn_once(UNSHARED_WRITE)

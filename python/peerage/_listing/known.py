@@ -1,0 +1,71 @@
+"""What the workers know of a cache that an operator has named (STATS in docs/PROTOCOL.md)."""
+
+from __future__ import annotations
+
+import difflib
+import json
+from typing import Any, NamedTuple
+from urllib.parse import unquote
+
+from .. import checks
+from ..explain import QUESTION_BYTES_MAX
+from ..keys import Names
+from ..node import Node
+from ..processes import _django_caches
+
+NEAR = 3        # names that are offered for a misspelt one
+
+
+class Known(NamedTuple):
+    is_complete: bool               # each worker has answered
+    versions: dict[str, bool]       # "": none. True: it varies
+    near: list[str]                 # other caches, with similar names
+    renamed: list[str]              # if it is an alias of Django's CACHES: the name of that cache
+    keys: list[str]                 # what Django's key functions make of the text,
+    patterns: list[str]             # and of the text as a pattern
+
+    def why_not(self, name: str) -> str:
+        """For a cache, or a version of it, that no worker has."""
+        if self.versions:
+            having = " or ".join(f"--cache-version {one}" if one else "no --cache-version" for one in self.versions)
+            return f"the workers have another version of the cache {checks.shown(name)}: give {having}"
+        if self.renamed:
+            return f"no cache {checks.shown(name)}; that one of Django's CACHES is named {self.renamed[0]}"
+        return f"no cache {checks.shown(name)}" + (f"; there is {', '.join(self.near)}" if self.near else "")
+
+
+def ask(node: Node, name: str, text: str) -> Known:
+    """`text` is a key or a pattern as typed. Earlier releases don't answer."""
+    question = f"cache {json.dumps([name, text])}"
+    if len(question) > QUESTION_BYTES_MAX:
+        question = f"cache {json.dumps([name, None])}"
+    said = dict(node.native.inquire(question, b"", True)[1:]) if len(question) <= QUESTION_BYTES_MAX else {}
+    answers = [json.loads(one) for one in said.values() if one]
+    owners = [member.address for member in node.native.members() if member.owns and not member.self]
+
+    def union(field: str) -> list[str]:
+        return sorted({one for found in answers for one in found[field]})
+
+    versions = {version: varies for found in answers for version, varies in found["versions"].items()}
+    return Known(bool(owners) and all(map(said.get, owners)), versions, union("near")[:NEAR], union("renamed"),
+                 union("keys"), union("patterns"))
+
+
+def answer(node: Node, question: str) -> bytes:
+    name, text = json.loads(question)
+    backends = {alias: one for alias, one in _django_caches.backends().items() if one._cache._node is node}
+    spelling = [one for one in backends.values() if one._cache.name == name and text]
+    caches = [(*_name_and_version(names), names.vary is not None) for names in node.figures.all_names()]
+    found: dict[str, Any] = {
+        "versions": {version: varies for one, version, varies in caches if one == name},
+        "near": difflib.get_close_matches(name, {one for one, _, _ in caches}, NEAR, 0.5),
+        "renamed": [backends[name]._cache.name] if name in backends else [],
+        "keys": [str(one.make_key(text)) for one in spelling],
+        "patterns": [one._pattern(text, None) for one in spelling],
+    }
+    return json.dumps(found).encode()
+
+
+def _name_and_version(names: Names) -> tuple[str, str]:
+    name, _, version = names.prefix.removeprefix(b"(").partition(b"(")
+    return unquote(name), unquote(version.removesuffix(b")"))

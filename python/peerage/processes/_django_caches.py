@@ -1,0 +1,24 @@
+"""The entries of Django's CACHES that peerage serves. Nothing here imports Django unless the application has."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from typing import Any
+
+
+def backends() -> dict[str, Any]:
+    """By alias. Django itself opens a backend only at its first use."""
+    settings = getattr(sys.modules.get("django.conf"), "settings", None)
+    if settings is None or not settings.configured:
+        return {}
+    from django.core.cache import caches
+    from django.utils.module_loading import import_string
+
+    aliases = []
+    for alias, entry in settings.CACHES.items():
+        with contextlib.suppress(Exception):        # another backend may be unused, and broken
+            bases = import_string(entry["BACKEND"]).__mro__
+            if any(base.__module__ == "peerage.integrations.django.backend" for base in bases):
+                aliases.append(alias)
+    return {alias: caches[alias] for alias in aliases}

@@ -1,0 +1,64 @@
+"""Logs changes of the members once for each host, not once for each pair of workers.
+
+A worker says itself that it has left. The host's first worker lists the others when they have stopped changing.
+"""
+
+from __future__ import annotations
+
+import logging
+import math
+import time
+
+from .. import _native
+
+log = logging.getLogger("peerage")
+
+SETTLE_S = 3.0
+LISTED_MAX = 32
+
+
+class MemberLog:
+    """For one life of a native node."""
+
+    def __init__(self, native: _native.Node) -> None:
+        self._native = native
+        self._others: list[str] = []                # the other workers
+        self._settled: list[str] | None = None      # the same, when they last stopped changing
+        self._settles_at = math.inf
+        self._is_worker = False
+
+    def hear(self, level: int, line: str) -> None:
+        """A line of the engine."""
+        log.log(logging.DEBUG if level == logging.INFO and line.endswith(" left") else level, "%s", line)
+
+    def note_change(self) -> None:
+        others = self._look()
+        if others != self._others:
+            self._others, self._settles_at = others, time.monotonic() + SETTLE_S
+
+    def _look(self) -> list[str]:
+        workers = [member for member in self._native.members() if not (member.guest or member.observer)]
+        self._is_worker = any(member.self for member in workers)
+        return [member.address for member in workers if not member.self]
+
+    def tick(self) -> None:
+        if time.monotonic() < self._settles_at:
+            return
+        self._settles_at, own = math.inf, self._native.address()
+        host = own.rpartition(":")[0] + ":"
+        if self._others != self._settled and not any(other < own for other in self._others if other.startswith(host)):
+            self._list()
+        self._settled = self._others
+
+    def _list(self) -> None:
+        more = f" and {len(self._others) - LISTED_MAX} more" if len(self._others) > LISTED_MAX else ""
+        if self._is_worker:
+            log.info("Peers: %s%s", ", ".join(self._others[:LISTED_MAX]) or "none", more)
+
+    def close(self) -> None:
+        """Call it before the node leaves."""
+        self._others, self._settles_at = self._look(), math.inf
+        if self._others and self._is_worker:
+            if self._settled is None:
+                self._list()
+            log.info("%s left", self._native.address())
