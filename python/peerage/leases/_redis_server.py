@@ -28,6 +28,7 @@ class RedisServer:
 
     def __init__(self, url: str, timeout: float, decodes: bool) -> None:
         self.url, self.allows_info = ArbiterUrl(url), True
+        self.max_connections = 0        # of the URL. The caller keeps to it, because redis-py's pool would raise
         self._redis = _driver()
         self._sentinels: _Sentinels | None = None
         self._checked: tuple[Address | None, Any] | None = None
@@ -47,6 +48,7 @@ class RedisServer:
             raise ValueError("a piece of the password would be taken for the address")
         options: dict[str, Any] = {"socket_timeout": timeout, "socket_connect_timeout": timeout}
         options |= self._redis.connection.parse_url(url)
+        self.max_connections = options.get("max_connections", 0)
         # The URL may be the application's own. By itself, redis-py would repeat requests that got no answer.
         options |= {"decode_responses": decodes, "encoding": "utf-8",
                     "retry": self._redis.retry.Retry(self._redis.backoff.NoBackoff(), 0)}  # fmt: skip

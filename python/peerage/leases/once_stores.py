@@ -12,9 +12,11 @@ from ..node import Node
 from ._postgres_names import stored_label, stored_name
 from ._postgres_server import Pool, PostgresServer
 from ._redis_server import RedisServer
+from ._turns import Turns
 from .arbiter import RefusedError
 
 TIMEOUT_S = 5.0
+CONNECTIONS = 8     # of one store in one process
 T = TypeVar("T")
 
 
@@ -89,23 +91,26 @@ if not redis.call('SET', KEYS[1], '', 'PX', ARGV[2], 'NX') then return 0 end
 redis.call('ZADD', KEYS[2], now + ARGV[2], ARGV[1])
 return 1
 """
+# A full server refuses MULTI, but runs this.
+REDIS_TAKE = "local value = redis.call('GET', KEYS[1]) redis.call('DEL', KEYS[1]) return value"
 
 
 class RedisStore:
     def __init__(self, url: str, prefix: str) -> None:
         self._prefix, self._server = prefix, RedisServer(url, TIMEOUT_S, decodes=False)
+        self._turns = Turns(self._server.max_connections or CONNECTIONS, TIMEOUT_S)
 
     def put(self, name: str, value: bytes, ttl: float) -> None:
-        _ask(self._server, lambda client: client.set(self._prefix + name, value, px=_ms(ttl)))
+        _ask(self._server, self._turns, lambda client: client.set(self._prefix + name, value, px=_ms(ttl)))
 
     def take(self, name: str) -> bytes | None:
         key = self._prefix + name
-        found: bytes | None = _ask(self._server, lambda client: client.pipeline().get(key).delete(key).execute()[0])
+        found: bytes | None = _ask(self._server, self._turns, lambda client: client.eval(REDIS_TAKE, 1, key))
         return found
 
     def first(self, name: str, ttl: float) -> bool:
         keys = self._prefix + name, self._prefix + "ends"
-        return bool(_ask(self._server, lambda client: client.eval(REDIS_FIRST, 2, *keys, name, _ms(ttl))))
+        return bool(_ask(self._server, self._turns, lambda client: client.eval(REDIS_FIRST, 2, *keys, name, _ms(ttl))))
 
 
 PUT = """
@@ -123,6 +128,7 @@ class PostgresStore:
 
     def __init__(self, url: str, label: str) -> None:
         self._pool, self._label = Pool(PostgresServer(url), TIMEOUT_S), label
+        self._turns = Turns(CONNECTIONS, TIMEOUT_S)
 
     def put(self, name: str, value: bytes, ttl: float) -> None:
         self._change(PUT + " returning true", name, value, ttl)
@@ -141,13 +147,14 @@ class PostgresStore:
             connection.execute(CLEAN)
             return row
 
-        return _ask(self._pool, request)
+        return _ask(self._pool, self._turns, request)
 
 
-def _ask(server: RedisServer | Pool, request: Callable[[Any], T]) -> T:
+def _ask(server: RedisServer | Pool, turns: Turns, request: Callable[[Any], T]) -> T:
     """Raise errors of peerage in place of the drivers', and not chained to them: their frames have the password."""
     try:
-        return server.call(request)
+        with turns.take():
+            return server.call(request)
     except RefusedError:
         raise
     except Exception as error:
