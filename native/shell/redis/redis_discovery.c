@@ -8,8 +8,8 @@
  * hint, never a member.
  *
  * Releases up to 0.2.0 know only markers, and search all keys for them. So they find every node by
- * themselves. To meet them sooner, a node searches a few pages, once. An observer has no marker, so it
- * searches all keys while it knows of nobody.
+ * themselves. To meet them sooner, a node searches once: a few pages, or all keys if it sees their
+ * heartbeats. An observer has no marker, so it searches all keys while it knows of nobody.
  */
 #include <stdio.h>
 #include <unistd.h>
@@ -107,11 +107,10 @@ static void page_searched(struct redis *r, uint64_t pages_left, const redisReply
         d->count = d->marker_count;
         take_addresses(r, a, 1);
         d->marker_count = d->count;
+        r->phase_ms = 0;        /* a round seeds them, with the others */
     }
     if (pages_left && strcmp(cursor, "0") != 0)
         search(r, cursor, pages_left);
-    else if (d->marker_count)
-        r->phase_ms = 0;        /* a round seeds them, with the others */
 }
 
 static void search(struct redis *r, const char *cursor, uint64_t pages)
@@ -136,7 +135,7 @@ static void round_answered(struct redis *r, uint64_t token, const redisReply *a)
     seed_strangers(r);
     bool is_lost = r->settings->observer && !d->count && swim_is_alone(swim);
     if (!d->searching && (!d->searched_ms || (is_lost && now_ms >= d->searched_ms + EVERY_MS)))
-        search(r, "0", is_lost ? UINT64_MAX : SEARCH_PAGES);
+        search(r, "0", is_lost || d->has_older ? UINT64_MAX : SEARCH_PAGES);
 }
 
 void redis_discover(struct redis *r, uint64_t now_ms)

@@ -29,15 +29,18 @@ enum { RAISED_NOT, RAISED_FOR_WRITES, RAISED_FOR_RECORDS };
 
 /* ARGV: node id, run id, ms since a write was lost, ms since an outage began (both -1: none), ms that
  * tombstones last, when the epoch that this node knows was born. Returns {now, why it raised the
- * epoch, 1 during a sweep, when that was born, the greatest version}.
+ * epoch, 1 during a sweep, when that was born, the greatest version, 1 if workers of 0.2.0 run}.
  * The first write removes something: a server whose memory is full then allows the rest. */
 static const char heartbeat_script[] =
     "local epoch, written, writers, marks = unpack(KEYS) " IS_LATER TAKE_RECORDS
-    "local server, last, resumed, open = "
-    "unpack(redis.call('HMGET', epoch, 'server', 'heartbeat', 'resumed', 'open')) "
+    "local server, last, resumed, open, older = "
+    "unpack(redis.call('HMGET', epoch, 'server', 'heartbeat', 'resumed', 'open', 'older')) "
     "local has_writers = open and open == last "
     "last, resumed = tonumber(last or 0), tonumber(resumed or 0) "
     "redis.call('ZREMRANGEBYSCORE', writers, 0, last - 30e6) "
+    /* Only their heartbeats leave `open` as it was. */
+    "if not has_writers and now - last < 3e6 and redis.call('EXISTS', writers) == 1 then "
+    "older = now redis.call('HSET', epoch, 'older', now) end "
     "local function ago(ms) return ms ~= '-1' and now - ms * 1000 end "
     "local lost, outage, evicted = ago(ARGV[3]) or 0, ago(ARGV[4]), 0 "
     "local has_written = redis.call('ZSCORE', written, 'whole') "
@@ -65,7 +68,8 @@ static const char heartbeat_script[] =
     "if last_mark then " WITNESS_MARKS "else redis.call('HDEL', epoch, 'marks_end') end "
     "redis.call('ZADD', written, -1, 'whole') redis.call('ZADD', writers, now, ARGV[1]) "
     "for _, name in ipairs({epoch, written, writers}) do redis.call('PEXPIRE', name, " RECORDS_KEPT_MS ") end "
-    "return {now, raises or 0, (raises or cursor) and 1 or 0, born, clock}";
+    "return {now, raises or 0, (raises or cursor) and 1 or 0, born, clock, "
+    "math.abs(now - (older or 0)) < 30e6 and 1 or 0}";
 
 /* ARGV: node id. */
 static const char leave_script[] =
@@ -157,7 +161,7 @@ static void heartbeat_answered(struct redis *r, uint64_t sent_ms, const redisRep
 
     if (!a)
         return;
-    if (a->elements != 5) {
+    if (a->elements != 6) {
         redis_refused(r, a->str ? a->str : "it does not run scripts as Redis does");
         return;
     }
@@ -167,6 +171,7 @@ static void heartbeat_answered(struct redis *r, uint64_t sent_ms, const redisRep
     e->lost_ms = e->ended_ms = e->failed_ms = 0;
     e->replaced = false;
     e->born_us = (uint64_t)a->element[3]->integer;
+    r->discovery.has_older = a->element[5]->integer;
     redis_hear_version(r, redis_read_id(a->element[4]));
     if (a->element[1]->integer == RAISED_FOR_WRITES)
         redis_epoch_raised(r, "it may have missed writes");

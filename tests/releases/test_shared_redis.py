@@ -1,0 +1,53 @@
+"""Workers of 0.2.0 and of the present code share one Redis, during an upgrade and after a rollback."""
+
+import contextlib
+
+import pytest
+from releases import PRESENT, PROTOCOL_1, ROOT, V0_2, python
+from workers import Worker, until
+
+pytestmark = pytest.mark.timeout(600)
+
+APPLICATION = """
+import peerage
+peers = peerage.Peers.from_env().start()
+cache = peers.cache("c", ttl=3600)
+"""
+WRITES = APPLICATION + """
+cache.set("cleared", 1), cache.clear()
+cache.set_many({"kept": 1, "deleted": 1}), cache.delete("deleted"), cache.incr("count", 5, initial=0)
+for name in "ab":
+    cache.set(f"tag {name}", 1, tags=[name]), cache.set(f"channel {name}", 1, channel=name)
+cache.invalidate_tag("a")
+"""
+READS = APPLICATION + """
+cache.invalidate_channel("a")
+keys = ["cleared", "kept", "deleted", "tag a", "tag b", "channel a", "channel b"]
+assert cache.get_many(keys) == {"kept": 1, "tag b": 1, "channel b": 1} and cache.incr("count") == 6
+assert peers.stats()["redis_epochs"] == 0
+"""
+
+
+@pytest.mark.parametrize(("writer", "reader"), [(V0_2, PRESENT), (PRESENT, V0_2)])
+def test_values_and_invalidations_count_in_the_other_release(run, peer_env, redis, writer, reader):
+    env = peer_env(ENABLE_PEERS=None, REDIS_URL=redis.url)
+    run(writer, WRITES, env)
+    run(reader, READS, env)
+
+
+@pytest.mark.parametrize(("first", "second"), [(V0_2, PRESENT), (PRESENT, V0_2), (PROTOCOL_1, PRESENT)])
+def test_workers_find_each_other_through_redis(peer_env, redis, base_port, tmp_path, first, second):
+    """Among more keys than a node searches unasked. A running 0.2.0 may not search, so it has to be found."""
+    redis("ACL", "SETUSER", "blind", "on", ">word", "~*", "+@all", "-scan")
+    redis("EVAL", "for i = 1, 100000 do redis.call('SET', i, '') end", 0)
+    with contextlib.ExitStack() as stack:
+        workers = []
+        for at, release in enumerate([first, second]):
+            url = redis.url.replace("//", "//blind:word@") if release == first == V0_2 else redis.url
+            env = peer_env(REDIS_URL=url, PEER_PORT=base_port + 8 * at, PEER_PORT_RANGE=4)
+            env["PYTHONPATH"] = str(ROOT / "tests/support")
+            command = python(release, "import release_worker; release_worker.main()")
+            workers.append(one := Worker(env, tmp_path / f"{at}.log", command))
+            stack.callback(one.end)
+            one("start")
+        until(lambda: all(len(one("members")) == 2 for one in workers))
