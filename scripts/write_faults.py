@@ -5,10 +5,12 @@ simulator's checker judges the history of every key.
 
     scripts/write_faults.py --seconds 1200
     scripts/write_faults.py --seconds 1200 --redis
+    scripts/write_faults.py --seconds 600 --redis --redis-full volatile-lru
     scripts/write_faults.py --seconds 60 --fault split --longest 3
 
 The hosts are network namespaces, so it needs root, ip and nft. Several runs can go side by side. All hosts share one
 clock, and no fault reaches the horizon: `peerage-sim --writes` covers skew and long absences.
+The server is the first redis-server or valkey-server in PATH.
 Exit status: 0 if every promise held, 1 if not.
 """
 
@@ -34,6 +36,7 @@ from redis_server import PROGRAM, RedisServer  # noqa: E402
 from writing.clients import KEYS, Clients, Key  # noqa: E402
 from writing.faults import HOSTS, KINDS, NODES, Faults  # noqa: E402
 from writing.history import History, Level, Period, build_checker, now_ms  # noqa: E402
+from writing.neighbour import MEMORY_KIB, POLICIES, Neighbour  # noqa: E402
 
 
 def audit(faults: Faults, key: Key) -> Iterator[str]:
@@ -90,13 +93,14 @@ def run(faults: Faults, names: list[str], seconds: float) -> Iterator[str]:
                 return
 
 
-def start_redis(cluster: Cluster) -> RedisServer:
+def start_redis(cluster: Cluster, policy: str | None) -> RedisServer:
     """On the switch between the hosts, so that every side of a partition reaches it."""
     assert cluster.hosts
     cluster.hosts.enter_hub()
     cluster.env["REDIS_URL"] = f"redis://{HUB}:6379"
+    limit = ["--maxmemory", f"{MEMORY_KIB}kb", "--maxmemory-policy", policy] if policy else []
     return RedisServer(6379, cluster.folder, "--bind", "127.0.0.1", HUB, "--protected-mode", "no",
-                       "--appendonly", "yes", "--appendfsync", "no")  # fmt: skip
+                       "--appendonly", "yes", "--appendfsync", "no", *limit)  # fmt: skip
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -105,10 +109,12 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--longest", type=float, default=30, metavar="SECONDS", help="of a fault")
     parser.add_argument("--fault", action="append", choices=KINDS, help="only this kind; may be repeated")
     parser.add_argument("--redis", action="store_true", help="with a Redis server, which fails too")
+    parser.add_argument("--redis-full", choices=POLICIES, help="another program keeps it full, under this policy")
     parser.add_argument("--timeout", default="0.25", metavar="SECONDS", help="PEER_TIMEOUT; raise it on a busy machine")
     parser.add_argument("--seed", type=int, default=secrets.randbelow(10**6), help="for the order of faults")
     parser.add_argument("--keep", type=Path, metavar="FOLDER", help="a new folder for the logs and the history")
     arguments = parser.parse_args()
+    arguments.redis |= bool(arguments.redis_full)
     possible = [name for name in KINDS if arguments.redis or not name.startswith("redis")]
     arguments.fault = arguments.fault or possible
     if not set(arguments.fault) <= set(possible):
@@ -134,7 +140,10 @@ def main() -> int:
         folder.mkdir(parents=True, exist_ok=True)
         stack.callback(lambda: (folder / "history").write_text(history.text()))
         cluster = stack.enter_context(contextlib.closing(Cluster(env, folder, HOSTS)))
-        redis = stack.enter_context(contextlib.closing(start_redis(cluster))) if arguments.redis else None
+        policy = arguments.redis_full
+        redis = stack.enter_context(contextlib.closing(start_redis(cluster, policy))) if arguments.redis else None
+        if redis and policy:
+            stack.enter_context(contextlib.closing(Neighbour(redis, arguments.seed)))
         for wrong in run(Faults(cluster, clients, redis, arguments.longest), arguments.fault, arguments.seconds):
             print("FAILED", wrong, flush=True)
             broken += 1

@@ -147,8 +147,11 @@ class Faults:
         recover()
 
     def redis_new_fleet(self, period: Period) -> None:
-        """After an outage, a new fleet has only what Redis has. Values may be lost, but no old one may return."""
         self.redis_outage(period)
+        self.redis_cold_start(period)
+
+    def redis_cold_start(self, period: Period) -> None:
+        """A new fleet has only what Redis has. Values may be lost, but no old one may return."""
         workers = self._withdraw(NODES)
         self.clients.wait()
         until(lambda: all(worker("stats")["redis_state"] == 2 for worker in workers))
@@ -173,4 +176,5 @@ KINDS: dict[str, tuple[Level, Callable[[Faults, Period], None]]] = {
     "split-crash": (Level.SPLIT, Faults.split_crash),
     "redis-outage": (Level.LOSS, Faults.redis_outage),
     "redis-new-fleet": (Level.SPLIT, Faults.redis_new_fleet),
+    "redis-cold-start": (Level.SPLIT, Faults.redis_cold_start),
 }
