@@ -31,7 +31,7 @@ sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
     application, bus, chart, django_application, figures, first_request, fleet, holder, kept, leases, local, owner,
-    patterns, relays, repair, restarts, tables, verbs,
+    patterns, redis_load, relays, repair, restarts, tables, verbs,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
 from benching.rivals import Missing  # noqa: E402
@@ -67,6 +67,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "restart": restarts.restart,
     "snapshot": restarts.snapshot,
     "idle": fleet.idle,
+    "idle_redis": redis_load.idle_redis,
     "bus_remote": bus.bus_remote,
     "bus_host": bus.bus_host,
     "bus_deliveries": bus.bus_deliveries,

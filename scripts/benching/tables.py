@@ -85,6 +85,8 @@ TABLES = {
     "footprint": Table("idle holder_memory", beside(), {
         "one of 16 idle nodes: share of a core": "idle_cpu", "the memory that it adds to its worker": "idle_memory",
         "`peerage hold`, resident, with 2,000 idle plain connections": "holder_memory"}),
+    "idle_redis": Table("idle_redis", {"1,000,000 keys": "ours", "1,000 keys": "1,000 keys"}, {
+        "Redis with four idle workers: share of a core": "idle_redis"}),
     "entry": Table("memory_per_entry", beside("redis", "cachebox", "cachetools"), {
         "a key of 12 bytes, a value of 100": "memory_per_entry"}),
     "hit_ratio": Table("hit_", beside("LRU", "W-TinyLFU (theine)", "LFU (cachebox)"), {
