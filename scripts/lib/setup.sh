@@ -138,6 +138,7 @@ has_sanitizers() { compiles cc "-fsanitize=address,undefined" <<<'int main(void)
 has_postgres() { has_command pg_ctl || [ -n "$(compgen -G '/usr/lib/postgresql/*/bin/pg_ctl')" ]; }
 has_nss_wrapper() { [ -n "$(compgen -G '/usr/lib/*/libnss_wrapper.so')" ]; }
 has_faketime() { [ -n "$(compgen -G '/usr/lib/*/faketime/libfaketime.so.1')" ]; }
+has_locales() { [ -e /usr/share/i18n/locales/da_DK ]; }
 # Ubuntu has Chromium only as a snap, which containers can't install. There, the tests that need it are skipped.
 has_chromium() { has_command chromium || ! grep -qs '^ID=debian' /etc/os-release; }
 has_python() { "$PYTHON" -c 'import sys; sys.exit(sys.version_info < (3, 10))'; }
@@ -196,6 +197,7 @@ needs_test()
     need sshd "openssh-server openssh-client" has_command sshd ssh
     need openssl openssl has_command openssl
     need "libfaketime (a wrong clock)" libfaketime has_faketime
+    need "locales (a Redis that sorts in Danish)" locales has_locales
     need "nss_wrapper (a name with several addresses)" libnss-wrapper has_nss_wrapper
     need ngircd ngircd has_command ngircd
     need irssi irssi has_command irssi
