@@ -5,6 +5,7 @@ import subprocess
 import pytest
 from redis_server import PROGRAM, RedisServer
 from releases import python
+from servers import make_server, server_ports, servers  # noqa: F401
 
 
 @pytest.fixture

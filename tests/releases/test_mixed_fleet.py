@@ -1,4 +1,4 @@
-"""f43e0bc and the present code in one fleet: a rolling upgrade and a rollback, under continuous writes."""
+"""An earlier release and the present code in one fleet: a rolling upgrade and a rollback, under continuous writes."""
 
 import concurrent.futures
 import itertools
@@ -7,7 +7,7 @@ import random
 import threading
 
 import pytest
-from releases import PRESENT, PROTOCOL_1, python
+from releases import PRESENT, PROTOCOL_1, V0_2, python
 from workers import Worker, joined, until
 
 pytestmark = pytest.mark.timeout(600)       # the first run builds the release
@@ -106,7 +106,8 @@ def check_leases(serving, epochs):
 
 
 @pytest.mark.parametrize("hosts", [1, 2], ids=["one host", "two hosts, encrypted"])
-def test_a_rolling_upgrade_and_a_rollback_lose_nothing(hosts, peer_env, tmp_path, request):
+@pytest.mark.parametrize("earlier", [PROTOCOL_1, V0_2])
+def test_a_rolling_upgrade_and_a_rollback_lose_nothing(earlier, hosts, peer_env, tmp_path, request):
     numbers = itertools.count()
 
     def start(release):
@@ -122,7 +123,7 @@ def test_a_rolling_upgrade_and_a_rollback_lose_nothing(hosts, peer_env, tmp_path
         worker("start")
         return worker
 
-    serving = joined([start(PROTOCOL_1) for _ in range(WORKERS)], 60)
+    serving = joined([start(earlier) for _ in range(WORKERS)], 60)
     traffic, epochs = Traffic(serving), []
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         client = pool.submit(traffic.run)
@@ -133,7 +134,7 @@ def test_a_rolling_upgrade_and_a_rollback_lose_nothing(hosts, peer_env, tmp_path
 
         try:
             let_write(100)
-            for step, release in enumerate([PRESENT] * WORKERS + [PROTOCOL_1] * WORKERS):
+            for step, release in enumerate([PRESENT] * WORKERS + [earlier] * WORKERS):
                 joining = start(release)
                 joined([*serving, joining], 60)
                 with traffic.pause:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from environment import clean_environment
-from releases import FIRST, PRESENT, PROTOCOL_1, source
+from releases import FIRST, PRESENT, PROTOCOL_1, V0_2, source
 
 import peerage
 
@@ -41,9 +41,10 @@ def test_the_examples_of_the_first_release_run():
     run_as_documented(source(FIRST) / "tests/test_docs.py", "PREAMBLE", blocks)
 
 
-def test_the_examples_of_the_second_release_run():
-    pages = [json.dumps(page) for page in pages_of(PROTOCOL_1)]
-    run_as_documented(source(PROTOCOL_1) / "tests/project/test_docs.py", "RUNNER", pages)
+@pytest.mark.parametrize("release", [PROTOCOL_1, V0_2])
+def test_the_examples_of_later_releases_run(release):
+    pages = [json.dumps(page) for page in pages_of(release)]
+    run_as_documented(source(release) / "tests/project/test_docs.py", "RUNNER", pages)
 
 
 @pytest.mark.parametrize("release", [FIRST, PRESENT])

@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 import pytest
-from releases import FIRST, PRESENT, PROTOCOL_1
+from releases import FIRST, PRESENT, PROTOCOL_1, V0_2
 from workers import until
 
 pytestmark = pytest.mark.timeout(600)
@@ -102,11 +102,19 @@ def migrate(env, *flags):
     return done.returncode, {outcome: count for outcome, count in json.loads(done.stdout).items() if count}
 
 
-def test_values_counters_codes_and_leases_of_the_second_release_open(run, env, redis):
+@pytest.mark.parametrize("release", [PROTOCOL_1, V0_2])
+def test_values_counters_codes_and_leases_in_redis_open(release, run, env, redis):
     env |= {"PEER_ARBITER": redis.url, "PEER_LEASE_TTL": "4"}
-    written = run(PROTOCOL_1, SECOND_WRITES, env)
+    written = run(release, SECOND_WRITES, env)
     assert migrate(env) == (0, {"current": len(redis.values())})
     run(PRESENT, written + SECOND_READS, env)
+
+
+@pytest.mark.parametrize("arbiter", ["host", "postgresql"])
+def test_a_snapshot_and_the_arbiters_data_of_0_2_open(arbiter, run, peer_env, servers, tmp_path):
+    env = peer_env(PEER_STATE_DIR=tmp_path / "state", PEER_LEASE_TTL=4,
+                   PEER_ARBITER=arbiter if arbiter == "host" else servers(arbiter).url)
+    run(PRESENT, run(V0_2, SECOND_WRITES, env) + SECOND_READS, env)
 
 
 def test_sealed_values_of_the_first_release_migrate_with_their_secret(run, env, redis):
@@ -148,6 +156,18 @@ cache, other, plain = (PeerageCache(location, {}) for location in (
     "redis://me:hunter2@host/1", "unix:///socket?password=hunter2&db=2", "redis://host/3"))
 VALUES = {"session": {"user": 7}, "ž/=:": fractions.Fraction(1, 3), "count": 5}
 """
+
+
+def test_django_values_of_0_2_open_as_they_are(run, env):
+    run(V0_2, DJANGO + """
+cache.set("cleared", 1), cache.clear()
+for one in cache, other, plain:
+    one.set_many(VALUES, 3600)
+""", env)
+    run(PRESENT, DJANGO + """
+for one in cache, other, plain:
+    assert one.get_many([*VALUES, "cleared"]) == VALUES and 3000 < one.ttl("session") <= 3600 and one.incr("count") == 6
+""", env)
 
 
 def test_django_caches_move_to_their_names_without_a_password(run, env, redis):

@@ -3,7 +3,8 @@
 import subprocess
 from pathlib import Path
 
-from releases import PRESENT, PROTOCOL_1, source
+import pytest
+from releases import PRESENT, PROTOCOL_1, V0_2, source
 
 
 def layout_of(release, folder):
@@ -13,7 +14,8 @@ def layout_of(release, folder):
     return subprocess.check_output(program, text=True).split()
 
 
-def test_no_field_has_moved(tmp_path):
-    fixed_before, fields_before = layout_of(PROTOCOL_1, tmp_path)
+@pytest.mark.parametrize("release", [PROTOCOL_1, V0_2])
+def test_no_field_has_moved(release, tmp_path):
+    fixed_before, fields_before = layout_of(release, tmp_path)
     fixed, fields = layout_of(PRESENT, tmp_path)
     assert (fixed, fields[: len(fields_before)]) == (fixed_before, fields_before)

@@ -1,0 +1,72 @@
+"""One PEER_STATE_DIR across an upgrade from 0.2.0, a rollback, and the next upgrade."""
+
+import ast
+
+import pytest
+from releases import PRESENT, V0_2
+
+pytestmark = pytest.mark.timeout(600)
+
+KEYS = ["kept", "changed", "deleted", "tagged", "count", "added"]
+APPLICATION = f"""
+import os, peerage
+caches = [peerage.cache("pages", ttl="1h"), peerage.cache("sessions", ttl="1h", copies=False)]
+print([cache.get_many({KEYS}) for cache in caches], flush=True)
+for cache in caches:
+"""
+FILL = "cache.set_many({'kept': 1, 'changed': 1, 'deleted': 1, 'count': 1}); cache.set('tagged', 1, tags=['t'])"
+FILLED = {"kept": 1, "changed": 1, "deleted": 1, "tagged": 1, "count": 1}
+CHANGE = ("cache.set('changed', 2); cache.delete('deleted'); cache.invalidate_tag('t'); cache.add('added', 2); "
+          "cache.incr('count', initial=1)")
+CHANGED = {"kept": 1, "changed": 2, "count": 2, "added": 2}
+
+
+@pytest.fixture
+def process(run, peer_env, tmp_path):
+    """process(release, writes) runs the only process of the host. Returns what it found before it wrote."""
+
+    def process(release, writes="pass", role="worker", crashes=False):
+        code = f"{APPLICATION}    {writes}\n{'os._exit(0)' if crashes else ''}"
+        pages, sessions = ast.literal_eval(
+            run(release, code, peer_env(PEER_STATE_DIR=tmp_path / "state", PEER_ROLE=role)))
+        assert pages == sessions
+        return pages
+
+    return process
+
+
+@pytest.mark.parametrize("crashes", [False, True], ids=["guest exits", "guest crashes"])
+def test_a_snapshot_and_a_guests_journal_open(process, crashes):
+    process(V0_2, FILL)
+    assert process(V0_2, CHANGE, role="guest", crashes=crashes) == FILLED
+    assert process(PRESENT, role="guest") == CHANGED
+    assert process(PRESENT) == CHANGED
+    assert process(PRESENT) == CHANGED
+
+
+def test_a_guest_of_this_release_changes_an_earlier_snapshot(process):
+    process(V0_2, FILL)
+    assert process(PRESENT, CHANGE, role="guest", crashes=True) == FILLED
+    assert process(PRESENT) == CHANGED
+
+
+@pytest.mark.parametrize("crashes", [False, True], ids=["stop", "crash"])
+def test_a_rollback_finds_no_old_value(process, crashes):
+    """0.2.0 may start empty, since it does not know later formats."""
+    process(V0_2, FILL)
+    assert process(PRESENT, CHANGE, crashes=crashes) == FILLED
+    assert process(V0_2).items() <= CHANGED.items()
+
+
+def test_writes_during_a_rollback_count_after_the_next_upgrade(process):
+    process(PRESENT, FILL)
+    found = process(V0_2, CHANGE)
+    assert found in ({}, FILLED)
+    expected = CHANGED if found else {key: value for key, value in CHANGED.items() if key != "kept"}
+    assert process(PRESENT) == expected
+
+
+def test_a_crash_during_a_rollback_brings_no_old_value_back(process):
+    process(PRESENT, FILL)
+    process(V0_2, CHANGE, crashes=True)
+    assert process(PRESENT).items() <= CHANGED.items()
