@@ -24,7 +24,6 @@ fault); 2 wrong usage or a wrong setting.
 from __future__ import annotations
 
 import argparse
-import json
 import logging
 import os
 import secrets
@@ -38,7 +37,10 @@ from . import _native, _replica_health, explain as explaining, metrics, settings
 from ._compat import redis_values
 from ._config import env_file
 from ._listing import commands as patterns
+from ._listing.output import print_json, say
+from ._log_lines import printable
 from ._native import Error, SettingError
+from .asking import Report
 from .doctor import (
     OTHER_RELEASE, PROVEN, SLOW_S, THREADS, Doctor, Finding, Seen, join_address, probe, round_trip, span, split_address,
 )  # fmt: skip
@@ -66,6 +68,7 @@ class Wrong(Exception):
 def print_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
     """On a terminal, rich draws the table if it is installed. Otherwise these are plain columns, which awk
     can read."""
+    rows = [[printable(cell) for cell in row] for row in rows]
     if sys.stdout.isatty():
         try:
             from rich import box
@@ -82,10 +85,6 @@ def print_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
     widths = [max(len(row[i]) for row in (heads, *rows)) for i in range(len(heads))]
     for row in (heads, *rows):
         print("  ".join(cell.ljust(w) for cell, w in zip(row, widths)).rstrip())
-
-
-def print_json(value: Any) -> None:
-    print(json.dumps(value, indent=2, ensure_ascii=False))
 
 
 # -- an observer of the fleet ----------------------------------------------------------------------
@@ -293,10 +292,10 @@ def owner(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     return WELL
 
 
-def find_key(options: argparse.Namespace, peers: Peers) -> explaining.Place:
+def find_key(options: argparse.Namespace, peers: Peers) -> list[explaining.Place]:
     try:
-        return explaining.find(peers, [options.key, *options.arguments], options.channel)
-    except Unknown as error:
+        return patterns.find(peers, options)
+    except (Unknown, ValueError) as error:
         raise Wrong(str(error)) from None
 
 
@@ -305,13 +304,14 @@ def explain(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     try:
         if not others(peers):
             return nobody(options.json)
-        found = find_key(options, peers)
+        found = find_key(options, peers)[0]
     finally:
         peers.close(0)
     if options.json:
         print_json(found.described())
         return WELL
-    print(f"{found.key}\n{found.would}\n")
+    say(str(found.key))
+    print(f"{found.would}\n")
     print_table(("WORKER", "ROLE", "VALUE", "AGE", "ENDS IN"), [
         [one.address, one.role or "copy", f"{one.bytes} bytes" if one.has else "none",
          span(one.age_s) if one.has else "", "" if not one.has else "never" if one.ttl_s is None else span(one.ttl_s)]
@@ -328,8 +328,8 @@ def delete(options: argparse.Namespace, env: Mapping[str, str]) -> int:
             return WELL
         if not others(peers):
             return nobody(options.json)
-        found = find_key(options, peers)
-        report = explaining.delete(peers, found, options.channel)
+        found, *_ = places = find_key(options, peers)
+        report = Report.merged(explaining.delete(peers, place, options.channel) for place in places)
     except (Unknown, ValueError) as error:
         raise Wrong(str(error)) from None
     finally:
@@ -337,9 +337,9 @@ def delete(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     if options.json:
         print_json({"key": str(found.key), **report._asdict()})
     else:
-        had = any(one.has for one in found.workers)
-        print(f"{found.key}: {'deleted' if had else 'there was no value'}; "
-              f"{len(report.acknowledged)} workers confirmed it")  # fmt: skip
+        had = report.existed or any(one.has for one in found.workers)
+        say(f"{found.key}: {'deleted' if had else 'there was no value'}; "
+            f"{len(report.acknowledged)} workers confirmed it")  # fmt: skip
         for address in report.unreached:
             print(f"{address} did not: it may still answer with the old value until that ends", file=sys.stderr)
     return NOT_WELL if report.unreached else WELL
@@ -351,7 +351,7 @@ def by_pattern(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         if not others(peers) and not peers._node.works_on_snapshots:
             return nobody(options.json)
         (patterns.list_keys if options.command == "keys" else patterns.delete_keys)(peers, options)
-    except ValueError as error:     # no cache can have this name
+    except (Unknown, ValueError) as error:
         raise Wrong(str(error)) from None
     finally:
         peers.close(0)
@@ -402,7 +402,7 @@ def keygen(options: argparse.Namespace, env: Mapping[str, str]) -> int:
 
 
 def tell(found: Finding) -> None:
-    print(f"{found.level:5}  {found.about}: {found.said}", flush=True)
+    print(printable(f"{found.level:5}  {found.about}: {found.said}"), flush=True)
     if found.fix:
         print(f"       -> {found.fix}", flush=True)
 
@@ -498,10 +498,10 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         return run(options)
     except (Wrong, SettingError) as error:
-        print(f"peerage: {error}", file=sys.stderr)
+        say(f"peerage: {error}", sys.stderr)
         return WRONG
     except (Error, OSError) as error:
-        print(f"peerage: {error}", file=sys.stderr)
+        say(f"peerage: {error}", sys.stderr)
         return NOT_WELL
     except KeyboardInterrupt:
         return 130

@@ -43,6 +43,7 @@ SKEW_NEAR_S = 10        # a clock that is so far off is reported, although 30 s 
 REFUSAL_S = 0.5         # in this time a host answers that a UDP port is closed
 UNEVEN = 3              # times as many workers on one host as on all others
 THREADS = 32
+OWN_PORTS = "give each a PEER_PORT of its own, so that their ranges do not overlap"
 log = logging.getLogger("peerage")
 
 
@@ -317,6 +318,7 @@ class Doctor:
         hidden: Finding | None = None
         # Several fleets may share a host. It is a fault only if none of them is ours.
         shared = name == "this host" or any(p.node_id for _, p in there)
+        has_ours = any(p.stage == PROVEN for _, p in there)
         for address, found in there:
             if found.node_id in self.met:
                 continue
@@ -325,12 +327,11 @@ class Doctor:
             if found.stage == OTHER_LABEL and shared:
                 self.find("note", address, "label", "a worker of another fleet: it has another PEER_LABEL")
                 continue
-            if found.stage == REFUSED and hidden is not None:
-                self.find("fault", address, hidden.kind, hidden.said, hidden.fix)
-                continue
-            self._node(address, found)
-            if found.stage == REFUSED:
-                hidden = self.findings[-1]
+            if found.stage == REFUSED and found.allowed:
+                hidden = hidden or self._refusal(address, has_ours)
+                self.find(hidden.level, address, hidden.kind, hidden.said, hidden.fix)
+            else:
+                self._node(address, found)
 
     def _unreached(self, name: str, errors: set[int], addresses: list[str]) -> None:
         ports = self.range() if len(addresses) > 1 else addresses[0].rpartition(":")[2]
@@ -369,24 +370,24 @@ class Doctor:
             here = "on" if self.given.get("encryption") else "off"
             there = "off" if self.given.get("encryption") else "on"
             self.find("fault", address, "mode", f"PEER_ENCRYPTION is {here} here and {there} there",
-                      "Set PEER_ENCRYPTION to the same value on all nodes, and restart them all")
+                      "Set PEER_ENCRYPTION to the same value on all nodes, and restart them all. If it is another "
+                      f"application, {OWN_PORTS}")
         elif found.stage == OTHER_RELEASE:
             self.find("fault", address, "release", f"it runs a release of peerage that is incompatible with {_native.VERSION}",
                       "Replace the workers of the older release (docs/UPGRADING.md). Until then, the two are separate fleets")
-        elif found.stage == REFUSED:
-            self._refused(address)
         else:
             self._proven(address, found)
 
-    def _refused(self, address: str) -> None:
+    def _refusal(self, address: str, has_ours: bool) -> Finding:
+        """`has_ours`: workers of this fleet run beside it."""
         ahead = self._skew(address)
         if ahead is None:
-            self.find("fault", address, "secret", "it has another PEER_SECRET", "If both are one fleet, "
-                      "set the same on both. If you are changing it, check that every node has done the step before")
-        else:
-            way = "ahead of" if ahead > 0 else "behind"
-            self.find("fault", address, "clock", f"its clock is {span(ahead)} {way} this host's; "
-                      "30 s are allowed", "Check the time service of both hosts (timedatectl, chronyc tracking)")
+            return Finding("note" if has_ours else "fault", address, "secret", "it has another PEER_SECRET",
+                           f"If it is another application, {OWN_PORTS}. If both are one fleet, set the same on both. If "
+                           "you are changing it, check that every node has done the step before")
+        way = "ahead of" if ahead > 0 else "behind"
+        return Finding("fault", address, "clock", f"its clock is {span(ahead)} {way} this host's; "
+                       "30 s are allowed", "Check the time service of both hosts (timedatectl, chronyc tracking)")
 
     def _skew(self, address: str) -> float | None:
         """How many seconds its clock is ahead; None: it refuses us with any time in the frame."""

@@ -1,2 +1,2 @@
 """Listing and deleting keys by pattern. `glob.py` reads patterns, `pages.py` fetches keys from one member or from
-Redis, and `search.py` does that for a cache in the whole fleet. `commands.py` and `stored.py` are for the CLI."""
+Redis, and `search.py` does that for a cache in the whole fleet. The other modules are for the command line."""

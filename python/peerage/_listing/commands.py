@@ -1,4 +1,4 @@
-"""`peerage keys` and `peerage delete-pattern`, and `peerage delete` while no worker runs."""
+"""The commands that take a key or a pattern: what the typed words mean, and listing and deleting by them."""
 
 from __future__ import annotations
 
@@ -6,12 +6,22 @@ import argparse
 import contextlib
 import json
 import os
+import sys
+from collections.abc import Iterator, Sequence
+from typing import TypeVar
 
+from .. import checks, explain
 from ..asking import Report, change
 from ..cache import Cache
 from ..keys import deletion
 from ..peers import Peers
-from . import stored
+from ..typed_keys import Unknown
+from . import known, stored
+from .glob import checked, escape
+from .output import print_json, say
+from .search import Search
+
+T = TypeVar("T")
 
 
 def add_arguments(command: argparse.ArgumentParser, *, needs_pattern: bool) -> None:
@@ -22,24 +32,88 @@ def add_arguments(command: argparse.ArgumentParser, *, needs_pattern: bool) -> N
     command.add_argument("--channel", help="the channel, if the cache's methods were given one")
 
 
-def _caches(peers: Peers, options: argparse.Namespace) -> list[Cache]:
-    """An operator need not know whether the cache has copies."""
-    return [peers.cache(options.cache, version=options.cache_version, copies=copies) for copies in (True, False)]
+def _caches(peers: Peers, options: argparse.Namespace, varies: bool) -> list[Cache]:
+    """An operator need not know whether the cache has copies. Any function does for `vary`: all variants are meant."""
+    vary = (lambda: None) if varies else ()
+    return [peers.cache(options.cache, version=options.cache_version, vary=vary, copies=copies)
+            for copies in (True, False)]
+
+
+def _matches(caches: list[Cache], pattern: str | bytes, channel: str | None) -> Iterator[str]:
+    pages = (page for cache in caches for page in Search(cache, pattern, channel, of_all_variants=True).find())
+    return (key if isinstance(key, str) else key.decode("utf-8", "backslashreplace") for page in pages for key in page)
+
+
+def _meant(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], str | bytes]:
+    """The cache and the pattern. Raises Unknown rather than let a wrong name look like an empty cache."""
+    version, typed = options.cache_version or "", os.fsdecode(checked(options.pattern))
+    found = known.ask(peers._node, options.cache, typed)
+    caches = _caches(peers, options, found.versions.get(version, False))
+
+    def has(pattern: str | bytes) -> bool:
+        return next(_matches(caches, pattern, options.channel), None) is not None
+
+    if version not in found.versions and not has("*"):
+        if found.is_complete:
+            raise Unknown(found.why_not(options.cache))
+        print(f"peerage: nothing is stored in a cache {checks.shown(options.cache)}, and the workers can't be asked "
+              "whether there is one", file=sys.stderr)
+    if not _is_of_django(options.cache) or has(options.pattern):
+        return caches, options.pattern
+    if not found.patterns:
+        _refuse_untranslated(caches, typed, options.channel)
+    return caches, _only([pattern for pattern in found.patterns if has(pattern)]) or options.pattern
+
+
+def _is_of_django(cache: str) -> bool:
+    return cache.partition(".")[0] == "django"
+
+
+def _refuse_untranslated(caches: list[Cache], pattern: str, channel: str | None) -> None:
+    """Only a worker has the key function. Django's own puts a prefix and a version in front."""
+    if key := next(_matches(caches, f"*:*:{pattern}", channel), None):
+        raise Unknown(f"nothing is stored under that name, but there is {checks.shown(key)}: give keys with their prefix")
+
+
+def _only(meanings: Sequence[T]) -> T | None:
+    if len(meanings) > 1:
+        raise Unknown(f"several of Django's CACHES have that: give {' or '.join(map(str, meanings))}")
+    return meanings[0] if meanings else None
+
+
+def find(peers: Peers, options: argparse.Namespace) -> list[explain.Place]:
+    """Where the key is. A key of Django may be typed as the application writes it, or as it is stored. If no worker has
+    a value under either name, Redis may, so these are both."""
+    words = [options.key, *options.arguments]
+    cache, _, raw = " ".join(words).partition("=")
+    found = known.ask(peers._node, cache, raw) if "=" in options.key else None
+    if found and found.renamed and not found.versions:
+        raise Unknown(found.why_not(cache))
+    typed = explain.find(peers, words, options.channel)
+    if not found or _has_value(typed):
+        return [typed]
+    spelt = {key: explain.find(peers, [f"{cache}={key}"], options.channel) for key in found.keys if key != raw}
+    meant = _only([key for key, place in spelt.items() if _has_value(place)])
+    return [spelt[meant]] if meant else [typed, *spelt.values()][: 2 if len(spelt) == 1 else 1]
+
+
+def _has_value(place: explain.Place) -> bool:
+    return any(worker.has for worker in place.workers)
 
 
 def list_keys(peers: Peers, options: argparse.Namespace) -> None:
-    keys = (key.decode("utf-8", "backslashreplace") for cache in _caches(peers, options)
-            for key in cache.iter_keys(options.pattern, channel=options.channel))  # fmt: skip
+    keys = _matches(*_meant(peers, options), options.channel)
     if options.json:
-        print(json.dumps({"keys": sorted(set(keys))}, indent=2))
+        print_json({"keys": sorted(set(keys))})
         return
     with contextlib.suppress(BrokenPipeError):      # as with `| head`
         for key in keys:
-            print(key if key.isprintable() else repr(key)[1:-1])        # visitors may choose keys
+            say(key)
 
 
 def delete_keys(peers: Peers, options: argparse.Namespace) -> None:
-    count = sum(cache.delete_pattern(options.pattern, channel=options.channel) for cache in _caches(peers, options))
+    caches, pattern = _meant(peers, options)
+    count = sum(cache.delete_pattern(pattern, channel=options.channel) for cache in caches)
     print(json.dumps({"deleted": count}) if options.json else f"{count} {'key' if count == 1 else 'keys'} deleted")
 
 
@@ -47,9 +121,12 @@ def delete_stored(peers: Peers, options: argparse.Namespace) -> None:
     words = [options.key, *options.arguments]
     keys = list(stored.keys_of(peers._node, words))
     report = Report.merged(change(peers._node, *deletion(key, options.channel)) for key in keys)
+    cache, _, raw = " ".join(words).partition("=")
+    if not report.existed and _is_of_django(cache):
+        _refuse_untranslated([peers.cache(cache, copies=False)], escape(raw), options.channel)
     if options.json:
-        print(json.dumps({"key": " ".join(words), **report._asdict()}, indent=2))
+        print_json({"key": " ".join(words), **report._asdict()})
     elif report.existed or any(key.varies for key in keys):
-        print(f"{' '.join(words)}: deleted from this host's snapshots")
+        say(f"{' '.join(words)}: deleted from this host's snapshots")
     else:
-        print(f"{' '.join(words)}: there was no value in this host's snapshots")
+        say(f"{' '.join(words)}: there was no value in this host's snapshots")
