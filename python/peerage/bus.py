@@ -23,7 +23,7 @@ from typing import Any
 from . import _native, checks
 from ._native import Error
 from .inboxes import wait
-from .keys import named
+from .keys import KEY_BYTES_MAX, named
 from .loops import in_loop, weakly
 from .node import Node
 
@@ -107,7 +107,7 @@ class Bus:
         return Subscription(self._node, self._topic(topic), callback, lost)
 
     def _topic(self, topic: str | bytes) -> bytes:
-        return self._prefix + checks.encoded("a topic", topic)
+        return checks.bounded("a topic", topic, KEY_BYTES_MAX, self._prefix)
 
 
 class Subscription:

@@ -45,11 +45,22 @@ def encoded(what: str, value: str | bytes) -> bytes:
     return value.encode("utf-8", "surrogatepass") if isinstance(value, str) else value
 
 
-def name(what: str, value: Any) -> bytes:
+def bounded(what: str, value: str | bytes, most: int, prefix: bytes = b"") -> bytes:
+    """`encoded`, after the prefix, for what has a lower limit. The error names that one, however long the value is."""
+    raw = prefix + encoded(what, value[: most + 1] if isinstance(value, (str, bytes)) else value)
+    if len(raw) > most:
+        counted = f", with its prefix {shown(prefix.decode(errors='replace'))}" if prefix else ""
+        raise TooBigError(f"too big: {what} has at most {most:,} bytes{counted}")
+    return raw
+
+
+def name(what: str, value: Any, most: int = KEY_TEXT_MAX) -> bytes:
     if not isinstance(value, str):
         raise TypeError(f"{what} has a name, a str, not {kind(value)}")
     if not value:
         raise ValueError(f"{what} has a name, not an empty one")
+    if most < KEY_TEXT_MAX and len(encoded(what, value[: most + 1])) > most:
+        raise ValueError(f"{what} has a name of at most {most} bytes: {shown(value)}")
     return encoded(f"the name of {what}", value)
 
 

@@ -13,6 +13,7 @@ from . import _native, checks
 from ._compat import OldAttribute, module_names
 from .asking import Amount, atake, take
 from .checks import Seconds
+from .keys import KEY_BYTES_MAX, NAME_BYTES_MAX
 from .node import Node
 
 WINDOW_MS_MAX = 2**32 - 1
@@ -49,9 +50,7 @@ class Counter:
     peers = OldAttribute("the Peers that made it", lambda counter: counter._peers)
 
     def __init__(self, node: Node, name: str, window: Seconds) -> None:
-        self._name = checks.name("a counter", name)
-        if len(self._name) > 255:
-            raise ValueError("a counter's name has at most 255 bytes")
+        self._name = checks.name("a counter", name, NAME_BYTES_MAX)
         self.window = checks.seconds("window", window)
         if not 0.001 <= self.window <= WINDOW_MS_MAX // 1000:
             raise ValueError(f"window: seconds from 0.001 to {WINDOW_MS_MAX // 1000}, "
@@ -92,7 +91,7 @@ class Counter:
 
 
 def _key(key: str | bytes) -> bytes:
-    return checks.encoded("a counter's key", key)
+    return checks.bounded("a counter's key", key, KEY_BYTES_MAX)
 
 
 def _whole(what: str, value: int) -> int:

@@ -66,14 +66,15 @@ def hashed(name: bytes, most: int = KEY_BYTES_MAX) -> bytes:
 
 def named(what: str, name: str, version: int | str | None) -> bytes:
     """The name of a cache or function as it stands in keys, with its version in brackets."""
-    checks.name(what, name)
+    checks.name(what, name, NAME_BYTES_MAX)
     found = escaped(name)
     if version is not None:
         if type(version) not in (int, str):
             raise TypeError(f"version: a number or a text, not {checks.kind(version)}")
-        found += b"(" + escaped(str(version)) + b")"
+        found += b"(" + escaped(str(version)[:NAME_BYTES_MAX]) + b")"
     if len(found) > NAME_BYTES_MAX:
-        raise ValueError(f"{what} has a name of at most {NAME_BYTES_MAX} bytes: {checks.shown(name)}")
+        counted = "as it is quoted in keys" if version is None else "with its version"
+        raise ValueError(f"{what} has a name of at most {NAME_BYTES_MAX} bytes: {checks.shown(name)}, {counted}")
     return found
 
 

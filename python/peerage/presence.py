@@ -18,7 +18,7 @@ from typing import Any
 from . import _native, checks
 from .bus import Subscription
 from .checks import Seconds
-from .keys import named
+from .keys import KEY_BYTES_MAX, named
 from .loops import in_loop
 from .node import Node
 from .terms import to_ms
@@ -72,7 +72,8 @@ class Here:
 
     def _tell(self) -> None:
         receiver = None if self._mail is None else self._mail._native
-        self._number = self._node.native.here(self._number, self._place, self._id, self._about, receiver)
+        place = checks.bounded("a key with the name of its presence", self._place, KEY_BYTES_MAX)
+        self._number = self._node.native.here(self._number, place, self._id, self._about, receiver)
 
     def _begin(self) -> None:
         try:
@@ -174,7 +175,8 @@ class Presence:
         return found[next(_turns) % len(found)]
 
     def _place(self, key: str | bytes) -> bytes:
-        return self._prefix + checks.encoded("a key", key)
+        """Nobody is at a key above the limit, so its end does not matter."""
+        return self._prefix + checks.encoded("a key", key[:KEY_BYTES_MAX] if isinstance(key, (str, bytes)) else key)
 
     def _present(self, key: str | bytes, *id: Any) -> list[tuple[Any, list[tuple[int, int, Any]]]]:
         self._node.start_soon()

@@ -72,7 +72,7 @@ def _is_of_django(cache: str) -> bool:
 def _refuse_untranslated(caches: list[Cache], pattern: str, channel: str | None) -> None:
     """Only a worker has the key function. Django's own puts a prefix and a version in front."""
     if key := next(_matches(caches, f"*:*:{pattern}", channel), None):
-        raise Unknown(f"nothing is stored under that name, but there is {checks.shown(key)}: give keys with their prefix")
+        raise Unknown(f"nothing has that name, but there is {checks.shown(key)}: give keys with their prefix")
 
 
 def _only(meanings: Sequence[T]) -> T | None:

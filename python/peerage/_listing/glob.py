@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 
 from .. import checks
-from .._native import TooBigError
 
 PATTERN_BYTES_MAX = 16 << 10        # sixteen times the longest key that is stored as it is
 _TOKEN = re.compile(rb"(?P<wild>\*+|\?)|\[(?P<negated>\^?)(?P<set>(?:\\.|[^\]])*)\]?|\\?(?P<literal>.)", re.DOTALL)
@@ -16,11 +15,7 @@ _MEMBER = re.compile(rb"\\(.)|(.)(?:-(.))?", re.DOTALL)
 
 
 def checked(pattern: str | bytes) -> bytes:
-    start = pattern[: PATTERN_BYTES_MAX + 1] if isinstance(pattern, (str, bytes)) else pattern
-    raw = checks.encoded("a pattern", start)
-    if len(raw) > PATTERN_BYTES_MAX:
-        raise TooBigError(f"too big: a pattern has at most {PATTERN_BYTES_MAX >> 10} KiB")
-    return raw
+    return checks.bounded("a pattern", pattern, PATTERN_BYTES_MAX)
 
 
 def escape(text: str) -> str:

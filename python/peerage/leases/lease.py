@@ -129,8 +129,10 @@ class Lease:
         If the lease is lost, an async body is cancelled, and LeaseLost is raised. A plain body goes on, so it calls
         `held.check()` before each step. An UnsupportedError says why the arbiter can't be used."""
         limit = math.inf if wait is None else checks.duration("wait", wait)
-        if done is not None and len(checks.readable("done", done)) > NOTE_CHARS_MAX:
+        if isinstance(done, str) and len(done) > NOTE_CHARS_MAX:
             raise ValueError(f"done: a text of at most {NOTE_CHARS_MAX} characters")
+        if done is not None:
+            checks.readable("done", done)
         if fence not in (None, "exit"):
             raise ValueError(f"fence: None or 'exit', not {checks.shown(fence)}")
         return Hold(self._keeper(), self.name, limit, lambda note: note == done, done=done, exits=fence is not None)
