@@ -62,6 +62,8 @@ static PyObject *take(struct native_node *native, const void *key, size_t key_by
 
     if (a->value_type == PEERAGE_BYTES && object) {
         value = Py_NewRef(object);
+    } else if (answer_is_manifest(a)) {
+        value = manifest_new(a->at, a->bytes);
     } else {
         value = value_decode(a->value_type, a->at, a->bytes, pickle);
         if (value && a->value_type == PEERAGE_BYTES && a->blob && a->bytes >= ALIAS_BYTES_MIN) {
@@ -83,13 +85,18 @@ static bool unreadable(void)
     return PyErr_ExceptionMatches(PyExc_Exception) && !PyErr_ExceptionMatches(PyExc_MemoryError);
 }
 
+static bool is_whole_value(const struct peerage_answer *a)
+{
+    return a->value_type != PEERAGE_ERROR && a->value_type != PEERAGE_PASS && !answer_is_manifest(a);
+}
+
 PyObject *answer_here(struct native_node *native, const void *key, size_t key_bytes, bool pickle,
                       struct peerage_answer *a)
 {
     /* The store's objects are freed under the GIL only, and this thread holds it. */
     if (peerage_get(native->p, key, key_bytes, a) != 1)
         return NULL;
-    if (a->value_type == PEERAGE_ERROR || a->value_type == PEERAGE_PASS) {
+    if (!is_whole_value(a)) {
         peerage_blob_free(a->blob);
         return NULL;
     }
@@ -350,7 +357,7 @@ PyObject *asking_peek(struct node_object *self, PyObject *args)
         return NULL;
     if (peerage_get(native->p, key, (size_t)bytes, &answer) != 1)
         return Py_NewRef(state.miss);
-    if (answer.value_type == PEERAGE_ERROR || answer.value_type == PEERAGE_PASS) {
+    if (!is_whole_value(&answer)) {
         peerage_blob_free(answer.blob);
         return Py_NewRef(state.miss);
     }

@@ -139,6 +139,16 @@ PyObject *asking_change(struct node_object *, PyObject *args);
 PyObject *asking_counter_add(struct node_object *, PyObject *args);
 PyObject *asking_counter_take(struct node_object *, PyObject *args);
 
+/* manifests.c */
+int manifest_type_add(PyObject *module);
+PyObject *manifest_new(const void *at, size_t bytes);
+PyObject *manifests_ask(struct node_object *, PyObject *args);
+PyObject *manifests_take_all(struct node_object *, PyObject *unused);
+static inline bool answer_is_manifest(const struct peerage_answer *a)
+{
+    return a->value_type == PEERAGE_PLAIN && a->bytes && *(const uint8_t *)a->at == PEERAGE_MANIFEST_TAG;
+}
+
 /* many_changes.c */
 int many_changes_read(PyObject *args, struct peerage_changes *out);     /* -1: an exception is set */
 void many_changes_free(struct peerage_changes *);

@@ -70,6 +70,7 @@ static int add_constants(PyObject *module)
         {"LOADS", PEERAGE_LOADS}, {"FRESH", PEERAGE_FRESH}, {"HERE", PEERAGE_HERE},
         {"NO_WAIT", PEERAGE_NO_WAIT}, {"STALE", PEERAGE_STALE}, {"PASS_TYPE", PEERAGE_PASS},
         {"SKIP_LOADS", PEERAGE_SKIP_LOADS}, {"VALUE_BYTES_MAX", FRAME_BYTES_MAX},
+        {"WHOLE_BYTES_MAX", FRAME_BYTES_MAX - HEAD_BYTES_MAX}, {"MANIFEST_TAG", PEERAGE_MANIFEST_TAG},
         {"NOTICE_LOG", PEERAGE_NOTICE_LOG}, {"NOTICE_MEMBERS", PEERAGE_NOTICE_MEMBERS},
         {"NOTICE_POOL", PEERAGE_NOTICE_POOL}, {"NOTICE_ASKED", PEERAGE_NOTICE_ASKED},
         {"NOTICE_COORDINATOR", PEERAGE_NOTICE_COORDINATOR},
@@ -92,7 +93,7 @@ static int execute(PyObject *module)
     if (first)      /* it was taken out of sys.modules, and is imported again */
         return PyDict_Update(PyModule_GetDict(module), PyModule_GetDict(first));
     if (add_texts() < 0 || add_imports() < 0 || add_chain(module) < 0 || add_constants(module) < 0 ||
-        errors_add(module) < 0 || answer_types_add(module) < 0 ||
+        errors_add(module) < 0 || answer_types_add(module) < 0 || manifest_type_add(module) < 0 ||
         describe_types_add(module) < 0 || node_type_add(module) < 0 ||
         loop_client_type_add(module) < 0 || cached_function_type_add(module) < 0 ||
         inbox_types_add(module) < 0 || relay_type_add(module) < 0)

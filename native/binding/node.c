@@ -342,6 +342,8 @@ static PyMethodDef methods[] = {
     {"next_notice", METHOD_CAST(next_notice), METH_VARARGS, NULL},
     {"loop_client", METHOD_CAST(client_of_loop), METH_O, NULL},
     {"set_load_client", METHOD_CAST(set_load_client), METH_O, NULL},
+    {"ask_manifest", METHOD_CAST(manifests_ask), METH_VARARGS, NULL},
+    {"take_manifests", METHOD_CAST(manifests_take_all), METH_NOARGS, NULL},
     {"change_many", METHOD_CAST(many_changes_run), METH_VARARGS, NULL},
     {"change", METHOD_CAST(asking_change), METH_VARARGS, NULL},
     {"counter_add", METHOD_CAST(asking_counter_add), METH_VARARGS, NULL},

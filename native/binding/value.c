@@ -27,7 +27,7 @@
 /* Below 32, so that no JSON text, which older releases wrote, is taken for a value. */
 enum tag {
     NONE = 1, FALSE, TRUE, INT, LONG_INT, FLOAT, STR, BYTES, TUPLE, LIST, DICT, SET, FROZENSET,
-    DECIMAL, UUID, DATE, TIME, DATETIME, TIMEDELTA, TIMEZONE, ZONEINFO, OBJECT,
+    DECIMAL, UUID, DATE, TIME, DATETIME, TIMEDELTA, TIMEZONE, ZONEINFO, OBJECT,   /* 23: PEERAGE_MANIFEST_TAG */
 };
 
 const struct value_rules value_message_rules = {.what = "a message",
@@ -386,13 +386,21 @@ static bool pack_any(struct packing *p, PyObject *value)
     return pack_once(p, value, p->rules->classes ? pack_object : pack_stand_in);
 }
 
+/* Beyond the size of a frame, everything that may come again is packed once. Else a small value with
+ * shared children could take many seconds to reach the limit for values in pieces. */
+static bool may_come_again(const struct packing *p, PyObject *value)
+{
+    return p->bytes > FRAME_BYTES_MAX && Py_REFCNT(value) > 2 && value != Py_None && !PyLong_Check(value) &&
+           !PyUnicode_CheckExact(value) && !PyFloat_CheckExact(value);
+}
+
 static bool pack(struct packing *p, PyObject *value)
 {
     if (p->depth == DEPTH_MAX)
         return refuse(value, "it contains itself, or is too deep");
     p->depth++;
     Py_INCREF(value);           /* an object's own code may change what holds it */
-    bool packed = pack_any(p, value);
+    bool packed = may_come_again(p, value) ? pack_once(p, value, pack_any) : pack_any(p, value);
     Py_DECREF(value);
     p->depth--;
     return packed;

@@ -774,6 +774,19 @@ struct peerage_notice {
  * end. */
 PEERAGE_API int peerage_next_notice(peerage *, uint32_t timeout_ms, struct peerage_notice *out);
 
+/* A value of PEERAGE_PLAIN that begins with this byte names the pieces of a larger one
+ * (docs/PROTOCOL.md). The `sum` of its PEERAGE_TOUCH is 1. */
+#define PEERAGE_MANIFEST_TAG 23
+
+struct peerage_manifest {
+    size_t key_bytes, bytes;
+    unsigned char key[1024], at[1024];
+};
+
+/* 1: *out is a manifest that this node has dropped, so its pieces can go. 0: there is none.
+ * PEERAGE_E_FORKED. Never blocks. */
+PEERAGE_API int peerage_take_manifest(peerage *, struct peerage_manifest *out);
+
 /* Answer a question of PEERAGE_NOTICE_ASKED. `at` NULL: this application does not know it. */
 PEERAGE_API int peerage_tell(peerage *, const struct peerage_asker *, const void *at, size_t bytes);
 

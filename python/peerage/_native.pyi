@@ -20,6 +20,8 @@ HERE: int
 STALE: int
 SKIP_LOADS: int
 VALUE_BYTES_MAX: int
+WHOLE_BYTES_MAX: int
+MANIFEST_TAG: int
 NO_WAIT: int
 NOTICE_LOG: int
 NOTICE_MEMBERS: int
@@ -68,6 +70,9 @@ class Load(NamedTuple):
 class Failed(NamedTuple):
     encoded: bytes
     exception: Exception | None     # itself, if it was raised in this process
+
+class Manifest(NamedTuple):
+    packed: bytes
 
 class Member(NamedTuple):
     address: str
@@ -122,6 +127,8 @@ class Node:
     def ask_many(
         self, keys: list[Any], places: list[tuple[bytes, bytes]], arguments: tuple[Any, ...], /
     ) -> dict[Any, Any]: ...
+    def ask_manifest(self, *arguments: Any) -> Any: ...
+    def take_manifests(self) -> list[tuple[bytes, Manifest]]: ...
     def finish(self, load_id: int, items: list[Item], /) -> bool: ...
     def fail(
         self, load_id: int, encoded: bytes, exception: BaseException | None, negative_ttl_ms: int, /

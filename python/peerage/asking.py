@@ -5,14 +5,16 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import operator
 from collections.abc import Iterable
 from enum import IntEnum
 from itertools import chain
 from typing import Any, NamedTuple, TypeGuard
 
-from . import _native, errors, tracing
+from . import _native, errors, greenlets, tracing
 from ._native import (
-    HERE, LOADS, MISS, NO_WAIT, PASS, STALE, ClosedError, Failed, Hit, Load, LoadLostError, LoadTimeout,
+    HERE, LOADS, MISS, NO_WAIT, PASS, STALE, WHOLE_BYTES_MAX, ClosedError, Failed, Hit, Load, LoadLostError, LoadTimeout,
+    Manifest, TooBigError,
 )  # fmt: skip
 from .loads import Work, arun, as_it_failed, loaded, run, run_apart
 from .loops import in_loop
@@ -44,6 +46,13 @@ class Report(NamedTuple):
         return cls(tuple(a for a in everywhere if a not in unreached), tuple(unreached), existed)
 
 
+def _pieces() -> Any:
+    """The module for values above 8 MiB, which few programs need."""
+    from ._values import pieces
+
+    return pieces
+
+
 # -- values -----------------------------------------------------------------------------------
 
 
@@ -54,18 +63,37 @@ def lookup(node: Node, terms: Terms, key: bytes, channel: bytes, flags: int = 0)
     try:
         if tracing.tracer is not None:
             with tracing.trace_question(terms.usage) as answered:
-                return answered(_found(node.ready().ask(*_question(terms, key, channel, flags))))
-        return _found(node.ready().ask(*_question(terms, key, channel, flags)))
+                return answered(_lookup(node, terms, key, channel, flags))
+        return _lookup(node, terms, key, channel, flags)
     except ClosedError:
         return MISS
+
+
+def _lookup(node: Node, terms: Terms, key: bytes, channel: bytes, flags: int) -> Any:
+    answer = node.ready().ask(*_question(terms, key, channel, flags))
+    if type(answer) is not Hit:
+        return MISS
+    if type(answer[0]) is not Manifest:
+        return answer
+    return greenlets.run_blocking(_pieces().read, node.native, terms, (key, channel), flags, answer) or MISS
 
 
 async def alookup(node: Node, terms: Terms, key: bytes, channel: bytes, flags: int = 0) -> Any:
     """`lookup`, from an event loop."""
     if tracing.tracer is not None:
         with tracing.trace_question(terms.usage) as answered:
-            return answered(_found(await _ask_from_loop(node, _question(terms, key, channel, flags))))
-    return _found(await _ask_from_loop(node, _question(terms, key, channel, flags)))
+            hit = _found(await _ask_from_loop(node, _question(terms, key, channel, flags)))
+            if hit is not MISS and type(hit[0]) is Manifest:
+                hit = await _aread(node, terms, (key, channel), flags, hit) or MISS
+            return answered(hit)
+    hit = await _ask_from_loop(node, _question(terms, key, channel, flags))
+    if type(hit) is not Hit:
+        return MISS
+    return hit if type(hit[0]) is not Manifest else await _aread(node, terms, (key, channel), flags, hit) or MISS
+
+
+async def _aread(node: Node, terms: Terms, place: tuple[bytes, bytes], flags: int, hit: Hit) -> Any:
+    return await asyncio.to_thread(_pieces().read, node.native, terms, place, flags, hit)
 
 
 KEYS_AT_ONCE = 256      # in one question, so that the answer comes within PEER_TIMEOUT
@@ -80,6 +108,8 @@ def get_many(
     parts = [slice(at, at + KEYS_AT_ONCE) for at in range(0, len(keys), KEYS_AT_ONCE)]
     answers = [node.ready().ask_many(keys[part], places[part], common) for part in parts]
     found = answers[0] if len(answers) == 1 else dict(chain.from_iterable(one.items() for one in answers))
+    if Manifest in map(type, found.values()):
+        greenlets.run_blocking(_pieces().read_many, node.native, terms, dict(zip(keys, places)), found)
     terms.usage.count_many(len(keys), len(found))
     return found
 
@@ -99,6 +129,8 @@ async def aget_many(
         missing = [at + i for i in unsure]
         answers = await _ask_all(node, [(*places[i], *common[2:]) for i in missing])
         found.update((keys[i], a.value) for i, a in zip(missing, answers, strict=True) if a is not MISS)
+    if Manifest in map(type, found.values()):
+        await asyncio.to_thread(_pieces().read_many, node.native, terms, dict(zip(keys, places)), found)
     terms.usage.count_many(len(keys), len(found))
     return found
 
@@ -121,7 +153,7 @@ def _load(node: Node, key: bytes, channel: bytes, work: Work, flags: int) -> Hit
     if in_loop():
         flags |= NO_WAIT
         _warn_of_loop(work)
-    for how in (flags, flags | HERE):
+    for how in (attempts := [flags, flags | HERE]):
         try:
             answer = node.ready().ask(*_question(terms, key, channel, how, work))
         except ClosedError:
@@ -137,6 +169,9 @@ def _load(node: Node, key: bytes, channel: bytes, work: Work, flags: int) -> Hit
                 return stale
         if answer is PASS:
             return loaded(work.call())
+        if type(answer) is Hit and type(answer[0]) is Manifest:
+            answer = greenlets.run_blocking(_pieces().read, node.native, terms, (key, channel), how, answer)
+            answer = answer or _load_again(attempts)
         if _is_usable(answer, work):
             return answer
     raise LoadLostError(UNREADABLE)
@@ -152,7 +187,7 @@ async def aload(node: Node, key: bytes, channel: bytes, work: Work, flags: int =
 
 async def _aload(node: Node, key: bytes, channel: bytes, work: Work, flags: int) -> Hit:
     terms = work.terms
-    for how in (flags, flags | HERE):
+    for how in (attempts := [flags, flags | HERE]):
         answer = await _ask_from_loop(node, _question(terms, key, channel, how, work))
         if type(answer) is Load:
             try:
@@ -168,9 +203,18 @@ async def _aload(node: Node, key: bytes, channel: bytes, work: Work, flags: int)
                 return stale
         if answer is PASS:
             return loaded(await work.acall())
+        if type(answer) is Hit and type(answer[0]) is Manifest:
+            answer = await _aread(node, terms, (key, channel), how, answer) or _load_again(attempts)
         if _is_usable(answer, work):
             return answer
     raise LoadLostError(UNREADABLE)
+
+
+def _load_again(attempts: list[int]) -> Any:
+    """The result has lost a piece. Ask once more for a load that all share, before this process loads for itself."""
+    if len(attempts) == 2:
+        attempts.insert(1, attempts[0])
+    return MISS
 
 
 def _question(
@@ -289,7 +333,12 @@ def change(
     node: Node, key: bytes, channel: bytes, item: Item | None, by_channel: bool = False
 ) -> Report:
     """Set a key to `item`, or delete it if that is None; `by_channel`: delete all of a channel."""
-    return _report(*node.ready().change(*_change(key, channel, item, by_channel)))
+    try:
+        return _report(*node.ready().change(*_change(key, channel, item, by_channel)))
+    except TooBigError:
+        if not _is_large(item):
+            raise
+    return _report(*greenlets.run_blocking(_pieces().write, node.native, _change(key, channel, item, by_channel)))
 
 
 async def achange(
@@ -297,6 +346,11 @@ async def achange(
 ) -> Report:
     """`change`, from an event loop."""
     return _report(*await _change_from_loop(node, _change(key, channel, item, by_channel)))
+
+
+def _is_large(item: Item | None) -> bool:
+    """After a TooBigError of the native node: was the value the cause? Then it goes in pieces."""
+    return item is not None and len(item[2]) > WHOLE_BYTES_MAX // 2
 
 
 def _report(acknowledged: tuple[str, ...], unreached: tuple[str, ...], existed: int) -> Report:
@@ -308,18 +362,28 @@ CHANGES_AT_ONCE = 1024      # the node holds its lock for those that it owns
 
 def change_many(node: Node, places: list[tuple[bytes, bytes]], items: list[Item]) -> tuple[Report, int]:
     """Set each key to its item, or delete all if there are no items. Also returns how many had a value."""
-    return _sum_up([node.ready().change_many(*batch) for batch in _batches(places, items)])
+    results = []
+    if _any_in_pieces(items):
+        node.ready()
+        results, places, items = greenlets.run_blocking(_pieces().write_many, node.native, places, items)
+    return _sum_up(results + [node.ready().change_many(*batch) for batch in _batches(places, items)])
 
 
 async def achange_many(node: Node, places: list[tuple[bytes, bytes]], items: list[Item]) -> tuple[Report, int]:
     """`change_many`, from an event loop."""
     client = await node.loop_client()
     results = []
+    if _any_in_pieces(items):
+        results, places, items = await asyncio.to_thread(_pieces().write_many, node.native, places, items)
     for batch in _batches(places, items):
         future = asyncio.get_running_loop().create_future()
         client.change_many(batch, future)
         results.append(await _answer(client, future, None))
     return _sum_up(results)
+
+
+def _any_in_pieces(items: list[Item]) -> bool:
+    return max(map(len, map(operator.itemgetter(2), items)), default=0) > WHOLE_BYTES_MAX
 
 
 def _batches(places: list[Any], items: list[Item]) -> list[tuple[list[Any], list[Item]]]:
@@ -335,19 +399,36 @@ def _sum_up(results: list[Any]) -> tuple[Report, int]:
 
 def update(node: Node, change: Change) -> tuple[bool, int]:
     """An atomic change. Was it applied, and the sum of an INCR."""
-    return _signed(*node.ready().change(*change))
+    try:
+        done, number = node.ready().change(*change)
+    except TooBigError:
+        if not _is_large(change[4]):
+            raise
+    else:
+        if number and change[2] is Verb.TOUCH:
+            greenlets.run_blocking(_pieces().touch, node.native, change)
+        return _signed(done, number)
+    return _signed(*greenlets.run_blocking(_pieces().write, node.native, change))
 
 
 async def aupdate(node: Node, change: Change) -> tuple[bool, int]:
     """`update`, from an event loop."""
-    return _signed(*await _change_from_loop(node, change))
+    done, number = await _change_from_loop(node, change)
+    if number and change[2] is Verb.TOUCH:
+        await asyncio.to_thread(_pieces().touch, node.native, change)
+    return _signed(done, number)
 
 
 async def _change_from_loop(node: Node, change: Change) -> Any:
     client = await node.loop_client()
     future = asyncio.get_running_loop().create_future()
-    client.change(change, future)
-    return await _answer(client, future, None)
+    try:
+        client.change(change, future)
+        return await _answer(client, future, None)
+    except TooBigError:
+        if not _is_large(change[4]):
+            raise
+    return await asyncio.to_thread(_pieces().write, node.native, change)
 
 
 def _signed(done: bool, number: int) -> tuple[bool, int]:

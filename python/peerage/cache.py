@@ -22,7 +22,7 @@ from .keys import MARKS, Key, Names, channel_name, deletion, spellings, tags_for
 from .loads import Work
 from .node import Node
 from .options import STANDARD, Options, check
-from .terms import FOREVER_MS, Item, Loaded, Terms, to_ms, to_ttl_ms
+from .terms import FOREVER_MS, PIECES_BYTES_MAX, Item, Loaded, Terms, to_ms, to_ttl_ms
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -245,7 +245,7 @@ class Cache:
     def _item(self, value: Any, ttl: Any, stale: Any, tags: Iterable[str] = ()) -> Item:
         terms = self._terms
         if stale is UNSET and tags == () and not terms.stale_ms and not isinstance(value, Loaded):      # the usual one
-            kind, content = encode(value, terms.pickle)
+            kind, content = encode(value, terms.pickle, None, PIECES_BYTES_MAX)
             return b"", kind, content, terms.lifetime_ms() if ttl is UNSET else to_ttl_ms(ttl), 0, b""
         item = self._terms.item(b"", value, self._terms.lifetime_ms(), self._terms.stale_ms, tags)
         ttl_ms = item[3] if ttl is UNSET else to_ttl_ms(ttl)

@@ -203,7 +203,7 @@ class log_too_big:      # a generator would add a microsecond to each write
     def __exit__(self, kind: object, error: object, traceback: object) -> bool:
         if not isinstance(error, TooBigError):
             return False
-        log.warning("No worker keeps %s: its value has more than 8 MiB", checks.shown(self.key))
+        log.warning("No worker keeps %s: %s", checks.shown(self.key), error)
         return True
 
 

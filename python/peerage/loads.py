@@ -20,8 +20,8 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Protocol
 
 from . import checks, errors, greenlets
-from ._native import Hit, Load, Node, chain
-from .terms import Loaded, Terms
+from ._native import PASS_TYPE, WHOLE_BYTES_MAX, Hit, Load, Node, chain
+from .terms import Item, Loaded, Terms
 from .tracing import trace_here, within_trace
 
 
@@ -77,6 +77,7 @@ class Running:
         self._node, self._terms, self._load, self._tags = node, work.terms, load, work.tags
         self.work, self._begun, self._told = work, False, False
         self.result: Any = None
+        self._items: list[Item] | None = None       # of the result, if they are ready
 
     def __enter__(self) -> Running:
         self._begun = True
@@ -118,12 +119,41 @@ class Running:
 
     def _finish(self, load_id: int, result: Any) -> None:
         try:
-            is_shared = self._node.finish(load_id, self._terms.items(self._node, result, self._tags))
-            if not is_shared and self._node.members():
-                errors.log_unshared(self._terms.function_name, ValueError("it has more than 8 MiB"))
+            items = self._items
+            if items is None:
+                items = self._terms.items(self._node, result, self._tags)
+                if self._needs_pieces(items):
+                    items = greenlets.run_blocking(self._write_pieces, items)
+            self._node.finish(load_id, items)
         except BaseException:
             self._node.lose(load_id)
             raise
+
+    def pack(self) -> Awaitable[None] | None:
+        """For an event loop: pack the result now. If it needs pieces, returns what writes them in a thread."""
+        if self._told:
+            return None
+        try:
+            self._items = self._terms.items(self._node, self.result, self._tags)
+        except BaseException:
+            self.give_up()
+            raise
+        return self._awrite_pieces(self._items) if self._needs_pieces(self._items) else None
+
+    def _needs_pieces(self, items: list[Item]) -> bool:
+        """Without the peer layer, a result stays whole."""
+        for item in items:
+            if len(item[2]) > WHOLE_BYTES_MAX and item[1] != PASS_TYPE:
+                return bool(self._node.members())
+        return False
+
+    def _write_pieces(self, items: list[Item]) -> list[Item]:
+        from ._values.pieces import write_results
+
+        return write_results(self._node, self._terms, items)
+
+    async def _awrite_pieces(self, items: list[Item]) -> None:
+        self._items = await asyncio.to_thread(self._write_pieces, items)
 
     def lose_unless_begun(self, _: object) -> None:
         """A task that is cancelled before its first step never enters its function."""
@@ -154,6 +184,8 @@ async def arun(node: Node, work: Work, load: Load) -> Hit:
 async def _arun(running: Running) -> Hit:
     with running:
         running.result = await running.work.acall(running)
+        if writing := running.pack():
+            await writing
     return running.hit()
 
 

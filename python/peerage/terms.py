@@ -24,6 +24,7 @@ LONGEST_MS = FOREVER_MS - 1     # 49 days
 LONGEST_TTL_MS = 100 * 365 * 86_400_000
 PASS_MS = 60_000        # callers run a function themselves for so long, then its result is tried again
 
+PIECES_BYTES_MAX = 128 << 20       # of a value in pieces
 ALSO_MAX = 255          # further entries of one result
 
 Item = tuple[bytes, int, bytes, int, int, bytes]        # key, type, bytes, ttl_ms, stale_ms, tags
@@ -168,13 +169,17 @@ class Terms:
 
     def _encode_result(self, node: Node, value: Any) -> tuple[int, bytes]:
         try:
-            kind, content = encode(value, self.pickle, self.classes)
-        except TooBigError:
+            kind, content = encode(value, self.pickle, self.classes, PIECES_BYTES_MAX)
+        except TooBigError as error:
             if node.members():
+                log_unshared(self.function_name, error)
                 # The core counts and refuses by size alone. These zeros are never touched, so they take no memory.
                 return PASS_TYPE, bytes(VALUE_BYTES_MAX)
             # Without the peer layer, a result must only fit into the store.
-            kind, content = encode(value, self.pickle, self.classes, int(node.stats()["cache_bytes_max"]))
+            bytes_max = int(node.stats()["cache_bytes_max"])
+            if bytes_max <= PIECES_BYTES_MAX:
+                raise
+            kind, content = encode(value, self.pickle, self.classes, bytes_max)
         if self.pickle:
             decode(kind, content, True)     # a pickle may be written, and yet be no good to anybody
         return kind, content
@@ -184,7 +189,7 @@ class Terms:
     ) -> Item:
         """One entry to set. A TypeError if its value can't be shared."""
         value, ttl_ms, stale_ms, tagged = self._unwrap(value, ttl_ms, stale_ms, tags)
-        return key, *encode(value, self.pickle), ttl_ms, stale_ms, tagged
+        return key, *encode(value, self.pickle, None, PIECES_BYTES_MAX), ttl_ms, stale_ms, tagged
 
     def _unwrap(self, value: Any, ttl_ms: int, stale_ms: int, tags: Iterable[str]) -> tuple[Any, int, int, bytes]:
         """A value, which may be in a Loaded, with its ttl, stale time and tags."""

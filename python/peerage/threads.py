@@ -38,7 +38,7 @@ class Threads:
 
     def start(self) -> None:
         with self._lock:
-            self._add("callbacks", _run_callbacks, self._tick, self._notice)
+            self._add("callbacks", _run_callbacks, self._each_second, self._notice)
 
     def add_loader(self) -> None:
         """Start another loader thread, unless there are enough. Called when loads wait for one."""
@@ -48,9 +48,23 @@ class Threads:
             if self._started and loaders < self._loaders_max:
                 self._add("loader", _load, self._run_load)
 
-    def _add(self, name: str, target: Callable[..., None], *calls: Callable[..., None]) -> None:
+    def _each_second(self) -> None:
+        self._tick()
+        self._free_pieces()
+
+    def _free_pieces(self) -> None:
+        """Delete the pieces of large values that have gone. That waits for other nodes, so it gets a thread."""
+        if dropped := self._node.take_manifests():
+            from ._values.pieces import free_dropped
+
+            with self._lock:
+                self._started[:] = [t for t in self._started if t.is_alive()]
+                if self._started:
+                    self._add("pieces", free_dropped, dropped)
+
+    def _add(self, name: str, target: Callable[..., None], *arguments: object) -> None:
         try:
-            self._started.append(greenlets.start_thread(name, target, self._node, *calls))
+            self._started.append(greenlets.start_thread(name, target, self._node, *arguments))
         except RuntimeError as error:   # too many threads, or the interpreter ends
             log.warning("can't start the thread peerage-%s: %s", name, error)
 

@@ -304,9 +304,8 @@ def test_a_head_with_an_impossible_length_is_refused(fleet, length):
 
 
 def test_frames_of_the_maximum_size_are_accepted(fleet):
-    """Header and value have exactly 8 MiB together. A larger value stays with the caller that has loaded
-    it."""
-    with fleet.unharmed(mib=40, too_big=1):
+    """Header and value have exactly 8 MiB together. A larger value travels in pieces."""
+    with fleet.unharmed(mib=40):
         if fleet.mode == HMAC:      # the cipher in Python is too slow for so many bytes
             with fleet.client() as c:
                 c.hello()
@@ -314,14 +313,14 @@ def test_frames_of_the_maximum_size_are_accepted(fleet):
                 size = FRAME_MAX - 80 - len(fields_of(message)) - TAG[HMAC]
                 c.send(DELETE, message, bytes(size), request_id=3)
                 assert c.receive(10).request_id == 3
-        for size, again in (FRAME_MAX - HEAD_MAX, "owner"), (FRAME_MAX, "load"):
+        for size, again in (FRAME_MAX - HEAD_MAX, "owner"), (FRAME_MAX, "owner"):
             key = fleet.key()
             assert fleet.victim("sized", key, size) == {"size": size, "tier": "load"}
             silent = fleet.honest("stats")["asks_silent"]
             assert fleet.honest("sized", key, size) == {"size": size, "tier": again}
             assert fleet.honest("stats")["asks_silent"] == silent, "the owner was called silent"
             assert fleet.victim("forget", key) and fleet.honest("forget", key)
-        key = fleet.key()       # the owner loads a value that is too large to send
+        key = fleet.key()       # the owner loads a value that is too large for a frame
         silent = fleet.honest("stats")["asks_silent"]
         assert fleet.honest("lookup", "value", key, FRAME_MAX)["value"].startswith(key)
         assert fleet.honest("stats")["asks_silent"] == silent

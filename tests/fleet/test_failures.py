@@ -447,7 +447,7 @@ def test_a_value_that_is_too_large_to_share_still_reaches_its_caller(fleet):
     """It is counted, and the next caller loads for itself."""
     workers = fleet(2, PEER_TIMEOUT=PATIENT)
     key = a_key_of(workers[0], "huge")
-    size = 9 << 20
+    size = 33 << 20     # more than half of the memory
     assert workers[1]("lookup", "value", key, size)["value"].startswith(key)
     assert workers[0]("lookup", "value", key, size)["value"].startswith(key)
     assert sum(w("stats")["too_big"] for w in workers) > 0

@@ -42,9 +42,9 @@ def test_the_default_timeout_holds_unless_a_value_has_its_own():
 def test_a_value_that_is_too_big_leaves_no_old_one(caplog):
     cache = PeerageCache()
     cache.set("page", "old")
-    assert not cache.set("page", b"x" * (9 << 20)) and not cache.add("page", b"x" * (9 << 20))
+    assert not cache.set("page", bytes(129 << 20)) and not cache.add("page", bytes(129 << 20))
     assert cache.get("page") is None
-    assert caplog.text.count("has more than 8 MiB") == 2
+    assert caplog.text.count("a value has at most 128 MiB") == 2
 
 
 def test_options_of_flask_caching_reach_it():

@@ -288,10 +288,10 @@ def test_settings_of_other_backends_are_refused():
 
 def test_a_value_that_is_too_big_leaves_no_old_one(caplog):
     cache.set("page", "old")
-    assert cache.set_many({"page": b"x" * (9 << 20), "other": 1}) == ["page"]
+    assert cache.set_many({"page": bytes(129 << 20), "other": 1}) == ["page"]
     assert cache.get_many(["page", "other"]) == {"other": 1}
-    assert not cache.add("new", b"x" * (9 << 20)) and not asyncio.run(cache.aadd("new", b"x" * (9 << 20)))
-    assert caplog.text.count("has more than 8 MiB") == 3
+    assert not cache.add("new", bytes(129 << 20)) and not asyncio.run(cache.aadd("new", bytes(129 << 20)))
+    assert caplog.text.count("a value has at most 128 MiB") == 3
 
 
 # -- four workers ---------------------------------------------------------------------------------

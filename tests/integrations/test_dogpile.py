@@ -69,7 +69,7 @@ def test_a_value_that_is_too_big_fails_nobody():
     testing.clean()
     region = make_region().configure("peerage")
     region.set("page", "old")
-    assert len(region.get_or_create("large", lambda: "x" * (9 << 20))) == 9 << 20
-    region.set_multi({"page": "x" * (9 << 20), "other": "new"})
+    assert len(region.get_or_create("large", lambda: "x" * (33 << 20))) == 33 << 20
+    region.set_multi({"page": "x" * (33 << 20), "other": "new"})
     assert region.get_multi(["page", "other"], ignore_expiration=True)[1] == "new"
     assert not region.get("page")

@@ -2,6 +2,7 @@
 #include "core/replication/verbs.h"
 
 #include "core/base/siphash.h"
+#include "core/store/manifests.h"
 
 #define COMMAND_BYTES 25u
 
@@ -101,6 +102,7 @@ void verb_apply(const struct write_command *c, const struct replica *given, stru
     } else if (state->has_value && c->verb == WRITE_TOUCH) {
         state->item.expires_ms = given->item.expires_ms;
         state->item.stale_until_ms = given->item.stale_until_ms;
+        out->sum = manifest_is(state->item.value_type, state->item.bytes);
         out->said = WRITE_YES;
     } else if (state->has_value && (c->verb == WRITE_INCR || replaces)) {
         out->said = derive(c, given, &state->item, now_ms, out);

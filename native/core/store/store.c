@@ -13,6 +13,7 @@
 #include "core/base/errors.h"
 #include "core/base/limits.h"
 #include "core/base/memory.h"
+#include "core/store/manifests.h"
 #include "core/ownership/view.h"
 #include "core/store/bundled.h"
 
@@ -95,6 +96,8 @@ void store_free(struct store *s)
         return;
     store_clear(s);
     blob_free_all(s->dropped);
+    while (s->manifests)
+        mem_free(manifests_take(s));
     table_deinit(&s->keys);
     table_deinit(&s->channels);
     sketch_deinit(&s->sketch);
@@ -326,6 +329,7 @@ int store_put(struct store *s, const struct store_item *item, uint64_t now_ms)
 
     e->hash = hash;
     if (old) {
+        manifests_note(s, old, item);
         change(s);
         table_replace(&s->keys, hash, &old->of_key, &e->of_key);
         e->visited = old->visited;
@@ -465,6 +469,12 @@ bool store_delete(struct store *s, struct span key)
     return e;
 }
 
+static void remove_deleted(struct store *s, struct entry *e)
+{
+    manifests_note(s, e, NULL);
+    store_remove(s, e);
+}
+
 void store_delete_channel(struct store *s, uint64_t channel_hash, uint64_t below_version)
 {
     struct entry *leader = find_leader(s, channel_hash);
@@ -473,10 +483,10 @@ void store_delete_channel(struct store *s, uint64_t channel_hash, uint64_t below
         return;
     LIST_FOREACH_SAFE(&leader->ring, l) {
         if (entry_of_ring(l)->version < below_version)
-            store_remove(s, entry_of_ring(l));
+            remove_deleted(s, entry_of_ring(l));
     }
     if (leader->version < below_version)
-        store_remove(s, leader);
+        remove_deleted(s, leader);
     if (!find_leader(s, channel_hash))
         bundled_forget(s, channel_hash);
 }
@@ -518,6 +528,7 @@ void store_sweep(struct store *s, uint64_t now_ms, unsigned steps)
             if (!is_gone(e, now_ms) && !is_marked(s, e))
                 continue;
             s->expired++;
+            manifests_note(s, e, NULL);
             store_retire(s, e, now_ms);
         }
     }

@@ -72,6 +72,8 @@ struct store {
     uint64_t reserve;           /* bytes that are kept free for it to grow */
     struct eviction_queue queues[QUEUES];
     struct blob *dropped;       /* for store_take_dropped */
+    struct dropped_manifest *manifests;     /* for manifests_take */
+    unsigned manifest_count;
     uint32_t sweep;             /* the next bucket of `keys` to sweep */
     uint64_t entry_bytes, bytes_max, evicted, evicted_copies, evicted_sets, expired;
     struct tombstones lasting, brief;       /* versions.h */

@@ -1,6 +1,7 @@
 /* See versions.h. */
 #include "core/store/versions.h"
 
+#include "core/store/manifests.h"
 #include "core/store/store_state.h"
 
 static uint64_t hash_of_channel(const struct store *s, uint64_t channel_hash)
@@ -76,8 +77,10 @@ bool store_bury(struct store *s, const struct tombstone *t, bool lasting, uint64
     uint64_t hash = siphash_span(&s->hash_key, t->name), before = s->keys.items;
     struct entry *e = store_find(s, t->name, (uint32_t)hash);   /* of a channel: it may stand alone */
 
-    if (e && e->version < t->version)
+    if (e && e->version < t->version) {
+        manifests_note(s, e, NULL);
         store_remove(s, e);
+    }
     if (t->of_channel) {
         store_delete_channel(s, t->channel_hash, t->version);
         hash = hash_of_channel(s, t->channel_hash);

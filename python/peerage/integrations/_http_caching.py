@@ -15,7 +15,7 @@ from .asgi import Message
 
 Headers = list[tuple[bytes, bytes]]
 
-BODY_BYTES_MAX = 8_000_000      # a value has at most 8 MiB, with its headers
+BODY_BYTES_MAX = 8_000_000      # a body is buffered, and stored on the event loop: in one frame, with its headers
 NUMBER_MAX = 2**31              # 1.2.2
 # These concern one connection or proxy (3.1).
 HOP_BY_HOP = {

@@ -1,0 +1,65 @@
+/* Manifests as Python objects. python/peerage/_values/pieces.py reads and writes them. */
+#include "binding.h"
+
+static PyStructSequence_Field fields[] = {{"packed", NULL}, {NULL, NULL}};
+static PyStructSequence_Desc desc = {"peerage._native.Manifest", "Names the pieces of a value.", fields, 1};
+static PyTypeObject *manifest_type;
+
+int manifest_type_add(PyObject *module)
+{
+    manifest_type = PyStructSequence_NewType(&desc);
+    return manifest_type ? PyModule_AddObjectRef(module, "Manifest", (PyObject *)manifest_type) : -1;
+}
+
+PyObject *manifest_new(const void *at, size_t bytes)
+{
+    return PyObject_CallFunction((PyObject *)manifest_type, "((y#))", at, (Py_ssize_t)bytes);
+}
+
+/* ask_manifest(the arguments of ask, without LOADS) -> Manifest, MISS, or None for any other value,
+ * which is not decoded */
+PyObject *manifests_ask(struct node_object *self, PyObject *args)
+{
+    struct peerage_ask question;
+    struct peerage_answer answer;
+    uint64_t chain[8];
+    int pickle;
+
+    if (arguments_ask(args, &question, chain, &pickle) < 0)
+        return NULL;
+    struct native_node *native = node_enter(self);
+    if (!native)
+        return NULL;
+    PyThreadState *saved = PyEval_SaveThread();
+    peerage_ask(native->p, &question, &answer, asking_interrupted, &saved);
+    PyEval_RestoreThread(saved);
+    bool has_value = answer.kind == PEERAGE_VALUE && answer.value_type != PEERAGE_ERROR &&
+                     answer.value_type != PEERAGE_PASS;
+    PyObject *out = answer.kind == PEERAGE_TROUBLE ? errors_raise(answer.error, NULL)
+                    : !has_value                   ? Py_NewRef(state.miss)
+                    : answer_is_manifest(&answer)  ? manifest_new(answer.at, answer.bytes)
+                                                   : Py_NewRef(Py_None);
+    peerage_blob_free(answer.blob);
+    node_leave(native);
+    return out;
+}
+
+/* take_manifests() -> [(key, Manifest)], which the store has dropped since the last call */
+PyObject *manifests_take_all(struct node_object *self, PyObject *unused)
+{
+    struct peerage_manifest m;
+    struct native_node *native = node_enter(self);
+
+    (void)unused;
+    if (!native)
+        return NULL;
+    PyObject *out = PyList_New(0);
+    while (out && peerage_take_manifest(native->p, &m) == 1) {
+        PyObject *pair = Py_BuildValue("y#N", m.key, (Py_ssize_t)m.key_bytes, manifest_new(m.at, m.bytes));
+        if (!pair || PyList_Append(out, pair) < 0)
+            Py_CLEAR(out);
+        Py_XDECREF(pair);
+    }
+    node_leave(native);
+    return out;
+}

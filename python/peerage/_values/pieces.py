@@ -1,0 +1,283 @@
+"""Values that no frame can hold. They are stored in pieces, and their key holds a manifest that names these.
+
+Each write gives its pieces new, random keys, and stores the manifest last. A piece never changes. So a reader that has
+found all pieces of a manifest has one whole version. Pieces have the manifest's tags, and outlive it by GRACE_MS. When
+a write removes a manifest, its replicas delete the pieces (native/core/store/manifests.h).
+
+The pieces of a function's result are loads, so they are evicted like results, and never push out values that were set.
+
+Every function here blocks its thread.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from collections.abc import Iterator
+from typing import Any, NamedTuple
+
+from .. import errors
+from .._native import (
+    FRESH,
+    LOADS,
+    MANIFEST_TAG,
+    MISS,
+    NO_WAIT,
+    SKIP_LOADS,
+    STALE,
+    WHOLE_BYTES_MAX,
+    ClosedError,
+    Error,
+    Hit,
+    Load,
+    LoadLostError,
+    LoadTimeout,
+    Manifest,
+    Node,
+    TooBigError,
+    decode,
+    encode,
+)
+from ..asking import Change, Report, Verb
+from ..keys import TAGS_MAX
+from ..terms import FOREVER_MS, Item, Terms, to_ttl_ms
+
+PIECE_BYTES = 1 << 20       # it arrives well within PEER_TIMEOUT, and the pieces spread evenly over the workers
+GRACE_MS = 10_000           # for the time between the first piece and the manifest
+READS_MAX = 3               # of a value that is replaced during each of them
+FORMAT = 1
+BYTES, PLAIN = encode(b"", False)[0], errors.PLAIN
+
+Place = tuple[bytes, bytes]     # key and channel
+
+
+class Pieces(NamedTuple):
+    """What a manifest says. docs/PROTOCOL.md has its format."""
+
+    stem: bytes                 # of the keys
+    value_type: int
+    value_bytes: int
+    piece_bytes: int
+    channel: bytes | None       # of the manifest. None: it is a function's result
+
+    @classmethod
+    def new(cls, cache: bytes, item: Item, channel: bytes | None) -> Pieces:
+        stem = b"(%s:=%s:" % (cache.removeprefix(b"("), os.urandom(16).hex().encode())
+        return cls(stem, item[1], len(item[2]), PIECE_BYTES, channel)
+
+    @classmethod
+    def of(cls, manifest: Manifest) -> Pieces:
+        """ValueError: a later release has written it."""
+        version, *fields = decode(PLAIN, manifest.packed[1:], False)
+        if version != FORMAT:
+            raise ValueError(f"its pieces have the unknown format {version}")
+        return cls(*fields)
+
+    def keys(self) -> list[bytes]:
+        return [b"%s%d" % (self.stem, number) for number in range(-(-self.value_bytes // self.piece_bytes))]
+
+    def cut(self, cache: bytes, item: Item) -> Iterator[tuple[bytes, Item]]:
+        _, _, content, ttl_ms, stale_ms, tags = item
+        names = tags.split(b",") if tags else []
+        if not cache.startswith(b"(") and len(names) < TAGS_MAX:
+            names.append(cache)     # for `clear`: a key without copies does not begin with this cache's name
+        lasts_ms = _lifetime_ms(ttl_ms, stale_ms)
+        for key, at in zip(self.keys(), range(0, len(content), self.piece_bytes), strict=True):
+            yield key, (b"", BYTES, content[at : at + self.piece_bytes], lasts_ms, 0, b",".join(names))
+
+    def manifest(self, item: Item) -> Item:
+        return item[0], PLAIN, bytes([MANIFEST_TAG]) + encode((FORMAT, *self), False)[1], *item[3:]
+
+
+def _lifetime_ms(ttl_ms: int, stale_ms: int) -> int:
+    return FOREVER_MS if FOREVER_MS in (ttl_ms, stale_ms) else to_ttl_ms((ttl_ms + stale_ms + GRACE_MS) / 1000)
+
+
+def _request(key: bytes, channel: bytes, flags: int, terms: Terms | None = None) -> tuple[Any, ...]:
+    return key, channel, b"", 0, 0, 0, terms.timeout_ms if terms else 0, flags, bool(terms and terms.pickle), b""
+
+
+def _pieces_at(node: Node, place: Place) -> Pieces | None:
+    """None: the key has no value, or a whole one."""
+    found = node.ask_manifest(*_request(*place, STALE | SKIP_LOADS))
+    with contextlib.suppress(ValueError):
+        return Pieces.of(found) if type(found) is Manifest else None
+    return None
+
+
+def _delete(node: Node, pieces: Pieces) -> None:
+    """What an error leaves here expires, or is evicted."""
+    with contextlib.suppress(Error):
+        node.change_many([(key, b"") for key in pieces.keys()], [])
+
+
+def check_room(node: Node, item: Item) -> None:
+    """A value may take half of the memory, because the next version is stored before this one goes."""
+    owners = sum(member.owns for member in node.members())
+    most = int(node.stats()["cache_bytes_max"]) * max(owners, 2) // 4       # with two replicas
+    if len(item[2]) > most:
+        raise TooBigError(
+            f"too big: a value of {len(item[2]) / 2**20:.1f} MiB needs a larger PEER_CACHE_BYTES, which has room for "
+            f"one of {most / 2**20:.1f} MiB")
+
+
+# -- writing ------------------------------------------------------------------------------------
+
+
+def write(node: Node, change: Change) -> tuple[Any, ...]:
+    """A set, add or replace. Returns what `Node.change` does."""
+    key, channel, verb, amount, item = change
+    assert item is not None
+    check_room(node, item)
+    if not item[3] + item[4]:       # it has expired already
+        return node.change(key, channel, verb, amount, (b"", BYTES, b"", *item[3:]))    # type: ignore[no-any-return]
+    if verb != Verb.SET and _has_value(node, (key, channel)) == (verb == Verb.ADD):
+        return False, 0
+    free_dropped(node, node.take_manifests())
+    cache = re.split(b"[=:/]", key, maxsplit=1)[0]
+    old, new = _pieces_at(node, (key, channel)), Pieces.new(cache, item, channel)
+    try:
+        reports = [Report(*node.change(name, b"", Verb.SET, 0, piece)) for name, piece in new.cut(cache, item)]
+    except BaseException:
+        _delete(node, new)
+        raise
+    done: tuple[Any, ...] = node.change(key, channel, verb, amount, new.manifest(item))
+    if unused := old if verb == Verb.SET or done[0] else new:
+        _delete(node, unused)
+    return (*Report.merged([*reports, Report(*done)])[:2], done[2]) if verb == Verb.SET else done
+
+
+def _has_value(node: Node, place: Place) -> bool:
+    """A manifest that has lost a piece is none, and goes."""
+    found = node.ask_manifest(*_request(*place, SKIP_LOADS))
+    pieces = _pieces_at(node, place) if type(found) is Manifest else None
+    if pieces is None or _fetch(node, pieces, None) is not None:
+        return found is not MISS
+    return not _drop_broken(node, place, pieces)
+
+
+def write_many(node: Node, places: list[Place], items: list[Item]) -> tuple[list[Any], list[Place], list[Item]]:
+    """Set the large ones. Returns the results of `write`, and the other places and items. After a TooBigError nothing
+    has changed."""
+    large = {at: item for at, item in enumerate(items) if len(item[2]) > WHOLE_BYTES_MAX}
+    for item in large.values():
+        check_room(node, item)
+    results = [write(node, (*places[at], Verb.SET, 0, item)) for at, item in large.items()]
+    others = [at for at in range(len(items)) if at not in large]
+    return results, [places[at] for at in others], [items[at] for at in others]
+
+
+def write_results(node: Node, terms: Terms, items: list[Item]) -> list[Item]:
+    """Store the pieces of a function's result. Returns the items to finish the load with. One that is still too large
+    reaches only the callers in this process."""
+    try:
+        return [_write_result(node, terms, item) if len(item[2]) > WHOLE_BYTES_MAX else item for item in items]
+    except Error as error:
+        errors.log_unshared(terms.function_name, error)
+        return items
+
+
+def _write_result(node: Node, terms: Terms, item: Item) -> Item:
+    check_room(node, item)
+    new = Pieces.new(terms.names.prefix, item, None)
+    for key, piece in new.cut(terms.names.prefix, item):
+        load = node.ask(*_request(key, b"", LOADS | FRESH | NO_WAIT))
+        if type(load) is not Load:
+            raise LoadLostError("no worker took its pieces")
+        node.finish(load.load_id, [piece])
+    return new.manifest(item)
+
+
+def touch(node: Node, change: Change) -> None:
+    """The manifest was touched: its pieces follow."""
+    key, channel, verb, _, item = change
+    assert item is not None
+    pieces = _pieces_at(node, (key, channel))
+    for name in pieces.keys() if pieces else ():
+        node.change(name, b"", verb, 0, (b"", BYTES, b"", _lifetime_ms(item[3], item[4]), 0, b""))
+
+
+def free_dropped(node: Node, dropped: list[tuple[bytes, Manifest]]) -> None:
+    """Delete the pieces of manifests that this node's store has dropped."""
+    for key, manifest in dropped:
+        with contextlib.suppress(Error, ValueError):
+            pieces = Pieces.of(manifest)
+            # A former replica also drops a manifest that is touched. A result can be loaded again.
+            if pieces.channel is None or _pieces_at(node, (key, pieces.channel)) != pieces:
+                _delete(node, pieces)
+
+
+# -- reading ------------------------------------------------------------------------------------
+
+
+def read(node: Node, terms: Terms, place: Place, flags: int, hit: Hit) -> Any:
+    """`hit` has a manifest. Returns a Hit with the value, or MISS if it can't be decoded here. None: a piece is
+    missing. With LOADS, the manifest is then deleted, so that the next request loads."""
+    try:
+        return _read(node, terms, place, flags, hit)
+    except ClosedError:
+        return None
+
+
+def read_many(node: Node, terms: Terms, places: dict[Any, Place], found: dict[Any, Any]) -> None:
+    """Replace each manifest among the values by its value, or remove it."""
+    for key in [key for key, value in found.items() if type(value) is Manifest]:
+        try:
+            hit = read(node, terms, places[key], 0, Hit((found[key], "owner", 0, False)))
+        except LoadTimeout:
+            hit = None
+        if type(hit) is Hit:
+            found[key] = hit.value
+        else:
+            del found[key]
+
+
+def _read(node: Node, terms: Terms, place: Place, flags: int, hit: Hit) -> Any:
+    for _ in range(READS_MAX):
+        try:
+            pieces = Pieces.of(hit.value)
+        except ValueError as error:
+            errors.log_unreadable(place[0], error)
+            return MISS
+        if (content := _fetch(node, pieces, terms)) is not None:
+            return _decoded(terms, place[0], hit, pieces.value_type, content)
+        again = node.ask(*_request(*place, flags & STALE | SKIP_LOADS, terms))
+        if type(again) is not Hit:
+            return None
+        if type(again.value) is not Manifest:
+            return again
+        if again.value == hit.value:
+            if flags & LOADS:
+                _drop_broken(node, place, pieces)
+            return None
+        hit = again
+    return None
+
+
+def _fetch(node: Node, pieces: Pieces, terms: Terms | None) -> bytes | None:
+    parts = []
+    for key in pieces.keys():
+        found = node.ask(*_request(key, b"", 0, terms))
+        if type(found) is not Hit or type(found.value) is not bytes:
+            return None
+        parts.append(found.value)
+    return b"".join(parts) if sum(map(len, parts)) == pieces.value_bytes else None
+
+
+def _decoded(terms: Terms, key: bytes, hit: Hit, value_type: int, content: bytes) -> Any:
+    try:
+        return Hit((decode(value_type, content, terms.pickle), *hit[1:], hit.ttl_ms))
+    except MemoryError:
+        raise
+    except Exception as error:
+        errors.log_unreadable(key, error)
+        return MISS
+
+
+def _drop_broken(node: Node, place: Place, pieces: Pieces) -> bool:
+    """False: the key has another value by now."""
+    is_there = _pieces_at(node, place) == pieces
+    if is_there:
+        node.change(*place, Verb.DELETE, 0, None)
+    return is_there
