@@ -218,7 +218,7 @@ def test_versions_compare_as_numbers_in_any_locale(redis, process, tmp_path):
     [(name, value)], [marks] = redis.values().items(), redis.keys("*:marks:*")
     redis("SETRANGE", name, 2, "0aa".ljust(16, "0"))  # the last mark that it knew
     redis("HSET", marks, value[18:34], "0b0".ljust(16, "0"))
-    assert process()[1].get("a") is None
+    assert process()[1].get("a") is None and not redis.values()
 
 
 def test_a_version_from_before_the_clock_was_set_back_stops_no_delete(redis, fleet):
