@@ -15,7 +15,7 @@ struct cache *cache_new(const struct cache_config *config)
     rendezvous_init(&s->rendezvous, config->label);
     list_init(&s->queue_sync);
     list_init(&s->queue_async);
-    list_init(&s->discovering);
+    list_init(&s->parked);
     list_init(&s->loaders);
     map_init(&s->early);
     map_init(&s->remote);
@@ -224,7 +224,7 @@ static void wait_in(struct cache *s, struct flight *f, struct waiter *w, uint64_
 /* If the flight has answered this waiter already, return the answer. That saves a wakeup. */
 static void return_answer(struct waiter *w, struct answer *out)
 {
-    if (w->flight)
+    if (w->flight || w->is_parked)
         return;
     list_remove(&w->link);
     *out = w->answer;
@@ -277,7 +277,7 @@ void cache_ask(struct cache *s, const struct question *q, struct waiter *w, uint
 
     *out = (struct answer){.outcome = OUTCOME_WAIT};
     *count = 0;
-    w->remote = false;
+    w->remote = w->is_parked = false;
     w->flight = NULL;
     w->loads = ask->flags & MESSAGE_LOADS;
     w->no_wait = ask->flags & MESSAGE_NO_WAIT;
@@ -297,9 +297,9 @@ void cache_ask(struct cache *s, const struct question *q, struct waiter *w, uint
         out->outcome = OUTCOME_RECURSIVE;
         return;
     }
-    s->stats.misses++;
-    if (s->view.list && s->view.list->phase == PHASE_DISCOVERING) {
-        list_add_tail(&s->discovering, &w->link);
+    s->stats.misses += !w->insists;
+    if (is_discovering(s)) {
+        list_add_tail(&s->parked, &w->link);
         return;
     }
     struct flight *f = q->here ? to_join_here(s, ask->key) : to_join(s, ask, true);
@@ -328,7 +328,7 @@ void cache_ask(struct cache *s, const struct question *q, struct waiter *w, uint
         return;
     }
     if (!q->here)
-        *count = cache_ranks(s, message_channel(ask), true, now_ms, ranks);
+        *count = cache_ranks(s, message_channel(ask), w->insists ? SILENT_ASKED : SILENT_PROBED, now_ms, ranks);
     bool owns = !q->here && (*count == 0 || ranks[0].self);
     if (owns && !is_fresh(ask) && loader_find(s, ask->loader) && answer_stale(s, ask, now_ms, out)) {
         refresh_behind(s, ask, now_ms, fx);

@@ -38,6 +38,7 @@ struct cache_stats {
     uint64_t permits_granted, permits_returned, peeks_asked, peeks_hit, peeks_served;
     uint64_t pushes_sent, stored, stored_refused, too_big;
     uint64_t asks_silent, asks_busy, early, deadlocks;
+    uint64_t reads_held, reads_unanswered;      /* outage.c */
 };
 
 struct cache;
@@ -54,10 +55,14 @@ const struct member_list *cache_members(const struct cache *);    /* NULL: the l
 void cache_set_suspect(struct cache *, unsigned member, bool suspect);  /* by its index there */
 /* Can no other node own a channel? */
 bool cache_is_alone(const struct cache *);
-/* The nodes to ask for a channel, in this order. Silent ones are left out, and tried again after a
- * while. If this question `claims_probe`, the others leave them out until it is answered. Returns
- * how many. */
-unsigned cache_ranks(struct cache *, struct span channel, bool claims_probe, uint64_t now_ms,
+/* Silent peers are left out, and tried again after a while. */
+enum silent_peers {
+    SILENT_AVOIDED,
+    SILENT_PROBED,      /* if this question tries one, the others leave it out until that is answered */
+    SILENT_ASKED,       /* not left out */
+};
+/* The nodes to ask for a channel, in this order. Returns how many. */
+unsigned cache_ranks(struct cache *, struct span channel, enum silent_peers, uint64_t now_ms,
                      struct failover_rank out[RANKS_MAX]);
 /* A connection to this member has measured the round trip. */
 void cache_round_trip(struct cache *, const struct addr *, uint32_t ms);

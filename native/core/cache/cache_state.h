@@ -35,7 +35,12 @@ struct cache {
     unsigned wait_count;
     uint64_t waits_ms;              /* when it was drawn */
     struct map remote;              /* remote waiters by connection */
-    struct list discovering;        /* local waiters until this node has found others */
+    struct list parked;             /* local waiters until this node has found others, or in an outage */
+    struct outage {                 /* outage.c */
+        bool is_on;
+        uint64_t since_ms, met_ms;  /* the first and the last read that no replica answered */
+        uint64_t retry_ms;
+    } outage;
     struct list loaders;
     bool load_loop;
     struct cache_stats stats;
@@ -68,6 +73,10 @@ void load_at_once(struct cache *, struct flight *, uint64_t now_ms, struct effec
 struct flight *begin_flight(struct cache *, enum flight_role, const struct message *ask,
                             uint64_t now_ms);
 void stop_if_deserted(struct cache *, struct flight *, struct effects *);
+
+/* outage.c. Nobody has a value for this flight: park its waiters, if that is because no replica answers. */
+void outage_hold(struct cache *, struct flight *, uint64_t now_ms);
+void outage_tick(struct cache *, uint64_t now_ms, struct effects *);
 
 /* results.c */
 void complete(struct cache *, struct waiter *, const struct answer *, uint64_t now_ms,
@@ -179,6 +188,11 @@ void early_tick(struct cache *, uint64_t now_ms, struct effects *);
 void early_free(struct cache *);
 
 /* members.c */
+void cache_retry_parked(struct cache *, uint64_t now_ms, struct effects *);
+static inline bool is_discovering(const struct cache *s)
+{
+    return s->view.list && s->view.list->phase == PHASE_DISCOVERING;
+}
 bool is_joining(const struct cache *);                  /* this node */
 bool owns(const struct cache *, uint64_t channel_hash);     /* this node, the channel */
 bool acts_as_owner(const struct cache *);               /* for others: it is a candidate */

@@ -200,13 +200,13 @@ enum failover_step failover_expired(struct failover *q, uint64_t now_ms)
 
 /* True: leave this peer alone. When its time is over, one question tries it, and the others stay
  * with the backup until that one is answered. */
-static bool avoid(struct peer_health *h, bool claims_probe, uint64_t now_ms, uint32_t timeout_ms)
+static bool avoid(struct peer_health *h, enum silent_peers silent, uint64_t now_ms, uint32_t timeout_ms)
 {
-    if (h->silent_until_ms == 0)
+    if (h->silent_until_ms == 0 || silent == SILENT_ASKED)
         return false;
     if (now_ms < h->silent_until_ms || now_ms < h->probe_until_ms)
         return true;
-    if (claims_probe)
+    if (silent == SILENT_PROBED)
         h->probe_until_ms = now_ms + timeout_ms;
     return false;
 }
@@ -214,7 +214,7 @@ static bool avoid(struct peer_health *h, bool claims_probe, uint64_t now_ms, uin
 /* The owner and its backup. If one of them is avoided, the next in rank is not asked instead. */
 #define RANKS_ASKED 2u
 
-unsigned cache_ranks(struct cache *s, struct span channel, bool claims_probe, uint64_t now_ms,
+unsigned cache_ranks(struct cache *s, struct span channel, enum silent_peers silent, uint64_t now_ms,
                      struct failover_rank out[RANKS_MAX])
 {
     unsigned at[RANKS_MAX], count = 0;
@@ -223,7 +223,7 @@ unsigned cache_ranks(struct cache *s, struct span channel, bool claims_probe, ui
 
     for (unsigned i = 0; i < found && !(count && out[count - 1].self); i++) {
         struct listed_member *m = &s->view.list->members[at[i]];
-        if (!m->self && avoid(&m->health, claims_probe, now_ms, s->config.timeout_ms))
+        if (!m->self && avoid(&m->health, silent, now_ms, s->config.timeout_ms))
             continue;
         out[count++] = (struct failover_rank){
             .addr = m->addr,
@@ -271,6 +271,8 @@ void cache_peer(struct cache *s, const struct addr *addr, enum peer_verdict verd
     if (verdict == PEER_BUSY) {
         h->busy_until_ms = now_ms + AVOID_MS;
     } else {
+        if (verdict == PEER_FINE && h->silent_until_ms)
+            s->outage.is_on = false;
         h->silent_until_ms = verdict == PEER_SILENT ? now_ms + AVOID_MS : 0;
         h->probe_until_ms = 0;
     }

@@ -146,6 +146,8 @@ struct waiter {
     bool loads;                 /* has a function that makes the value */
     bool no_wait;               /* runs it rather than wait for somebody else's run */
     bool skips_loads;           /* local: gets a miss rather than wait for a load */
+    bool is_parked;             /* local: in an outage, since it last asked (outage.c) */
+    bool insists;               /* local: it has been parked, and asks silent peers too; false at first */
     bool accepted;              /* has been told ACCEPTED */
     uint8_t chain_count;        /* the loads for which it asks */
     uint64_t chain[CHAIN_MAX];

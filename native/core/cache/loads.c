@@ -185,7 +185,8 @@ void choose_loader(struct cache *s, struct flight *f, uint64_t now_ms, struct ef
         enqueue(s, f, registered->async, now_ms, fx);
     } else if (!pass_on(s, f, now_ms, fx)) {
         struct answer miss = {.outcome = OUTCOME_MISS};
-        s->stats.served_misses++;
+        outage_hold(s, f, now_ms);
+        s->stats.served_misses += !list_empty(&f->waiters);
         end_with(s, f, &miss, now_ms, fx);
     }
 }
@@ -312,7 +313,7 @@ void cache_client_gone(struct cache *s, void *client, uint64_t now_ms, struct ef
         else if (list_empty(&f->waiters) && f->state != FLIGHT_RUNNING && !f->stay)
             end_flight(s, f, fx);
     }
-    LIST_FOREACH_SAFE(&s->discovering, link) {
+    LIST_FOREACH_SAFE(&s->parked, link) {
         if (CONTAINER_OF(link, struct waiter, link)->client == client)
             list_remove(link);
     }
@@ -446,5 +447,6 @@ void cache_tick(struct cache *s, uint64_t now_ms, struct effects *fx)
         next = flights_next(s->flights, f);
         tick_flight(s, f, now_ms, fx);
     }
+    outage_tick(s, now_ms, fx);
     early_tick(s, now_ms, fx);
 }

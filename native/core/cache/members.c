@@ -43,10 +43,15 @@ void cache_set_members(struct cache *s, struct member_list *list, uint64_t now_m
     view_follow(&s->view, list, now_ms);
     if (s->view.moves > moves)
         early_hand_off(s, now_ms, fx);
-    if (list && list->phase == PHASE_DISCOVERING)
-        return;
+    if (!is_discovering(s))
+        cache_retry_parked(s, now_ms, fx);
+}
+
+void cache_retry_parked(struct cache *s, uint64_t now_ms, struct effects *fx)
+{
     struct answer again = {.outcome = OUTCOME_RETRY};
-    LIST_FOREACH_SAFE(&s->discovering, link)
+
+    LIST_FOREACH_SAFE(&s->parked, link)
         complete(s, CONTAINER_OF(link, struct waiter, link), &again, now_ms, fx);
 }
 

@@ -126,7 +126,7 @@ static uint64_t look_here(struct client *c, const struct peerage_ask *asks,
         if (cache_get(s, key_of(&asks[i]), t.now_ms, &hit)) {
             question_write_hit(&answers[i], &hit, t.now_ms);
             blob_ref(hit.blob);
-        } else if (able && cache_ranks(s, channel_of(&asks[i]), false, t.now_ms, ranks) &&
+        } else if (able && cache_ranks(s, channel_of(&asks[i]), SILENT_AVOIDED, t.now_ms, ranks) &&
                    !ranks[0].self) {
             owners[i] = ranks[0];
         } else if (cache_surely_misses(s, key_of(&asks[i]), channel_of(&asks[i]), t.now_ms)) {

@@ -333,7 +333,7 @@ static bool ask_core(struct client_question *q, struct answer *answer)
     unsigned count_ranks;
     struct locked t;
 
-    q->tries++;
+    q->tries += !q->waiter.is_parked;       /* core limits the wait in an outage */
     client_locked_begin(c, &t);
     if (!p->closed)
         cache_ask(s, &q->question, &q->waiter, t.now_ms, answer, ranks, &count_ranks, &t.effects);
@@ -597,14 +597,18 @@ void question_cancelled(struct client_question *q)
         question_free(q);
 }
 
-void question_close(struct client_question *q)
+static void end_at_once(struct client_question *q, enum outcome outcome)
 {
-    if (has_ended(q))
-        return;
     stop_waiting(q, false);
     request_leave(&q->request, false);
     q->leads = false;
-    end_with_error(q, ERR_CLOSED);
+    end_question(q, &(struct answer){.outcome = outcome}, question_error(outcome));
+}
+
+void question_close(struct client_question *q)
+{
+    if (!has_ended(q))
+        end_at_once(q, OUTCOME_CLOSED);
 }
 
 /* Time. */
@@ -650,7 +654,9 @@ void question_tick(struct client_question *q, uint64_t now_ms)
         return;
     own_calls_tick(q, now_ms);
     if (!q->gone && now_ms >= q->until_ms) {
-        if (!q->fetch) {
+        if (q->waiter.insists) {        /* the caller's own limit ends a wait for replicas */
+            end_at_once(q, OUTCOME_MISS);
+        } else if (!q->fetch) {
             time_out(q, now_ms);
         } else {
             request_leave(&q->request, true);

@@ -1,0 +1,63 @@
+/* Unknown is not missing: reads of a key without copies, while none of its replicas answers.
+ *
+ * Such a key is a session or a code, and a false miss logs somebody out. So a read that can't load is
+ * parked, and asks again until a replica or a successor answers.
+ *
+ * Waiting reads hold the application's threads. So they all wait only for PEER_LOAD_TIMEOUT from the
+ * first of them, and miss from then on. The outage is over when a silent peer answers again, or when no
+ * read has met it for as long.
+ */
+#include "core/cache/cache_state.h"
+
+#define PAUSE_MS 50u            /* between two attempts, which may fail at once */
+
+static bool are_replicas_silent(const struct cache *s, uint64_t channel_hash)
+{
+    unsigned at[RANKS_MAX], count = member_list_rank(s->view.list, channel_hash, 2, at);
+
+    for (unsigned i = 0; i < count; i++) {
+        const struct listed_member *m = &s->view.list->members[at[i]];
+        if (m->self || !m->health.silent_until_ms)
+            return false;
+    }
+    return count > 0;
+}
+
+void outage_hold(struct cache *s, struct flight *f, uint64_t now_ms)
+{
+    struct outage *o = &s->outage;
+    uint64_t limit_ms = s->config.load_timeout_ms;
+
+    if (key_has_copies(f->key) || f->fresh || !are_replicas_silent(s, f->channel_hash))
+        return;
+    if (!o->is_on || now_ms > o->met_ms + limit_ms + AVOID_MS)
+        o->since_ms = now_ms - min_u64(now_ms, s->config.timeout_ms);       /* it has waited that long */
+    o->is_on = true;
+    o->met_ms = now_ms;
+    FOREACH_WAITER(f, w) {
+        if (w->remote)
+            continue;
+        if (now_ms >= o->since_ms + limit_ms) {
+            s->stats.reads_unanswered++;
+            continue;
+        }
+        s->stats.reads_held += !w->insists;
+        w->insists = w->is_parked = true;
+        w->flight = NULL;
+        list_remove(&w->link);
+        if (list_empty(&s->parked))
+            o->retry_ms = now_ms + PAUSE_MS;
+        list_add_tail(&s->parked, &w->link);
+        due_by(s, o->retry_ms);
+    }
+}
+
+void outage_tick(struct cache *s, uint64_t now_ms, struct effects *fx)
+{
+    if (list_empty(&s->parked) || is_discovering(s))
+        return;
+    if (now_ms < s->outage.retry_ms)
+        due_by(s, s->outage.retry_ms);
+    else
+        cache_retry_parked(s, now_ms, fx);
+}
