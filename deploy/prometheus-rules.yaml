@@ -22,6 +22,14 @@ groups:
           summary: "{{ $labels.instance }} (port {{ $labels.port }}) sees no other worker, although its job has some"
           action: "Run peerage doctor there: mostly it is the firewall, PEER_SECRET or PEERS"
 
+      - alert: PeerageHostAlone
+        expr: max by (job, instance) (peerage_host_alone) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} reaches none of the other hosts that PEERS or Redis names"
+          action: "Its writes, deletes and limits miss them. Run peerage doctor there: mostly it is the firewall, DNS or PEER_SECRET"
+
       - alert: PeerageTargetDown
         expr: up == 0 and on (job, instance) group by (job, instance) (last_over_time(peerage_up[6h]))
         for: 2m

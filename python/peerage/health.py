@@ -1,13 +1,15 @@
-"""The state of the peer layer, for a worker's readiness endpoint.
+"""The state of the peer layer, for a worker's readiness and liveness endpoints.
 
-A worker without peers, or without its Redis, still answers requests: it loads for itself. So it stays ready.
-If a load balancer removed such workers, a lost network link would become an outage. A worker is always
-ready, except before its start and while it closes.
+Ready means joined. A new host that has `PEERS` is ready once another host is a member, or after 20 s, so that the first
+one can begin. From then on its workers are ready, except before their start and while they close. They stay so without
+peers or Redis: if a load balancer removed them, a lost network link would become an outage.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
+
+from .processes import _joined
 
 if TYPE_CHECKING:
     from .peers import Peers
@@ -21,8 +23,9 @@ REDIS_NOTES = {
 
 
 def health(peers: Peers) -> dict[str, Any]:
-    """A dict for JSON: `ready`, `state`, `settled` (this worker has finished joining), `members` (live ones,
-    with itself), `joining` (members that own nothing yet, as far as this worker has heard), `alone`, `redis`,
+    """A dict for JSON: `ready`, `live` (the node has not closed), `state`, `settled` (this worker has finished joining), `members` (live ones,
+    with itself), `joining` (members that own nothing yet, as far as this worker has heard), `alone` (it has no
+    peer, or its host reaches none of the others that `PEERS` or Redis names), `redis`,
     and `notes` for people. It starts the node if need be, and does not wait for it."""
     if peers.enabled and peers.state == "new":
         peers._node.start_soon()        # a worker that is not ready may get no request that would
@@ -31,18 +34,25 @@ def health(peers: Peers) -> dict[str, Any]:
     redis = REDIS[int(stats["redis_state"])]
     live = [m for m in peers.members() if not m.observer]
     members = len(live)
-    alone = peers.enabled and members <= 1
+    alone = peers.enabled and (members <= 1 or bool(stats["host_alone"]))
+    runs = state not in ("new", "draining", "closed")
+    waits = runs and peers.enabled and _waits_for_fleet(peers, bool(stats["host_new"]))
     notes = []
     if not peers.enabled:
         notes.append("the peer layer is off: this worker works alone")
     elif state == "conflict":
         notes.append("another node has this node's address: this worker works alone")
-    elif alone:
+    elif members <= 1:
         notes.append("no peer is known: this worker loads every key itself")
+    elif alone:
+        notes.append("no other host answers: this host is alone, so its writes, deletes and limits miss the others")
+    if waits:
+        notes.append("this host is new: it is ready when another host answers, or 20 s after its start")
     if note := REDIS_NOTES.get(int(stats["redis_state"])):
         notes.append(note)
     return {
-        "ready": not peers.enabled or state not in ("new", "draining", "closed"),
+        "ready": not peers.enabled or (runs and not waits),
+        "live": state != "closed",
         "state": state,
         "settled": state not in ("new", "discovering", "joining"),
         "members": members,
@@ -52,3 +62,13 @@ def health(peers: Peers) -> dict[str, Any]:
         "redis": redis,
         "notes": notes,
     }
+
+
+def _waits_for_fleet(peers: Peers, host_is_new: bool) -> bool:
+    """Siblings tell a worker that its host is not new. If it has none, its predecessor has left a note."""
+    master_pid = peers._node.role.process.master_pid
+    if not master_pid or not peers._node.settings.get("peers"):
+        return host_is_new
+    if not host_is_new:
+        _joined.note(master_pid)
+    return host_is_new and not _joined.is_noted(master_pid)

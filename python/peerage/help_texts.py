@@ -22,6 +22,8 @@ TEXTS = {
     "requests_sent": "Requests for these lookups",
     "asks_silent": "Workers that did not answer in time. Above a few percent of requests_sent, look for lost packets and "
                    "for hosts without CPU time",
+    "reads_held": "Reads of keys without copies that waited, because neither replica answered",
+    "reads_unanswered": "Such reads that missed, because the outage had outlasted PEER_LOAD_TIMEOUT. The value may exist",
     "asks_busy": "Workers that said they were busy. If it rises, look at served_busy of the others",
     "calls": "Requests of the node itself, for example for copies, deletes, counters and statistics",
     "unreadable": "Values that this process could not decode and loaded anew. Normal during a release; if it goes on "
@@ -68,6 +70,8 @@ TEXTS = {
     # Membership.
     "members": "Live members that this worker sees, with itself. If workers differ for minutes, run: peerage status",
     "owned_share": "The part of all keys that this worker owns. 0 while it starts or leaves. If it stays 0, look at the log",
+    "host_alone": "1 if PEERS or Redis names other hosts, and none of them is a member. Run peerage doctor",
+    "host_new": "1 while this host waits to meet another one, for at most 20 s after its start. It is not ready until then",
     "state": "0 new, 1 discovering, 2 joining, 3 ready, 4 draining, 5 closed, 6 another node has its address. At 6, correct "
              "PEER_ADVERTISE_ADDR or the port ranges, and restart it",
     "joins_challenged": "Challenges that answered this node's requests to join",

@@ -41,7 +41,7 @@ ESCAPES = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})       # in the v
 GAUGES = frozenset({
     "cache_bytes", "cache_bytes_max", "connections_idle", "connections_in", "entries", "flights",
     "members", "owned_share", "redis_state", "state", "counter_keys", "under_replicated", "tombstones",
-    "horizon_seconds", "rebalancing",
+    "horizon_seconds", "rebalancing", "host_alone", "host_new",
 })  # fmt: skip
 
 

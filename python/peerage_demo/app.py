@@ -166,6 +166,12 @@ async def get_ready(request: Request) -> Response:
     return JSONResponse({**said, "worker": WORKER}, 200 if said["ready"] else 503)
 
 
+async def get_live(request: Request) -> Response:
+    """For a liveness probe. It does not depend on other hosts."""
+    is_live = health(peers)["live"]
+    return JSONResponse({"live": is_live}, 200 if is_live else 503)
+
+
 async def get_metrics(request: Request) -> Response:
     """Statistics of all workers of this host. Any of them can answer."""
     text = await asyncio.to_thread(metrics.text, peers)
@@ -243,6 +249,7 @@ app = Starlette(
     routes=[
         Route("/", get_index),
         Route("/readyz", get_ready),
+        Route("/livez", get_live),
         Route("/stats", get_stats),
         Route("/metrics", get_metrics),
         Route("/c/{channel}", get_page),

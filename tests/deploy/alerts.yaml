@@ -47,6 +47,17 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: '{alertname="PeerageAlone", port="7947"}', value: 1}]
 
+  - name: a host that is alone has one alert, however many workers it has
+    interval: 30s
+    input_series:
+      - {series: 'peerage_host_alone{job="web", instance="a", port="7946"}', values: 0x4 1x16}
+      - {series: 'peerage_host_alone{job="web", instance="a", port="7947"}', values: 0x4 1x16}
+      - {series: 'peerage_host_alone{job="web", instance="b", port="7946"}', values: 1 0x19}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="PeerageHostAlone", instance="a"}', value: 1}]
+
   - name: a schedule has one alert, however many hosts report it
     interval: 30s
     input_series:

@@ -13,6 +13,7 @@
 #define CHAIN_MAX 8u
 #define PACKET_BYTES_MAX 1400u          /* one UDP datagram: below every common MTU */
 #define CLOCK_SKEW_MS_MAX 30000u        /* a frame whose time is further off is refused */
+#define CLOCK_ERROR_MS_MAX (1ull << 41) /* 70 years: no clock is corrected by more, not even from 1970 */
 
 /* A node */
 #define MEMBERS_MAX 16384u

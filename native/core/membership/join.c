@@ -10,40 +10,12 @@
  * A node behind a one-way firewall would be suspected for ever, so only a joiner that is reached
  * both ways gets in. All other nodes believe the gossip. If the joiner is a live member already, it
  * is welcomed at once. If it is dead by the table, it hears so, and refutes it.
- *
- * Seeds are asked for ever, dead members for a day, so that both sides of a split find each other
- * again (hashicorp/memberlist #222 is the bug).
  */
-#include "core/base/errors.h"
 #include "core/base/memory.h"
 #include "core/membership/swim_state.h"
 
 #define ROUND_MS 300u               /* between two rounds of joins while discovering */
 #define ANSWERED_FACTOR 5u          /* after an answer, wait longer for the table */
-
-int swim_set_seed(struct swim *s, size_t index, const struct addr *addrs, size_t count)
-{
-    if (index >= SEEDS_MAX)
-        return ERR_FULL;
-    struct seed *seed = &s->seeds[index];
-    struct addr *copy = NULL;
-    if (count > 0) {
-        copy = mem_alloc(count * sizeof *copy);
-        if (copy == NULL)
-            return ERR_NOMEM;
-        memcpy(copy, addrs, count * sizeof *copy);
-        s->have_seeds = true;
-    }
-    mem_free(seed->addrs);
-    seed->addrs = copy;
-    seed->count = count;
-    return 0;
-}
-
-bool swim_is_alone(const struct swim *s)
-{
-    return s->members.order_count == 0;
-}
 
 void swim_join_send(struct swim *s, const struct addr *to)
 {
@@ -51,89 +23,6 @@ void swim_join_send(struct swim *s, const struct addr *to)
         return;
     struct swim_message m = {.kind = SWIM_JOIN};
     swim_send(s, to, 0, &m, MEMBER_SELF, WITH_NOTHING);
-}
-
-/* Does the seed name a live member on this host? A seed may stand for many hosts. */
-static bool host_is_known(const struct swim *s, const struct seed *seed, const struct addr *host)
-{
-    for (size_t k = 0; k < seed->count; k++) {
-        if (!addr_same_host(&seed->addrs[k], host))
-            continue;
-        uint32_t i = members_find(&s->members, &seed->addrs[k]);
-        if (i != MEMBER_NONE && i != MEMBER_SELF && member_is_live(members_at(&s->members, i)))
-            return true;
-    }
-    return false;
-}
-
-static bool ask_seed(struct swim *s, struct seed *seed)
-{
-    bool any = false;
-    for (size_t k = 0; k < seed->count; k++) {
-        /* A node that is not admitted yet may know members already, and asks all the same. */
-        if (s->phase != SWIM_PHASE_DISCOVERING && host_is_known(s, seed, &seed->addrs[k]))
-            continue;
-        swim_join_send(s, &seed->addrs[k]);
-        any = true;
-    }
-    if (any) {
-        seed->asked = true;
-        seed->asked_ms = s->now_ms;
-    }
-    return any;
-}
-
-static void ask_all_seeds(struct swim *s)
-{
-    for (size_t k = 0; k < SEEDS_MAX; k++)
-        ask_seed(s, &s->seeds[k]);
-}
-
-/* The next seed with a host where no live member is known. A port range waits for its time. */
-static void ask_one_seed(struct swim *s)
-{
-    for (size_t k = 0; k < SEEDS_MAX; k++) {
-        struct seed *seed = &s->seeds[s->seed_next];
-        s->seed_next = (s->seed_next + 1) % SEEDS_MAX;
-        if (seed->count > 1 && seed->asked && s->now_ms - seed->asked_ms < s->p.range_every_ms)
-            continue;
-        if (ask_seed(s, seed))
-            return;
-    }
-}
-
-/* Ask the member that died last, then older ones. After a new death, begin anew. */
-static void ask_one_dead(struct swim *s)
-{
-    const struct members *t = &s->members;
-    if (t->count == t->order_count + 1)
-        return;
-    uint32_t best = MEMBER_NONE, first = MEMBER_NONE;
-    uint64_t best_key = 0, first_key = 0;
-    uint32_t oldest_s = stamp(s->now_ms) - s->p.rejoin_for_ms / 1000;
-    for (uint32_t i = members_from(t, 1); i != MEMBER_NONE; i = members_from(t, i + 1)) {
-        const struct member *m = members_at(t, i);
-        if (m->state != SWIM_DEAD || m->since_s < oldest_s || (m->flags & SWIM_OBSERVER))
-            continue;
-        uint64_t key = ((uint64_t)m->since_s << 32 | i) + 1;
-        if (key > first_key) {
-            first = i;
-            first_key = key;
-        }
-        if (key < s->rejoin_below && key > best_key) {
-            best = i;
-            best_key = key;
-        }
-    }
-    if (first == MEMBER_NONE)
-        return;
-    if (best == MEMBER_NONE || members_at(t, first)->since_s > s->rejoin_newest_s) {
-        best = first;
-        best_key = first_key;
-        s->rejoin_newest_s = members_at(t, first)->since_s;
-    }
-    s->rejoin_below = best_key;
-    swim_join_send(s, &members_at(t, best)->addr);
 }
 
 /* Phases. */
@@ -238,7 +127,7 @@ static void discover(struct swim *s)
         return;
     s->rounds++;
     s->round_ms = s->now_ms + ROUND_MS;
-    ask_all_seeds(s);
+    swim_ask_all_seeds(s);
     if (s->admitted && s->members.order_count > 0) {    /* the pull failed: ask another member */
         uint32_t i = s->members.order[prng_below(&s->prng, s->members.order_count)];
         const struct member *m = members_at(&s->members, i);
@@ -261,19 +150,6 @@ static void expire_admissions(struct swim *s)
     }
 }
 
-static void tick_alone(struct swim *s)
-{
-    s->alone_since_ms = min_u64(s->alone_since_ms, s->now_ms);
-    if (s->now_ms >= s->alone_ms) {
-        s->alone_ms = s->now_ms + s->p.alone_every_ms;
-        ask_all_seeds(s);
-    }
-    if (s->have_seeds && !s->warned_alone && s->now_ms - s->alone_since_ms >= ALONE_WARNING_MS) {
-        s->warned_alone = true;
-        swim_log(s, SWIM_LOG_ALONE, &s->config.self, s->config.node_id, 0, 0);
-    }
-}
-
 void swim_join_tick(struct swim *s)
 {
     expire_admissions(s);
@@ -286,17 +162,7 @@ void swim_join_tick(struct swim *s)
     if (s->phase == SWIM_PHASE_DISCOVERING)
         return;
     end_joining_if_due(s);
-    bool alone = swim_is_alone(s);
-    if (alone)
-        tick_alone(s);
-    else
-        s->alone_since_ms = NEVER_MS;
-    if (s->now_ms >= s->rejoin_ms) {
-        s->rejoin_ms = s->now_ms + s->p.rejoin_every_ms;
-        ask_one_dead(s);
-        if (!alone)
-            ask_one_seed(s);
-    }
+    swim_seeds_tick(s);
 }
 
 uint64_t swim_join_due_ms(const struct swim *s)
@@ -306,8 +172,7 @@ uint64_t swim_join_due_ms(const struct swim *s)
         due_ms = min_u64(due_ms, s->admissions[k].end_ms);
     if (s->phase == SWIM_PHASE_DISCOVERING)
         return min_u64(due_ms, min_u64(s->round_ms, discovering_end_ms(s)));
-    due_ms = min_u64(due_ms, min_u64(joining_end_ms(s), s->rejoin_ms));
-    return swim_is_alone(s) ? min_u64(due_ms, s->alone_ms) : due_ms;
+    return min_u64(due_ms, min_u64(joining_end_ms(s), swim_seeds_due_ms(s)));
 }
 
 /* Being joined. */
@@ -445,8 +310,10 @@ void swim_proven(struct swim *s, uint64_t now_ms, uint64_t wall_ms, const struct
 void swim_welcome_heard(struct swim *s, const struct swim_message *m, const struct sender *from)
 {
     s->answered = s->admitted = true;
-    if (m->complete)
+    if (m->complete) {
+        swim_table_shared(s, &m->sender);
         swim_have_table(s);
-    else
+    } else {
         swim_pull_start(s, &m->sender, from->node_id);
+    }
 }

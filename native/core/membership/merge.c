@@ -98,13 +98,20 @@ void swim_remove(struct swim *s, uint32_t i)
     members_remove(&s->members, i);
 }
 
+/* A start from the future is no successor: it is from before this host's clock was set back. */
+static bool predates_correction(const struct swim *s, const struct member *other)
+{
+    uint64_t latest_ms = s->wall_ms + CLOCK_SKEW_MS_MAX;
+    return other->started_ms > latest_ms && self_of(s)->started_ms <= latest_ms;
+}
+
 /* Another start at our address. If it is newer and alive, that node has taken our place. But if it
  * is dead, or this node is not admitted yet, this node takes a start that is newer still. */
 static void merge_other_start(struct swim *s, const struct member_update *u, struct sender *from)
 {
     struct member next = *self_of(s);
     if (start_compare(u->m.started_ms, u->m.node_id, self_of(s)) > 0) {
-        if (s->admitted && u->m.state < SWIM_DEAD) {
+        if (s->admitted && u->m.state < SWIM_DEAD && !predates_correction(s, &u->m)) {
             swim_log(s, SWIM_LOG_CONFLICT, &s->config.self, s->config.node_id, u->m.node_id,
                      u->m.started_ms);
             s->out->news |= SWIM_NEWS_CONFLICT;
@@ -293,6 +300,7 @@ static void merge_newer(struct swim *s, uint32_t i, const struct member_update *
         next.state = SWIM_ALIVE;
         next.since_s = 0;
         become(s, i, &next);
+        swim_host_heard(s, &m->addr);
         pass_on(s, i, from);
         if (visible)
             s->out->news |= SWIM_NEWS_MEMBERS;

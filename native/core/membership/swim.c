@@ -40,6 +40,8 @@ void swim_params_default(struct swim_params *p)
         .rejoin_every_ms = 5000,
         .range_every_ms = 30000,
         .alone_every_ms = 2000,
+        .new_host_ms = 20000,
+        .host_silence_ms = 6000,
         .rejoin_for_ms = 24 * 3600 * 1000u,
         .dead_member_kept_ms = DEAD_MEMBER_KEPT_MS,
         .discovering_ms = DISCOVERING_MS,
@@ -78,6 +80,7 @@ void swim_set_due(struct swim *s)
             due_ms = min_u64(due_ms, r->nacked ? r->end_ms : r->nack_ms);
     }
     due_ms = min_u64(due_ms, s->suspicions.due_ms);
+    due_ms = min_u64(due_ms, swim_silent_hosts_due_ms(s));
     due_ms = min_u64(due_ms, s->pull_end_ms);
     s->due_ms = max_u64(earliest_ms, min_u64(due_ms, swim_join_due_ms(s)));
 }
@@ -272,8 +275,11 @@ static void end_probe(struct swim *s)
      * majority of missing nacks counts. */
     int missing = p->helper_count - p->nack_count, surplus = 2 * missing - p->helper_count;
     change_health(s, p->helper_count == 0 ? 1 : surplus > 0 ? surplus : 0);
-    if (!(m->marks & MARK_USED) || m->node_id != p->node_id || !member_is_live(m)
-        || seems_cut_off(s))
+    if (!(m->marks & MARK_USED) || m->node_id != p->node_id)
+        return;
+    if (!p->host_heard)
+        swim_host_silent(s, &m->addr, p->began_ms);
+    if (!member_is_live(m) || seems_cut_off(s))
         return;
     swim_accuse(s, p->target);
     swim_effect(s, SWIM_PROVE, &m->addr, m->node_id, SPAN_NONE);    /* has its process ended? */
@@ -391,6 +397,7 @@ static void shift_deadlines(struct swim *s, uint64_t late_ms)
         s->relays[k].end_ms += late_ms;
     }
     suspicions_shift(&s->suspicions, late_ms);
+    swim_silent_hosts_shift(s, late_ms);
 }
 
 static void remove_old_tombstones(struct swim *s)
@@ -422,6 +429,7 @@ void swim_tick(struct swim *s, uint64_t now_ms, struct swim_out *out)
         ask_helpers(s);
     if (s->probe.active && now_ms >= s->probe.end_ms)
         end_probe(s);
+    swim_silent_hosts_tick(s);
     if (!s->probe.active && now_ms >= s->probe_ms)
         begin_probe(s);
     if (now_ms >= s->pull_end_ms)
@@ -501,12 +509,17 @@ static enum swim_verdict handle(struct swim *s, struct sender *from, const struc
         from->record = i;
         s->probe.heard = true;
     }
+    swim_host_heard(s, &m->sender);
     switch (m->kind) {
     case SWIM_ACK:
     case SWIM_PING:
         swim_digest_heard(s, from->record, m->digest);
-        if (m->kind == SWIM_ACK)
+        if (m->digest == s->members.digest)
+            swim_table_shared(s, &m->sender);
+        if (m->kind == SWIM_ACK) {
             ack_heard(s, m, from);
+            swim_witness_heard(s, m);
+        }
         break;
     case SWIM_PING_REQ:
         ping_req_heard(s, m, from);
@@ -514,6 +527,7 @@ static enum swim_verdict handle(struct swim *s, struct sender *from, const struc
     case SWIM_REACHED:
     case SWIM_NACK:
         helper_heard(s, m, from);
+        swim_witness_heard(s, m);
         break;
     case SWIM_JOIN:
         swim_join_heard(s, m, from);

@@ -7,7 +7,9 @@
  * the reasons why it differs from the papers:
  *
  *     swim.c            the protocol: probes, acks, phases, what a datagram does
- *     join.c            joins, proof that a joiner can be reached, seeds
+ *     join.c            joins, proof that a joiner can be reached
+ *     seeds.c           where to look for others; a host that is alone, or new
+ *     silent_hosts.c    the workers of a lost host die together
  *     merge.c           what an update does to a record; refutation
  *     distance.c        how long the acks of far hosts may take
  *     table_pull.c      table digests and paged pulls
@@ -37,6 +39,7 @@ enum swim_flags {
     SWIM_DRAINING = 4,          /* owns nothing any more */
     SWIM_OBSERVER = 8,          /* never owns, helps or witnesses, and is not counted in N */
     SWIM_GUEST = 16,            /* owns only while the fleet has no worker (owners.c) */
+    SWIM_NEW_HOST = 32,         /* its host still waits to meet another one (seeds.c) */
 };
 
 enum swim_state { SWIM_ALIVE, SWIM_SUSPECT, SWIM_DEAD, SWIM_LEFT };
@@ -89,7 +92,9 @@ struct swim_params {
     uint32_t pull_after_ms;             /* digests may differ this long before a pull */
     uint32_t rejoin_every_ms;           /* one dead address, one seed */
     uint32_t range_every_ms;            /* a seed's port range, if members are known */
-    uint32_t alone_every_ms;            /* all seeds, if none is known */
+    uint32_t alone_every_ms;            /* all seeds, while swim_is_searching() */
+    uint32_t new_host_ms;               /* how long a new host waits for another one */
+    uint32_t host_silence_ms;           /* then all members of a silent host are dead */
     uint32_t rejoin_for_ms;             /* how long dead addresses are tried */
     uint32_t dead_member_kept_ms;
     uint32_t discovering_ms, joining_ms;
@@ -101,7 +106,7 @@ struct swim_config {
     struct addr self;                   /* advertised */
     uint64_t node_id;                   /* random, not 0 */
     uint64_t started_ms;                /* wall clock at start */
-    uint8_t flags;                      /* SWIM_COORDINATES, SWIM_OBSERVER, SWIM_GUEST */
+    uint8_t flags;                      /* SWIM_COORDINATES, SWIM_OBSERVER, SWIM_GUEST, SWIM_NEW_HOST */
     uint32_t zone;
     uint8_t speaks_min, speaks_max;
     size_t payload_bytes_max;           /* of one datagram, without frame; at least 512 */
@@ -145,10 +150,10 @@ enum swim_log {
     SWIM_LOG_LEFT,
     SWIM_LOG_SELF_DEAD,         /* others declared this node dead; value = its new version */
     SWIM_LOG_CONFLICT,          /* other_id started later at our address; value = its start */
-    SWIM_LOG_ALONE,             /* once: 10 s alone with seeds given */
+    SWIM_LOG_ALONE,             /* swim_lacks_peers() for 10 s, with seeds given */
     SWIM_LOG_REFUSED_CIDR,      /* an address outside the allowed blocks */
     SWIM_LOG_REFUSED_LOOPBACK,  /* a loopback address from elsewhere */
-    SWIM_LOG_REFUSED_FUTURE,    /* started_ms over 60 s ahead; value = by how many ms */
+    SWIM_LOG_REFUSED_FUTURE,    /* started_ms beyond any clock; value = by how many ms */
     SWIM_LOG_REFUSED_UNPROVEN,  /* a join whose address did not answer both ways */
     SWIM_LOG_REFUSED_SLOW,      /* the same, and a round trip took value ms */
     SWIM_LOG_STARTED_RAISED,    /* this node's start is now value, because an older one is known */
@@ -260,8 +265,17 @@ void swim_set_flags(struct swim *, uint64_t now_ms, uint8_t mask, uint8_t flags,
  * host. Copies. This node's own address is skipped. ERR_NOMEM, ERR_FULL. */
 int swim_set_seed(struct swim *, size_t index, const struct addr *, size_t count);
 
+/* The seed is a name that has not resolved. It keeps its addresses, and counts as another host. */
+void swim_seed_unresolved(struct swim *, size_t index);
+
 /* No live member is known, not even an observer. */
 bool swim_is_alone(const struct swim *);
+/* The seeds name other hosts, and no other host has a live member. */
+bool swim_host_is_alone(const struct swim *);
+/* One of these two. */
+bool swim_lacks_peers(const struct swim *);
+/* It lacks peers, or has just started: it asks all seeds often. */
+bool swim_is_searching(const struct swim *);
 
 /* A question to this member got no answer over TCP: probe it next. */
 void swim_hint_silent(struct swim *, const struct addr *);

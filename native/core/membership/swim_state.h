@@ -17,7 +17,9 @@
 #define DISTANCES 64u               /* far hosts whose round trips are kept */
 #define PULL_WAIT_MS_MAX 60000u
 #define VERSION_JUMP_MAX (1u << 16)
-#define FUTURE_MS_MAX 60000u
+#define SILENT_HOSTS_MAX 8u         /* that are checked at one time */
+/* A start may be from before its host's clock was corrected, so only an absurd one is refused. */
+#define FUTURE_MS_MAX CLOCK_ERROR_MS_MAX
 #define DEAD_OBSERVER_KEPT_MS 60000u
 #define TABLE_NEWS_MAX 40u          /* records of a table that are gossiped: one datagram's worth */
 #define BACKLOG_MIN 100u            /* with so much news in the queue, gossip is behind */
@@ -33,6 +35,7 @@
 struct probe {
     bool active, asked, acked;
     bool heard;                         /* some member sent something since the probe began */
+    bool host_heard;                    /* the same, of the target's host */
     uint8_t helper_count, nack_count;
     uint32_t target, sequence, second_sequence;
     uint64_t node_id;
@@ -65,6 +68,18 @@ struct seed {
     size_t count;
     uint64_t asked_ms;
     bool asked;
+    bool is_elsewhere;          /* it names another host, or does not resolve */
+    bool may_grow;              /* a DNS name, which may stand for further hosts soon */
+};
+
+/* Another host, from which nothing has come since a probe of one of its members began. */
+struct silent_host {
+    struct addr host;
+    uint32_t sequence;          /* of its pings, and of the requests to witnesses */
+    uint32_t rounds;
+    uint32_t nacks;             /* of witnesses that had no answer either */
+    uint32_t echoes;            /* acks of siblings */
+    uint64_t since_ms, round_ms;
 };
 
 /* The round trips to a host that is not near. */
@@ -95,6 +110,8 @@ struct swim {
     uint64_t cut_off_since_ms;          /* NEVER_MS: this node does not seem cut off */
     struct ping_relay relays[RELAYS_MAX];
     uint32_t relay_count;
+    struct silent_host silent_hosts[SILENT_HOSTS_MAX];
+    uint32_t silent_host_count;
 
     uint64_t gossip_ms;                 /* the next round, if anything is queued */
     uint64_t mismatch_ms;               /* digests differ since... */
@@ -111,6 +128,7 @@ struct swim {
     uint64_t discovering_since_ms, round_ms;    /* round_ms: the next round of joins */
     uint32_t rounds;
     bool answered, admitted, warned_alone, have_seeds;
+    bool knows_fleet;                   /* it has had the table of a member that is not of a new host */
     bool founds;                        /* it has a table, but one without an owner */
     uint64_t joining_until_ms;          /* NEVER_MS: not joining */
     uint64_t rejoin_ms, alone_ms, alone_since_ms;
@@ -194,7 +212,21 @@ void swim_remove(struct swim *, uint32_t i);                /* a tombstone */
 void swim_renew(struct swim *, uint8_t flags);              /* our flags, under a new version */
 void swim_set_phase(struct swim *, enum swim_phase);
 
-/* join.c: seeds, admission */
+/* silent_hosts.c */
+void swim_host_silent(struct swim *, const struct addr *, uint64_t since_ms);
+void swim_host_heard(struct swim *, const struct addr *);
+void swim_witness_heard(struct swim *, const struct swim_message *);    /* ACK, REACHED or NACK */
+void swim_silent_hosts_tick(struct swim *);
+uint64_t swim_silent_hosts_due_ms(const struct swim *);
+void swim_silent_hosts_shift(struct swim *, uint64_t by_ms);
+
+/* seeds.c */
+void swim_ask_all_seeds(struct swim *);
+void swim_table_shared(struct swim *, const struct addr *);     /* this node has all that this member has */
+void swim_seeds_tick(struct swim *);
+uint64_t swim_seeds_due_ms(const struct swim *);
+
+/* join.c: phases, admission */
 void swim_join_tick(struct swim *);
 uint64_t swim_join_due_ms(const struct swim *);
 void swim_join_send(struct swim *, const struct addr *);

@@ -65,6 +65,8 @@ void swim_pull_end(struct swim *s, bool complete)
         s->pull_wait_ms = min_u64(s->pull_wait_ms * 2, PULL_WAIT_MS_MAX);
     else
         s->pull_wait_ms = s->p.pull_after_ms;
+    if (complete)
+        swim_table_shared(s, &s->pull_addr);
     if (complete && s->admitted)
         swim_have_table(s);
 }

@@ -126,6 +126,7 @@ static void add_member(struct node *n, struct member_list *list, const struct me
         .draining = m->flags & SWIM_DRAINING,
         .observer = m->flags & SWIM_OBSERVER,
         .guest = m->flags & SWIM_GUEST,
+        .new_host = m->flags & SWIM_NEW_HOST,
         .coordinates = m->flags & SWIM_COORDINATES,
         .zone = m->zone,
         .speaks_max = m->speaks_max,

@@ -135,6 +135,19 @@ bool member_shares_zone(const struct listed_member *a, const struct listed_membe
     return a->zone == b->zone && (a->zone || addr_same_host(&a->addr, &b->addr));
 }
 
+/* A new host that was late has founded a fleet of its own. Beside a running one, its workers own nothing
+ * until they know all members: they would answer "missing" for what the others hold. */
+static bool yields_to_fleet(const struct member_list *list, const struct listed_member *m)
+{
+    for (unsigned i = 0; m->new_host && i < list->count; i++) {
+        const struct listed_member *other = &list->members[i];
+        if (!other->new_host && !other->joining && !other->draining && !other->observer && !other->guest &&
+            !addr_same_host(&other->addr, &m->addr))
+            return true;
+    }
+    return false;
+}
+
 void member_list_finish(struct member_list *list)
 {
     list->legacy = has_legacy_member(list);
@@ -144,7 +157,8 @@ void member_list_finish(struct member_list *list)
     list->self = list->first_candidate = -1;
     for (unsigned i = 0; i < list->count; i++) {
         struct listed_member *m = &list->members[i];
-        m->candidate = !m->joining && !m->draining && !m->observer && (guests_own || !m->guest);
+        m->candidate = !m->joining && !m->draining && !m->observer && (guests_own || !m->guest) &&
+                       !yields_to_fleet(list, m);
         if (m->candidate) {
             list->hashes[list->candidates] = m->hash;
             list->places[list->candidates++] = (uint16_t)i;

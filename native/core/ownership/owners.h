@@ -52,6 +52,7 @@ struct listed_member {
     bool suspect;               /* it has not answered, and may be gone soon */
     bool joining, draining, observer;
     bool guest;                 /* a command, a shell or a job: it may end or stall at any time */
+    bool new_host;              /* it may not know all members yet */
     bool coordinates;           /* may be the coordinator */
     bool candidate;             /* may own channels (member_list_finish) */
     struct peer_health {        /* as connections and questions found it */

@@ -52,6 +52,7 @@ struct loop {
     uint64_t stop_by_ms;        /* or at this time */
     bool stopped;
     bool members_untold;        /* memory was short: tell the cache about members later */
+    bool has_found_fleet;       /* the resolver has been told so */
     uint64_t sweep_ms;
     struct losses losses;
     uint64_t said_hash;         /* of the last "Peers: ..." line */
@@ -86,6 +87,8 @@ void loop_locked_end(struct loop *, struct locked *);
 void loop_carry_membership(struct loop *);
 /* Nobody listens at a member's address. `closed`: a connection to it has ended, too. */
 void loop_refused(struct loop *, const struct addr *, uint64_t node_id, bool closed);
+/* Tell other threads whether the host is alone or new, and the resolver whether to hurry. */
+void loop_publish_standing(struct loop *);
 void loop_leave(struct loop *);         /* tell the others that this node leaves */
 void loop_end_membership(struct loop *);    /* from then on this node works alone */
 

@@ -108,6 +108,8 @@ static int join(struct loop *loop)
 
     if (s->coordinate && !s->observer)
         c.flags |= SWIM_COORDINATES;
+    if (s->seed_count && !s->observer)
+        c.flags |= SWIM_NEW_HOST;
     swim_params_default(&c.params);
     /* A snapshot says that no worker stayed on this host, and a reload waits: two rounds will do. */
     if (atomic_load(&p->restored) && !s->seed_count && !s->redis_given)
@@ -122,8 +124,10 @@ static int join(struct loop *loop)
     rc = swim_set_seed(node_swim(p->node), 0, range, count);
     for (unsigned i = 0; rc == 0 && i < s->seed_count; i++) {
         const struct peer_seed *seed = &s->seeds[i];
-        if (seed->host[0])
+        if (seed->host[0]) {
+            swim_seed_unresolved(node_swim(p->node), i + 1);
             continue;
+        }
         count = resolve_spread(s, &seed->addr, seed->port, range, ARRAY_COUNT(range));
         rc = swim_set_seed(node_swim(p->node), i + 1, range, count);
     }
@@ -208,6 +212,7 @@ int loop_start(struct peerage *p, char line[PEERAGE_LINE_MAX])
         return rc;
     }
     p->loop = loop;
+    loop_publish_standing(loop);
     if (p->settings.enabled)
         atomic_store(&p->state, PEERAGE_DISCOVERING);
     pool_set_open(&p->pool, true);

@@ -29,12 +29,15 @@ static void say_alone(struct loop *loop)
     if (outside && at + 80 < sizeof why)
         at += (size_t)snprintf(why + at, sizeof why - at, "%s%llu from outside PEER_ALLOW_CIDR",
                                at ? ", " : "", (unsigned long long)outside);
-    if (!at && !p->settings.seed_count)
+    const struct swim *swim = node_swim(p->node);
+    bool host_is_alone = swim && swim_host_is_alone(swim);
+    if (!at && !p->settings.seed_count && !host_is_alone)
         return;                 /* it is meant to be alone */
-    notice_log(&p->notices, LOG_WARNING, "No peer answers: %u entries of PEERS and this host's "
-               "ports %u to %u were tried. Dropped meanwhile: %s", p->settings.seed_count,
-               p->settings.port, p->settings.port + p->settings.port_range - 1,
-               at ? why : "nothing");
+    notice_log(&p->notices, LOG_WARNING, "No peer answers: %s%u entries of PEERS%s and this host's "
+               "ports %u to %u were tried. Dropped meanwhile: %s",
+               host_is_alone ? "this host is alone, so its writes, deletes and limits miss the others. " : "",
+               p->settings.seed_count, p->settings.redis_given ? ", the addresses in Redis" : "",
+               p->settings.port, p->settings.port + p->settings.port_range - 1, at ? why : "nothing");
 }
 
 static bool has_flag(struct loop *loop, const struct addr *a, enum swim_flags flag)
@@ -288,7 +291,6 @@ static void tell_members(struct loop *loop)
         return;         /* out of memory: loop_carry_membership tries again */
     set_members(loop, v);       /* first: a callback may ask for the members */
     say_members(loop, v);
-    resolve_alone(loop->resolver, swim_is_alone(node_swim(p->node)));
     watch_update(loop);
 }
 
@@ -322,6 +324,19 @@ static void copy_stats(struct peerage *p)
     atomic_store_explicit(&p->totals.joins_challenged, stats.challenged, memory_order_relaxed);
     atomic_store_explicit(&p->totals.updates_refused, stats.refused_updates,
                           memory_order_relaxed);
+}
+
+void loop_publish_standing(struct loop *loop)
+{
+    struct totals *totals = &loop->peerage->totals;
+    const struct swim *swim = node_swim(loop->peerage->node);
+    bool has_found_fleet = swim && !swim_is_searching(swim);
+
+    atomic_store(&totals->host_alone, swim && swim_host_is_alone(swim));
+    atomic_store(&totals->host_new, swim && swim_self(swim)->flags & SWIM_NEW_HOST);
+    if (has_found_fleet != loop->has_found_fleet)
+        resolve_alone(loop->resolver, !has_found_fleet);
+    loop->has_found_fleet = has_found_fleet;
 }
 
 /* Deletes may have been missed. */
@@ -383,4 +398,5 @@ void loop_carry_membership(struct loop *loop)
     } else if (news & SWIM_NEWS_SUSPECTS) {
         mark_suspects(loop);
     }
+    loop_publish_standing(loop);        /* last: a host that is ready has its members */
 }

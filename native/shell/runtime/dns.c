@@ -98,12 +98,12 @@ static void *run(void *argument)
     bool again = true;
 
     while (again) {
+        uint64_t began_ms = clock_now_ms();     /* a lookup that timed out has waited already */
         for (unsigned i = 0; i < r->count; i++) {
             if (r->seeds[i].host[0])
                 look_up(r, i);
         }
         pthread_mutex_lock(&r->lock);
-        uint64_t began_ms = clock_now_ms();
         while (r->again && r->peerage &&
                wait_until(&r->changed, &r->lock, began_ms + (r->alone ? ALONE_EVERY_MS : EVERY_MS)))
             ;
@@ -186,6 +186,8 @@ static void set_seed(void *owner, unsigned i, const struct addr *hosts, size_t c
     if (why) {
         notice_log(&p->notices, LOG_WARNING,
                    "PEERS: %s does not resolve yet (%s); it is tried again", seed->host, why);
+        if (node_swim(p->node))
+            swim_seed_unresolved(node_swim(p->node), i + 1);
         return;
     }
     for (size_t h = 0; h < count; h++)

@@ -17,8 +17,8 @@ struct resolver;
 typedef void resolver_done(void *owner, unsigned i, const struct addr *, size_t count,
                            const char *why);
 
-/* Look up the seeds that have a host name; `again`: every 30 s, or every 2 s while the node is
- * alone. Copies the seeds. NULL: out of memory, or no thread. */
+/* Look up the seeds that have a host name; `again`: every 30 s, or every 2 s while membership
+ * searches (swim_is_searching). Copies the seeds. NULL: out of memory, or no thread. */
 struct resolver *resolve_hosts(struct peerage *, const struct peer_seed *, unsigned count,
                                 bool again, resolver_done *, void *owner);
 /* On the loop thread, or after its end. `done` is not called any more. NULL is fine. */

@@ -84,6 +84,8 @@ static void put_cache(struct sink *k, const struct cache_stats *s, uint64_t hits
     put(k, "peeks_served", s->peeks_served);
     put(k, "too_big", s->too_big);
     put(k, "asks_silent", s->asks_silent);
+    put(k, "reads_held", s->reads_held);
+    put(k, "reads_unanswered", s->reads_unanswered);
     put(k, "asks_busy", s->asks_busy);
 }
 

@@ -16,7 +16,7 @@
     X(frames_in) X(frames_out) X(datagrams_in) X(datagrams_out) X(datagrams_refused)            \
     X(connections_in) X(connections_accepted) X(connections_cut) X(connections_broken)          \
     X(connections_refused_cidr) X(connections_refused_full)                                     \
-    X(gossip_refused) X(updates_refused) X(joins_challenged)
+    X(gossip_refused) X(updates_refused) X(joins_challenged) X(host_alone) X(host_new)
 
 /* Here they begin with "redis_". */
 #define REDIS_TOTALS(X)                                                                         \

@@ -226,7 +226,8 @@ static size_t helpers_asked_at(uint32_t ms)
             else
                 answered = ping.sequence;
         }
-        helpers += desk_count_sent(&d, SWIM_PING_REQ);
+        for (size_t k = 0; desk_sent(&d, SWIM_PING_REQ, k, &ping, &to); k++)
+            helpers += ping.sequence == d.swim->probe.sequence;     /* else it checks the host */
         desk_forget(&d);
         if (answered && d.swim->probe.sequence == answered && d.now_ms - d.swim->probe.began_ms >= ms) {
             desk_hear(&d, 2, (struct swim_message){.kind = SWIM_ACK, .sequence = answered}, NULL, 0);
