@@ -29,7 +29,7 @@ struct counter_peer {
     uint64_t until_ms;          /* ... and given up then */
     uint64_t retry_ms;          /* it gave no answer: not before */
     uint64_t seen_ms;           /* when it became a member */
-    bool joined;                /* started after this node */
+    bool joined;                /* after this node; its start may not say so if the clock was set back */
     bool of_all, told_all;      /* it is being told the counts of all nodes, or has been */
     bool more;                  /* there is another page for it */
 };
@@ -156,7 +156,7 @@ static void follow(struct counter_exchange *t, const struct member_list *list, u
             continue;
         }
         fresh[count++] = (struct counter_peer){.addr = m->addr, .node_id = m->node_id,
-                                               .joined = m->started_ms > started_ms,
+                                               .joined = m->joining || m->started_ms > started_ms,
                                                .seen_ms = now_ms};
         t->changed = true;      /* tell it soon */
     }

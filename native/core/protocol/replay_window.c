@@ -11,6 +11,7 @@
 #include "core/base/siphash.h"
 
 #define STEPS 2u                /* sessions checked for their end with each frame */
+#define REMOVED_MAX 256u
 #define WORD_BITS 64u
 /* One word more than the window: the word of the highest counter is only partly used. */
 #define WORDS (REPLAY_WINDOW / WORD_BITS + 1)
@@ -21,7 +22,8 @@ struct session {
     uint8_t random[FRAME_RANDOM_BYTES];
     uint64_t counter_max;
     uint64_t sent_ms_max;
-    uint64_t floor_ms;      /* frames sent until then may be replays */
+    uint64_t floor_ms;      /* frames sent until then may be replays, */
+    uint64_t counter_min;   /* and so may those below this */
     uint64_t seen[WORDS];   /* a ring: bit c % 64 of word (c / 64) % WORDS */
 };
 
@@ -29,6 +31,10 @@ struct replay {
     struct map sessions;
     struct siphash_key hash_key;
     uint64_t removed_ms;        /* highest sender time of all removed sessions */
+    struct {
+        uint64_t hash, counter_max;
+    } removed[REMOVED_MAX];     /* a ring */
+    uint64_t removed_count;
 };
 
 struct replay *replay_new(const uint8_t hash_key[16])
@@ -74,6 +80,8 @@ static void remove_expired(struct replay *r, size_t steps, uint64_t wall_ms)
             continue;
         }
         r->removed_ms = max_u64(r->removed_ms, s->sent_ms_max);
+        r->removed[r->removed_count % REMOVED_MAX].hash = s->link.hash;
+        r->removed[r->removed_count++ % REMOVED_MAX].counter_max = s->counter_max;
         map_remove(&r->sessions, &s->link);
         mem_free(s);
     }
@@ -93,6 +101,17 @@ static uint64_t hash_of(const struct replay *r, const struct frame *f)
     siphash_word(&s, f->sender_id);
     siphash_word(&s, siphash_span(&r->hash_key, span_of(f->random, sizeof f->random)));
     return siphash_end(&s);
+}
+
+static uint64_t first_unseen(const struct replay *r, uint64_t hash)
+{
+    uint64_t counter = 0;
+
+    for (size_t i = 0; i < min_u64(r->removed_count, REMOVED_MAX); i++) {
+        if (r->removed[i].hash == hash)
+            counter = max_u64(counter, min_u64(r->removed[i].counter_max, UINT64_MAX - 1) + 1);
+    }
+    return counter;
 }
 
 /* Mark `counter` as seen. False if it was, or is too far back to tell. */
@@ -119,6 +138,8 @@ enum verdict replay_check(struct replay *r, const struct frame *f, uint64_t wall
     uint64_t hash = hash_of(r, f);
     struct session *s = NULL;
 
+    if (r->removed_ms > wall_ms)
+        r->removed_ms = 0;
     remove_expired(r, STEPS, wall_ms);
     MAP_FOREACH(&r->sessions, hash, l) {
         struct session *other = CONTAINER_OF(l, struct session, link);
@@ -129,7 +150,8 @@ enum verdict replay_check(struct replay *r, const struct frame *f, uint64_t wall
         /* make_room() first: it may raise removed_ms. */
         if (!make_room(r, wall_ms))
             return VERDICT_FULL;
-        if (f->sent_ms <= r->removed_ms)
+        uint64_t counter_min = first_unseen(r, hash);
+        if (f->sent_ms <= r->removed_ms || f->counter < counter_min)
             return VERDICT_REPLAY;
         if (!(s = mem_zalloc(sizeof *s)))
             return VERDICT_FULL;
@@ -138,9 +160,12 @@ enum verdict replay_check(struct replay *r, const struct frame *f, uint64_t wall
         s->counter_max = f->counter;
         s->sent_ms_max = f->sent_ms;
         s->floor_ms = r->removed_ms;
+        s->counter_min = counter_min;
         map_add(&r->sessions, &s->link, hash);
     }
-    if (f->sent_ms <= s->floor_ms || !mark(s, f->counter))
+    if (s->floor_ms > wall_ms)
+        s->floor_ms = 0;
+    if (f->sent_ms <= s->floor_ms || f->counter < s->counter_min || !mark(s, f->counter))
         return VERDICT_REPLAY;
     s->sent_ms_max = max_u64(s->sent_ms_max, f->sent_ms);
     return VERDICT_OK;

@@ -6,7 +6,8 @@
  *
  * If this node's clock steps back, frames of a removed session may pass the clock check again. So
  * the table remembers the highest sender time of all removed sessions. A new session takes no frame
- * from that time or before.
+ * from that time or before. But a time that is ahead of the clock would lock out every new node, so it
+ * is dropped. Then the counters of the last 256 removed sessions keep their frames out.
  */
 #ifndef PEERAGE_PROTOCOL_REPLAY_WINDOW_H
 #define PEERAGE_PROTOCOL_REPLAY_WINDOW_H

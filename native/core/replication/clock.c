@@ -4,13 +4,15 @@
  * hardly ever make the same one. Unlike in the paper, a node that hears a faster clock goes on from
  * there at full speed. So all clocks agree within a round-trip time, and requests can have deadlines.
  *
+ * The wall clock may be corrected, also between two starts, so it only ever moves versions forward. A
+ * node goes on from the greatest version that it has heard of, whether a peer, a file or Redis had it.
+ *
  * Versions are even, because protocol 1 takes an odd one for a ballot.
  */
 #include "core/replication/replication_state.h"
 
 #define STEP_MAX 512u
 #define LAG_MS 2u               /* without it, rounding would let two clocks drive each other on */
-#define AHEAD_MS_MAX (UINT64_C(1) << 38)    /* 8 years. The wall clock may have been set back */
 
 static uint64_t beyond(uint64_t version, uint64_t steps)
 {
@@ -22,8 +24,12 @@ uint64_t versions_now(const struct replication *r)
     return max_u64((r->ahead_ms + r->now_ms) << VERSION_TIME_SHIFT, r->last_version);
 }
 
+/* Marks also reach the store in bulk, past replica_merge. */
+static void hear_marks(struct replication *r) { versions_hear(r, store_marks(r->store)->last_id); }
+
 uint64_t versions_next(struct replication *r, uint64_t known)
 {
+    hear_marks(r);
     uint64_t random = prng_next(&r->prng), steps = random % STEP_MAX;
     uint64_t by_time = (r->ahead_ms + r->now_ms) << VERSION_TIME_SHIFT | random >> 45 << 1;
 
@@ -54,21 +60,17 @@ void versions_hear_clock(struct replication *r, uint64_t clock)
 {
     uint64_t time_ms = clock >> VERSION_TIME_SHIFT;
 
-    if (time_ms > r->wall_ahead_ms + r->now_ms + AHEAD_MS_MAX || !keeps_rule(r, RULE_CLOCK))
+    if (time_ms > r->wall_ahead_ms + r->now_ms + CLOCK_ERROR_MS_MAX || !keeps_rule(r, RULE_CLOCK))
         return;
     r->last_version = max_u64(r->last_version, clock);
     catch_up(r, time_ms);
 }
 
-/* A version that is further ahead than any clock may be counts for its key alone. */
-void versions_hear(struct replication *r, uint64_t version)
-{
-    if (version >> VERSION_TIME_SHIFT < r->ahead_ms + r->now_ms + 2 * (uint64_t)CLOCK_SKEW_MS_MAX)
-        versions_hear_clock(r, version);
-}
+void versions_hear(struct replication *r, uint64_t version) { versions_hear_clock(r, version); }
 
 void versions_follow_wall(struct replication *r, uint64_t wall_ms)
 {
+    hear_marks(r);
     /* The caller reads the two clocks one after the other, and may stall in between. */
     bool stepped = wall_ms > r->wall_ahead_ms + r->now_ms + CLOCK_SKEW_MS_MAX;
 

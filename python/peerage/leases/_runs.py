@@ -4,16 +4,23 @@
     every:last:1 NAME       the last run and its result, in JSON
     every:since:1 NAME      its timetable, and when a worker first had that, in JSON. Nothing was due before
 
-A slot is a due time in whole seconds.
+A slot is a due time in whole seconds. One that lies in the future is from a clock that is fast, or was.
 """
 
 from __future__ import annotations
 
 import contextlib
 import json
+import time
 from typing import Any, NamedTuple
 
 from .keeper import Keeper
+
+SKEW_S = 30.0       # clocks of a fleet differ by less
+
+
+def is_ahead(slot: int) -> bool:
+    return slot > time.time() + SKEW_S
 
 
 class Run(NamedTuple):
@@ -35,11 +42,19 @@ class Runs:
         self._last_name, self._since_name = f"every:last:1 {name}", f"every:since:1 {name}"
         self._own: Run | None = None
         self.begun = 0      # the last slot that anybody is known to have begun
+        self._heard_at = time.monotonic()       # when that changed
 
     def hear(self, note: str | None) -> int:
         """The slot in a note of the lease."""
-        self.begun = int(note) if note and note.isdecimal() else self.begun
+        if note and note.isdecimal() and int(note) != self.begun:
+            self.begun, self._heard_at = int(note), time.monotonic()
         return self.begun
+
+    def has_begun(self, slot: int, note: str | None, patience: float) -> bool:
+        """A slot in the future counts only for `patience` seconds. If no other follows it, no fast clock runs the
+        schedule any more."""
+        begun = self.hear(note)
+        return begun >= slot and not (is_ahead(begun) and time.monotonic() - self._heard_at >= patience)
 
     def tell(self, run: Run) -> None:
         self._own = run
@@ -49,7 +64,7 @@ class Runs:
         known = [self._own] if self._own else []
         with contextlib.suppress(TypeError):
             known.append(Run(**self._record(self._last_name)))
-        return max(known, key=Run.order, default=None)
+        return max(known, key=lambda run: (not is_ahead(run.slot), run.order()), default=None)
 
     def settled(self) -> int:
         """The last slot that was begun, or given up as missed."""
@@ -59,7 +74,7 @@ class Runs:
     def refresh(self) -> None:
         """Ask for the result of another worker's run, unless it is known."""
         last = self.last()
-        if self.begun and (last is None or last.slot < self.begun or last.result == "running"):
+        if self.begun and (last is None or last.slot != self.begun or last.result == "running"):
             self.keeper.read(self._last_name)
 
     def load(self, timetable: str, started: float) -> float | None:

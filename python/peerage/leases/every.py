@@ -21,7 +21,7 @@ from ..greenlets import Wakeup
 from ..node import Node
 from ..processes._serving import is_starting
 from . import _jobs
-from ._runs import Run, Runs
+from ._runs import Run, Runs, is_ahead
 from ._schedule_status import OVERDUE_S, ask, utc
 from ._timetables import Timetable, latest
 from .lease import Held, Hold, LeaseLost, LeaseTimeout
@@ -35,7 +35,7 @@ APPLICATION_S = 30.0        # at most, for a server to load the application, whi
 LOAD_S = 0.5        # between looks for the arbiter's first answer
 YIELD_S = 2.0       # a guest leaves this time to workers that it can't ask
 FORKED_S = 60.0     # a forked guest ends by os._exit, which waits for no run. One that is older is a daemon
-AHEAD_S = 300.0     # clocks of workers differ by less
+RARE_S = 300.0      # with longer periods, no run is skipped to see whether a worker with a fast clock does it
 
 
 @dataclasses.dataclass
@@ -108,6 +108,7 @@ class Schedule:
         while not self._is_stopped:
             now = time.time()
             handled = min(handled, now)     # the clock was set back. The arbiter knows what has run
+            self._started, self._since = min(self._started, now), min(self._since, _end_of(int(now)))
             due = self._plan.after(handled)
             try:
                 if due <= now:      # if several were due during a long run or a standstill, only the last one
@@ -168,7 +169,8 @@ class Schedule:
     def _compete(self, slot: int, ends_at: float) -> bool:
         """False: nobody is known to have begun the slot yet."""
         runs, wait = self._runs, min(max(ends_at - time.time(), 0.1), LOOK_S)
-        self._hold = Hold(runs.keeper, runs.lease, wait, lambda note: runs.hear(note) >= slot, begun=str(slot))
+        patience = 0 if ends_at - slot > RARE_S else 1.5 * (ends_at - slot) + 1
+        self._hold = Hold(runs.keeper, runs.lease, wait, lambda note: runs.has_begun(slot, note, patience), begun=str(slot))
         if self._is_stopped:
             return True
         try:
@@ -186,7 +188,7 @@ class Schedule:
         except LeaseLost as error:
             log.warning("%s(), due at %s: %s", self._plan.name, utc(slot), error)
             return runs.begun >= slot
-        if runs.begun > time.time() + AHEAD_S:
+        if is_ahead(runs.begun):
             self._warn_overdue(f"it last ran for {utc(runs.begun)}, so a clock is wrong, or was")
         else:
             self._has_warned = False
@@ -197,7 +199,8 @@ class Schedule:
         if first < slot:
             self._log_missed(first, latest(self._plan.after, first, _end_of(slot - 1)))
         run, began = Run(slot, "running", time.time(), worker=self._node.native.address()), time.monotonic()
-        self._is_running, self._runs.begun = True, slot
+        self._is_running = True
+        self._runs.hear(str(slot))
         self._runs.tell(run)
         try:
             _jobs.run(self._plan.function, held, self._node)

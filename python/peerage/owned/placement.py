@@ -212,7 +212,8 @@ class Placement:
         for name in [name for name in here if name not in self._names]:
             self._stop(name, MOVE_S)
         wall_ms = _native.wall_ms()
-        ages = {address: (wall_ms - since_ms) / 1000 for address, since_ms in workers.items()}
+        # A time in the future is from before the clock was set back, so that worker is not young either.
+        ages = {address: abs(wall_ms - since_ms) / 1000 for address, since_ms in workers.items()}
         for name in self._shares.surplus(self.loop.time(), here, ages):
             self._stop(name, MOVE_S)
 
