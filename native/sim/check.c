@@ -239,7 +239,7 @@ static void check_effects(struct sim *sim, uint32_t node, const struct swim_from
             sim_fail(sim, "a node talks to itself: node %u", node);
         asked += kind == SWIM_PING_REQ;
     }
-    if (asked > sim->checks->params.helpers)
+    if (asked > sim->checks->params.helpers + n->swim->silent_host_count)
         sim_fail(sim, "more helpers were asked than allowed: node %u", node);
 }
 

@@ -20,6 +20,10 @@ extern const struct sim_mutation sim_mutations[SIM_MUTATIONS];
 bool sim_chaos(uint64_t seed, int mutation, struct sim_counts *counts, char *why, size_t bytes,
                FILE *trace);
 
+/* Hosts of uneven size, with late networks, failing DNS and clock steps (host_chaos.c). `loss_ms` is raised
+ * to the longest time that it took until all knew of a lost host. */
+bool sim_host_chaos(uint64_t seed, uint64_t *loss_ms, char *why, size_t bytes, FILE *trace);
+
 /* Only packet loss: no node may be called dead, and all must agree. */
 bool sim_calm(uint64_t seed, int mutation, char *why, size_t bytes);
 

@@ -83,6 +83,25 @@ void fleet_boot(struct fleet *f, uint32_t nodes)
         sim_start(&f->gossip->sim, i, seeds, f->config.nodes);
 }
 
+void fleet_boot_new_hosts(struct fleet *f, uint32_t nodes)
+{
+    FLEET_EACH(i, nodes)
+        f->gossip->sim.nodes[i].flags = SWIM_NEW_HOST;
+    fleet_boot(f, nodes);
+    FLEET_EACH(i, nodes)
+        f->gossip->sim.nodes[i].flags = 0;
+}
+
+void fleet_step_clocks(struct fleet *f, uint32_t nodes, int64_t by_ms)
+{
+    struct sim *sim = &f->gossip->sim;
+
+    FLEET_EACH(i, nodes) {
+        f->stations[i].skew_ms += (uint64_t)by_ms;
+        sim->steps_ms[sim->nodes[i].host] = (int64_t)f->stations[i].skew_ms - sim->nodes[i].skew_ms;
+    }
+}
+
 void fleet_shut_down(struct fleet *f, uint32_t nodes)
 {
     f->gossip->draining |= nodes;
@@ -204,7 +223,8 @@ uint32_t fleet_serving(struct fleet *f)
     uint32_t nodes = fleet_running(f) & ~f->gossip->stalled & ~f->gossip->draining;
 
     FLEET_EACH(i, nodes) {
-        if (swim_phase(node_swim(fleet_node(f, i))) == SWIM_PHASE_DISCOVERING)
+        const struct swim *swim = node_swim(fleet_node(f, i));
+        if (swim_phase(swim) == SWIM_PHASE_DISCOVERING || swim_self(swim)->flags & SWIM_NEW_HOST)
             nodes &= ~(1u << i);
     }
     return nodes;

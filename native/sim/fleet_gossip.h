@@ -22,6 +22,9 @@ void fleet_stall(struct fleet *, uint32_t nodes, uint32_t ms);
 void fleet_stall_gossip(struct fleet *, unsigned node, uint32_t ms);    /* all else goes on */
 void fleet_cut(struct fleet *, uint32_t from, uint32_t to);     /* one way */
 void fleet_heal(struct fleet *);
+/* Whole hosts: they serve only once they have met another host. */
+void fleet_boot_new_hosts(struct fleet *, uint32_t nodes);
+void fleet_step_clocks(struct fleet *, uint32_t nodes, int64_t by_ms);      /* of whole hosts */
 
 uint32_t fleet_running(const struct fleet *);
 /* The nodes whose application makes calls: started, and neither stalled nor shutting down. */

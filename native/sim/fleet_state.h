@@ -81,7 +81,7 @@ struct station {
     struct node *node;
     struct addr addr;
     uint64_t node_id, started_ms;
-    uint32_t skew_ms;               /* its wall clock is ahead by this */
+    uint64_t skew_ms;               /* its wall clock is ahead by this, modulo 2^64 */
     bool dead, silent, stuck;
     struct event *held;             /* events while it was silent */
     size_t held_count;

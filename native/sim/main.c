@@ -11,7 +11,7 @@
 
 static const char usage[] =
     "peerage-sim [--seed S] [--seeds M]                 chaos, calm and mutations, M seeds each\n"
-    "peerage-sim --chaos|--calm|--mutations [--seed S] [--seeds M] [--trace]\n"
+    "peerage-sim --chaos|--host-chaos|--calm|--mutations [--seed S] [--seeds M] [--trace]\n"
     "peerage-sim --bus [--seed S] [--seeds M]           messages between nodes that fail\n"
     "peerage-sim --writes --seeds M [--seed S]          the promises about writes, under faults\n"
     "peerage-sim --writes --seed S [--trace]            one seed, with the offending key's history\n"
@@ -42,9 +42,13 @@ static bool chaos(uint64_t seed, uint64_t seeds, FILE *trace)
             sum.logs[j] += c.logs[j];
         sum.self_deads += c.self_deads;
         sum.lost += c.lost;
+        sum.false_deaths += c.false_deaths;
+        sum.false_deaths_reachable += c.false_deaths_reachable;
     }
     printf("chaos: %llu of %llu seeds from %llu failed\n", (unsigned long long)failed,
            (unsigned long long)seeds, (unsigned long long)seed);
+    printf("  %-22s %llu\n", "false deaths", (unsigned long long)sum.false_deaths);
+    printf("  %-22s %llu\n", "of these, reachable", (unsigned long long)sum.false_deaths_reachable);
     /* If an event never happened, nothing was proven about it. */
     static const struct {
         enum swim_log log;
@@ -64,6 +68,22 @@ static bool chaos(uint64_t seed, uint64_t seeds, FILE *trace)
             failed++;
         }
     }
+    return failed == 0;
+}
+
+static bool host_chaos(uint64_t seed, uint64_t seeds, FILE *trace)
+{
+    uint64_t failed = 0, loss_ms = 0;
+    char why[512];
+    for (uint64_t k = 0; k < seeds; k++) {
+        if (!sim_host_chaos(seed + k, &loss_ms, why, sizeof why, trace)) {
+            printf("FAILED seed %llu: %s\n", (unsigned long long)(seed + k), why);
+            failed++;
+        }
+    }
+    printf("host chaos: %llu of %llu seeds from %llu failed; a lost host was known within %llu ms\n",
+           (unsigned long long)failed, (unsigned long long)seeds, (unsigned long long)seed,
+           (unsigned long long)loss_ms);
     return failed == 0;
 }
 
@@ -121,7 +141,7 @@ static bool bus(uint64_t seed, uint64_t seeds)
 int main(int argc, char **argv)
 {
     enum { NODES = 256, HOSTS, CRASH, LOSS, SECONDS, SEED, SEEDS, JSON, JOIN, STALL, RUN, DEAF,
-           LATENCY, PARTITION, CHAOS, CALM, MUTATIONS, TRACE, HOST_DOWN, VANISH, BUS,
+           LATENCY, PARTITION, CHAOS, CALM, MUTATIONS, TRACE, HOST_DOWN, VANISH, BUS, HOST_CHAOS,
            WRITES, FAULT, BROKEN, HISTORY };
     static const struct option options[] = {
         {"nodes", 1, NULL, NODES}, {"hosts", 1, NULL, HOSTS}, {"crash", 1, NULL, CRASH},
@@ -129,7 +149,7 @@ int main(int argc, char **argv)
         {"seeds", 1, NULL, SEEDS}, {"json", 0, NULL, JSON}, {"join", 1, NULL, JOIN},
         {"stall", 1, NULL, STALL}, {"run", 1, NULL, RUN}, {"deaf", 1, NULL, DEAF},
         {"latency", 1, NULL, LATENCY}, {"partition", 1, NULL, PARTITION},
-        {"chaos", 0, NULL, CHAOS}, {"calm", 0, NULL, CALM},
+        {"chaos", 0, NULL, CHAOS}, {"host-chaos", 0, NULL, HOST_CHAOS}, {"calm", 0, NULL, CALM},
         {"mutations", 0, NULL, MUTATIONS}, {"trace", 0, NULL, TRACE},
         {"writes", 0, NULL, WRITES}, {"fault", 1, NULL, FAULT}, {"broken", 1, NULL, BROKEN},
         {"history", 0, NULL, HISTORY},
@@ -164,7 +184,7 @@ int main(int argc, char **argv)
         case HOST_DOWN: c.host_down = true; break;
         case VANISH: c.vanish = true; break;
         case TRACE: trace = stdout; break;
-        case CHAOS: case CALM: case MUTATIONS: case BUS: case WRITES: what = option; break;
+        case CHAOS: case HOST_CHAOS: case CALM: case MUTATIONS: case BUS: case WRITES: what = option; break;
         case FAULT: writes.fault = optarg; break;
         case BROKEN: writes.broken_rules = (uint32_t)number; break;
         case HISTORY: return history_check_file(stdin, stdout) ? 0 : 1;
@@ -192,6 +212,8 @@ int main(int argc, char **argv)
     bool good = true;
     if (what == CHAOS || what == 0)
         good = chaos(c.seed, c.seeds, trace) && good;
+    if (what == HOST_CHAOS || what == 0)
+        good = host_chaos(c.seed, what ? c.seeds : min_u64(c.seeds, 16), trace) && good;
     if (what == CALM || what == 0)
         good = calm(c.seed, c.seeds < 8 ? c.seeds : 8) && good;
     if (what == MUTATIONS || what == 0)

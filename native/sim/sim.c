@@ -4,6 +4,7 @@
 #include "core/protocol/frame.h"
 #include "core/membership/swim_state.h"
 
+#include <math.h>
 #include <stdarg.h>
 #include <stdlib.h>
 
@@ -47,7 +48,13 @@ uint64_t sim_now_ms(const struct sim *sim)
 
 static uint64_t wall_ms(const struct sim *sim, const struct sim_node *n)
 {
-    return SIM_WALL_MS + sim_now_ms(sim) + (uint64_t)n->skew_ms;
+    return SIM_WALL_MS + sim_now_ms(sim) + (uint64_t)(n->skew_ms + sim->steps_ms[n->host]);
+}
+
+int64_t sim_draw_step_ms(struct prng *prng)
+{
+    int64_t ms = (int64_t)(1000 * pow(86400, prng_unit(prng)));
+    return prng_below(prng, 2) ? ms : -ms;
 }
 
 /* Events. */
@@ -107,6 +114,7 @@ void sim_init(struct sim *sim, uint64_t seed, uint32_t hosts)
     swim_params_default(&sim->params);
     sim->payload_bytes_max = PACKET_BYTES_MAX - SIM_FRAME_BYTES;
     sim->hosts = hosts;
+    sim->steps_ms = need(calloc(hosts, sizeof *sim->steps_ms));
     sim->at_address = need(malloc((size_t)hosts * SIM_PORTS * sizeof *sim->at_address));
     for (size_t k = 0; k < (size_t)hosts * SIM_PORTS; k++)
         sim->at_address[k] = SIM_NOBODY;
@@ -141,6 +149,7 @@ void sim_deinit(struct sim *sim)
     free(sim->nodes);
     free(sim->heap);
     free(sim->at_address);
+    free(sim->steps_ms);
     free(sim->cuts);
     swim_out_deinit(&sim->out);
 }
@@ -186,7 +195,8 @@ bool sim_is_up(const struct sim *sim, uint32_t node)
 bool sim_is_cut(const struct sim *sim, uint32_t from, uint32_t to)
 {
     const struct sim_node *a = &sim->nodes[from], *b = &sim->nodes[to];
-    if (a->mute || b->deaf || a->side != b->side)
+    if (a->mute || b->deaf || a->side != b->side
+        || llabs(sim->steps_ms[a->host] - sim->steps_ms[b->host]) > CLOCK_SKEW_MS_MAX)
         return true;
     for (size_t k = 0; k < sim->cut_count; k++) {
         if (sim->cuts[k].from == from && sim->cuts[k].to == to)
@@ -296,12 +306,14 @@ static void arm(struct sim *sim, uint32_t node)
     push(sim, at_us, SIM_TICK, node, NULL);
 }
 
-static void count_death(struct sim *sim, const struct swim_effect *e)
+static void count_death(struct sim *sim, uint32_t node, const struct swim_effect *e)
 {
     uint32_t victim = node_at(sim, &e->addr);
     if (victim == SIM_NOBODY || !sim_is_up(sim, victim) || sim->nodes[victim].id != e->node_id)
         return;
     sim->counts.false_deaths++;
+    sim->counts.false_deaths_reachable += !sim_is_cut(sim, node, victim) && !sim_is_cut(sim, victim, node)
+        && sim->nodes[victim].stalled_until_us <= sim->now_us;
     if (!sim->nodes[victim].excused)
         sim->counts.false_deaths_healthy++;
 }
@@ -324,7 +336,7 @@ static void log_heard(struct sim *sim, uint32_t node, const struct swim_effect *
 {
     sim->counts.logs[e->log]++;
     if (e->log == SWIM_LOG_DEAD)
-        count_death(sim, e);
+        count_death(sim, node, e);
     if (sim->trace) {
         char a[ADDR_TEXT_MAX], b[ADDR_TEXT_MAX];
         fprintf(sim->trace, "[%llu] %s: %s %s\n", (unsigned long long)sim_now_ms(sim),
@@ -384,7 +396,7 @@ void sim_start(struct sim *sim, uint32_t node, const uint32_t *seeds, size_t see
     drop_inbox(n);
     n->started_us = sim->now_us;
     struct swim_config config = {
-        .self = n->addr, .node_id = n->id, .started_ms = wall_ms(sim, n),
+        .self = n->addr, .node_id = n->id, .started_ms = wall_ms(sim, n), .flags = n->flags,
         .speaks_min = 1, .speaks_max = FRAME_VERSION, .payload_bytes_max = sim->payload_bytes_max,
         .seed = prng_next(&sim->prng), .params = sim->params,
     };

@@ -46,7 +46,8 @@ struct sim_node {
     uint64_t id;
     uint32_t host;
     uint32_t life;                      /* counts starts; events of an earlier life are dropped */
-    int64_t skew_ms;                    /* of its wall clock */
+    int64_t skew_ms;                    /* of its wall clock, beside its host's steps */
+    uint8_t flags;                      /* enum swim_flags, at its next start */
     uint64_t started_us;
     uint64_t tick_us;                   /* its pending tick event, 0: none */
     uint64_t stalled_until_us;
@@ -80,6 +81,7 @@ struct sim_counts {
     uint64_t logs[32];                  /* by enum swim_log */
     uint64_t false_deaths;              /* one node called another dead, which ran, */
     uint64_t false_deaths_healthy;      /* and was neither stalled nor cut off */
+    uint64_t false_deaths_reachable;    /* or which it could reach at that moment */
     uint64_t self_deads, conflicts;
     uint64_t sent[16];                  /* by message kind */
 };
@@ -111,6 +113,7 @@ struct sim {
     uint64_t order;
     uint32_t *at_address;               /* [host * SIM_PORTS + port] -> node */
     uint32_t hosts;
+    int64_t *steps_ms;                  /* of each host's clock. Too far apart, their frames are refused */
     struct sim_pair *cuts;
     size_t cut_count, cut_capacity;
 
@@ -144,6 +147,9 @@ void sim_stall(struct sim *, uint32_t node, uint64_t for_ms);
 void sim_stall_host(struct sim *, uint32_t host, uint64_t for_ms);
 void sim_cut(struct sim *, uint32_t from, uint32_t to);        /* one way */
 void sim_mend(struct sim *);                                    /* all cuts, sides, deaf, mute */
+
+/* A step for a clock: from a second to a day, each order of magnitude as likely, in either direction. */
+int64_t sim_draw_step_ms(struct prng *);
 
 /* Make all nodes know each other at once. Call sim_start() for all before. */
 void sim_converge(struct sim *);

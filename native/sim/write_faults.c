@@ -5,8 +5,11 @@
 
 #include <math.h>
 
+#include "sim/sim.h"
+
 #define AGREE_MS_MAX 120000u
 #define POLL_MS 500u
+#define SNAPSHOT_PAGES_MAX 16u
 #define FEW_TAGS 4u
 #define FEW_TOMBSTONE_BYTES 8000u
 /* Nodes notice the start and the end of an absence late, so around the horizon both results count. */
@@ -98,6 +101,27 @@ static void reload(struct write_run *r, struct fault_period *p)
     fleet_boot(r->fleet, p->sides[0]);
     clients_work(r, run_below(r, 2) ? run_below(r, 2500) : 0);
     shut_down(r, p->sides[1]);
+}
+
+/* A rolling deploy: a host comes anew, and its network is up to 10 s late. When it is ready, the others may go. */
+static void late_network(struct write_run *r, struct fault_period *p)
+{
+    uint32_t host = run_host_of(r, run_pick(r, running(r))), others = everybody(r) & ~host;
+
+    if (!others)
+        return;
+    p->sides[0] = host;
+    shut_down(r, host);
+    fleet_cut(r->fleet, host, others);
+    fleet_cut(r->fleet, others, host);
+    fleet_boot_new_hosts(r->fleet, host);
+    clients_work(r, run_below(r, 10000));
+    fleet_heal(r->fleet);
+    for (uint32_t ms = 0; ms < AGREE_MS_MAX && !(fleet_serving(r->fleet) & host); ms += 10)
+        clients_work(r, 10);
+    clients_work(r, run_below(r, 2000));
+    if (run_below(r, 2))
+        shut_down(r, others);
 }
 
 /* Losses. */
@@ -325,6 +349,63 @@ static void split_crash(struct write_run *r, struct fault_period *p)
     clients_work(r, short_ms(r) / 2);
 }
 
+/* Clocks. */
+
+static void clock_all(struct write_run *r, struct fault_period *p)
+{
+    clients_rush(r, everybody(r));
+    fleet_step_clocks(r->fleet, everybody(r), sim_draw_step_ms(&r->prng));
+    clients_work(r, 1000);
+    recycle(r, p);
+}
+
+/* Beyond CLOCK_SKEW_MS_MAX, this is a partition until the clock is corrected. */
+static void clock_host(struct write_run *r, struct fault_period *p)
+{
+    int64_t step_ms = sim_draw_step_ms(&r->prng);
+
+    p->sides[0] = run_host_of(r, run_pick(r, running(r)));
+    if (step_ms > (int64_t)r->timeline.skew_ms)
+        r->timeline.skew_ms += (uint32_t)step_ms;
+    fleet_step_clocks(r->fleet, p->sides[0], step_ms);
+    clients_work(r, short_ms(r));
+    fleet_step_clocks(r->fleet, p->sides[0], -step_ms);
+}
+
+/* All workers stop, and the last one leaves a snapshot. A step forward is time in which values expire. */
+static void clock_restart(struct write_run *r, struct fault_period *p)
+{
+    unsigned last = run_pick(r, running(r)), count = 0;
+    int64_t step_ms = sim_draw_step_ms(&r->prng);
+    struct export_cursor cursor = {.begun = false};
+    struct blob *pages[SNAPSHOT_PAGES_MAX];
+
+    p->sides[0] = everybody(r);
+    shut_down(r, running(r) & ~(1u << last));
+    fleet_run(r->fleet, RUN_REPAIR_MS);
+    clients_finish(r);
+    while ((pages[count] = replication_export(node_replication(fleet_node(r->fleet, last)), &cursor, now_ms(r))))
+        assert(++count < SNAPSHOT_PAGES_MAX);
+    fleet_crash(r->fleet, 1u << last);
+    fleet_step_clocks(r->fleet, everybody(r), step_ms);
+    r->may_have_lost |= step_ms > 0;
+    r->aged_ms += step_ms > 0 ? (uint64_t)step_ms : 0;
+    for (unsigned key = 0; step_ms > 0 && key < RUN_KEYS; key++) {
+        if (key_use(key) == USE_EXPIRING || r->aged_ms > RUN_LONG_TTL_MS / 2)
+            history_add(&r->keys[key], &(struct op){.verb = OP_FORFEIT, .begin_ms = now_ms(r), .end_ms = now_ms(r)});
+    }
+    fleet_boot(r->fleet, 1u << last);
+    for (unsigned k = 0; k < count; k++) {
+        replication_import(node_replication(fleet_node(r->fleet, last)), blob_span(pages[k]),
+                           step_ms > 0 ? (uint64_t)step_ms : 0, now_ms(r));
+        blob_unref(pages[k]);
+    }
+    fleet_run(r->fleet, RUN_REPAIR_MS);
+    fleet_boot(r->fleet, everybody(r) & ~(1u << last));
+    fleet_run(r->fleet, 100);       /* a node that has had no peer counts in the tier, whose model can't */
+    clients_work(r, 3000);
+}
+
 /* Full tables: during a partition, they overflow with the keys or tags of another cache.
  * Tombstones stay within their overdraft, beyond which nothing is promised. */
 
@@ -366,6 +447,9 @@ const struct fault_kind fault_kinds[] = {
     {"idle", LEVEL_CALM, idle},
     {"recycle", LEVEL_CALM, recycle},
     {"reload", LEVEL_CALM, reload},
+    {"late-network", LEVEL_CALM, late_network},
+    {"clock-all", LEVEL_CALM, clock_all},
+    {"clock-restart", LEVEL_CALM, clock_restart},
     {"crash", LEVEL_LOSS, crash},
     {"host-loss", LEVEL_LOSS, host_loss},
     {"stall", LEVEL_STALL, stall},
@@ -374,6 +458,7 @@ const struct fault_kind fault_kinds[] = {
     {"stall-many", LEVEL_SPLIT, stall_many},
     {"long-stall", LEVEL_SPLIT, long_stall},
     {"split", LEVEL_SPLIT, split},
+    {"clock-host", LEVEL_SPLIT, clock_host},
     {"three-way", LEVEL_SPLIT, three_way},
     {"one-way", LEVEL_SPLIT, one_way},
     {"flap", LEVEL_SPLIT, flap},
