@@ -80,3 +80,35 @@ def test_a_script_that_starts_nothing_says_why_its_schedule_does_not_run(spawn, 
     until(log.read_text, 60)
     (line,) = log.read_text().splitlines()
     assert line.startswith("job() is due, but can't run") and line.endswith("start()")
+
+
+AWAITED = {
+    "uvicorn": "uvicorn.Server(uvicorn.Config(app, port={port})).serve()",
+    "hypercorn": "hypercorn.asyncio.serve(app, hypercorn.Config.from_mapping(bind='127.0.0.1:{port}'))",
+}
+AWAITING = """
+import asyncio, pathlib, hypercorn.asyncio, uvicorn, peerage
+peerage.cache().get("a guest, so far")
+
+@peerage.every(1)
+async def job():
+    if not peerage.get_peers().members()[0].guest and asyncio.get_running_loop() is loops[0]:
+        pathlib.Path("ran").touch()
+
+async def app(scope, receive, send): ...
+
+async def main():
+    loops.append(asyncio.get_running_loop())
+    await asyncio.gather({server}, asyncio.sleep(0))
+
+loops = []
+asyncio.run(main())
+"""
+
+
+@pytest.mark.parametrize("name", AWAITED)
+def test_a_program_that_awaits_its_server_is_a_worker(name, spawn, peer_env, base_port, tmp_path):
+    program = AWAITING.format(server=AWAITED[name].format(port=base_port + 30))
+    process = spawn([sys.executable, "-c", program], env=peer_env(PEER_ARBITER="host"), cwd=tmp_path)
+    until(lambda: (tmp_path / "ran").exists() or process.poll() is not None)
+    assert (tmp_path / "ran").exists(), process.log.read_text()
