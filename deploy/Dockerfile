@@ -45,6 +45,7 @@ RUN install -d -o 10001 -g 10001 -m 700 /var/lib/peerage
 # A user id without a name and without any rights on the host.
 USER 10001:10001
 EXPOSE 8000 7946-7961/tcp 7946-7961/udp
-HEALTHCHECK --interval=5s --timeout=3s --start-period=20s --retries=3 \
+# The first server of a new fleet waits 20 s for the others before it is ready.
+HEALTHCHECK --interval=5s --timeout=3s --start-period=60s --retries=3 \
     CMD python -c "import urllib.request; urllib.request.urlopen('http://127.0.0.1:8000$HEALTH_PATH', timeout=2)"
 CMD ["gunicorn", "-c", "/app/gunicorn.conf.py"]

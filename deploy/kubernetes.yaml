@@ -85,12 +85,21 @@ spec:
                 secretKeyRef: {name: peerage, key: PEER_SECRET}
           ports:
             - {name: http, containerPort: 8000}
+          # Ready means joined: a new pod waits up to 20 s for another one. Liveness must not depend on that.
+          # Your application needs both pages (docs/MONITORING.md).
+          startupProbe:
+            httpGet: {path: /livez, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 60
           readinessProbe:
             httpGet: {path: /readyz, port: http}
             periodSeconds: 2
+            timeoutSeconds: 2
           livenessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /livez, port: http}
             periodSeconds: 10
+            timeoutSeconds: 5
             failureThreshold: 6
           lifecycle:
             preStop:

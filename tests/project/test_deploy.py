@@ -103,6 +103,14 @@ def test_kubernetes_ports_selectors_and_names_agree(kubernetes):
                 assert spec["selector"]["matchLabels"] == spec["template"]["metadata"]["labels"]
 
 
+def test_kubernetes_restarts_no_pod_for_waiting_to_join(kubernetes):
+    (container,) = named(kubernetes, "Deployment", "peerage")["spec"]["template"]["spec"]["containers"]
+    paths = {kind: container[f"{kind}Probe"]["httpGet"]["path"] for kind in ("startup", "liveness", "readiness")}
+    assert paths == {"startup": "/livez", "liveness": "/livez", "readiness": "/readyz"}
+    demo = (ROOT / "python/peerage_demo/app.py").read_text()
+    assert all(f'Route("{path}"' in demo for path in paths.values())
+
+
 def test_workflows_are_valid_and_their_scripts_exist():
     yaml = pytest.importorskip("yaml")
     called = set()
