@@ -31,7 +31,7 @@ sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
     application, bus, chart, django_application, figures, first_request, fleet, holder, kept, leases, local, owner,
-    patterns, redis_load, relays, repair, restarts, tables, verbs,
+    patterns, pieces, redis_load, relays, repair, restarts, tables, verbs,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
 from benching.rivals import Missing  # noqa: E402
@@ -64,6 +64,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "memory_per_entry": fleet.memory_per_entry,
     "repair": repair.repair,
     "delete_pattern": patterns.delete_pattern,
+    "large_value": pieces.large_value,
     "restart": restarts.restart,
     "snapshot": restarts.snapshot,
     "idle": fleet.idle,

@@ -127,6 +127,8 @@ TABLES = {
         "loads per key and TTL": "grow_nodes"}),
     "patterns": Table("delete_pattern", {"100,000 keys": "100,000 keys", "1,000,000 keys": "ours"}, {
         "time per key": "delete_pattern", "peak of the caller's Python heap": "delete_pattern_memory"}),
+    "large_value": Table("large_value", {"6 MB": "6 MB", "60 MB": "ours"}, {
+        "time": "large_value", "peak memory of all nodes": "large_value_memory"}),
 }
 
 

@@ -2,7 +2,7 @@
 # cachelib's tests of what all its caches have in common, for peerage.integrations.cachelib. See scripts/suites.sh.
 set -euo pipefail
 . scripts/lib/sources.sh
-install_with_tests cachelib pytest-xprocess
+install_with_tests "cachelib${VERSION:+==$VERSION}" pytest-xprocess
 
 cat >tests/test_peerage_cache.py <<'TESTS'
 import pytest

@@ -2,10 +2,10 @@
 # Flask-Caching's tests of functions, views and templates, with CACHE_TYPE for peerage. See scripts/suites.sh.
 set -euo pipefail
 . scripts/lib/sources.sh
-install_with_tests flask-caching pytest-xprocess asgiref
+install_with_tests "flask-caching${VERSION:+==$VERSION}" pytest-xprocess asgiref
 
 # Its fixtures make the application, and move the clock of its own caches.
-sed -i 's/"SimpleCache"/"peerage.integrations.cachelib.PeerageCache"/' tests/conftest.py
+sed -i -E 's/"(SimpleCache|simple)"/"peerage.integrations.cachelib.PeerageCache"/' tests/conftest.py
 cat >>tests/conftest.py <<'FIXTURES'
 
 
@@ -38,4 +38,5 @@ def clock():
 FIXTURES
 
 echo "left out: test_backend_cache, test_basic_app, test_init, test_serializer, test_hash_method, test_cachelib: they test its own backends"
-"$PYTHON" -m pytest tests/test_{cache,memoize,view,templates,signals,subclassing}.py --junitxml="$WORK/result.xml"
+shopt -s extglob
+"$PYTHON" -m pytest tests/test_@(cache|memoize|view|templates|signals|subclassing).py --junitxml="$WORK/result.xml"

@@ -1,0 +1,64 @@
+"""Values in pieces, between real processes: readers get one whole version or a miss."""
+
+import os
+import random
+import time
+
+import pytest
+from releases import PRESENT, V0_2, python
+from workers import Worker, joined, until
+
+SIZE = 30_000_000
+
+
+@pytest.fixture
+def start(peer_env, tmp_path, request):
+    def start(*releases):
+        workers = []
+        for number, release in enumerate(releases):
+            command = python(release, "import pieces_worker; pieces_worker.main()")
+            env = peer_env(PEER_ROLE="worker", PEER_CACHE_BYTES="256MiB")
+            workers.append(Worker(env, tmp_path / f"{number}.log", command))
+            request.addfinalizer(workers[-1].end)
+        for started in [worker.ask("start") for worker in workers]:
+            started.result(60)
+        joined(workers)
+        until(lambda: not any(worker("stats")["rebalancing"] for worker in workers))
+        return workers
+
+    return start
+
+
+def test_no_reader_gets_a_mix_while_a_value_is_overwritten_and_a_worker_is_killed(start):
+    chance = random.Random(int(os.environ.get("PEERAGE_TEST_SEED", "1")))
+    workers = start(*[PRESENT] * 4)
+    chance.shuffle(workers)
+    victim, *others = workers
+    victim("write", 0, SIZE)
+    reading = [worker.ask("read_until_told") for worker in others[:2]]
+    fatal = chance.randrange(2, 5)
+    for version in range(1, 8):
+        if version == fatal:        # it dies in the middle of its own write and of another's
+            victim.ask("write", 100, SIZE)
+            writing = chance.choice(others).ask("write", version, SIZE)
+            time.sleep(chance.uniform(0, 0.05))
+            victim.process.kill()
+            writing.result(60)
+        else:
+            chance.choice(others if version > fatal else workers)("write", version, SIZE)
+    for worker in others:
+        assert worker("read") == [7, SIZE]
+        worker("tell_to_stop")
+    found = [one for reader in reading for one in reader.result(60) if one]
+    assert found and {size for _, size in found} == {SIZE}
+
+
+@pytest.mark.timeout(600)       # the first run builds the release
+def test_a_worker_of_0_2_0_keeps_pieces_and_sees_a_miss(start):
+    old, writer, reader = start(V0_2, PRESENT, PRESENT)
+    old("write", 1, 10)
+    writer("write", 2, 9 << 20)
+    assert reader("read") == [2, 9 << 20] and old("read") is None
+    assert [worker("result", version, 9 << 20) for version, worker in enumerate((writer, reader, old))] == [0, 0, 2]
+    old("write", 3, 10)
+    assert reader("read") == [3, 10]
