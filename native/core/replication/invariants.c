@@ -63,6 +63,7 @@ static const char *check_side(const struct replication *r)
 
     REQUIRE(s->state == SIDE_STALLED || (s->state == SIDE_COUNTED) == (s->workers > 0),
             "a side's size does not fit its state");
+    REQUIRE(s->lifetime.saved_ms <= s->lifetime.started_ms, "a side was saved after its start");
     REQUIRE(s->loss_count <= LOSSES_MAX, "a side has too many losses");
     for (unsigned i = 0; i < s->loss_count; i++) {
         for (unsigned j = 0; j < i; j++)

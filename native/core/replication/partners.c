@@ -240,13 +240,8 @@ void partners_settle(struct replication *r)
     }
     if (r->floors_until_ms != NEVER_MS)
         return;
-    /* Loads that began at a former owner may still end, and lost members may return. */
-    uint64_t until_ms = r->now_ms + r->config.patience_ms;
-    for (unsigned i = 0; i < r->side.loss_count; i++) {
-        int64_t returns_ms = r->side.losses[i].at_ms + r->config.horizon_ms;
-        if (returns_ms > (int64_t)until_ms && !partners_find(r, r->side.losses[i].node_id))
-            until_ms = (uint64_t)returns_ms;
-    }
+    /* Loads that began at a former owner may still end. */
+    uint64_t until_ms = max_u64(r->now_ms + r->config.patience_ms, sides_expects_until_ms(r));
     keep_floors(r, until_ms);
 }
 

@@ -35,6 +35,7 @@ enum replication_rule {
     RULE_SUCCESSOR = 2048,      /* incr and touch stay close to the version that they found */
     RULE_CLOCK = 4096,          /* nodes follow the fastest clock */
     RULE_ZONES = 8192,          /* the backup is in another zone */
+    RULE_RESTORES = 16384,      /* a side that kept running, or a younger restore, outvotes a restore */
 };
 
 struct replication_config {

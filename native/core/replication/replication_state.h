@@ -266,12 +266,17 @@ void sides_reset(struct replication *);
 void sides_settled(struct replication *);
 void sides_stall(struct replication *, uint64_t now_ms);    /* call it before the clock moves on */
 void sides_lose(struct replication *, const struct partner *);
+/* After partners_hold: entries have come from a file, and were current away_ms ago. */
 void sides_restored(struct replication *, uint64_t away_ms);
 uint32_t sides_horizon_ms(const struct replication *, uint64_t now_ms);
+/* Until then, nodes may return whose older entries will be merged. */
+uint64_t sides_expects_until_ms(const struct replication *);
 void sides_watch_horizon(struct replication *);     /* after a new tombstone */
 void sides_shrink(struct replication *);            /* a member stays unreachable */
 void sides_put(struct replication *, struct page *);
+void sides_put_lifetime(const struct replication *, struct page *);
 bool sides_take(const struct replication *, struct reader *, struct side *out);
+void sides_take_lifetime(struct reader *, struct side *out);
 /* May empty this node. False: the partner has to empty itself first. */
 bool sides_meet(struct replication *, struct partner *, const struct side *, bool first);
 void sides_note_verdict(struct replication *);      /* some node has emptied itself */

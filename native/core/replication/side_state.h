@@ -12,8 +12,10 @@
 #define PEERAGE_REPLICATION_SIDE_STATE_H
 
 #include "core/base/address.h"
+#include "core/replication/lifetime.h"
 
 #define LOSSES_MAX 64u
+#define LIFETIME_BYTES 16u      /* in a SYNC */
 
 enum side_state {
     SIDE_UNCOUNTED,             /* no worker has settled on it, so it loses against any other */
@@ -21,11 +23,13 @@ enum side_state {
     SIDE_STALLED,               /* they are from before a stall, and so is all that this node knows */
 };
 
-/* Its times may lie before the clock's zero. */
+/* The signed times may lie before the clock's zero. */
 struct side {
     enum side_state state;
     int64_t born_ms;            /* its entries, or those that they replaced, go back so far */
-    uint64_t away_ms;           /* they come from a snapshot of this age */
+    struct lifetime lifetime;
+    bool tells_lifetime;        /* release 0.2.0 does not, so with it both nodes go by `away_ms` */
+    uint64_t away_ms;           /* how long it was down, if it has just been restored; else 0 */
     uint32_t horizon_ms;
     uint16_t workers;
     struct addr lowest;         /* of their addresses */
@@ -39,7 +43,6 @@ struct side {
 
 /* What this node keeps to itself about its side. */
 struct side_notes {
-    uint64_t away_until_ms;
     uint64_t verdict_until_ms;  /* some node has emptied itself, so until then the side does not grow */
     uint64_t woke_ms;           /* from the last stall */
     uint64_t before_stall;      /* the clock then; 0 once the view has settled */

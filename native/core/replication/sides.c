@@ -6,6 +6,9 @@
  * if one has a loss from beyond the horizon that the other lacks, although the other's entries go back
  * further, they have been apart since.
  *
+ * Restored entries are judged by when their side ran instead (lifetime.h). If that outdates them, their
+ * side empties itself, whatever its size.
+ *
  * Both nodes compute the verdict from the same two descriptions. A side's size grows only when its
  * view has settled, so it does not change while nodes go over one by one. side_state.h draws its states.
  */
@@ -14,22 +17,24 @@
 #define LOSS_BYTES 25u
 #define HEAD_BYTES 42u
 #define AGE_MS_MAX (UINT64_C(1) << 48)
-#define AWAY_MS 30000u          /* so long after its start, a restored node counts as returning */
+#define AWAY_MS 30000u          /* so long after its start, release 0.2.0 counts a restored node as returning */
 #define GROWTH_MS 30000u        /* all sides of a healed partition have met by then */
 
 static void bring_up_to_date(struct replication *);
 
+static uint64_t clock_ms(const struct replication *r) { return versions_now(r) >> VERSION_TIME_SHIFT; }
+static uint64_t before(uint64_t at_ms, uint64_t by_ms) { return at_ms - min_u64(by_ms, at_ms); }
+
 void sides_reset(struct replication *r)
 {
-    r->side = (struct side){.state = SIDE_UNCOUNTED, .born_ms = (int64_t)r->now_ms};
+    r->side = (struct side){.state = SIDE_UNCOUNTED, .born_ms = (int64_t)r->now_ms,
+                            .lifetime = {clock_ms(r), clock_ms(r)}, .tells_lifetime = true};
     r->side_notes.growth.workers = 0;
 }
 
 void sides_restored(struct replication *r, uint64_t away_ms)
 {
-    if (!r->side.away_ms)
-        r->side_notes.away_until_ms = r->now_ms + AWAY_MS;
-    r->side.away_ms = max_u64(r->side.away_ms, away_ms);
+    r->side.lifetime.saved_ms = min_u64(r->side.lifetime.saved_ms, before(clock_ms(r), away_ms));
 }
 
 /* The workers that this node reaches. */
@@ -131,6 +136,19 @@ void sides_lose(struct replication *r, const struct partner *p)
                                           .at_ms = (int64_t)min_u64(p->missed.since_ms, r->now_ms)});
 }
 
+/* Other hosts may have stopped along with a restored one, and start later. */
+uint64_t sides_expects_until_ms(const struct replication *r)
+{
+    const struct side *s = &r->side;
+    int64_t until_ms = lifetime_down_ms(s->lifetime) ? s->born_ms + r->config.horizon_ms : 0;
+
+    for (const struct loss *loss = s->losses; loss < s->losses + s->loss_count; loss++) {
+        if (loss->at_ms + r->config.horizon_ms > until_ms && !partners_find(r, loss->node_id))
+            until_ms = loss->at_ms + r->config.horizon_ms;
+    }
+    return until_ms > 0 ? (uint64_t)until_ms : 0;
+}
+
 static uint64_t age_ms(const struct replication *r, int64_t at_ms)
 {
     return at_ms < (int64_t)r->now_ms ? (uint64_t)((int64_t)r->now_ms - at_ms) : 0;
@@ -146,7 +164,7 @@ static void bring_up_to_date(struct replication *r)
         s->state = s->state == SIDE_STALLED ? SIDE_STALLED : SIDE_COUNTED;
     }
     s->horizon_ms = sides_horizon_ms(r, r->now_ms);
-    s->away_ms = r->now_ms < r->side_notes.away_until_ms ? s->away_ms : 0;
+    s->away_ms = age_ms(r, s->born_ms) < AWAY_MS ? lifetime_down_ms(s->lifetime) : 0;
     for (unsigned i = 0; i < s->loss_count; i++)
         s->losses[i].beyond |= age_ms(r, s->losses[i].at_ms) >= s->horizon_ms;
 }
@@ -189,6 +207,23 @@ void sides_put(struct replication *r, struct page *page)
     page_put(page, span_of(bytes, writer_bytes(&w)));
 }
 
+void sides_put_lifetime(const struct replication *r, struct page *page)
+{
+    uint8_t bytes[LIFETIME_BYTES];
+    struct writer w = writer_of(bytes, sizeof bytes);
+
+    put_u64(&w, r->side.lifetime.saved_ms);
+    put_u64(&w, r->side.lifetime.started_ms);
+    page_put(page, span_of(bytes, sizeof bytes));
+}
+
+void sides_take_lifetime(struct reader *in, struct side *out)
+{
+    out->lifetime.saved_ms = min_u64(take_u64(in), AGE_MS_MAX);
+    out->lifetime.started_ms = max_u64(min_u64(take_u64(in), AGE_MS_MAX), out->lifetime.saved_ms);
+    out->tells_lifetime = true;
+}
+
 static int64_t take_time(const struct replication *r, struct reader *in)
 {
     return (int64_t)r->now_ms - (int64_t)min_u64(take_u64(in), AGE_MS_MAX);
@@ -198,6 +233,9 @@ bool sides_take(const struct replication *r, struct reader *in, struct side *out
 {
     out->born_ms = take_time(r, in);
     out->away_ms = take_u64(in);
+    out->lifetime.started_ms = before(clock_ms(r), age_ms(r, out->born_ms));     /* an estimate */
+    out->lifetime.saved_ms = before(out->lifetime.started_ms, out->away_ms);
+    out->tells_lifetime = false;
     out->horizon_ms = take_u32(in);
     out->workers = take_u16(in);
     out->lowest = take_addr(in);
@@ -221,7 +259,32 @@ struct party {
     const struct listed_member *member;
     unsigned news;              /* its losses that the other should know, and does not */
     bool objects;               /* it has forgotten deletes that the other may have missed */
+    bool outdates;              /* and it kept running, or has a younger restore, while the other was down */
 };
+
+/* Has `a` forgotten deletes from after the entries that `b` has restored? */
+static bool outlives(const struct replication *r, const struct side *a, const struct side *b)
+{
+    uint64_t run_ms = lifetime_run_without_ms(a->lifetime, b->lifetime, clock_ms(r));
+
+    if (lifetime_is_younger(a->lifetime, b->lifetime, a->horizon_ms))
+        return true;
+    /* Its age is by the monotonic clock. A step of the wall clock alone must not empty a side. */
+    return a->workers && min_u64(run_ms, age_ms(r, a->born_ms)) > a->horizon_ms &&
+           !lifetime_is_younger(b->lifetime, a->lifetime, b->horizon_ms);
+}
+
+static void examine_restore(const struct replication *r, struct party *a, const struct side *b)
+{
+    const struct side *s = a->side;
+
+    if (!s->tells_lifetime || !b->tells_lifetime || !keeps_rule(r, RULE_RESTORES)) {
+        a->objects |= s->workers && !s->away_ms && min_u64(b->away_ms, age_ms(r, s->born_ms)) > s->horizon_ms;
+    } else if (outlives(r, s, b)) {
+        a->objects = true;
+        a->outdates = s->state != SIDE_STALLED;     /* it may have slept through the other's whole life */
+    }
+}
 
 /* Between nodes that have met, a loss of a third one is only news. */
 static void examine(const struct replication *r, struct party *a, const struct party *b, bool first)
@@ -234,8 +297,8 @@ static void examine(const struct replication *r, struct party *a, const struct p
         a->news++;
         a->objects |= loss->beyond && (first || loss->node_id == b->member->node_id);
     }
-    a->objects |= first && s->workers && !s->away_ms &&
-                  min_u64(b->side->away_ms, age_ms(r, s->born_ms)) > s->horizon_ms;
+    if (first)
+        examine_restore(r, a, b->side);
 }
 
 /* A side that has not noticed the split still counts the other side's workers as its own. */
@@ -252,6 +315,8 @@ static bool stays(const struct party *a, const struct party *b)
 {
     int order = addr_compare(&a->side->lowest, &b->side->lowest);
 
+    if (a->outdates != b->outdates)
+        return a->outdates;
     if (size_of(a, b) != size_of(b, a))
         return size_of(a, b) > size_of(b, a);
     if (order == 0 && a->objects != b->objects)
@@ -307,8 +372,8 @@ bool sides_meet(struct replication *r, struct partner *p, const struct side *the
     for (unsigned i = 0; i < theirs->loss_count; i++)
         add_loss(ours, &theirs->losses[i]);
     sides_watch_horizon(r);
-    if (theirs->away_ms && age_ms(r, ours->born_ms) < AWAY_MS)
-        sides_restored(r, theirs->away_ms);
+    if (theirs->tells_lifetime || !ours->workers)       /* estimates would differ at each SYNC */
+        ours->lifetime = lifetime_merge(ours->lifetime, theirs->lifetime);
     if (!ours->workers) {
         ours->workers = theirs->workers;
         ours->lowest = theirs->lowest;

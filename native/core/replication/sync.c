@@ -25,6 +25,7 @@ enum sync_flags {
     SYNC_MISSED = 4,            /* you have missed writes */
     SYNC_WANTS_MARKS = 8,
     SYNC_MET = 16,
+    SYNC_LIFETIME = 32,         /* it follows the marks. Release 0.2.0 skips it there, as less than a mark */
 };
 
 struct sync {
@@ -46,8 +47,8 @@ static struct blob *encode(struct replication *r, const struct partner *to, unsi
     struct writer w = writer_of(head, sizeof head);
     struct page page = {.blob = NULL};
 
-    put_u8(&w, (uint8_t)(flags | (r->holds ? SYNC_HOLDS : 0u) | (is_done_for(r, to) ? SYNC_DONE : 0u) |
-                         (partner_is_met(to) ? SYNC_MET : 0u)));
+    put_u8(&w, (uint8_t)(flags | SYNC_LIFETIME | (r->holds ? SYNC_HOLDS : 0u) |
+                         (is_done_for(r, to) ? SYNC_DONE : 0u) | (partner_is_met(to) ? SYNC_MET : 0u)));
     put_u8(&w, (uint8_t)r->stats.times_emptied);
     put_u64(&w, store_marks(r->store)->digest);
     uint8_t *count = w.at;
@@ -65,6 +66,7 @@ static struct blob *encode(struct replication *r, const struct partner *to, unsi
     struct blob *marks = with_marks ? marks_write(store_marks(r->store), true) : NULL;
     page_put(&page, blob_span(marks));
     blob_unref(marks);
+    sides_put_lifetime(r, &page);
     if (with_marks && !marks)
         blob_unref(page_take(&page));
     return page_take(&page);
@@ -79,7 +81,10 @@ static bool decode(const struct replication *r, struct span bytes, struct sync *
     out->marks_digest = take_u64(&in);
     out->hearsay = take_span(&in, 8 * (size_t)take_u8(&in));
     bool has_side = sides_take(r, &in, &out->side);
-    out->marks = take_span(&in, reader_left(&in));
+    size_t end_bytes = out->flags & SYNC_LIFETIME ? LIFETIME_BYTES : 0;
+    out->marks = take_span(&in, reader_left(&in) - min_size(end_bytes, reader_left(&in)));
+    if (end_bytes)
+        sides_take_lifetime(&in, &out->side);
     return has_side && !in.failed;
 }
 

@@ -1,0 +1,47 @@
+/* When a side ran, and whether that outdates what another side has restored.
+ *
+ * A host that stops leaves no loss behind, and a file has no list of losses. So sides.c can't tell
+ * restored entries by those. It goes by two times:
+ *
+ *      running   |started ---------------- deletes, and forgets them --------------> now
+ *      restored       ... ----- saved|          down          |started -----------> now
+ *
+ * Nodes that meet keep the earlier of each time. So sides with the same `started_ms` have met since their
+ * restores, and a restore stops counting once it has met a side that ran while it was down.
+ *
+ * The times are by the clock of versions, and travel unchanged, so that two nodes compare the same numbers.
+ */
+#ifndef PEERAGE_REPLICATION_LIFETIME_H
+#define PEERAGE_REPLICATION_LIFETIME_H
+
+#include "core/base/base.h"
+
+struct lifetime {
+    uint64_t saved_ms;          /* its oldest restored entries were current then; else started_ms */
+    uint64_t started_ms;        /* it has run since */
+};
+
+static inline uint64_t lifetime_down_ms(struct lifetime t) { return t.started_ms - t.saved_ms; }
+
+static inline struct lifetime lifetime_merge(struct lifetime a, struct lifetime b)
+{
+    return (struct lifetime){min_u64(a.saved_ms, b.saved_ms), min_u64(a.started_ms, b.started_ms)};
+}
+
+/* Were both restored, `a` from a file that is a horizon younger, and written while `b` was down? That
+ * does not count against a `b` that had been running again for a horizon when `a` started. */
+static inline bool lifetime_is_younger(struct lifetime a, struct lifetime b, uint32_t horizon_ms)
+{
+    return lifetime_down_ms(a) && a.saved_ms > b.saved_ms + horizon_ms && a.saved_ms < b.started_ms &&
+           a.started_ms <= b.started_ms + horizon_ms;
+}
+
+/* For how long has `a` run without `b`, if it was running when `b` was restored? Else 0. */
+static inline uint64_t lifetime_run_without_ms(struct lifetime a, struct lifetime b, uint64_t clock_ms)
+{
+    uint64_t since_ms = max_u64(a.started_ms, b.saved_ms);
+
+    return lifetime_down_ms(b) && a.started_ms < b.started_ms ? clock_ms - min_u64(since_ms, clock_ms) : 0;
+}
+
+#endif

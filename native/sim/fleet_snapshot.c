@@ -1,0 +1,33 @@
+/* See fleet_snapshot.h. */
+#include "sim/fleet_snapshot.h"
+
+#include <stdlib.h>
+
+#include "sim/fleet_state.h"
+
+struct fleet_snapshot fleet_snapshot_save(struct fleet *f, unsigned i)
+{
+    struct fleet_snapshot s = {.saved_ms = f->now_ms};
+    struct export_cursor cursor = {0};
+    struct blob *page;
+
+    while ((page = replication_export(node_replication(fleet_node(f, i)), &cursor, f->now_ms))) {
+        s.pages = fleet_grow(s.pages, s.count, sizeof page);
+        s.pages[s.count++] = page;
+    }
+    if (!cursor.done)
+        abort();
+    return s;
+}
+
+void fleet_snapshot_restore(struct fleet *f, unsigned i, struct fleet_snapshot *s)
+{
+    for (size_t k = 0; k < s->count; k++) {
+        if (!replication_import(node_replication(fleet_node(f, i)), blob_span(s->pages[k]),
+                                f->now_ms - s->saved_ms, f->now_ms))
+            abort();
+        blob_unref(s->pages[k]);
+    }
+    free(s->pages);
+    *s = (struct fleet_snapshot){.count = 0};
+}
