@@ -5,6 +5,7 @@
 
 #include <math.h>
 
+#include "sim/fleet_snapshot.h"
 #include "sim/sim.h"
 
 #define AGREE_MS_MAX 120000u
@@ -165,20 +166,23 @@ static uint32_t larger(uint32_t a, uint32_t b)
     return (a & -a) < (b & -b) ? a : b;
 }
 
-/* All sides but the largest may empty themselves, and with them goes what they alone hold. */
-static void pass_horizon(struct write_run *r, struct fault_period *p, uint32_t ms)
+/* All other nodes may empty themselves, and with them goes what they alone hold. */
+static void rely_on(struct write_run *r, struct fault_period *p, uint32_t stays)
 {
-    uint32_t stays = larger(larger(p->sides[0], p->sides[1]), third_side(r, p));
-
     clients_finish(r);
     p->begin_ms = now_ms(r);
     p->may_empty = everybody(r) & ~stays;
-    p->must_empty = ms >= LONG_MS_MIN;
     for (unsigned key = 0; key < RUN_KEYS; key++) {
         if (!(run_replicas(r, key, 0) & stays))
             history_add(&r->keys[key], &(struct op){.verb = OP_FORFEIT, .begin_ms = p->begin_ms,
                                                     .end_ms = p->begin_ms});
     }
+}
+
+static void pass_horizon(struct write_run *r, struct fault_period *p, uint32_t ms)
+{
+    rely_on(r, p, larger(larger(p->sides[0], p->sides[1]), third_side(r, p)));
+    p->must_empty = ms >= LONG_MS_MIN;
 }
 
 static void stall_for(struct write_run *r, struct fault_period *p, uint32_t ms)
@@ -406,6 +410,79 @@ static void clock_restart(struct write_run *r, struct fault_period *p)
     clients_work(r, 3000);
 }
 
+/* Restores. A side of any size stops, and returns with its snapshots before its network does. */
+
+static void save_and_stop(struct write_run *r, uint32_t side, struct fleet_snapshot *snapshots)
+{
+    clients_finish(r);
+    FLEET_EACH(i, side)
+        snapshots[i] = fleet_snapshot_save(r->fleet, i);
+    fleet_vanish(r->fleet, side);
+}
+
+/* Any worker of a host may claim a snapshot. */
+static void start_and_restore(struct write_run *r, uint32_t side, struct fleet_snapshot *snapshots)
+{
+    fleet_boot(r->fleet, side);
+    FLEET_EACH(i, side)
+        fleet_snapshot_restore(r->fleet, run_pick(r, run_host_of(r, i) & side), &snapshots[i]);
+}
+
+/* Returns the other side, which has worked without it for `ms`. */
+static uint32_t stop_a_side(struct write_run *r, struct fault_period *p, struct fleet_snapshot *snapshots,
+                            uint32_t ms)
+{
+    uint32_t host = host_among(r, running(r));
+
+    p->sides[0] = run_below(r, 2) ? host : everybody(r) & ~host;
+    rely_on(r, p, third_side(r, p));
+    save_and_stop(r, p->sides[0], snapshots);
+    cut_sides(r, p);
+    clients_work(r, ms);
+    return third_side(r, p);
+}
+
+/* The horizon passes while it is down, or while it waits for its network. */
+static void old_restore(struct write_run *r, struct fault_period *p)
+{
+    struct fleet_snapshot snapshots[FLEET_NODES_MAX];
+    uint32_t down_ms = run_below(r, 3) ? LONG_MS_MIN : 2 * r->config.skew_ms + short_ms(r);
+
+    stop_a_side(r, p, snapshots, down_ms);
+    start_and_restore(r, p->sides[0], snapshots);
+    clients_work(r, down_ms < LONG_MS_MIN || run_below(r, 3) == 0 ? LONG_MS_MIN : short_ms(r));
+}
+
+/* The other side stops too, a horizon later. They start in any order. */
+static void two_restores(struct write_run *r, struct fault_period *p)
+{
+    struct fleet_snapshot snapshots[FLEET_NODES_MAX];
+    uint32_t younger = stop_a_side(r, p, snapshots, LONG_MS_MIN);
+    uint32_t first = run_below(r, 2) ? younger : p->sides[0];
+
+    save_and_stop(r, younger, snapshots);
+    fleet_run(r->fleet, 2 * r->config.skew_ms + short_ms(r));
+    start_and_restore(r, first, snapshots);
+    clients_work(r, short_ms(r));
+    start_and_restore(r, everybody(r) & ~first, snapshots);
+    clients_work(r, run_below(r, 3) ? short_ms(r) : LONG_MS_MIN);
+}
+
+/* All stop together, for any time. The snapshots are equally old, so nothing may be lost. */
+static void restore_all(struct write_run *r, struct fault_period *p)
+{
+    struct fleet_snapshot snapshots[FLEET_NODES_MAX];
+
+    p->sides[0] = host_among(r, running(r));
+    save_and_stop(r, everybody(r), snapshots);
+    cut_sides(r, p);
+    fleet_run(r->fleet, run_below(r, 2) ? short_ms(r) : long_ms(r));
+    start_and_restore(r, p->sides[0], snapshots);
+    clients_work(r, short_ms(r) / 2);
+    start_and_restore(r, third_side(r, p), snapshots);
+    clients_work(r, short_ms(r) / 2);
+}
+
 /* Full tables: during a partition, they overflow with the keys or tags of another cache.
  * Tombstones stay within their overdraft, beyond which nothing is promised. */
 
@@ -466,6 +543,9 @@ const struct fault_kind fault_kinds[] = {
     {"split-recycle", LEVEL_SPLIT, split_recycle},
     {"long-split", LEVEL_SPLIT, long_split},
     {"long-recycle", LEVEL_SPLIT, long_recycle},
+    {"old-restore", LEVEL_SPLIT, old_restore},
+    {"two-restores", LEVEL_SPLIT, two_restores},
+    {"restore-all", LEVEL_SPLIT, restore_all},
     {"full-marks", LEVEL_SPLIT, full_marks},
     {"full-tombstones", LEVEL_SPLIT, full_tombstones},
 };

@@ -269,6 +269,7 @@ static bool outlives(const struct replication *r, const struct side *a, const st
 
     if (lifetime_is_younger(a->lifetime, b->lifetime, a->horizon_ms))
         return true;
+    run_ms = max_u64(run_ms, b->away_ms);       /* the clock may have been set back since `a` started */
     /* Its age is by the monotonic clock. A step of the wall clock alone must not empty a side. */
     return a->workers && min_u64(run_ms, age_ms(r, a->born_ms)) > a->horizon_ms &&
            !lifetime_is_younger(b->lifetime, a->lifetime, b->horizon_ms);

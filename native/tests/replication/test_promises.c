@@ -32,7 +32,8 @@ static void without_any_one_rule_a_promise_breaks(void **state)
         {RULE_RECEIPTS, "stall"}, {RULE_REPAIR, "split"}, {RULE_DROP_COPIES, "split"},
         {RULE_DEADLINE, "stall"}, {RULE_FENCE, "superseded"}, {RULE_FLOORS, "split-recycle"},
         {RULE_HORIZON, "long-split"}, {RULE_MARKS, "split-recycle"}, {RULE_SUCCESSOR, "split-recycle"},
-        {RULE_CLOCK, "recycle"}, {RULE_ZONES, "host-loss"},
+        {RULE_CLOCK, "recycle"}, {RULE_ZONES, "host-loss"}, {RULE_RESTORES, "old-restore"},
+        {RULE_RESTORES, "two-restores"},
     };
     FILE *nowhere = fopen("/dev/null", "w");
 
