@@ -797,7 +797,7 @@ unsigned fleet_loads_ended(const struct fleet *f, const char *key)
 
 bool fleet_find(struct fleet *f, unsigned i, const char *key, struct store_hit *hit)
 {
-    return store_get(cache_store(fleet_cache(f, i)), span_text(key), f->now_ms, false, hit);
+    return store_peek(cache_store(fleet_cache(f, i)), span_text(key), f->now_ms, hit) && !hit->gone && !hit->stale;
 }
 
 bool fleet_holds(struct fleet *f, unsigned i, const char *key)

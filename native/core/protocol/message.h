@@ -82,6 +82,7 @@ enum message_flags {
     MESSAGE_STAND_IN = 4,       /* WRITE, REPLICATE, HANDOFF: you stand in for a silent replica */
     MESSAGE_OWNER_SILENT = 4,   /* ASK: a higher rank did not answer */
     MESSAGE_BY_CHANNEL = 8,     /* DELETE, DROP: all keys of the channel */
+    MESSAGE_KEEP = 8,           /* COLLECT: the sender has served these keys, so count them as used */
     MESSAGE_WANTS_PERMIT = 8,   /* ASK: you were busy, so let the caller run its function */
     MESSAGE_SET = 16,           /* DELETE, DROP: the value comes in its place. PUSH, VALUE: the
                                    value was set, so nobody can load it again */

@@ -1,6 +1,8 @@
 /* The receiving end: of a write's owner, of a handoff, and of a loaded value. */
 #include "core/replication/replication_state.h"
 
+#include "core/store/reads.h"
+
 bool backup_agrees(const struct replication *r, uint64_t channel_hash, uint64_t sender_id)
 {
     const struct listed_member *owner = partners_owner(r, channel_hash);
@@ -90,6 +92,8 @@ void backup_collect(struct replication *r, struct asker asker, const struct mess
         }
         agrees &= m->flags & MESSAGE_STAND_IN || !partners_is_owner(r, name.item.channel_hash);
         put_version(r, &page, &here);
+        if (m->flags & MESSAGE_KEEP)
+            store_keep(r->store, name.item.key);
     }
     if (agrees && page.blob)
         requests_answer(r, asker, &(struct message){.kind = MESSAGE_COLLECT}, page_take(&page));

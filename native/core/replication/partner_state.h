@@ -73,14 +73,16 @@ struct partner {
         uint64_t round;         /* in which the last one was sent */
         uint64_t due_ms;        /* the next one not before */
         uint32_t pause_ms;
-        uint64_t placement;     /* these two as it last said */
+        uint64_t placement;     /* these three as it last said */
         uint8_t times_emptied;
+        bool knows_keep;        /* MESSAGE_KEEP */
     } sync;
     /* handoff.c. A walk moves `owed` to `paying`, and a failure moves it back. */
     struct debt owed, paying;
     struct page page;
     uint64_t lacks;             /* set values */
     uint64_t handoff_ms;        /* not before */
+    struct page reads;          /* reads.c fills and sends it in one step */
 };
 
 static inline bool partner_holds(const struct partner *p) { return p->state != PARTNER_BYSTANDER; }

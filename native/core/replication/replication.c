@@ -19,7 +19,7 @@ struct replication *replication_new(const struct replication_config *config, uin
     struct map *maps[] = {&r->requests, &r->calls, &r->lanes, &r->receipts, &r->partners};
     for (size_t i = 0; i < ARRAY_COUNT(maps); i++)
         map_init(maps[i]);
-    struct list *lists[] = {&r->answered, &r->pages, &r->runs, &r->first_updates};
+    struct list *lists[] = {&r->answered, &r->pages, &r->runs, &r->first_updates, &r->reads.requests};
     for (size_t i = 0; i < ARRAY_COUNT(lists); i++)
         list_init(lists[i]);
     /* Without peers, only loads can bring an old value back. */
@@ -35,6 +35,7 @@ void replication_free(struct replication *r)
     write_free_all(r);
     partners_free_all(r);
     requests_cancel(r, &r->pages);
+    requests_cancel(r, &r->reads.requests);
     receipts_sweep(r, NEVER_MS);
     blob_unref(page_take(&r->journal));
     struct map *maps[] = {&r->requests, &r->calls, &r->lanes, &r->receipts, &r->partners};
@@ -53,6 +54,7 @@ static void enter(struct replication *r, uint64_t now_ms, struct effects *fx)
 static void leave(struct replication *r)
 {
     requests_deliver(r);
+    reads_plan(r);
     r->fx = NULL;
 }
 
@@ -172,6 +174,7 @@ void replication_tick(struct replication *r, uint64_t now_ms, uint64_t wall_ms, 
     requests_tick(r);
     write_tick(r);
     caller_tick(r);
+    reads_tick(r);
     receipts_sweep(r, r->now_ms);
     leave(r);
 }

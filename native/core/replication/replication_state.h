@@ -30,6 +30,12 @@ struct walk {
     bool has_stand_ins;
 };
 
+struct read_pass {
+    struct list requests;
+    uint64_t entries_left;      /* 0: none runs */
+    uint64_t due_ms, turnover;  /* the next begins then, or when the store's turnover is another */
+};
+
 struct replication {
     struct replication_config config;
     struct store *store;
@@ -67,6 +73,7 @@ struct replication {
     struct side side;
     struct side_notes side_notes;
     struct walk walk;
+    struct read_pass reads;
     bool journals;
     struct page journal;
     struct replication_stats stats;
@@ -131,6 +138,7 @@ struct request_sent {
     struct list of_owner, of_answered;
     uint64_t id, node_id, sent_ms, due_ms;
     struct addr addr;
+    struct blob *asked;         /* the sender may leave a reference here, for `done` */
     struct {                    /* an answer of this node itself */
         uint8_t kind;
         uint64_t version;
@@ -260,6 +268,10 @@ void handoff_tick(struct replication *);
 
 /* export.c */
 void export_journal(struct replication *, const struct replica *);
+
+/* reads.c */
+void reads_plan(struct replication *);      /* after each call from outside */
+void reads_tick(struct replication *);
 
 /* sides.c */
 void sides_reset(struct replication *);

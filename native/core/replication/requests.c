@@ -93,6 +93,7 @@ static void unlink_request(struct replication *r, struct request_sent *q)
 
 static void free_request(struct request_sent *q)
 {
+    blob_unref(q->asked);
     blob_unref(q->local.value);
     mem_free(q);
 }

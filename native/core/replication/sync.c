@@ -26,6 +26,7 @@ enum sync_flags {
     SYNC_WANTS_MARKS = 8,
     SYNC_MET = 16,
     SYNC_LIFETIME = 32,         /* it follows the marks. Release 0.2.0 skips it there, as less than a mark */
+    SYNC_KNOWS_KEEP = 64,
 };
 
 struct sync {
@@ -47,7 +48,7 @@ static struct blob *encode(struct replication *r, const struct partner *to, unsi
     struct writer w = writer_of(head, sizeof head);
     struct page page = {.blob = NULL};
 
-    put_u8(&w, (uint8_t)(flags | SYNC_LIFETIME | (r->holds ? SYNC_HOLDS : 0u) |
+    put_u8(&w, (uint8_t)(flags | SYNC_LIFETIME | SYNC_KNOWS_KEEP | (r->holds ? SYNC_HOLDS : 0u) |
                          (is_done_for(r, to) ? SYNC_DONE : 0u) | (partner_is_met(to) ? SYNC_MET : 0u)));
     put_u8(&w, (uint8_t)r->stats.times_emptied);
     put_u64(&w, store_marks(r->store)->digest);
@@ -93,6 +94,7 @@ static void hear(struct replication *r, struct partner *p, const struct message 
     struct reader hearsay = reader_of(said->hearsay);
 
     p->sync.placement = m->placement;
+    p->sync.knows_keep = said->flags & SYNC_KNOWS_KEEP;
     if (said->flags & SYNC_HOLDS)
         partners_add_holder(r, p);
     else if (p->member->guest && !p->member->candidate)

@@ -20,7 +20,7 @@
  * Values that were set, such as sessions, can't be loaded again. So they have a queue of their own,
  * and half of the memory: until they have more than that, entries that a function can load again go
  * first. Among them the least recently used goes, because a new session has had no time to be asked for
- * often.
+ * often. A read at the other replica counts too (reads.h).
  */
 #include "core/store/store_state.h"
 
@@ -149,6 +149,8 @@ void store_enter(struct store *s, struct entry *e, enum queue_name name, struct 
 
     e->queue = name & 7;
     list_add_tail(before, &e->link);
+    if (e->link.prev == s->reads_taken && !e->was_read)
+        s->reads_taken = &e->link;
     q->count++;
     q->bytes += entry_bytes(e);
 }
@@ -159,9 +161,21 @@ void store_leave(struct store *s, struct entry *e)
 
     if (q->hand == &e->link)
         q->hand = e->link.next;
+    if (s->reads_taken == &e->link)
+        s->reads_taken = e->link.prev;
     list_remove(&e->link);
     q->count--;
     q->bytes -= entry_bytes(e);
+}
+
+void store_note_read(struct store *s, struct entry *e)
+{
+    if (s->reads_taken == &e->link)
+        s->reads_taken = e->link.prev;
+    list_remove(&e->link);
+    list_add_tail(&s->queues[SETS].entries, &e->link);
+    if (!e->was_read)
+        e->was_read = 1;
 }
 
 static void promote(struct store *s, struct entry *e)

@@ -77,6 +77,7 @@ struct store *store_new(size_t bytes_max, const uint8_t hash_key[16])
         list_init(&s->queues[i].entries);
         s->queues[i].hand = &s->queues[i].entries;
     }
+    s->reads_taken = &s->queues[SETS].entries;
     marks_init(&s->marks);
     map_init(&s->bundled);
     tombstones_init(&s->lasting, HORIZON_MS, max_u64(bytes_max / TOMBSTONE_PART, TOMBSTONE_BYTES_MIN));
@@ -254,7 +255,7 @@ static struct entry *make(const struct store_item *item, struct span value, bool
     e->key_bytes = (unsigned)item->key.bytes & 0x7ff;
     e->value_bytes = has_blob ? 0 : (unsigned)value.bytes & 0x7ff;
     e->value_type = (unsigned)item->value_type & 15;
-    e->visited = 0;
+    e->visited = e->was_read = 0;
     e->leads = 0;
     e->alone = item->alone;
     e->has_blob = has_blob;
@@ -344,6 +345,7 @@ int store_put(struct store *s, const struct store_item *item, uint64_t now_ms)
     }
     join_channel(s, e);
     s->entry_bytes += bytes;
+    s->set_bytes_written += queue == SETS ? bytes : 0;
     store_settle(s);
     return ERR_OK;
 }
@@ -379,10 +381,8 @@ bool store_get(struct store *s, struct span key, uint64_t now_ms, bool stale_too
     if (!e || now_ms >= (stale_too ? stale_until_of(e) : expires_of(e)) || is_marked(s, e))
         return false;
     fill(e, now_ms, out);
-    if (e->queue == SETS) {
-        list_remove(&e->link);
-        list_add_tail(&s->queues[SETS].entries, &e->link);
-    }
+    if (e->queue == SETS)
+        store_note_read(s, e);
     if (!e->visited) {          /* else don't write, so that the cache line stays clean */
         e->visited = 1;
         sketch_add(&s->sketch, e->hash);

@@ -23,6 +23,7 @@ struct entry {
     uint32_t hash;              /* of the key */
     unsigned key_bytes : 11, value_bytes : 11, value_type : 4;
     unsigned visited : 1;
+    unsigned was_read : 1;      /* a set value, since store_take_read passed it */
     unsigned leads : 1;         /* it stands in `channels` for its ring */
     unsigned alone : 1;         /* its channel is not in `channels` */
     unsigned has_blob : 1;      /* the tail is {blob, key}, else {key, value} */
@@ -71,6 +72,8 @@ struct store {
     struct sketch sketch;       /* made when the store is nearly full: before, nobody competes */
     uint64_t reserve;           /* bytes that are kept free for it to grow */
     struct eviction_queue queues[QUEUES];
+    struct list *reads_taken;   /* reads.h: in the queue SETS, or its head */
+    uint64_t set_bytes_written;
     struct blob *dropped;       /* for store_take_dropped */
     struct dropped_manifest *manifests;     /* for manifests_take */
     unsigned manifest_count;
@@ -169,6 +172,8 @@ void sketch_add(struct sketch *, uint32_t hash);
 /* Put an entry into a queue, before `before`. */
 void store_enter(struct store *, struct entry *, enum queue_name, struct list *before);
 void store_leave(struct store *, struct entry *);
+/* A hit of an entry of the queue SETS. */
+void store_note_read(struct store *, struct entry *);
 /* Evict one entry, never `keep`, to make room for `incoming` bytes in the queue `to`. False: there
  * is none. */
 bool store_evict(struct store *, const struct entry *keep, enum queue_name to, uint64_t incoming,

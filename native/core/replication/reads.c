@@ -1,0 +1,154 @@
+/* Reads keep a set value on both replicas.
+ *
+ * Each replica evicts the set values that it has used least recently, but a read reaches only one of
+ * them. So in a *pass* a node tells the other replicas which keys it has served since the last one:
+ *
+ *     reader -- COLLECT with KEEP, many keys --> other replica      which counts them as used
+ *            <-- the version of each -----------
+ *            -- HANDOFF of those that it lacks ->                   if it had evicted any
+ *
+ * No read waits for this, and a pass names a key once, however often it was read. One begins whenever
+ * writes have replaced 1/TURNOVER_PARTS of the memory, so well before a key's turn to go. The other
+ * replica may be under more pressure than this node, so passes also go by time, at a bounded rate.
+ */
+#include "core/store/reads.h"
+
+#include "core/replication/replication_state.h"
+
+#define TURNOVER_PARTS 32u
+#define STEP_ENTRIES 1024u      /* under one lock. The next step waits for the answers */
+#define PAUSE_MS 1000u          /* between passes that go by time, and longer after a large one: */
+#define KEYS_PER_MS 10u
+#define MS_PER_REQUEST 200u
+#define RESENT_BYTES_MAX (8u * PAGE_BYTES)      /* for one answer. Other keys follow their next read */
+
+static void ended(struct replication *r, const struct request_sent *q, const struct message *m,
+                  struct blob *value)
+{
+    (void)r, (void)q, (void)m, (void)value;
+}
+
+/* Takes the page. Its request keeps a reference to it. */
+static void send_page(struct replication *r, const struct partner *p, struct message m, struct page *page,
+                      request_done *done)
+{
+    struct blob *value = page_take(page);
+    struct request_sent *q = value ? requests_open(r, &(struct request_sent){.done = done}, &r->reads.requests) : NULL;
+
+    if (q) {
+        q->asked = blob_ref(value);
+        requests_send(r, q, p->member, &m, value);
+    } else {
+        blob_unref(value);
+    }
+}
+
+static void answered(struct replication *r, const struct request_sent *q, const struct message *m,
+                     struct blob *value)
+{
+    struct reader names = reader_of(blob_span(q->asked)), versions = reader_of(blob_span(value));
+    const struct partner *p = partners_find(r, q->node_id);
+    struct page lacking = {.blob = NULL};
+    struct replica name;
+
+    if (!m || m->kind != MESSAGE_COLLECT || !p || !r->view->settled)
+        return;
+    while (lacking.bytes < RESENT_BYTES_MAX && replica_decode(&names, r->now_ms, 0, &name)) {
+        uint64_t version = take_u64(&versions);
+        struct store_hit hit;
+        if (take_u8(&versions) & COLLECTED_EXISTS || versions.failed ||
+            !store_peek(r->store, name.item.key, r->now_ms, &hit) || hit.gone || hit.stale || !hit.is_set ||
+            hit.is_copy || hit.version < version)
+            continue;
+        struct replica e = replica_of_hit(r, name.item.key, &hit);
+        if (lacking.bytes + hit.bytes.bytes <= VALUE_BYTES_MAX)
+            page_put_replica(&lacking, &e, r->now_ms);
+    }
+    send_page(r, p, (struct message){.kind = MESSAGE_HANDOFF}, &lacking, ended);
+}
+
+/* Release 0.2.0 ignores KEEP. For it, only a real read counts as a use (docs/PROTOCOL.md, "Many keys"). */
+static void fetch(struct replication *r, const struct partner *p, struct span page_of_names)
+{
+    struct reader names = reader_of(page_of_names);
+    struct page keys = {.blob = NULL};
+    struct replica name;
+
+    while (replica_decode(&names, r->now_ms, 0, &name)) {
+        uint8_t head[5];
+        struct writer w = writer_of(head, sizeof head);
+        put_u16(&w, 0);
+        put_u16(&w, (uint16_t)name.item.key.bytes);
+        put_u8(&w, 0);
+        page_put(&keys, span_of(head, sizeof head));
+        page_put(&keys, name.item.key);
+    }
+    send_page(r, p, (struct message){.kind = MESSAGE_FETCH}, &keys, ended);
+}
+
+static void note_read(struct replication *r, const struct replica *name)
+{
+    const struct member_list *list = r->view->list;
+    unsigned at[RANKS_MAX], count = member_list_rank(list, name->item.channel_hash, 2, at);
+
+    for (unsigned i = 0; i < count; i++) {
+        struct partner *p = partners_find(r, list->members[at[i]].node_id);
+        if (p && p->state == PARTNER_DONE && !p->member->standing.unreachable && !is_legacy(p->member))
+            page_put_replica(&p->reads, name, r->now_ms);
+    }
+}
+
+static void step(struct replication *r)
+{
+    struct read_pass *pass = &r->reads;
+    uint64_t keys = 0;
+
+    for (unsigned i = 0; i < STEP_ENTRIES && pass->entries_left && store_has_reads(r->store); i++) {
+        struct replica name = {.item.is_copy = true};
+        pass->entries_left--;
+        if (store_take_read(r->store, &name.item.key, &name.item.channel_hash)) {
+            note_read(r, &name);
+            keys++;
+        }
+    }
+    pass->due_ms += keys / KEYS_PER_MS;
+    FOREACH_PARTNER(r, p) {
+        if (p->reads.blob && !p->sync.knows_keep)
+            fetch(r, p, span_of(p->reads.blob->at, p->reads.bytes));
+        pass->due_ms += p->reads.blob ? MS_PER_REQUEST : 0;
+        send_page(r, p, (struct message){.kind = MESSAGE_COLLECT, .flags = MESSAGE_KEEP | MESSAGE_STAND_IN},
+                  &p->reads, answered);
+    }
+    if (!store_has_reads(r->store))
+        pass->entries_left = 0;
+}
+
+/* When the next step is due. An answer or the view's settling is followed by reads_plan. */
+static uint64_t due_ms(const struct replication *r)
+{
+    const struct read_pass *pass = &r->reads;
+
+    if (!r->has_writes || !r->holds || !r->partners.count || !r->view->settled || !list_empty(&pass->requests))
+        return NEVER_MS;
+    if (pass->entries_left || (store_has_reads(r->store) && pass->turnover != store_turnover(r->store, TURNOVER_PARTS)))
+        return r->now_ms;
+    return pass->due_ms;
+}
+
+void reads_plan(struct replication *r) { tick_by(r, max_u64(due_ms(r), r->now_ms)); }
+
+void reads_tick(struct replication *r)
+{
+    struct read_pass *pass = &r->reads;
+    struct store_stats held;
+
+    if (r->now_ms < due_ms(r))
+        return;
+    if (!pass->entries_left) {
+        store_stats(r->store, &held);
+        pass->entries_left = held.sets;     /* or keys that are read again and again would prolong it for ever */
+        pass->turnover = store_turnover(r->store, TURNOVER_PARTS);
+        pass->due_ms = r->now_ms + PAUSE_MS;
+    }
+    step(r);
+}
