@@ -14,6 +14,7 @@ import peerage
 from peerage import metrics
 from peerage.fleet import Fleet
 from peerage.leases import _schedule_status, every
+from peerage.leases._runs import Runs
 from peerage.leases._timetables import Cron, Interval, latest
 
 BERLIN = zoneinfo.ZoneInfo("Europe/Berlin")
@@ -145,3 +146,28 @@ def test_results_and_overdue_runs_are_shown(start, clock, caplog):
     goes_on.set()
     assert settled(other, clock)["error"] == "ZeroDivisionError"
     assert measured()["last_run_failed"] and not measured()["overdue"]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_run_under_a_clock_that_was_ahead_does_not_stop_the_schedule(start, clock, restarts):
+    runs = []
+    worker = start(lambda: runs.append(clock.now))
+    clock.now = at("2031-01-20T02:30")
+    settled(worker, clock)
+    clock.now = at("2031-01-10T00:01")
+    if restarts:
+        worker.close(0)
+        worker = start(lambda: runs.append(clock.now))
+    until(lambda: all(schedule._since <= clock.now + 1 for schedule in worker._schedules._mine()))
+    time.sleep(0.1)     # for its thread to see the corrected time
+    clock.now = at("2031-01-10T02:30")
+    until(lambda: len(runs) == 2)
+    until(lambda: shown(worker)["next_run"] == at("2031-01-11T02:30"))
+    assert runs == [at("2031-01-20T02:30"), at("2031-01-10T02:30")]
+
+
+def test_a_slot_in_the_future_counts_while_a_fast_clock_goes_on(clock):
+    runs, slot = Runs(None, "mail", clock.time), int(clock.now)
+    assert runs.has_begun(slot, str(slot + 20), patience=0)
+    assert runs.has_begun(slot, str(slot + HOUR), patience=60)
+    assert not runs.has_begun(slot, str(slot + HOUR), patience=0)

@@ -20,7 +20,14 @@ class Cluster:
 
     def start(self, places):
         """Start a worker on each of these hosts, and return them."""
-        workers = [self._spawn(host) for host in places]
+        return self.start_nodes(self.spawn(places))
+
+    def spawn(self, places):
+        """Processes whose nodes have not started yet."""
+        return [self._spawn(host) for host in places]
+
+    @staticmethod
+    def start_nodes(workers):
         for worker, started in [(worker, worker.ask("start")) for worker in workers]:
             worker.address = started.result(60)
         return workers
@@ -29,7 +36,7 @@ class Cluster:
         env, command = self.env, COMMAND
         if self.hosts:
             address = self.hosts.address(host)
-            env = env | {"PEERS": self.hosts.peers, "PEER_LISTEN": address, "PEER_ADVERTISE_ADDR": address}
+            env = {"PEERS": self.hosts.peers} | env | {"PEER_LISTEN": address, "PEER_ADVERTISE_ADDR": address}
             command = self.hosts.command(host, *command)
         self.workers.append(Worker(env, self.folder / f"worker-{next(self._numbers)}.log", command))
         return self.workers[-1]

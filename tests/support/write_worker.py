@@ -6,6 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import peer_worker
 from peer_worker import peers
 
+import peerage.health
+
 caches = {"pages": peers.cache("pages", ttl="10h"), "sessions": peers.cache("sessions", ttl="10h", copies=False)}
 
 
@@ -41,5 +43,9 @@ def replicas(cache, keys):
     return [[one.address for one in place.workers if one.role and one.has] for place in places]
 
 
+def health():
+    return peerage.health.health(peers)
+
+
 def main():
-    peer_worker.main({command.__name__: command for command in (call, each, at_once, load, replicas)})
+    peer_worker.main({command.__name__: command for command in (call, each, at_once, load, replicas, health)})

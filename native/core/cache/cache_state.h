@@ -74,7 +74,10 @@ struct flight *begin_flight(struct cache *, enum flight_role, const struct messa
                             uint64_t now_ms);
 void stop_if_deserted(struct cache *, struct flight *, struct effects *);
 
-/* outage.c. Nobody has a value for this flight: park its waiters, if that is because no replica answers. */
+/* outage.c */
+/* Is this a read of a key without copies, whose replicas are all silent? */
+bool outage_concerns(const struct cache *, const struct flight *);
+/* Nobody has a value for this flight: park its waiters, if the outage concerns it. */
 void outage_hold(struct cache *, struct flight *, uint64_t now_ms);
 void outage_tick(struct cache *, uint64_t now_ms, struct effects *);
 

@@ -11,10 +11,11 @@
 
 #define PAUSE_MS 50u            /* between two attempts, which may fail at once */
 
-static bool are_replicas_silent(const struct cache *s, uint64_t channel_hash)
+bool outage_concerns(const struct cache *s, const struct flight *f)
 {
-    unsigned at[RANKS_MAX], count = member_list_rank(s->view.list, channel_hash, 2, at);
-
+    if (key_has_copies(f->key) || f->fresh || can_load(s, f))
+        return false;
+    unsigned at[RANKS_MAX], count = member_list_rank(s->view.list, f->channel_hash, 2, at);
     for (unsigned i = 0; i < count; i++) {
         const struct listed_member *m = &s->view.list->members[at[i]];
         if (m->self || !m->health.silent_until_ms)
@@ -28,7 +29,7 @@ void outage_hold(struct cache *s, struct flight *f, uint64_t now_ms)
     struct outage *o = &s->outage;
     uint64_t limit_ms = s->config.load_timeout_ms;
 
-    if (key_has_copies(f->key) || f->fresh || !are_replicas_silent(s, f->channel_hash))
+    if (!outage_concerns(s, f))
         return;
     if (!o->is_on || now_ms > o->met_ms + limit_ms + AVOID_MS)
         o->since_ms = now_ms - min_u64(now_ms, s->config.timeout_ms);       /* it has waited that long */

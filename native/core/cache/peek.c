@@ -52,6 +52,7 @@ void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t n
                       (now_ms < s->view.moved_ms + FORMER_MS || !owns(s, f->channel_hash));
     bool calm = !list || view_is_calm(&s->view, f->channel_hash);
     bool hurries = can_hurry(s, f);
+    bool skips_silent = hurries || (owner_silent && outage_concerns(s, f));     /* which asks them again */
     uint32_t timeout_ms = s->config.timeout_ms;
     struct message ask = {.kind = MESSAGE_PEEK, .key = f->key, .channel = f->channel,
                           .budget_ms = timeout_ms / LOAD_PART, .chain_count = f->chain_count};
@@ -63,7 +64,7 @@ void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t n
         const struct listed_member *m = &list->members[i];
         bool loading = seeks_load && may_be_loading(s, f, m, now_ms);
         bool asked = loading || (!calm && view_is_source(&s->view, f->channel_hash, m));
-        if (!asked || m->standing.unreachable || (hurries && now_ms < m->health.silent_until_ms))
+        if (!asked || m->standing.unreachable || (skips_silent && now_ms < m->health.silent_until_ms))
             continue;
         ask.flags = loading && may_wait(s, f) ? 0 : MESSAGE_NO_WAIT;
         f->peeked.waiting++;

@@ -263,10 +263,13 @@ void partners_cleaned(struct replication *r)
 
 /* Members. */
 
-/* Only if it began before every worker that is here. */
-static bool guest_may_have_owned(const struct member_list *list, const struct listed_member *guest)
+/* Only if it began before every worker that is here, or before the clock was set back. */
+static bool guest_may_have_owned(const struct replication *r, const struct listed_member *guest)
 {
-    for (unsigned i = 0; i < list->count; i++) {
+    const struct member_list *list = r->view->list;
+    bool is_from_future = guest->started_ms > r->wall_ahead_ms + r->now_ms + DRAIN_MS_MAX;
+
+    for (unsigned i = 0; !is_from_future && i < list->count; i++) {
         const struct listed_member *m = &list->members[i];
         if (!m->guest && !m->observer && m->started_ms + DRAIN_MS_MAX < guest->started_ms)
             return false;
@@ -288,7 +291,7 @@ static struct partner *add_partner(struct replication *r, struct listed_member *
     /* It has served without this node, unless it is still joining. */
     if (!m->joining && r->has_writes)
         partners_warn(r, p);
-    if (m->guest && guest_may_have_owned(r->view->list, m))
+    if (m->guest && guest_may_have_owned(r, m))
         partners_add_holder(r, p);
     return p;
 }

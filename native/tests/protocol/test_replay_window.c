@@ -159,6 +159,24 @@ static void a_clock_that_steps_back_lets_no_replay_in(void **state)
     replay_free(r);
 }
 
+static void a_corrected_clock_locks_nobody_out(void **state)
+{
+    struct replay *r = replay_new(hash_key);
+    const uint64_t ahead = NOW + 3600 * 1000, later = ahead + 2 * (uint64_t)CLOCK_SKEW_MS_MAX;
+
+    (void)state;
+    assert_int_equal(check_at(r, 1, 1, ahead, ahead), VERDICT_OK);
+    assert_int_equal(check_at(r, 2, 1, later, later), VERDICT_OK);
+    assert_int_equal(replay_count(r), 1);
+    /* The clock is set right. New nodes get in, and so do the two from before. */
+    assert_int_equal(check_at(r, 3, 1, NOW, NOW), VERDICT_OK);
+    assert_int_equal(check_at(r, 2, 2, NOW, NOW), VERDICT_OK);
+    assert_int_equal(check_at(r, 1, 2, NOW, NOW), VERDICT_OK);
+    /* An hour later, the first frame is timely again. */
+    assert_int_equal(check_at(r, 1, 1, ahead, ahead), VERDICT_REPLAY);
+    replay_free(r);
+}
+
 /* Found by fuzzing: the removed session begins again, and then the clock steps back. The new window
  * does not know the old frames. */
 static void a_session_begun_anew_takes_nothing_from_before(void **state)
@@ -219,6 +237,7 @@ int main(void)
         cmocka_unit_test(a_full_table_refuses_and_evicts_nobody),
         cmocka_unit_test(a_replay_is_refused_until_the_clock_refuses_it),
         cmocka_unit_test(a_clock_that_steps_back_lets_no_replay_in),
+        cmocka_unit_test(a_corrected_clock_locks_nobody_out),
         cmocka_unit_test(a_session_begun_anew_takes_nothing_from_before),
         cmocka_unit_test(expired_sessions_are_removed),
         cmocka_unit_test(no_memory_counts_as_full),

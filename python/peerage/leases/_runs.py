@@ -12,15 +12,12 @@ from __future__ import annotations
 import contextlib
 import json
 import time
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from .keeper import Keeper
 
 SKEW_S = 30.0       # clocks of a fleet differ by less
-
-
-def is_ahead(slot: int) -> bool:
-    return slot > time.time() + SKEW_S
 
 
 class Run(NamedTuple):
@@ -37,12 +34,16 @@ class Run(NamedTuple):
 
 
 class Runs:
-    def __init__(self, keeper: Keeper, name: str) -> None:
+    def __init__(self, keeper: Keeper, name: str, wall_time: Callable[[], float]) -> None:
+        self._wall_time = wall_time
         self.keeper, self.lease = keeper, f"every {name}"
         self._last_name, self._since_name = f"every:last:1 {name}", f"every:since:1 {name}"
         self._own: Run | None = None
         self.begun = 0      # the last slot that anybody is known to have begun
         self._heard_at = time.monotonic()       # when that changed
+
+    def is_ahead(self, slot: int) -> bool:
+        return slot > self._wall_time() + SKEW_S
 
     def hear(self, note: str | None) -> int:
         """The slot in a note of the lease."""
@@ -54,7 +55,7 @@ class Runs:
         """A slot in the future counts only for `patience` seconds. If no other follows it, no fast clock runs the
         schedule any more."""
         begun = self.hear(note)
-        return begun >= slot and not (is_ahead(begun) and time.monotonic() - self._heard_at >= patience)
+        return begun >= slot and not (self.is_ahead(begun) and time.monotonic() - self._heard_at >= patience)
 
     def tell(self, run: Run) -> None:
         self._own = run
@@ -64,7 +65,7 @@ class Runs:
         known = [self._own] if self._own else []
         with contextlib.suppress(TypeError):
             known.append(Run(**self._record(self._last_name)))
-        return max(known, key=lambda run: (not is_ahead(run.slot), run.order()), default=None)
+        return max(known, key=lambda run: (not self.is_ahead(run.slot), run.order()), default=None)
 
     def settled(self) -> int:
         """The last slot that was begun, or given up as missed."""

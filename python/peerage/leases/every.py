@@ -21,7 +21,7 @@ from ..greenlets import Wakeup
 from ..node import Node
 from ..processes._serving import is_starting
 from . import _jobs
-from ._runs import Run, Runs, is_ahead
+from ._runs import Run, Runs
 from ._schedule_status import OVERDUE_S, ask, utc
 from ._timetables import Timetable, latest
 from .lease import Held, Hold, LeaseLost, LeaseTimeout
@@ -62,7 +62,7 @@ class Schedule:
 
     def __init__(self, node: Node, leases: Leases, plan: Plan) -> None:
         self._node, self._plan = node, plan
-        self._runs = Runs(leases.keeper(plan.best_effort), plan.name)
+        self._runs = Runs(leases.keeper(plan.best_effort), plan.name, time.time)
         self._started = self._since = time.time()       # runs are expected since then
         self._is_loaded = self._is_running = self._is_stopped = self._has_warned = False
         self._hold: Hold | None = None
@@ -188,7 +188,7 @@ class Schedule:
         except LeaseLost as error:
             log.warning("%s(), due at %s: %s", self._plan.name, utc(slot), error)
             return runs.begun >= slot
-        if is_ahead(runs.begun):
+        if runs.is_ahead(runs.begun):
             self._warn_overdue(f"it last ran for {utc(runs.begun)}, so a clock is wrong, or was")
         else:
             self._has_warned = False

@@ -1,0 +1,122 @@
+/* Reads while neither replica of a key answers (core/cache/outage.c): stories on virtual time. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "sim/fleet.h"
+
+#define TTL 600000u
+#define KEY "(session"
+
+static const struct fleet_config usual = {
+    .nodes = 3, .latency_ms = 1, .load_ms = 10, .timeout_ms = 250, .load_timeout_ms = 10000,
+    .backup = true, .seed = 1,
+};
+
+struct story {
+    struct fleet *f;
+    unsigned owner, backup, reader;
+};
+
+static void silence(const struct story *s, bool is_silent)
+{
+    fleet_silence(s->f, s->owner, is_silent);
+    fleet_silence(s->f, s->backup, is_silent);
+}
+
+static struct story begin(const char *key)
+{
+    struct story s = {.f = fleet_new(&usual)};
+
+    s.owner = fleet_rank(s.f, key, 0);
+    s.backup = fleet_rank(s.f, key, 1);
+    s.reader = 3 - s.owner - s.backup;
+    fleet_set(s.f, s.owner, key, "ann", TTL);
+    fleet_run(s.f, 100);
+    silence(&s, true);
+    return s;
+}
+
+static const struct fleet_ask *read_for(const struct story *s, const char *key, unsigned how, uint32_t ms)
+{
+    const struct fleet_ask *a = fleet_ask(s->f, s->reader, key, how, TTL, 0);
+
+    fleet_run(s->f, ms);
+    return a;
+}
+
+/* The second read comes while both replicas are avoided. */
+static void reads_wait_through_each_short_gap(void **state)
+{
+    struct story s = begin(KEY);
+
+    (void)state;
+    for (unsigned gap = 1; gap <= 5; gap++) {
+        const struct fleet_ask *first = read_for(&s, KEY, FLEET_THREAD, 2000), *second = read_for(&s, KEY, 0, 1000);
+        assert_false(first->done || second->done);
+        silence(&s, false);
+        fleet_run(s.f, 1000);
+        assert_string_equal(first->value, "ann");
+        assert_string_equal(second->value, "ann");
+        silence(&s, true);
+    }
+    assert_int_equal(fleet_stats(s.f, s.reader)->reads_held, 10);
+    assert_int_equal(fleet_stats(s.f, s.reader)->reads_unanswered, 0);
+    fleet_free(s.f);
+}
+
+static void the_limit_counts_from_the_start_of_the_outage(void **state)
+{
+    struct story s = begin(KEY);
+
+    (void)state;
+    const struct fleet_ask *early = read_for(&s, KEY, 0, 9000), *late = read_for(&s, KEY, 0, 500);
+    assert_false(early->done || late->done);
+    fleet_run(s.f, 2000);
+    assert_true(early->done && late->done);
+    assert_true(early->outcome == OUTCOME_MISS && late->outcome == OUTCOME_MISS);
+    assert_true(read_for(&s, KEY, 0, 1)->done);
+    for (unsigned k = 0; k < 60; k++)
+        assert_true(read_for(&s, KEY, 0, 1000)->done);
+    assert_int_equal(fleet_stats(s.f, s.reader)->reads_unanswered, 63);
+    fleet_free(s.f);
+}
+
+static void a_successor_ends_the_wait(void **state)
+{
+    struct story s = begin(KEY);
+
+    (void)state;
+    const struct fleet_ask *a = read_for(&s, KEY, 0, 2000);
+    fleet_set_members(s.f, s.reader, 1u << s.reader, 0);
+    fleet_run(s.f, 1000);
+    assert_true(a->done && a->outcome == OUTCOME_MISS);
+    assert_int_equal(fleet_stats(s.f, s.reader)->reads_unanswered, 0);
+    fleet_free(s.f);
+}
+
+static void loads_and_keys_with_copies_do_not_wait(void **state)
+{
+    struct story s = begin(KEY);
+
+    (void)state;
+    assert_true(read_for(&s, KEY, FLEET_LOADS, 1500)->done);
+    fleet_free(s.f);
+    s = begin("page");
+    assert_true(read_for(&s, "page", 0, 1000)->done);
+    fleet_free(s.f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(reads_wait_through_each_short_gap),
+        cmocka_unit_test(the_limit_counts_from_the_start_of_the_outage),
+        cmocka_unit_test(a_successor_ends_the_wait),
+        cmocka_unit_test(loads_and_keys_with_copies_do_not_wait),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,136 @@
+"""Hosts that are late, alone or cut off for a moment, and clocks that are corrected. native/sim/host_chaos.c has
+many more cases on simulated time."""
+
+import json
+import os
+import signal
+import sys
+import time
+import urllib.request
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+from cluster import Cluster, agree
+from hosts import why_not
+from workers import until
+
+KEYS = [f"k{i}" for i in range(30)]
+FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
+needs_hosts = pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
+
+APPLICATION = """
+import json, os, peerage, peerage.health
+
+def app(environ, start_response):
+    start_response("200 OK", [])
+    found = peerage.health.health(peerage.get_peers())
+    return [json.dumps([os.getpid(), found["settled"], found["ready"]]).encode()]
+"""
+
+
+@pytest.fixture
+def make_cluster(peer_env, tmp_path):
+    clusters = []
+
+    def make(hosts, **changes):
+        clusters.append(Cluster(peer_env(**changes), tmp_path, hosts))
+        return clusters[-1]
+
+    yield make
+    for cluster in clusters:
+        cluster.close()
+
+
+def states(workers):
+    return {(found["ready"], found["alone"], found["live"]) for found in (worker("health") for worker in workers)}
+
+
+@needs_hosts
+def test_a_new_host_is_ready_when_it_has_joined_and_stays_so(make_cluster):
+    cluster = make_cluster(2)
+    old = cluster.start([0])
+    old[0]("each", "sessions", "set", KEYS, "in")
+    new = cluster.spawn([1, 1])
+    with cluster.isolated(1):
+        cluster.start_nodes(new)
+        until(lambda: agree(new))
+        assert states(new) == {(False, True, True)}
+    until(lambda: states(new) == {(True, False, True)})
+    assert new[0]("each", "sessions", "get", KEYS) == ["in"] * len(KEYS)
+
+    cluster.kill(old)
+    until(lambda: states(new) == {(True, True, True)})
+    cluster.kill(new[:1])
+    until(lambda: agree(new[1:]))
+    recycled = cluster.start([1])
+    assert states(recycled) == {(True, True, True)}
+    assert "this host is alone" in recycled[0]("health")["notes"][0]
+    assert recycled[0]("stats")["host_alone"] == 1
+
+
+@needs_hosts
+def test_a_name_that_does_not_resolve_has_not_answered(make_cluster):
+    workers = make_cluster(2, PEERS="peers.invalid").start([0, 0])      # these hosts have no route to a name server
+    until(lambda: agree(workers))
+    assert states(workers) == {(False, True, True)}
+
+
+def test_a_host_whose_peers_name_only_itself_is_ready(make_cluster):
+    workers = make_cluster(1, PEERS="127.0.0.1,localhost").start([0, 0])
+    until(lambda: states(workers) == {(True, False, True)}, seconds=15)
+
+
+def test_the_successor_of_a_servers_only_worker_is_no_new_host(make_cluster, peer_env, spawn, ports, tmp_path):
+    cluster = make_cluster(1, PEER_LISTEN="127.0.0.2", PEER_ADVERTISE_ADDR="127.0.0.2")
+    other = cluster.start([0])
+    (tmp_path / "probed.py").write_text(APPLICATION)
+    port = ports.base + ports.count - 1
+    spawn([sys.executable, "-m", "gunicorn", "--chdir", str(tmp_path), "--bind", f"127.0.0.1:{port}", "probed:app"],
+          env=peer_env(PEERS="127.0.0.2"))
+
+    def probe():
+        with suppress(OSError), urllib.request.urlopen(f"http://127.0.0.1:{port}", timeout=30) as answer:
+            pid, is_settled, is_ready = json.load(answer)
+            return is_settled and (pid, is_ready)
+
+    first, _ = until(lambda: (found := probe()) and found[1] and found)
+    cluster.kill(other)
+    os.kill(first, signal.SIGKILL)
+    assert until(lambda: (found := probe()) and found[0] != first and found)[1]
+
+
+@needs_hosts
+def test_sessions_are_not_missed_during_a_short_gap(make_cluster):
+    cluster = make_cluster(3, PEER_TIMEOUT=0.25)
+    workers = cluster.start([0, 1, 2])
+    until(lambda: agree(workers))
+    workers[0]("each", "sessions", "set", KEYS, "in")
+    until(lambda: not any(worker("stats")["rebalancing"] for worker in workers))
+    with cluster.isolated(0):
+        reads = workers[0].ask("at_once", "sessions", "get", KEYS)
+        time.sleep(1)
+    assert reads.result(60) == ["in"] * len(KEYS)
+    assert workers[0]("stats")["reads_held"] > 0
+
+
+@pytest.mark.skipif(not FAKETIME, reason="libfaketime is not installed")
+def test_a_clock_that_is_set_back_keeps_siblings_together_and_lets_clear_work(make_cluster, tmp_path):
+    (clock := tmp_path / "clock").write_text("+1d\n")
+    (corrected := tmp_path / "corrected").write_text("+0\n")
+    cluster = make_cluster(
+        1, PEER_STATE_DIR=tmp_path / "state", LD_PRELOAD=FAKETIME, FAKETIME_TIMESTAMP_FILE=clock, FAKETIME_NO_CACHE=1,
+        FAKETIME_DONT_FAKE_MONOTONIC=1, FAKETIME_FORCE_MONOTONIC_FIX=0, FAKETIME_DISABLE_SHM=1, NO_FAKE_STAT=1)
+    workers = cluster.start([0])
+    corrected.replace(clock)
+    workers[0]("each", "sessions", "set", KEYS, "in")
+    workers += cluster.start([0])
+    until(lambda: agree(workers))
+    assert workers[1]("each", "sessions", "get", KEYS) == ["in"] * len(KEYS)
+
+    for worker in workers:
+        worker("close")
+    [restarted] = cluster.start([0])
+    assert restarted("each", "sessions", "get", KEYS) == ["in"] * len(KEYS)
+    restarted("call", "sessions", "clear")
+    assert restarted("each", "sessions", "get", KEYS) == [None] * len(KEYS)
