@@ -31,7 +31,7 @@ sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
     application, bus, chart, django_application, figures, first_request, fleet, holder, kept, leases, local, owner,
-    patterns, pieces, redis_load, relays, repair, restarts, tables, verbs,
+    page_hits, patterns, pieces, redis_load, relays, repair, restarts, tables, verbs,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
 from benching.rivals import Missing  # noqa: E402
@@ -41,6 +41,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "local_hit_decorated": local.local_hit_decorated,
     "local_hit_str": local.local_hit_str,
     "local_hit_json": local.local_hit_json,
+    "page_hit": page_hits.page_hit,
     "owner_hit_sync_56k": partial(owner.owner_hit_sync, label="56k"),
     "owner_hit_sync_1k": partial(owner.owner_hit_sync, label="1k"),
     "owner_hit_sync_56k_encrypted": partial(owner.owner_hit_sync, label="56k", encrypted=True),

@@ -44,12 +44,11 @@ static int add_texts(void)
 
 static int add_imports(void)
 {
-    state.pickle_dumps = attribute("peerage._values.pickles", "dumps");
     state.stand_in = attribute("peerage._values.plain", "stand_in");
     state.pickle_loads = attribute("pickle", "loads");
     state.uuid = attribute("uuid", "UUID");
     state.decimal = attribute("decimal", "Decimal");
-    bool found = state.pickle_dumps && state.stand_in && state.pickle_loads && state.uuid && state.decimal;
+    bool found = state.stand_in && state.pickle_loads && state.uuid && state.decimal;
     return found ? value_start() : -1;
 }
 

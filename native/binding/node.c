@@ -352,6 +352,7 @@ static PyMethodDef methods[] = {
     {"publish_large", METHOD_CAST(inbox_publish_large), METH_VARARGS, NULL},
     {"message_backlog", METHOD_CAST(inbox_message_backlog), METH_NOARGS, NULL},
     {"flush_messages", METHOD_CAST(process_flush_messages), METH_NOARGS, NULL},
+    {"count_uncached", METHOD_CAST(process_count_uncached), METH_NOARGS, NULL},
     {"set_guest", METHOD_CAST(process_set_guest), METH_O, NULL},
     {"guard_exit", uwsgi_exit_guard, METH_NOARGS | METH_STATIC, NULL},
     {"guard_forks", process_guard_forks, METH_O | METH_STATIC, NULL},

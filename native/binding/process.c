@@ -4,6 +4,8 @@
 #include <pthread.h>
 #include <unistd.h>
 
+#include "shell/runtime/stats.h"
+
 /* set_guest(is_guest) */
 PyObject *process_set_guest(struct node_object *self, PyObject *is_guest)
 {
@@ -17,6 +19,19 @@ PyObject *process_set_guest(struct node_object *self, PyObject *is_guest)
     Py_END_ALLOW_THREADS
     node_leave(native);
     return rc < 0 ? errors_raise(rc, NULL) : Py_NewRef(Py_None);
+}
+
+/* count_uncached() */
+PyObject *process_count_uncached(struct node_object *self, PyObject *unused)
+{
+    struct native_node *native = node_enter(self);
+
+    (void)unused;
+    if (!native)
+        return NULL;
+    stats_count_uncached(native->p);
+    node_leave(native);
+    Py_RETURN_NONE;
 }
 
 /* flush_messages() */

@@ -5,6 +5,7 @@
 #include "binding.h"
 
 /* process.c */
+PyObject *process_count_uncached(struct node_object *self, PyObject *unused);
 PyObject *process_set_guest(struct node_object *self, PyObject *is_guest);
 PyObject *process_flush_messages(struct node_object *self, PyObject *unused);
 PyObject *process_guard_forks(PyObject *type, PyObject *before);

@@ -695,6 +695,13 @@ static PyObject *unpack_plain(const void *at, size_t bytes)
 
 static PyObject *pickled(PyObject *value, const struct value_rules *rules)
 {
+    if (!state.pickle_dumps) {
+        PyObject *module = PyImport_ImportModule("peerage._values.pickles");
+        state.pickle_dumps = module ? PyObject_GetAttrString(module, "dumps") : NULL;
+        Py_XDECREF(module);
+        if (!state.pickle_dumps)
+            return NULL;
+    }
     PyObject *out = PyObject_CallFunction(state.pickle_dumps, "On", value, rules->bytes_max);
     if (out == Py_None) {
         Py_CLEAR(out);

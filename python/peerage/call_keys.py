@@ -128,7 +128,9 @@ class Signature:
 
     def _text(self, name: str, value: Any) -> bytes:
         try:
-            return key_values.text(value)
+            text = key_values.text(value)
+            is_opaque = text.startswith((key_values.NO_KEY, key_values.TOO_BIG))
+            return self._opaque_default if is_opaque and value is self._parameters[name].default else text
         except TypeError as error:
             if value is self._parameters[name].default:
                 return b"default=" if type(value) is object else self._opaque_default
@@ -175,7 +177,8 @@ class Signature:
         for value in (args[at] for at in self._doubtful if at < len(args) and args[at] is not None):
             with contextlib.suppress(TypeError):
                 self._signature.bind(None, *args, **kwargs)
-                texts.append(b"at=" + key_values.text(value))
+                if not (text := key_values.text(value)).startswith(key_values.NO_KEY):
+                    texts.append(b"at=" + text)
         return texts
 
     def unhashed(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:

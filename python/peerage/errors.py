@@ -70,8 +70,8 @@ def encode(error: BaseException) -> bytes:
     try:
         trace = "".join(traceback.format_exception(error))
     except Exception:
-        trace = f"{class_name(type(error))}: {_text(error)}\n"
-    said = [type(error).__module__, type(error).__qualname__, _cut(_text(error)), _cut(trace)]
+        trace = f"{class_name(type(error))}: {text_of(error)}\n"
+    said = [type(error).__module__, type(error).__qualname__, _cut(text_of(error)), _cut(trace)]
     state = _state(error)
     if state is not None:
         whole: bytes = _native.encode([*said, *state], False)[1]
@@ -103,7 +103,7 @@ def _members(cls: type) -> set[str]:
     } - NOT_STATE
 
 
-def _text(error: BaseException) -> str:
+def text_of(error: BaseException) -> str:
     try:
         return str(error)
     except Exception:
@@ -178,15 +178,7 @@ def log_unreadable(key: bytes, error: Exception) -> None:
     log.warning(
         'Cache "%s" has a value that is unreadable here (%s: %s). It counts as a miss; another release '
         "may have written it. Further ones are only counted",
-        checks.line(cache), type(error).__name__, checks.line(_text(error)))
-
-
-def log_unshared(function: str, error: Exception) -> None:
-    """A result can't be shared. Says so once for each function."""
-    if (function, "") in _logged:
-        return
-    _logged.add((function, ""))
-    log.warning("Every caller of %s runs it, because its result is not shared: %s", function, _text(error))
+        checks.line(cache), type(error).__name__, checks.line(text_of(error)))
 
 
 class log_too_big:      # a generator would add a microsecond to each write

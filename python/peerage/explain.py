@@ -4,7 +4,8 @@ dashboard. The last three need not import the application (typed_keys.py)."""
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+import zlib
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import _deletions as deletions
@@ -43,12 +44,16 @@ class Place(_PlaceFields):
     """Where a key is, as `Peers.explain` finds it. `would` says in a sentence who would answer.
 
     `workers` are the owner, the backup, and all others that have a copy. Each has an `address`, a `role` ("owner",
-    "backup" or ""), and says whether it `has` the value, with its `bytes`, `age_s` and `ttl_s` (None: it does not end)."""
+    "backup" or ""), and says whether it `has` the value, with its `bytes`, `age_s` and `ttl_s` (None: it does not end).
 
+    `uncached` has the log's lines if the function or view runs uncached on some worker, or stores what nobody hits. It is
+    an attribute only, so a Place unpacks into three values."""
+
+    uncached: tuple[str, ...] = ()
     _node: Node
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Place, tuple(self)
+        return Place, tuple(self), {"uncached": self.uncached}
 
     @property
     def is_private(self) -> bool:
@@ -58,6 +63,11 @@ class Place(_PlaceFields):
     @property
     def would(self) -> str:
         """A sentence for people: if a worker without a copy asks now, who answers?"""
+        return " ".join([self._who_answers(), *(f"{line}." for line in self.uncached)]).strip()
+
+    def _who_answers(self) -> str:
+        if not self.key:        # a view has one for each URL
+            return "" if self.uncached else "No worker has found a reason against caching this view."
         if not self.workers or not self.workers[0].role:
             return "There are no other workers: each process answers for itself."
         owner, *others = self.workers
@@ -70,7 +80,8 @@ class Place(_PlaceFields):
 
     def described(self) -> dict[str, Any]:
         return {"key": str(self.key), "channel": self.channel.decode("utf-8", "backslashreplace"),
-                "would": self.would, "workers": [one._asdict() for one in self.workers]}  # fmt: skip
+                "would": self.would, "uncached": list(self.uncached),
+                "workers": [one._asdict() for one in self.workers]}  # fmt: skip
 
     # -- the attributes of 12028b4's Explanation ---------------------------------------------------
 
@@ -99,7 +110,25 @@ class Place(_PlaceFields):
 def find(peers: Peers, words: Sequence[str], channel: str | None = None) -> Place:
     """Where the key is that the words stand for, as a user has typed them. Raises Unknown if no worker knows it. Blocks
     until all workers have answered, or for twice `PEER_TIMEOUT`."""
-    return locate(peers._node, _ask_for_key(peers, words), channel)
+    try:
+        return locate(peers._node, _ask_for_key(peers, words), channel)
+    except Unknown:
+        if (found := of_view(peers._node, words[0] if words else "")).uncached:
+            return found
+        raise
+
+
+def of_view(node: Node, name: str) -> Place:
+    """Also of a function whose arguments can't be typed."""
+    made = Place(Key(), b"", ())
+    made._node, made.uncached = node, _uncached(node, lambda row: row["name"] == name)
+    return made
+
+
+def _uncached(node: Node, is_meant: Callable[[dict[str, Any]], bool]) -> tuple[str, ...]:
+    answers = greenlets.run_blocking(node.native.inquire, "uncached", b"", True)[1:]
+    rows = node.figures.uncached.recent() + [row for _, said in answers if said for row in json.loads(said)]
+    return tuple(dict.fromkeys(row["why"] for row in rows if is_meant(row)))
 
 
 def locate(node: Node, key: Key, channel: str | bytes | None) -> Place:
@@ -111,7 +140,8 @@ def locate(node: Node, key: Key, channel: str | bytes | None) -> Place:
     workers = [_worker(address, role, found.get(address, {})) for address, role in roles.items()]
     workers += [_worker(address, "", entry) for address, entry in found.items() if entry and address not in roles]
     made = Place(key, routed, tuple(workers))
-    made._node = node
+    about = {zlib.crc32(part) for part in (key.rpartition(b":")[0], key.channel) if part}
+    made._node, made.uncached = node, _uncached(node, lambda row: row["about"] in about)
     return made
 
 

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 
 from . import _native
 from .keys import Names
-from .usage import Totals, Usage
+from .usage import Totals, Uncached, Usage
 
 if TYPE_CHECKING:
     from .owned.owned import Owned
@@ -77,6 +77,7 @@ class Steps:
 class Figures:
     def __init__(self, native: _native.Node) -> None:
         self._native = native
+        self.uncached = Uncached(native)
         self._usages: list[weakref.ref[Usage]] = []
         self.owned: weakref.WeakSet[Owned] = weakref.WeakSet()
         self.schedules: Callable[[], list[dict[str, Any]]] = list
@@ -87,6 +88,7 @@ class Figures:
     def reset(self) -> None:
         """As before the first start: after a fork, and when the node is opened again."""
         self._step = 0
+        self.uncached.reset()
         self._steps: dict[Name, Steps] = {}
         # A fork's child has the counts of its parent.
         self._before = weakref.WeakKeyDictionary({usage: usage.totals() for usage in self._live()})
@@ -99,6 +101,7 @@ class Figures:
         """`is_brief`: it may be gone before the next step, as in `peerage.cache("pages").get(key)`. So it is kept for a
         whole step, to be counted."""
         self._usages.append(weakref.ref(usage, self._usages.remove))
+        usage.uncached = self.uncached
         if is_brief:
             self._brief.append(usage)
 
@@ -160,6 +163,8 @@ class Figures:
         if what == "figures":
             self._now = self._now or _encoded(self.now())
             return self._now
+        if what == "uncached":
+            return _encoded(self.uncached.recent())
         if what == "schedules":
             return _encoded(self.schedules())
         return _encoded(self.history(*json.loads(rest))) if what == "history" else None
@@ -185,6 +190,7 @@ class Figures:
             "stats": {name: stats[name] for name in STATS + REPLICA_STATS},
             "losses": {name: stats[name] - before for name, before in self._losses[0].items()},
             "names": sum(len(owned.here) for owned in self.owned), "schedules": self.schedules(),
+            "uncached": self.uncached.recent(SHOWN),
             "caches": sorted(caches, key=lambda row: -row[1])[:SHOWN],
             "functions": sorted(functions, key=lambda row: -row[4] - row[7])[:SHOWN],
             "steps": self.history(*NODE, self._step - FRESH_STEPS - 1), "events": self.events(),

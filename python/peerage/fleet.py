@@ -99,6 +99,7 @@ class Fleet:
         return {
             "time": time.time(), "verdict": _judge(members, functions, total, self.peers.enabled, schedules),
             "members": members, "schedules": schedules, "total": total, "caches": _merge_caches(live), "functions": functions,
+            "uncached": _merge_uncached(live),
             "events": [event for event in events if _is_news(event)],
             "history": _merge_steps({address: one["steps"] for address, one in said.items()}, _last_step() - FRESH_STEPS),
         }  # fmt: skip
@@ -186,6 +187,12 @@ def _merge_functions(said: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
     for row in found.values():
         row["mean"] = row["seconds"] / row["runs"] if row["runs"] else row["oldest"]
     return sorted(found.values(), key=lambda row: (-max(row["mean"], row["oldest"]), row["name"]))
+
+
+def _merge_uncached(said: Iterable[Mapping[str, Any]]) -> list[dict[str, str]]:
+    """Each line once. Older releases don't say any."""
+    found = {(row["name"], row["why"]) for one in said for row in one.get("uncached", ())}
+    return [{"name": name, "why": why} for name, why in sorted(found)]
 
 
 def _merge_events(lists: Mapping[str, Iterable[Any]]) -> list[dict[str, Any]]:

@@ -19,8 +19,9 @@ from typing import Any, ClassVar, NamedTuple
 from . import _deletions as deletions
 from . import checks
 from ._compat import OldAttribute, warn
+from ._log_lines import printable
 from ._native import FRESH, LOADS, MISS, CachedFunction, Hit
-from ._values.variants import VARIANT, Churn, is_unknown
+from ._values.variants import VARIANT, Churn, has_digest, has_record, why_unknown
 from .asking import Report, aload, load
 from .call_keys import Signature
 from .key_values import module_name
@@ -30,6 +31,7 @@ from .node import Node
 from .terms import Terms
 
 LOADER_BYTES_MAX = 255
+UNHIT_RUNS = 1024       # runs without a single hit, after which a function is reported
 
 
 class _CacheInfoFields(NamedTuple):
@@ -119,9 +121,14 @@ class Definition:
         self.usage = self.terms.usage
         self.usage.quick.append(self.cached)
         node.figures.watch(self.usage)
-        self._churn = Churn(self.origin[1])
+        if name is not None and "<lambda>" in self.origin[1]:
+            self.usage.label = printable(name)
+        self.usage.about, self._missed = prefix, 0
+        self._churn: Churn | None = None        # from the first record with attributes beside its fields
         self._dress()
-        if not is_alone:        # it may be one of many, made for a request each
+        if is_alone:        # it may be one of many, made for a request each
+            node.figures.uncached.note_copy(self.usage)
+        else:
             node.registry.add(prefix, self)
 
     def _prefix(self, names: Names, version: int | str | None) -> bytes:
@@ -175,14 +182,14 @@ class Definition:
         text = self.signature.unhashed(key, args, kwargs)
         work = self._work(key, text, args, kwargs)
         try:
-            if self.signature.is_alone(key) or is_unknown(text):
+            if self.signature.is_alone(key) or self._has_no_key(text + key):
                 hit = loaded(work.call())
             else:
                 hit = load(self._node, key, self.signature.channel(text, args, kwargs), work, flags)
         except Exception:
             self.usage.errors += 1
             raise
-        self._count(hit, text)
+        self._count(hit, text, flags)
         verifier = Definition.verifier
         if verifier is not None and hit.tier != "load":
             verifier(work, hit, work.call())
@@ -194,24 +201,42 @@ class Definition:
         text = self.signature.unhashed(key, args, kwargs)
         work = self._work(key, text, args, kwargs)
         try:
-            if self.signature.is_alone(key) or is_unknown(text):
+            if self.signature.is_alone(key) or self._has_no_key(text + key):
                 hit = loaded(await work.acall())
             else:
                 hit = await aload(self._node, key, self.signature.channel(text, args, kwargs), work, flags)
         except Exception:
             self.usage.errors += 1
             raise
-        self._count(hit, text)
+        self._count(hit, text, flags)
         verifier = Definition.verifier
         if verifier is not None and hit.tier != "load":
             verifier(work, hit, await work.acall())
         return hit
 
-    def _count(self, hit: Hit, text: bytes) -> None:
-        self.usage.count(hit)
-        if VARIANT in text and hit.tier == "load":
-            info = self.cache_info()
-            self._churn.note_run(text, info.local + info.owner + info.backup + info.redis < info.load)
+    def _has_no_key(self, text: bytes) -> bool:
+        if reason := why_unknown(text):
+            self.usage.report(f"{self.usage.label}() runs uncached: {reason}")
+        return bool(reason)
+
+    def _count(self, hit: Hit, text: bytes, flags: int) -> None:
+        usage = self.usage
+        usage.count(hit)
+        is_variant = VARIANT in text and has_digest(text)
+        if is_variant and self._churn is None:
+            self._churn = Churn()
+        if hit.tier != "load" or flags & FRESH or usage.is_reported:
+            return
+        self._missed += 1
+        if is_variant and self._churn and self._churn.is_too_many(text) and usage.totals().hits < self._missed:
+            usage.report(
+                f"{usage.label}() keeps running for records with equal fields, because their other attributes "
+                "differ. If that is a timestamp, a random id, a counter or a client's cookie, give their class a "
+                "__cache_key__()")
+        elif self._missed == UNHIT_RUNS and not usage.totals().hits:
+            usage.report(
+                f"{usage.label}() has run {UNHIT_RUNS:,} times without a hit. If an argument differs for each call "
+                "but does not change the result, name it in ignore=. Otherwise check vary= and ttl=")
 
     def _miss(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         return self._ask(key, args, kwargs, LOADS).value
@@ -233,7 +258,9 @@ class Definition:
 
     def key(self, /, *args: Any, **kwargs: Any) -> Key:
         """The key of a call, for the methods of `Cache`."""
-        return self.signature.full_key(self.cached.call_key(*args, **kwargs), args, kwargs, self.terms.names)
+        key = self.cached.call_key(*args, **kwargs)
+        self._has_no_key(key)
+        return self.signature.full_key(key, args, kwargs, self.terms.names)
 
     def lookup(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call the function, and get a Hit: the value, where it came from, and its age. If the function is async,
@@ -275,8 +302,12 @@ class Definition:
         return value
 
     def _drops_group_first(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
-        """Deleting the group after the load would delete the new result too."""
-        return key.is_variant and not key.varies and self.signature.has_unlisted_spellings(args, kwargs)
+        """Has it variants that can't be listed, and that can't be deleted after the load without the new result?"""
+        if not key.varies:
+            return key.is_variant and key.group is not None
+        text = self.signature.unhashed(key, args, kwargs)
+        return has_digest(text) or (self._churn is not None and has_record(text)) or (
+            self.signature.has_unlisted_spellings(args, kwargs))
 
     def invalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """Delete the result of this call on every node."""

@@ -28,6 +28,8 @@ TEXTS = {
     "calls": "Requests of the node itself, for example for copies, deletes, counters and statistics",
     "unreadable": "Values that this process could not decode and loaded anew. Normal during a release; if it goes on "
                   "after it, another program writes this cache",
+    "uncached_functions": "Functions and views that have run uncached here, or store what nobody hits. The log, the "
+                          "dashboard and explain give the reason and the cure of each",
     # Lookups of other workers.
     "served_hits": "Lookups by others that were answered from the store",
     "served_misses": "Lookups by others for keys that nobody could load",

@@ -16,14 +16,15 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any
 
 from . import checks
-from ._native import TooBigError
 from ._values import variants
 from ._values.plain import zone_name
+from ._values.variants import VARIANT, UncachedError
 
 if TYPE_CHECKING:
-    from ._values.held import Reader
+    from ._safety_net.held import Reader
 
 VALUES_MAX = 1 << 20        # in one argument
+NO_KEY, TOO_BIG = b"x", b"X"        # with an unknown digest, in place of such an argument
 
 _SPECIALS = b"%" + bytes(range(0x21)) + b"\x7f/:=(),"        # "%" first, because the others bring it in
 _SPECIAL = re.compile(b"[%s]" % re.escape(_SPECIALS))
@@ -87,13 +88,17 @@ SEQUENCES: dict[type, bytes] = {tuple: b"(", list: b"l("}
 SETS: dict[type, bytes] = {set: b"S(", frozenset: b"F("}
 
 
-def text(value: Any) -> bytes:
-    """TypeError: the value has no such text. TooBigError: it is too long. If the text has no `=` in it, `read` gives
-    the value back."""
+def text(value: Any, infers: bool = True) -> bytes:
+    """TypeError: the value has no such text. If the text has no `=` in it, `read` gives the value back. If it has an
+    unknown digest, the call must run uncached. So it must if it needs the safety net and `infers` is false."""
     try:
-        return _Writer().write(value)
-    except RecursionError:
-        raise TypeError(f"a {checks.kind(value)} contains itself, or is too deep") from None
+        return _Writer(infers).write(value)
+    except UncachedError as error:
+        return NO_KEY + VARIANT + variants.unknown(str(error))
+    except (_TooBigError, RecursionError):
+        return TOO_BIG + VARIANT + variants.unknown(
+            f"an argument is too deep for a key, or has more than {checks.KEY_TEXT_MAX >> 20} MiB as text or "
+            f"{VALUES_MAX:,} values. Pass its id or hash as well, and name the large one in ignore=")
 
 
 def spoken(value: Any) -> str:
@@ -112,10 +117,12 @@ def spoken(value: Any) -> str:
 class _Writer:
     """Writes one value, and stops at the limits. A child that is shared counts each time, but is written once."""
 
-    __slots__ = ("_bytes", "_values", "_seen", "_reader")
+    __slots__ = ("_bytes", "_values", "_seen", "_open", "_reader", "_infers")
 
-    def __init__(self) -> None:
+    def __init__(self, infers: bool) -> None:
         self._bytes = self._values = 0
+        self._infers = infers
+        self._open: set[int] = set()        # the ids of the values around the present one
         self._reader: Reader | None = None
         self._seen: dict[int, tuple[bytes, int, Any]] = {}      # by id: its text, how many values it has, and itself
 
@@ -123,7 +130,7 @@ class _Writer:
         kind, start = type(value), self._bytes
         if kind in SCALARS:
             if (kind is str or kind is bytes) and len(value) > checks.KEY_TEXT_MAX:
-                raise _too_big()
+                raise _TooBigError
             found = SCALARS[kind](value)
         elif value is None or kind is bool:
             return CONSTANTS[value]
@@ -133,7 +140,7 @@ class _Writer:
             found = self._write_once(value)
         self._bytes = start + len(found)
         if self._bytes > checks.KEY_TEXT_MAX or self._values > VALUES_MAX:
-            raise _too_big()
+            raise _TooBigError
         return found
 
     def _write_once(self, value: Any) -> bytes:
@@ -141,8 +148,12 @@ class _Writer:
             found, values, _ = self._seen[id(value)]
             self._values += values
             return found
+        if id(value) in self._open:
+            raise TypeError(f"a {checks.kind(value)} contains itself")
         before = self._values
+        self._open.add(id(value))
         found = self._write_composite(value)
+        self._open.remove(id(value))
         if len(self._seen) == 1024:     # a text repeats those of its members, so keep few and short ones
             self._seen.clear()
         if len(found) < 1 << 16:
@@ -158,27 +169,36 @@ class _Writer:
         if kind is dict:
             texts = self._write_each(itertools.chain.from_iterable(value.items()), 2 * len(value))
             return b"m(" + b",".join(sorted(key + b"," + next(texts) for key in texts)) + b")"
-        from ._values.arguments import Record
-        from ._values.held import class_digest
-        from ._values.made_classes import is_made
+        from ._values import arguments
+        from ._values.modules import is_made
 
-        if isinstance(value, type):
+        if issubclass(kind, type):      # `isinstance` would evaluate a lazy object
             _check_name(value, None)
-            made: Any = value
-            return b"C=" + _class_name(value) + (variants.VARIANT + class_digest(made) if is_made(made) else b"")
-        if isinstance(value, (str, bytes)) and len(value) > checks.KEY_TEXT_MAX:     # before it is copied
-            raise _too_big()
-        state, variant = _plain(value), b""
-        if type(state) is Record:
+            return b"C=" + _class_name(value) + (VARIANT + self._class_digest(value) if is_made(value) else b"")
+        if issubclass(kind, (str, bytes)) and len(value) > checks.KEY_TEXT_MAX:     # before it is copied
+            raise _TooBigError
+        if hasattr(kind, "__cache_key__"):
+            state = value.__cache_key__()
+        else:
+            _check_name(kind, kind)
+            state = arguments.state_of(value, self._infers)
+        variant = b""
+        if type(state) is arguments.Record:
             state, variant = state.fields, self._digest(value, state.beside)
-        return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and variants.VARIANT + variant)
+        return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and VARIANT + variant)
+
+    def _class_digest(self, cls: Any) -> bytes:
+        if not self._infers:
+            raise UncachedError(f"a function has made the class {cls.__name__}")
+        from ._safety_net.held import class_digest
+
+        return class_digest(cls)
 
     def _digest(self, record: Any, beside: dict[str, Any]) -> bytes:
-        from ._values.held import Reader
+        from ._safety_net.held import Reader
 
         self._reader = self._reader or Reader(VALUES_MAX)
-        found = self._reader.digest(record, beside)
-        return variants.unknown() if found is None else found
+        return self._reader.digest(record, beside)
 
     def _write_each(self, members: Iterable[Any], count: int) -> Iterator[bytes]:
         self._count(count)
@@ -187,12 +207,10 @@ class _Writer:
     def _count(self, values: int) -> None:
         self._values += values
         if self._values > VALUES_MAX:
-            raise _too_big()
+            raise _TooBigError
 
 
-def _too_big() -> TooBigError:
-    return TooBigError(
-        f"too big: an argument in a key has at most {checks.KEY_TEXT_MAX >> 20} MiB and {VALUES_MAX:,} values")
+class _TooBigError(Exception): ...
 
 
 def module_name(named: Any) -> str:
@@ -222,17 +240,6 @@ def _check_name(kind: Any, missing: Any) -> None:
         return
     if getattr(sys.modules.get(kind.__module__), name, missing) is not kind:
         raise TypeError(f"the class {name} must be found by this name in its module {kind.__module__}")
-
-
-def _plain(value: Any) -> Any:
-    """A value of a plain type that says all about an object."""
-    kind: Any = type(value)
-    if hasattr(kind, "__cache_key__"):
-        return value.__cache_key__()
-    from ._values.arguments import state_of
-
-    _check_name(kind, kind)
-    return state_of(value)
 
 
 _ITEM = re.compile(rb"([a-zA-Z]?)([^(),/]*)(\(?)")

@@ -351,10 +351,13 @@ class Peers:
 
     def explain(self, key: Any, *args: Any, channel: str | bytes | None = None, **kwargs: Any) -> Place:
         """Which workers have a result or a value, and which would answer: `explain(function, *arguments)` for a call of a
-        decorated function, `explain(cache.key("name"))` for a key. It asks all workers, and blocks until they have
-        answered, or for `PEER_TIMEOUT`."""
-        from .explain import locate
+        decorated function, `explain(cache.key("name"))` for a key, `explain(view)` for why `cache_page` stores nothing. It
+        asks all workers, and blocks until they have answered, or for twice `PEER_TIMEOUT`."""
+        from .explain import locate, of_view
 
+        if view := getattr(key, "cached_view", None):
+            self._node.ready()
+            return of_view(self._node, view)
         if isinstance(getattr(key, "definition", None), Definition):
             key = key.key(*args, **kwargs)
         elif args or kwargs or not isinstance(key, Key):

@@ -69,7 +69,14 @@ class ResultClasses:
                 return functools.partial(library_types.pack, form)
             if subclasses.can_pack(cls):
                 return subclasses.pack
-            raise
+        raise TypeError(f"a value of type {cls.__name__} can't be shared as it is: {self._cure(cls)}")
+
+    def _cure(self, cls: type) -> str:
+        if not isinstance(self._annotated, Returned) or fields_of(cls) is None:
+            return "return plain values, such as a dict of its fields, or pass pickle=True"
+        if self._annotated in _unread:
+            return "a name in the return annotation is not defined at run time; import it, or pass pickle=True"
+        return "use plain values, a return annotation that names its class, or pickle=True"
 
 
 class Search:

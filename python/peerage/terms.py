@@ -13,7 +13,7 @@ from . import checks
 from ._config.environment import warn_once
 from ._native import PASS_TYPE, VALUE_BYTES_MAX, Node, TooBigError, decode, encode
 from .checks import Seconds
-from .errors import log_unshared
+from .errors import text_of
 from .key_values import module_name
 from .keys import Names, tags_for
 from .shapes import ResultClasses, Returned
@@ -164,15 +164,20 @@ class Terms:
             value, ttl_ms, stale_ms, tagged = self._unwrap(value, *lifetimes, tags)
             return key, *self._encode_result(node, value), ttl_ms, stale_ms, tagged
         except Exception as error:
-            log_unshared(self.function_name, error)
+            self.report_unshared(error)
             return key, PASS_TYPE, b"", PASS_MS, 0, b""
+
+    def report_unshared(self, error: Exception) -> None:
+        if not self.usage.is_reported:
+            self.usage.report(
+                f"Every caller of {self.function_name} runs it, because its result is not shared: {text_of(error)}")
 
     def _encode_result(self, node: Node, value: Any) -> tuple[int, bytes]:
         try:
             kind, content = encode(value, self.pickle, self.classes, PIECES_BYTES_MAX)
         except TooBigError as error:
             if node.members():
-                log_unshared(self.function_name, error)
+                self.report_unshared(error)
                 # The core counts and refuses by size alone. These zeros are never touched, so they take no memory.
                 return PASS_TYPE, bytes(VALUE_BYTES_MAX)
             # Without the peer layer, a result must only fit into the store.

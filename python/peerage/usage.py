@@ -1,19 +1,27 @@
-"""How this process uses one cache or function: how often it asks, and how long functions run."""
+"""How this process uses its caches and functions: how often it asks, how long functions run, and which of them get
+nothing from the cache."""
 
 from __future__ import annotations
 
+import logging
 import time
+import zlib
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote, unquote
 
-from ._native import MISS
+from ._native import MISS, Node
 from .tracing import trace_run
 
 if TYPE_CHECKING:
     from ._native import CachedFunction
     from .keys import Names
 
+log = logging.getLogger("peerage")
+
 TIERS = ("local", "owner", "backup", "redis", "load")
+STREAK = 16         # entries in a row that nobody has hit, before that is reported
+NAMES_MAX = 1000
+REASONS_MAX = 8     # of one name
 
 
 class Totals(NamedTuple):
@@ -35,7 +43,8 @@ class Usage:
     """Counts without a lock, so a count may be lost when two threads meet."""
 
     __slots__ = ("names", "cache", "function", "answers", "misses", "errors", "quick",
-                 "runs", "failed", "seconds", "longest", "running", "__weakref__")  # fmt: skip
+                 "runs", "failed", "seconds", "longest", "running", "label", "about", "uncached",
+                 "__weakref__")  # fmt: skip
 
     def __init__(self, names: Names, function: str = "") -> None:
         self.names, self.function = names, _shown(function)
@@ -46,6 +55,18 @@ class Usage:
         self.runs = self.failed = 0
         self.seconds = self.longest = 0.0
         self.running: set[Run] = set()
+        self.label = self.function or self.cache        # in reports
+        self.about = b""        # how its keys begin
+        self.uncached: Uncached | None = None
+
+    @property
+    def is_reported(self) -> bool:
+        return self.uncached is not None and self.label in self.uncached
+
+    def report(self, line: str) -> None:
+        """It gets nothing from the cache. The line has its name, the reason and the cure."""
+        if self.uncached is not None:
+            self.uncached.report(self.label, line, self.about)
 
     def count(self, answer: Any) -> Any:
         """Count an answer, a Hit or MISS, and return it."""
@@ -96,3 +117,63 @@ class Run:
         usage.longest = max(usage.longest, took)
         if self._span is not None:
             self._span.__exit__(kind, error, trace)
+
+
+class Uncached:
+    """The functions and views of one node that run uncached, or store what nobody hits. Each reason is logged once, and
+    kept for the dashboard and `explain`."""
+
+    def __init__(self, native: Node) -> None:
+        self._native = native
+        self.reset()
+
+    def reset(self) -> None:
+        self._reasons: dict[str, dict[str, tuple[float, int]]] = {}     # by name and line: when last, and about what
+        self._streaks: dict[tuple[str, int], int] = {}
+        self._copies: dict[str, Usage] = {}
+
+    def __contains__(self, name: str) -> bool:
+        return name in self._reasons
+
+    def report(self, name: str, line: str, about: bytes = b"") -> None:
+        """`about`: the beginning of a function's keys, or the channel of a page. Only its hash leaves the process."""
+        if name not in self._reasons and len(self._reasons) >= NAMES_MAX:
+            return
+        lines = self._reasons.setdefault(name, first := {})
+        if lines is first:
+            self._native.count_uncached()
+        if line in lines or len(lines) < REASONS_MAX:
+            seen = time.time(), zlib.crc32(about)
+            if lines.setdefault(line, seen) is seen:
+                log.warning("%s", line)
+            lines[line] = seen
+
+    def count_unhit(self, name: str, url: str = "") -> int:
+        """Another entry was made because none fitted. Returns how many were since the last hit: of this URL, or
+        without one, of any."""
+        if len(self._streaks) >= NAMES_MAX:
+            self._streaks.clear()
+        count = self._streaks[name, hash(url)] = self._streaks.get((name, hash(url)), 0) + 1
+        return count
+
+    def note_hit(self, name: str, url: str = "") -> None:
+        if self._streaks:
+            self._streaks.pop((name, hash(url)), None)
+            self._streaks.pop((name, hash("")), None)
+
+    def note_copy(self, usage: Usage) -> None:
+        """A function was decorated that has keys of its own, as has each earlier one of its name."""
+        name = usage.label
+        earlier, self._copies[name] = self._copies.get(name), usage
+        if earlier is None or not earlier.runs or earlier.totals().hits:
+            self.note_hit(name)
+        elif self.count_unhit(name) >= STREAK:
+            usage.report(f"{name}() is decorated again and again, and each copy has results of its own. Decorate it "
+                         "once, and pass the variables around it as arguments")
+
+    def recent(self, most: int = NAMES_MAX) -> list[dict[str, Any]]:
+        """The lines that applied last."""
+        rows: list[dict[str, Any]] = [
+            {"name": name, "why": _shown(line), "time": at, "about": about}
+            for name, lines in list(self._reasons.items()) for line, (at, about) in list(lines.items())]
+        return sorted(rows, key=lambda row: -row["time"])[:most]

@@ -30,7 +30,6 @@ calls = {
     "channels": lambda: asyncio.run(PeerageChannelLayer().group_send("g", {"value": value})),
     "emit": lambda: PeerageManager(write_only=True).emit("e", value),
     "async emit": lambda: asyncio.run(AsyncPeerageManager(write_only=True).emit("e", value)),
-    "argument": lambda: cache.cached(lambda argument: 1)(value),
 }
 if isinstance(value, (str, bytes)):
     calls["key"] = lambda: cache.get(value)
@@ -44,6 +43,8 @@ for name, call in calls.items():
         sys.exit(f"{name} took it")
     except peerage.TooBigError:
         pass
+signal.setitimer(signal.ITIMER_PROF, 5)
+assert cache.cached(lambda argument: 1)(value) == 1
 signal.setitimer(signal.ITIMER_PROF, 5)
 assert cache.get_or_load("result", lambda: value) is value and cache.get("k") == "kept"
 """

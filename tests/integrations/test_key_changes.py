@@ -84,9 +84,9 @@ def test_the_check_of_a_getter_changes_nothing(key):
 
 
 @pytest.mark.parametrize("load", [threading.Lock, httpx.Client, requests.Session, markdown_it.MarkdownIt])
-def test_a_cached_property_may_make_a_tool(key, load, caplog):
+def test_a_cached_property_may_make_a_tool(key, load):
     make = record_with(lambda self: load())
-    assert key(used(make())) == key(used(make())) and not caplog.records
+    assert key(used(make())) == key(used(make()))
 
 
 @pytest.mark.parametrize("load", [

@@ -33,7 +33,7 @@ import pytest
 import requests
 import sqlalchemy.orm
 from django.db import models
-from django.utils.functional import SimpleLazyObject
+from django.utils.functional import SimpleLazyObject, lazy
 from werkzeug.local import LocalProxy
 
 pytestmark = pytest.mark.quick
@@ -134,16 +134,15 @@ HOLDERS = [
 ]  # fmt: skip
 LEAVES = [
     lambda n: n, str, lambda n: re.compile(str(n)), lambda n: re.compile("a", n * re.IGNORECASE), complex,
-    lambda n: numpy.arange(3) * n, numpy.float32, lambda n: Buyer(pk=n), lambda n: Buyer.objects.filter(pk=n),
-    lambda n: SimpleLazyObject(lambda: Rule(Rule(Rule(Rule(n))))), lambda n: Shop(id=n), lambda n: (int, str)[n],
+    lambda n: numpy.arange(3) * n, numpy.float32,
+    lambda n: (int, str)[n],
     lambda n: (lambda x: x > 1, lambda x: x > 2)[n], lambda n: (str.lower, str.upper)[n], lambda n: (min, max)[n],
-    lambda n: Shop.id == n, lambda n: sqlalchemy.select(Shop).where(Shop.id > n), lambda n: models.Q(pk=n),
+    lambda n: Shop.id == n, lambda n: models.Q(pk=n),
     lambda n: {n: 0}.keys(), lambda n: functools.cache((abs, len)[n]), lambda n: ["long" * 100 + str(n)],
     lambda n: jinja2.Template(f"{n}"), lambda n: {"a": "b", "ab": n}, lambda n: Unit(n),
     lambda n: DATABASE.execute(sqlalchemy.text(f"select {n} as id")).one(), lambda n: re.compile(str(n)).search,
-    lambda n: sqlalchemy.select(Shop).execution_options(schema_translate_map={None: str(n)}),
-    lambda n: Buyer.objects.values_list("pk", flat=bool(n)), lambda n: numpy.ma.array([1], mask=[n]),
-    lambda n: jinja2.Environment().from_string("{{ n }}", {"n": n}), lambda n: LocalProxy(lambda: n),
+    lambda n: numpy.ma.array([1], mask=[n]),
+    lambda n: jinja2.Environment().from_string("{{ n }}", {"n": n}),
     lambda n: pandas.DataFrame({"a": [n], "b": ["x"]}), lambda n: pandas.DataFrame({"a": [0]}, index=[str(n)]),
     lambda n: pandas.DataFrame({n: [0]}), lambda n: pandas.Series([0], name=n),
     lambda n: pandas.Series([(1, "1")[n], ""]), lambda n: pandas.Series([0], index=[["a"], [n]]),
@@ -210,19 +209,44 @@ def test_a_tool_of_a_record_changes_no_key(cache, tool):
             getattr(made, "close", bool)()
 
 
-TABLE, WEIGHTS = dict.fromkeys(range(1 << 21)), numpy.zeros(1 << 20)
+SHARED = None
 
 
 @dataclasses.dataclass
 class Renderer:
     def __post_init__(self):
-        self.table, self.weights, self.environment = TABLE, WEIGHTS, jinja2.Environment()
+        self.shared = SHARED
 
 
-def test_shared_tables_count_by_their_names(cache, caplog):
-    key, used = cache.cached(lambda record: None).key, Renderer()
-    used.environment.from_string("{{ 1 }}").render()
-    assert key(used) == key(Renderer()) and not caplog.records
+def never():
+    pytest.fail("a key has evaluated a lazy object")
+
+
+REFUSED = [
+    lambda: Buyer(pk=1), lambda: Buyer.objects, Buyer.objects.all, lambda: Shop(id=1), lambda: sqlalchemy.select(Shop),
+    lambda: sqlalchemy.orm.Query(Shop), lambda: SimpleLazyObject(never), lazy(never, str), lambda: LocalProxy(never)]
+
+
+@pytest.mark.parametrize("make, is_shared", [
+    *((make, is_shared) for make in REFUSED for is_shared in (False, True)),
+    (lambda: dict.fromkeys(range(100)), True), (lambda: numpy.zeros(1 << 20), True),
+    (lambda: Rule(list(map(Rule, range(9000)))), True)])
+def test_rows_queries_lazy_objects_and_large_variables_run_uncached(cache, peers, caplog, monkeypatch, make, is_shared):
+    monkeypatch.setitem(globals(), "SHARED", [make()] if is_shared and make in REFUSED else make())
+    record, found = Renderer() if is_shared else searching(make()), cache.cached(lambda record: 1)
+    assert [found.lookup(record).tier for _ in range(3)] == ["load"] * 3 and peers.stats()["entries"] == 0
+    [line] = caplog.messages
+    assert "runs uncached" in line and line.endswith(f"Give {type(record).__name__} a __cache_key__()")
+
+
+@pytest.mark.parametrize("tool", [requests.Session, httpx.Client, lambda: sqlite3.connect(":memory:")])
+def test_a_record_with_a_client_hits_and_the_log_names_the_cheaper_way(cache, caplog, tool):
+    record, found = dataclasses.make_dataclass(f"Api{uuid.uuid4().hex}", [])(), cache.cached(lambda record: 1)
+    record.client = tool()
+    assert [found.lookup(record).tier for _ in range(3)] == ["load", "local", "local"]
+    record.client.close()
+    [line] = caplog.messages
+    assert ".client holds a" in line and "__cache_key__" in line
 
 
 @pytest.mark.parametrize("make, warning", [
@@ -294,9 +318,11 @@ def test_a_variant_belongs_to_its_channel(cache):
 
 
 @pytest.mark.parametrize("options", [{}, {"channel": "shop"}])
-def test_a_refresh_keeps_its_result_and_drops_the_others(cache, options):
+@pytest.mark.parametrize("vary", [(), str])
+def test_a_refresh_keeps_its_result_and_drops_the_others(peers, options, vary):
+    cache = peers.cache(vary=vary)
     found, bare, noted = cache.cached(**options)(lambda record: 1), noting("x", None), noting("x", "a")
-    for refreshed, other in (bare, noted), (noted, bare):
+    for refreshed, other in (bare, noted), (noted, bare), (noted, noting("x", "b")):
         found(other), found.refresh(refreshed)
         assert [found.lookup(refreshed).tier, found.lookup(other).tier] == ["local", "load"]
 

@@ -95,9 +95,8 @@ def templates():
     (queue.Queue, lambda jobs: (jobs.put(1), jobs.get()), lambda jobs: jobs.put(1)),
     (asyncio.Queue, lambda jobs: (jobs.put_nowait(1), jobs.get_nowait()), lambda jobs: jobs.put_nowait(1)),
 ])  # fmt: skip
-def test_a_helper(key, caplog, make, use, change):
+def test_a_helper(key, make, use, change):
     check(key, make, use, change)
-    assert not caplog.records
 
 
 @quick
@@ -131,10 +130,9 @@ def site(monkeypatch):
     (requests.Session, lambda session: session.headers.update({"User-Agent": "phone"})),
     (httpx.Client, setting("follow_redirects", True)),
 ])  # fmt: skip
-def test_a_client_of_http(key, site, caplog, make, change):
+def test_a_client_of_http(key, site, make, change):
     for client in check(key, make, lambda client: client.get(site), change):
         client.close()
-    assert not [record for record in caplog.records if record.name == "peerage"]
 
 
 @quick

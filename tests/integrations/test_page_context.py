@@ -132,7 +132,6 @@ def test_the_present_time_counts_by_its_zone():
     ("start_time", lambda: time.time() * 1000), ("started", time.process_time), ("timer", object),
     ("request_count", time.time_ns), ("db_queries", lambda: [secrets.token_hex(8)]),
     ("log", lambda: logging.LoggerAdapter(logging.getLogger(), {"id": secrets.token_hex(8)})),
-    ("log_context", lambda: {"trace_id": secrets.token_hex(8)}), ("trace", lambda: secrets.token_hex(8)),
     ("lock", threading.Lock), ("visit", lambda: SimpleNamespace(at=datetime.now()))])
 def test_a_measurement_is_no_obstacle(name, measure):
     assert visit(lambda _: "all", lambda *_: setattr(LOCAL, name, measure()))[1] == 1

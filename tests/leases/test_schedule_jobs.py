@@ -41,6 +41,15 @@ def test_jobs_that_differ_can_not_share_a_name(peers, make):
     assert name_of(make("north")) == name_of(make("north")) and "0x" not in name_of(make("north"))
 
 
+def test_a_factory_that_is_called_again_replaces_its_job(peers, caplog):
+    def create_app(config):
+        return peers.every("1d")(lambda: config)
+
+    *_, newest = [create_app(config) for config in ("production", "testing", object())]
+    assert [plan.function for plan in peers._schedules._plans.values()] == [newest]
+    assert caplog.text.count("only the newest runs") == 1
+
+
 def test_the_same_job_may_be_made_again_and_have_two_timetables(peers, tmp_path):
     script = tmp_path / "app.py"
     script.write_text("@peers.every('1d', offset='3h')\n@peers.every('1d', offset='15h')\ndef job(app=object()): ...")

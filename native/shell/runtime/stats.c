@@ -149,6 +149,8 @@ static double owned_share(const struct member_list *v)
 
 void peerage_unreadable(peerage *p) { count(&p->totals.unreadable); }
 
+void stats_count_uncached(struct peerage *p) { count(&p->totals.uncached_functions); }
+
 int peerage_stats(peerage *p, struct peerage_stat *out, int room)
 {
     struct sink k = {out, room, 0};

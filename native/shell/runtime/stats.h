@@ -10,6 +10,9 @@ struct peerage;
  * memory. */
 struct blob *stats_reply(struct peerage *, struct span what, struct span argument);
 
+/* The binding has found a function or view that gets nothing from the cache. */
+void stats_count_uncached(struct peerage *);
+
 struct stats_question;
 struct stats_round;
 /* Ask other nodes, and wait for at most timeout_ms. The round's values belong to the caller. */

@@ -13,6 +13,7 @@
     X(asks_by_threads) X(asks_by_loops) X(requests_sent) X(calls)                               \
     X(dials) X(dials_unix) X(dials_failed) X(redials) X(replaced_peers)                         \
     X(busy_polls) X(busy_polls_empty) X(unreadable) X(changes_late)                             \
+    X(uncached_functions)                                                                       \
     X(frames_in) X(frames_out) X(datagrams_in) X(datagrams_out) X(datagrams_refused)            \
     X(connections_in) X(connections_accepted) X(connections_cut) X(connections_broken)          \
     X(connections_refused_cidr) X(connections_refused_full)                                     \

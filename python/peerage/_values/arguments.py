@@ -13,11 +13,10 @@ from collections import OrderedDict, defaultdict
 from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from .held_parts import own_attributes
 from .library_types import form_of
-from .made_classes import DATA, has_variables, is_made
-from .memos import getters
-from .plain import CONTENTS, attributes_of, base_of
+from .modules import is_made
+from .plain import BOOKKEEPING, CONTENTS, DATA, attributes_of, base_of
+from .variants import UncachedError
 
 # Python's own classes whose text says all about their objects.
 TOLD_BY_TEXT = {"fractions", "ipaddress", "pathlib"}
@@ -27,21 +26,31 @@ _UNSET = object()
 
 
 class Record(NamedTuple):
-    """One that has attributes beside its fields. Those may be anything."""
+    """One that has attributes beside its fields. Those may be anything, so the safety net reads them."""
 
     fields: Any
     beside: dict[str, Any]
 
 
-def state_of(value: Any) -> Any:
-    """TypeError: its class does not say what tells its objects apart."""
+def state_of(value: Any, infers: bool) -> Any:
+    """TypeError: its class does not say what tells its objects apart. It evaluates no lazy object."""
     cls: Any = type(value)
     state = _own_state(value, cls)
-    return Record(state, {}) if type(state) is not Record and has_variables(cls) else state
+    if type(state) is not Record and not is_made(cls):
+        return state
+    if not infers:
+        raise UncachedError(f"{cls.__name__} needs a method __cache_key__()")
+    from .._safety_net.held_parts import own_attributes
+    from .._safety_net.made_classes import has_variables
+
+    if type(state) is not Record:
+        return Record(state, {}) if has_variables(cls) else state
+    private = getattr(value, "__pydantic_private__", None) if hasattr(cls, "model_fields") else None
+    return Record(state.fields, own_attributes(value, attributes_of(value).keys() - state.beside) | (private or {}))
 
 
 def _own_state(value: Any, cls: Any) -> Any:
-    if isinstance(value, enum.Enum):
+    if issubclass(cls, enum.Enum):
         if value.name is None:
             return value.value
         is_named = isinstance(value, enum.Flag) or cls.__members__.get(value.name) is value
@@ -59,7 +68,7 @@ def _own_state(value: Any, cls: Any) -> Any:
 
 def _of_model(value: Any) -> Any:
     fields = _fields_of(value, type(value).model_fields) | (value.model_extra or {})
-    return _record(value, fields, own_attributes(value, fields) | (getattr(value, "__pydantic_private__", None) or {}))
+    return _record(value, fields, fields, bool(getattr(value, "__pydantic_private__", None)))
 
 
 @functools.lru_cache(maxsize=1024)
@@ -75,7 +84,7 @@ def _of_record(value: Any, names: list[str]) -> Any:
     fields = _fields_of(value, names)
     base = base_of(type(value))
     state = fields if base is None or base is tuple else (fields, _contents(value, base))
-    return _record(value, state, own_attributes(value, fields))
+    return _record(value, state, fields, False)
 
 
 def _fields_of(value: Any, names: Iterable[str]) -> dict[str, Any]:
@@ -83,9 +92,10 @@ def _fields_of(value: Any, names: Iterable[str]) -> dict[str, Any]:
     return {name: found for name in names if (found := getattr(value, name, _UNSET)) is not _UNSET}
 
 
-def _record(value: Any, fields: Any, beside: dict[str, Any]) -> Any:
-    cls: Any = type(value)
-    return Record(fields, beside) if beside or getters(cls) else fields
+def _record(value: Any, state: Any, fields: dict[str, Any], has_private: bool) -> Any:
+    beside = {name: held for name, held in attributes_of(value).items()
+              if name not in fields and not name.startswith(BOOKKEEPING)}
+    return Record(state, beside) if beside or has_private else state
 
 
 def _of_container(value: Any) -> Any:
@@ -97,12 +107,15 @@ def _of_container(value: Any) -> Any:
             return list(value.multi_items())
         if hasattr(cls, "lists"):
             return dict(value.lists())
-    if isinstance(value, defaultdict) and attributes == {"default_factory"}:
+    if issubclass(cls, defaultdict) and attributes == {"default_factory"}:
         if not isinstance(value.default_factory, type | None):
-            raise TypeError("the factory of a defaultdict must be a class, such as list; pass dict(...) instead")
+            raise UncachedError("the factory of a defaultdict has no key, unless it is a class. Pass dict(...) instead")
         return value.default_factory, _contents(value, dict)
     if base is None or attributes:
-        raise TypeError(f"{cls.__name__} needs a method __cache_key__()")
+        # f43e0bc did not see the fields of a class in C, so it took such arguments.
+        is_in_c = base in (str, int, float, dict, OrderedDict) and not getattr(value, "__dict__", None) and not any(
+            getattr(one, "__slots__", None) for one in cls.__mro__)
+        raise (UncachedError if is_in_c else TypeError)(f"{cls.__name__} needs a method __cache_key__()")
     return _contents(value, base)
 
 

@@ -1,24 +1,14 @@
-"""Where classes and functions come from, as it stands in keys."""
+"""Where classes and functions come from."""
 
 from __future__ import annotations
 
 import functools
+import os
 import sys
+from types import ModuleType
 from typing import Any
 
-# The libraries whose objects `held_parts.py` and `tools.py` describe. An application may be installed beside them.
-KNOWN_LIBRARIES = {
-    "botocore", "dateutil", "django", "jinja2", "msgspec", "numpy", "pandas", "peerage", "pydantic_core", "pytz",
-    "sqlalchemy", "werkzeug", "yarl"}
-
-
-@functools.lru_cache(maxsize=1024)
-def is_installed(cls: Any) -> bool:
-    return "-packages" in (getattr(sys.modules.get(cls.__module__), "__file__", None) or "")
-
-
-def is_of_known_library(cls: type) -> bool:
-    return package_of(cls) in KNOWN_LIBRARIES
+HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8      # in `type.__flags__`
 
 
 def is_named(named: Any) -> bool:
@@ -29,5 +19,25 @@ def is_named(named: Any) -> bool:
     return found is named
 
 
+@functools.lru_cache(maxsize=1024)
+def is_made(cls: Any) -> bool:
+    """Has a function made this class, so that others may have its name?"""
+    cls = getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
+    is_python = cls.__flags__ & (HEAP_TYPE | IMMUTABLE_TYPE) == HEAP_TYPE and cls.__module__ != "unittest.mock"
+    return is_python and not is_named(cls)
+
+
 def package_of(cls: type) -> str:
     return str(cls.__module__).partition(".")[0]        # the class of Cython's functions has a descriptor there
+
+
+def is_of_application(name: str, package: str = "") -> bool:
+    module = sys.modules.get(name)
+    if type(module) is not ModuleType:
+        return False
+    top, file = name.partition(".")[0], vars(module).get("__file__") or ""
+    if top in ("django", "peerage") or file.startswith(os.path.dirname(os.__file__)) and "-packages" not in file:
+        return False
+    settings_package = os.environ.get("DJANGO_SETTINGS_MODULE", "").partition(".")[0]
+    is_of_tenants = "tenant" in top or top.startswith("django_scopes")
+    return top in (package, settings_package) or bool(file and "-packages" not in file) or is_of_tenants

@@ -174,7 +174,7 @@ def write_results(node: Node, terms: Terms, items: list[Item]) -> list[Item]:
     try:
         return [_write_result(node, terms, item) if len(item[2]) > WHOLE_BYTES_MAX else item for item in items]
     except Error as error:
-        errors.log_unshared(terms.function_name, error)
+        terms.report_unshared(error)
         return items
 
 

@@ -14,6 +14,7 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from datetime import date, datetime, time, timedelta, timezone, tzinfo
 from decimal import Decimal
+from enum import Enum
 from types import GetSetDescriptorType, MemberDescriptorType
 from typing import Any, TypeVar
 from uuid import UUID
@@ -21,6 +22,7 @@ from uuid import UUID
 Moment = TypeVar("Moment", datetime, time)
 SCALARS = {type(None), bool, str, bytes, int, float}
 WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)      # their text says all about them
+DATA = (*SCALARS, *WRITTEN, Enum)      # a key spells them out
 # What the base type holds, whatever a subclass overrides: `str(member)` of an enum is not its value.
 CONTENTS: dict[type, Callable[[Any], Any]] = {
     str: str.__str__,
@@ -34,6 +36,8 @@ CONTENTS: dict[type, Callable[[Any], Any]] = {
     dict: lambda value: dict(dict.items(value)),
     OrderedDict: lambda value: dict(OrderedDict.items(value)),
 }
+# What attrs, SQLAlchemy and Pydantic note in an object.
+BOOKKEEPING = ("_attrs_cached_hash", "_sa_instance_state", "__pydantic")
 AS_JSON = ContextVar("as_json", default=False)      # a multi-dict gives one value for each name, not a list
 _STAND_INS: dict[type, Callable[[Any], Any]] = {
     **CONTENTS,

@@ -13,30 +13,41 @@ import secrets
 import zlib
 from collections.abc import Iterable, Iterator
 
-from .._config.environment import warn_once
-
 VARIANT = b"=~"     # behind a default that is spelt out, and with a digest behind a record
-UNKNOWN = b"0" * 16     # begins the digest of a record that can't be read
+UNKNOWN = b"0" * 16     # begins the digest of an argument that can't be read
 SPELT_MAX = 8       # defaults of a call whose spellings are listed
 TAGS = 4096         # a cache's groups share them, because nodes and Redis remember only so many invalidated tags
-RUNS_MAX = 20       # variants of one plain key that may run before the warning
+RUNS_MAX = 20       # variants of one plain key that may run before it is reported
 WATCHED_MAX = 1024
 
 _DIGEST = re.compile(rb"=~[0-9a-f]{32}")
 _RECORD = re.compile(rb"=\(?m\(")
+_reasons: dict[bytes, str] = {}     # by the six digits behind UNKNOWN
+
+
+class UncachedError(TypeError):
+    """An argument has no key, but its call must not fail for that. The text is the reason and the cure."""
 
 
 def plain(text: bytes) -> bytes:
     return _DIGEST.sub(b"", text).replace(VARIANT, b"")
 
 
-def unknown() -> bytes:
-    return UNKNOWN + secrets.token_hex(8).encode()
+def unknown(reason: str) -> bytes:
+    """A digest that no other call has, and that `why_unknown` can explain."""
+    which = b"%06x" % (zlib.crc32(ascii(reason).encode()) >> 8)
+    _reasons[which] = reason
+    return UNKNOWN + which + secrets.token_hex(5).encode()
 
 
-def is_unknown(text: bytes) -> bool:
-    """Does the key have a random digest? No other call has such a key, so its result is not stored."""
-    return VARIANT + UNKNOWN in text
+def why_unknown(text: bytes) -> str:
+    """Why the result of the call with this key is not stored. Empty if it is."""
+    _, found, rest = text.partition(VARIANT + UNKNOWN)
+    return _reasons.get(rest[:6], "an argument has no key") if found else ""
+
+
+def has_digest(text: bytes) -> bool:
+    return bool(_DIGEST.search(text))
 
 
 def has_record(text: bytes) -> bool:
@@ -55,21 +66,16 @@ def spellings(arguments: Iterable[tuple[bytes, bool]]) -> Iterator[bytes]:
 
 
 class Churn:
-    """Warns if a function's records never repeat, as with a timestamp."""
+    """Notices if a function's records never repeat, as with a timestamp."""
 
-    def __init__(self, function_name: str) -> None:
-        self._function_name = function_name
+    def __init__(self) -> None:
         self._runs: dict[int, tuple[int, int]] = {}     # by plain key: how many variants ran, and the last one
 
-    def note_run(self, text: bytes, has_few_hits: bool) -> None:
-        if not (has_few_hits and _DIGEST.search(text)) or is_unknown(text):
-            return
+    def is_too_many(self, text: bytes) -> bool:
+        """Count a run."""
         if len(self._runs) >= WATCHED_MAX:
             self._runs.clear()
         which = hash(plain(text))
         runs, last = self._runs.get(which, (0, 0))
         self._runs[which] = runs + (last != hash(text)), hash(text)
-        if runs >= RUNS_MAX:
-            warn_once(f"{self._function_name}() keeps running for records with equal fields, because their other "
-                      "attributes differ. If that is a timestamp, a random id, a counter or a client's cookie, give "
-                      "their class a __cache_key__()")
+        return runs >= RUNS_MAX

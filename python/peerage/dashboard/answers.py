@@ -26,7 +26,8 @@ HEADERS = (
 )  # fmt: skip
 PAGES = {
     "": ("page.html", "text/html"), "page.css": ("page.css", "text/css"),
-    **{name: (name, "text/javascript") for name in ("page.js", "table.js", "charts.js", "say.js", "schedules.js")},
+    **{name: (name, "text/javascript")
+       for name in ("page.js", "table.js", "charts.js", "say.js", "schedules.js", "uncached.js")},
     "icon.svg": ("icon.svg", "image/svg+xml"),
 }  # fmt: skip
 JSON = "application/json"

@@ -3,6 +3,7 @@
 import { Chart } from "./charts.js";
 import { bytes, clock, count, duration, part, rate, text } from "./say.js";
 import { showSchedules } from "./schedules.js";
+import { showUncached } from "./uncached.js";
 import { Table, isRead, make, write, writeLines } from "./table.js";
 
 const find = (selector) => document.querySelector(selector);
@@ -226,6 +227,7 @@ function show(seen) {
   functions.update(seen.functions);
   caches.update(seen.caches);
   showSchedules(seen);
+  showUncached(seen);
   showEvents(seen.events);
   say(...seen.verdict);
 }

@@ -36,6 +36,7 @@ from ..default import cache as cache_named
 from ..keys import Key, place
 from ..loads import Running, Work
 from ..terms import Loaded
+from ..usage import STREAK
 from ._http_caching import (
     BODY_BYTES_MAX, Headers, directives, end_to_end, headers_of, initial_age, is_for_one_visitor, is_unmodified,
     length_of, lifetime, names_in, stated_age, value_of, with_age,
@@ -93,6 +94,8 @@ class ResponseCache:
         self.app = app
         self.cache = cache_named("responses") if cache is None else cache
         self.ignore_cookies = tuple(checks.several("names of cookies", ignore_cookies))
+        self.name = f"ResponseCache({self.cache.name!r})"
+        self._uncached = self.cache._node.figures.uncached
         self._unvaried = (*HANDLED, *TRACING, *map(str.lower, checks.several("names of headers", ignore_headers)))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -108,6 +111,7 @@ class ResponseCache:
         """False: the request is still to be answered."""
         varied: Headers = []
         ttl_max = math.inf      # a POST finds the variants by the first one, so they end with that
+        misfit: list[str] = []
         for _ in range(VARIANTS_MAX):
             request = Request(self, scope, receive, send, varied, ttl_max)
             try:
@@ -117,6 +121,10 @@ class ResponseCache:
                     raise
                 break           # the peer layer closes
             if hit.value is None or request.has_answered:
+                if misfit and self._uncached.count_unhit(self.name, scope["path"]) >= STREAK:
+                    self._uncached.report(self.name, (
+                        f"{self.name} keeps storing responses that nobody hits: they vary on {', '.join(misfit)}. If that "
+                        "changes no page, name it in ignore_headers="))
                 return True     # this request has rendered its own
             response = Response._make(hit.value)
             if not response.is_whole:       # an older release stored it
@@ -124,8 +132,10 @@ class ResponseCache:
                 continue
             varied = ReadHeaders(self._unvaried).varied(with_client(scope), [name for name, _ in response.varied])
             if varied == response.varied:
+                self._uncached.note_hit(self.name, scope["path"])
                 await request.answer(response, hit.age_ms // 1000)
                 return True
+            misfit = [name.decode("latin-1") for name, value in varied if (name, value) not in response.varied]
             ttl_max = hit.ttl_ms / 1000 if hit.ttl_ms else ttl_max
         return False
 
@@ -154,7 +164,12 @@ class ResponseCache:
             return True
         cookies = value_of(headers, b"cookie", b";").decode("latin-1").split(";")
         names = [cookie.partition("=")[0].strip() for cookie in cookies]
-        return any(name and not any(fnmatchcase(name, known) for known in self.ignore_cookies) for name in names)
+        if not any(name and not any(fnmatchcase(name, known) for known in self.ignore_cookies) for name in names):
+            return False
+        if self._uncached.count_unhit(self.name) >= STREAK:
+            self._uncached.report(self.name, f"{self.name} is passed by, because the requests have cookies. Name those that "
+                                             "change no page in ignore_cookies=")
+        return True
 
 
 def key_of(cache: Cache, scope: Scope, varied: Headers) -> Key:
@@ -253,6 +268,7 @@ class Request(Work):
 
     async def _begin(self, start: Message) -> None:
         if lifetime(start) is None or self._knows_visitor():
+            self._report(start["headers"])
             self._refuse()
         else:
             start["headers"] = self._read.with_vary(start["headers"])
@@ -264,6 +280,17 @@ class Request(Work):
 
     def _knows_visitor(self) -> bool:
         return was_accessed(self._asgi[0].get("session")) or has_user(self._asgi[0])
+
+    def _report(self, headers: Headers, body: bytes = b"") -> None:
+        """Only if the response asks to be shared: the middleware also wraps the routes that don't."""
+        said = directives(headers)
+        if said.keys() & {b"public", b"s-maxage"} and not said.keys() & {b"private", b"no-store", b"no-cache"} and (
+                self._knows_visitor() or is_for_one_visitor(headers, body)):
+            endpoint = self._asgi[0].get("endpoint") or self.function
+            name = f"{getattr(endpoint, '__module__', '')}.{getattr(endpoint, '__qualname__', type(endpoint).__name__)}"
+            self.cache._node.figures.uncached.report(name, (
+                f"ResponseCache does not store the responses of {name}: they use the session, the user, a cookie or a "
+                "nonce. Serve the personal part by another request"))
 
     async def _complete(self, start: Message) -> None:
         self._stop_timer()
@@ -282,6 +309,7 @@ class Request(Work):
             await self._release(start, more_body=False)
             return
         if is_for_one_visitor(headers, body) or self._knows_visitor():
+            self._report(headers, body)
             self._refuse()
         else:
             fresh_s, stale = lifetime(start) or (0, 0)

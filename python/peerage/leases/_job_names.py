@@ -7,6 +7,7 @@ import functools
 import hashlib
 import inspect
 import os
+from types import FrameType
 from typing import Any
 
 from ..key_values import module_name
@@ -32,6 +33,19 @@ def is_same(one: Any, other: Any) -> bool:
     with contextlib.suppress(Exception):        # a cycle, an empty cell, or values that can't be compared
         return bool(one is other or _parts(one) == _parts(other))
     return False
+
+
+def caller() -> FrameType | None:
+    """The application's call that is making a schedule."""
+    frame = inspect.currentframe()
+    while frame is not None and frame.f_globals.get("__name__", "").partition(".")[0] == "peerage":
+        frame = frame.f_back
+    return frame
+
+
+def is_called_again(first: FrameType | None, second: FrameType | None) -> bool:
+    """Two calls of one function, such as an application factory. Within one call, as in a loop, each job is meant."""
+    return first is not None and second is not None and first is not second and first.f_code is second.f_code
 
 
 def _innermost(job: Any) -> Any:

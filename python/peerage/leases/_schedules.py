@@ -12,9 +12,11 @@ import threading
 import time
 import weakref
 from collections.abc import Callable
+from types import FrameType
 from typing import Any, TypeVar
 
 from .. import checks
+from .._config.environment import warn_once
 from .._native import Error
 from ..checks import Seconds
 from ..greenlets import call_in_main
@@ -37,6 +39,7 @@ class Schedules:
         self._node, self._leases = leases.node, leases
         self._plans: dict[str, Plan] = {}
         self._fresh: set[str] = set()       # made since the node last closed. Older ones may be replaced
+        self._makers: dict[str, FrameType | None] = {}      # the call of the application that has made each
         self._started: dict[tuple[int, str], Schedule] = {}     # by process: a forked child inherits them
         self._first_due: dict[str, float] = {}      # until it is logged
 
@@ -53,11 +56,17 @@ class Schedules:
         return decorate
 
     def _add(self, plan: Plan) -> None:
+        maker = _job_names.caller()
         if plan.name in self._fresh:
             known = self._plans[plan.name]
-            if not _job_names.is_same(known.function, plan.function):
+            if _job_names.is_same(known.function, plan.function):
+                plan.timetables = known.timetables | plan.timetables
+            elif _job_names.is_called_again(self._makers[plan.name], maker):
+                warn_once(f"The schedule {checks.shown(plan.name)} was made again, and only the newest runs. If all should, "
+                          "give each its own name=")
+            else:
                 raise ValueError(f"two schedules are named {checks.shown(plan.name)}: give each its own name=")
-            plan.timetables = known.timetables | plan.timetables
+        self._makers[plan.name] = maker
         if not self._plans:
             self._node.at_close(self.close)
             _of_process.add(self)

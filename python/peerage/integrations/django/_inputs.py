@@ -18,14 +18,16 @@ from django.db.models import Model, QuerySet
 from django.http import HttpRequest
 from django.utils.functional import LazyObject, Promise, SimpleLazyObject, empty
 
-from ..._values.held import readable_digest
+from ..._values.variants import why_unknown
 from ...key_values import text
 from .._read_headers import TRACING
-from . import _context
-from ._noting import ALL, Headers, Meta, noting_attributes, unwatched
-from ._telemetry import is_random_id
+from ._declarations import ADDRESS, Declaration
+from ._noting import ALL, Headers, Meta, noting_attributes, unwatched, write_back
 
-OPAQUE = "?"                # in place of a digest: nothing tells such objects apart
+# In place of a digest.
+OPAQUE = "?"                # nothing tells such objects apart. `public` says that they do not change the page
+UNREAD = "!"                # the object has a value, but to read it would run the application's code, or cost too much
+ALL_BUT_ADDRESS = "meta **"
 VISITOR = "visitor known"
 CONTEXT = "context variables"
 URLCONF = "request urlconf"     # with another one, the URL has another view
@@ -54,14 +56,17 @@ OF_SERVERS = (
     "SERVER_", "REQUEST_", "PATH_", "SCRIPT_", "CONTENT_LENGTH", "QUERY_STRING", "RAW_URI", "CSRF_", "HTTP_IF_",
     "UNIQUE_ID",
 )  # fmt: skip
-IDS = {"request_id", "correlation_id", *(f"HTTP_{name.upper().replace('-', '_')}" for name in TRACING)}
+OF_TRACING = frozenset(f"HTTP_{name.upper().replace('-', '_')}" for name in TRACING)
+# What Django's own middleware and test client leave on each request.
+FLAGS = {"csrf_processing_done", "_dont_enforce_csrf_checks", "LANGUAGE_CODE", "GET"}
 
 
 class Inputs:
     """The inputs of one request. `call` runs its view."""
 
-    def __init__(self, request: Any, call: functools.partial[Any]) -> None:
-        self._request, self._call = request, call
+    def __init__(self, request: Any, call: functools.partial[Any], declared: Declaration) -> None:
+        self._request, self._call, self._declared = request, call, declared
+        self._infers = declared.vary is None
         self._plain = getattr(request, "_request", request)     # REST framework wraps Django's
         method = getattr(call.func, "func", call.func)          # `method_decorator` wraps it in a partial
         view = vars(request).get("parser_context", {}).get("view", getattr(method, "__self__", None))
@@ -71,6 +76,7 @@ class Inputs:
         self._holders = {kind: one for kind, one in holders.items() if isinstance(getattr(one, "__dict__", 0), dict)}
         self._before = {kind: dict(vars(one)) for kind, one in self._holders.items()}
         self._before["meta"] = unwatched(request.META)
+        self._cookies: Any = None       # as they came, once the view runs
         if isinstance(scope := self._before.get("request", {}).get("scope"), dict):
             self._before["scope"] = unwatched(scope)
         self._read: dict[str, set[str]] = {kind: set() for kind in self._before}
@@ -79,17 +85,20 @@ class Inputs:
         self._lazy_user = user if _is_pending(user) else None
         self._kept_session: Any = None      # if a thread-local has it too
         self._read_in_session: set[str] = set()
-        self._context: list[tuple[str, str]] = []
-        self.note_context()
+        self.context: list[tuple[str, str]] = []
+        if self._infers:
+            self.note_context()
 
     def note_context(self) -> None:
         """Add what the present thread sees. An async view needs that of its sync middleware too."""
-        self._context = sorted({*self._context, *self._digests_of(_context.variables(self._module))})
+        self.context = sorted({*self.context, *self._search()})
 
-    def _digests_of(self, variables: Iterable[tuple[str, Any]]) -> Iterator[tuple[str, str]]:
+    def _search(self) -> Iterator[tuple[str, str]]:
         """The request is watched, and so are its session and its lazy user."""
+        from ..._safety_net import page_context
+
         session = getattr(self._plain, "session", None)
-        for name, value in variables:
+        for name, value in page_context.variables(self._module):
             if value is self._request or (value is self._lazy_user and _is_pending(value)):
                 continue
             if value is session and hasattr(type(session), "session_key"):
@@ -97,22 +106,23 @@ class Inputs:
                 continue
             cls: Any = type(value)
             if not issubclass(cls, HttpRequest):
-                digest = _digest({name: value})
-                if digest == OPAQUE and _context.is_tool(name, cls):
-                    digest = readable_digest(value) or OPAQUE
-                yield name, digest
+                found = digest({name: value})
+                yield name, page_context.tool_digest(name, value) or OPAQUE if found == OPAQUE else found
 
-    def opaque(self, values: Mapping[str, str | None]) -> list[str]:
-        """Those of these inputs that have no digest, as a user would name them."""
-        return [name.replace(" ", ".") for name, value in values.items() if value == OPAQUE] + [
-            f"the thread-local or context variable {name!r}" for name, value in self._context if value == OPAQUE]
+    def read_by_vary(self) -> set[str]:
+        """The inputs that the declared functions read. Their results stand for those that have no digest."""
+        inputs = Inputs(self._request, self._call, self._declared)
+        with contextlib.suppress(Exception), inputs.watched():
+            self._declared.results(self._request)
+        return set(inputs.names_read())
 
     def arguments(self) -> str:
         """A digest of the arguments that do not come from the URL; empty if there are none."""
         further = self._beside_url(self._call.args[1:], self._call.keywords)
         if not self._plain.path.endswith(self._plain.path_info):        # middleware has routed it elsewhere
             further["path info"] = self._plain.path_info
-        return _digest(further) if further else ""
+        further = {name: one for name, one in further.items() if name not in self._declared.ignored}
+        return digest(further, self._infers) if further else ""
 
     def _beside_url(self, args: Any, kwargs: Mapping[str, Any]) -> dict[Any, Any]:
         match = self._plain.resolver_match
@@ -128,22 +138,23 @@ class Inputs:
         if name == VISITOR:
             return str(self.knows_visitor())
         if name == CONTEXT:
-            return hashlib.sha256(ascii(self._context).encode()).hexdigest()[:32]
+            return hashlib.sha256(ascii(self.context).encode()).hexdigest()[:32]
         kind, _, attribute = name.partition(" ")
         if not attribute:
             header: str | None = self._request.headers.get(name)
             return header
         if kind == "cookie":
-            return "sent" if attribute in self._plain.COOKIES else None
+            return "sent" if attribute in (self._plain.COOKIES if self._cookies is None else self._cookies) else None
         if attribute in MAY_BE_ABSENT.get(kind, ()):
             return None if self._is_absent(kind, attribute) else "known"
         if attribute == ALL and kind in self._holders:
-            own = self.values(f"{kind} {one}" for one in self._before[kind].keys() - IDS if self._is_input(kind, one))
-            return OPAQUE if OPAQUE in own.values() else _digest({one: own[one] for one in own if own[one]})
-        if attribute == ALL or name == "scope headers":
+            own = self.values(f"{kind} {one}" for one in self._before[kind] if self._is_input(kind, one))
+            return next((one for one in (UNREAD, OPAQUE) if one in own.values()), None) or digest(
+                {one: own[one] for one in own if own[one]})
+        if attribute == ALL or name in ("scope headers", ALL_BUT_ADDRESS):
             meta = self._before["meta"]
-            names = meta.keys() - IDS - {"REMOTE_PORT"}
-            return _digest({one: meta[one] for one in names if self._is_input("meta", one)})
+            names = meta.keys() - (ADDRESS if name == ALL_BUT_ADDRESS else {"REMOTE_PORT"})
+            return digest({one: meta[one] for one in names if self._is_input("meta", one)}, self._infers)
         found = self._before.get(kind, {}).get(attribute)
         if name == "view args" and type(found) is tuple:
             found = self._beside_url(found, {}) or None
@@ -151,7 +162,9 @@ class Inputs:
             found = self._beside_url((), found) or None
         elif name == "scope client" and found:
             found = found[0]        # without the port
-        return None if found is None or self._is_impersonal(kind, attribute, found) else _digest({attribute: found})
+        if found is None or self._is_impersonal(kind, attribute, found):
+            return None
+        return digest({attribute: found}, self._infers)
 
     def _is_absent(self, kind: str, name: str) -> bool:
         """REST framework may authenticate at the first look."""
@@ -163,14 +176,15 @@ class Inputs:
             return True
         if cls is MethodType and value.__self__ is self._holders.get(kind):
             return True
-        if (held := getattr(value, "__dict__", None)) and all(one is self._plain for one in held.values()):
+        held = None if _is_lazy(cls) else getattr(value, "__dict__", None)
+        if held and all(one is self._plain for one in held.values()):
             return True         # such as `request.htmx`, which asks the request each time
         if (kind, name, cls) == ("view", "headers", dict) and "Allow" in value:     # REST framework's, for the response
             return True
         if kind == "view":      # an option of `as_view` in the URLconf
             routed = getattr(self._plain.resolver_match, "func", None)
             return getattr(routed, "view_initkwargs", getattr(routed, "initkwargs", {})).get(name) is value
-        return name == "id" and is_random_id(value)        # logging middleware sets `request.id`
+        return False
 
     def knows_visitor(self) -> bool:
         session, user = getattr(self._request, "session", None), getattr(self._request, "user", None)
@@ -189,8 +203,8 @@ class Inputs:
 
     def has_state(self) -> bool:
         """Has the application's middleware left something that a view may read? Each language has its own pages."""
-        names = self._before.get("request", {}).keys() - IDS - {"LANGUAGE_CODE", "GET"}
-        return any(name != _context.DATABASES for name, _ in self._context) or any(
+        names = self._before.get("request", {}).keys() - FLAGS
+        return any(name != "databases" for name, _ in self.context) or any(
             self._is_input("request", name) and self._value(f"request {name}") for name in names)
 
     def names_read(self) -> list[str]:
@@ -198,17 +212,23 @@ class Inputs:
             self._read["scope"].update(self._before["scope"])
         self._read["meta"].update(PARSED[name] for name in PARSED.keys() & self._read.get("request", ()))
         return sorted(
-            f"{kind} {name}" for kind, names in self._read.items() for name in names - IDS
+            f"{kind} {name}" for kind, names in self._read.items() for name in names
             if self._is_input(kind, name) or (name in MAY_BE_ABSENT.get(kind, ()) and self._is_absent(kind, name)))
 
     def _is_input(self, kind: str, name: str) -> bool:
+        if name in self._declared.ignored:
+            return False
         if kind == "meta":
-            return "." not in name and not name.startswith(OF_SERVERS)
+            return "." not in name and not name.startswith(OF_SERVERS) and name not in OF_TRACING
         if kind == "scope":
-            return name not in OF_ASGI
+            return name not in OF_ASGI and not (name == "client" and "REMOTE_ADDR" in self._declared.ignored)
         of_class = getattr(type(self._holders[kind]), name, None)
         is_code = type(of_class) in (FunctionType, MethodType, property) and name not in self._before[kind]
         return not is_code and not name.startswith("__") and name not in (OF_VIEWS if kind == "view" else OF_FRAMEWORKS)
+
+    def keep_cookies(self) -> None:
+        """Call it before the view gets a copy, which it may change."""
+        self._cookies = self._plain.COOKIES
 
     @contextlib.contextmanager
     def watched(self) -> Iterator[None]:
@@ -227,7 +247,7 @@ class Inputs:
                     stack.enter_context(noting_attributes(self._kept_session, self._read_in_session))
                 yield
         finally:
-            meta.update(unwatched(plain.META))
+            write_back(plain.META, copy, meta)
             plain.META, plain.headers = meta, headers
             if "scope" in raw:
                 raw["scope"].update(unwatched(plain.scope))
@@ -237,7 +257,7 @@ class Inputs:
         """Read these inputs, so that a `cache_page` around this one varies on them too."""
         for kind, _, name in (one.partition(" ") for one in names):
             if kind == "meta":
-                self._plain.META.get(name)
+                self._plain.META.get(ALL if name == "**" else name)
             elif kind == "cookie":
                 self._plain.COOKIES.get(name)
             elif kind == "scope":
@@ -265,22 +285,46 @@ def headers_among(names: Iterable[str]) -> list[str]:
     return [name for name in found if name != "Host" and not name.startswith("X-Forwarded-")]
 
 
-def _identity(value: Any) -> Any:
+def without_address(names: Iterable[str]) -> list[str]:
+    """These inputs, for a page that says that it is the same for all clients."""
+    dropped = {"scope client", *(f"meta {name}" for name in ADDRESS)}
+    return [ALL_BUT_ADDRESS if name in (f"meta {ALL}", "scope headers") else name for name in names if name not in dropped]
+
+
+class _LazyError(Exception): ...
+
+
+@functools.lru_cache(maxsize=1024)
+def _is_lazy(cls: type) -> bool:
+    """A proxy answers for `__class__` with that of the object behind it."""
+    return issubclass(cls, Promise) or any("__class__" in vars(base) for base in cls.__mro__[:-1])
+
+
+def _identity(value: Any, evaluates: bool) -> Any:
+    cls: Any = type(value)
+    if cls in (str, int):
+        return value
+    if cls is dict:
+        return {name: _identity(one, evaluates) for name, one in value.items()}
+    if cls in (list, tuple):
+        return cls(_identity(one, evaluates) for one in value)
+    if _is_lazy(cls) and not evaluates:
+        raise _LazyError
     if isinstance(value, Model) and value.pk is not None:
         return value._meta.label, value.pk
     if isinstance(value, QuerySet):
         return value.db, None if value.query.is_empty() else value.query.chain().sql_with_params()
     if isinstance(value, Promise) or value.__class__.__name__ == "AnonymousUser":
         return value.__class__.__name__, str(value)
-    if type(value) is dict:
-        return {name: _identity(one) for name, one in value.items()}
-    if type(value) in (list, tuple):
-        return type(value)(map(_identity, value))
     return value._wrapped if isinstance(value, LazyObject) else value       # `isinstance` has evaluated it
 
 
-def _digest(named: dict[Any, Any]) -> str:
+def digest(value: Any, infers: bool = True, evaluates: bool = False) -> str:
+    """`evaluates`: the application has handed it over, so a lazy object in it may be evaluated."""
     try:
-        return hashlib.sha256(text(_identity(named))).hexdigest()[:32]
-    except Exception:       # also of a lazy object, which may not ask the database from an event loop
+        written = text(_identity(value, evaluates), infers)
+    except _LazyError:
+        return UNREAD
+    except Exception:
         return OPAQUE
+    return UNREAD if why_unknown(written) else hashlib.sha256(written).hexdigest()[:32]

@@ -5,12 +5,12 @@ from __future__ import annotations
 import contextlib
 import functools
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from django.http.request import HttpHeaders
 
-from ._context import is_of_application
+from ..._values.modules import is_of_application
 
 ALL = "*"       # in place of a name: whoever lists them may also miss one
 
@@ -20,33 +20,53 @@ def unwatched(meta: Any) -> dict[str, Any]:
     return dict(dict.items(meta)) if type(meta) is Meta else dict(meta)
 
 
-def _reading_all(method: Any) -> Any:
-    def read(holder: Any) -> Any:
-        holder._read.add(ALL)
-        return method(holder)
+def _reading_all(method: Callable[..., Any]) -> Callable[..., Any]:
+    def read(holder: Any, *args: Any) -> Any:
+        holder._note_all()
+        return method(holder, *args)
 
     return read
 
 
-class Meta(dict[str, Any]):
+def _reading_one(method: Callable[..., Any]) -> Callable[..., Any]:
+    def read(holder: Any, name: Any, *default: Any) -> Any:
+        holder._note(name)
+        return method(holder, name, *default)
+
+    return read
+
+
+class WatchedDict(dict[str, Any]):
+    """Every method whose result depends on the contents calls `_note` or `_note_all`."""
+
+    def _note(self, name: Any) -> None:
+        raise NotImplementedError
+
+    def _note_all(self) -> None:
+        raise NotImplementedError
+
+    __getitem__, __contains__, __delitem__, get, pop, setdefault = map(_reading_one, (
+        dict.__getitem__, dict.__contains__, dict.__delitem__, dict.get, dict.pop, dict.setdefault))
+    __iter__, __reversed__, __len__, __repr__, __eq__, __ne__, __or__, __ror__ = map(_reading_all, (
+        dict.__iter__, dict.__reversed__, dict.__len__, dict.__repr__, dict.__eq__, dict.__ne__, dict.__or__,
+        dict.__ror__))
+    keys, items, values, copy, popitem = map(_reading_all, (dict.keys, dict.items, dict.values, dict.copy, dict.popitem))
+
+
+class Meta(WatchedDict):
     def __init__(self, meta: Mapping[str, Any], read: set[str]) -> None:
         super().__init__(meta)
         self._read = read
 
-    def __getitem__(self, name: str) -> Any:
+    def _note(self, name: Any) -> None:
         self._read.add(str(name))
-        return super().__getitem__(name)
 
-    def __contains__(self, name: object) -> bool:
-        self._read.add(str(name))
-        return super().__contains__(name)
+    def _note_all(self) -> None:
+        self._read.add(ALL)
 
-    def get(self, name: str, default: Any = None) -> Any:
-        self._read.add(str(name))
-        return super().get(name, default)
-
-    __iter__, keys, items, values, copy = map(
-        _reading_all, (dict.__iter__, dict.keys, dict.items, dict.values, dict.copy))
+    def __bool__(self) -> bool:
+        """No request has an empty one, so this says nothing about it."""
+        return dict.__len__(self) > 0
 
 
 class Headers(HttpHeaders):
@@ -59,7 +79,21 @@ class Headers(HttpHeaders):
         self._read.add(in_meta if in_meta in self.UNPREFIXED_HEADERS else f"HTTP_{in_meta}")
         return super().__getitem__(name)
 
-    __iter__ = _reading_all(HttpHeaders.__iter__)
+    def _note_all(self) -> None:
+        self._read.add(ALL)
+
+    def __bool__(self) -> bool:
+        return HttpHeaders.__len__(self) > 0
+
+    __iter__, __len__, __repr__ = map(_reading_all, (HttpHeaders.__iter__, HttpHeaders.__len__, HttpHeaders.__repr__))
+
+
+def write_back(watched: dict[str, Any], before: dict[str, Any], own: dict[str, Any]) -> None:
+    """Give the request's own dict the changes of its stand-in."""
+    after = unwatched(watched)
+    own.update(after)
+    for name in before.keys() - after.keys():
+        dict.pop(own, name, None)
 
 
 @contextlib.contextmanager

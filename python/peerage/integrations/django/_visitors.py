@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from django.utils.cache import has_vary_header
 from django.utils.functional import SimpleLazyObject
 
 from .._http_caching import is_for_one_visitor
+from ._noting import WatchedDict
 
 # Classes of Django REST framework, by name, since it may not be installed. Their subclasses may do anything.
 OPEN_PERMISSIONS = {"rest_framework.permissions.AllowAny", "rest_framework.permissions.IsAuthenticatedOrReadOnly"}
@@ -18,45 +20,36 @@ VISIBLE_AUTHENTICATORS = {
     "rest_framework.authentication.BasicAuthentication", "rest_framework.authentication.SessionAuthentication",
     "rest_framework.authentication.TokenAuthentication", "rest_framework_simplejwt.authentication.JWTAuthentication",
 }  # fmt: skip
+CSRF_FLAG = "CSRF_COOKIE_NEEDS_UPDATE"      # set whenever a token is made
+DECLARE = "Declare what they depend on by cache_page(vary=...) or PEERAGE_PAGE_VARY"
+SPLIT = "Serve the personal part by another request, or remove cache_page"
 
 
-def _noting(method: Any) -> Any:
-    def read(cookies: _Cookies, *args: Any) -> Any:
-        cookies.was_read = True
-        return method(cookies, *args)
-
-    return read
-
-
-def _noting_name(method: Any) -> Any:
-    def read(cookies: _Cookies, name: str, *default: Any) -> Any:
-        if dict.__contains__(cookies, name):
-            cookies.was_read = True
-        else:
-            cookies.missed.add(name)
-        return method(cookies, name, *default)
-
-    return read
-
-
-class _Cookies(dict[str, str]):
+class _Cookies(WatchedDict):
     def __init__(self, cookies: dict[str, str]) -> None:
         super().__init__(cookies)
         self.was_read = False
         self.missed: set[str] = set()
 
-    __getitem__, __contains__, get, pop = map(_noting_name, (dict.__getitem__, dict.__contains__, dict.get, dict.pop))
-    __iter__, __len__, __repr__, items, keys, values, copy = map(_noting, (
-        dict.__iter__, dict.__len__, dict.__repr__, dict.items, dict.keys, dict.values, dict.copy))  # fmt: skip
+    def _note(self, name: Any) -> None:
+        if dict.__contains__(self, name):
+            self.was_read = True
+        else:
+            self.missed.add(name)
+
+    def _note_all(self) -> None:
+        self.was_read = True
 
 
 class Watch:
     """Make it before the view runs. Django notes neither a look at `session.session_key`, nor one at a cookie, or at a
-    user that other middleware has set."""
+    user that other middleware has set. `is_declared`: what middleware has done before does not count."""
 
-    def __init__(self, request: Any, view: Callable[..., Any]) -> None:
-        self._request, self._view = request, view
+    def __init__(self, request: Any, view: Callable[..., Any], is_declared: bool) -> None:
+        self._request, self._view, self._is_declared = request, view, is_declared
         self._has_looked = False
+        self._of_middleware: set[str] = set()       # the flags that were set before the view ran,
+        self._of_view: set[str] = set()             # and while it ran
         self._session = getattr(request, "session", None)
         for name in "session", "user":
             found = getattr(request, name, None)
@@ -68,33 +61,71 @@ class Watch:
         self._plain = getattr(request, "_request", request)     # REST framework wraps Django's
         self._cookies = self._plain.COOKIES = _Cookies(request.COOKIES)
         self._had_auth = hasattr(request, "auth")
+        self._had_nonce = bool(getattr(self._plain, "_csp_nonce", None))
+
+    @contextlib.contextmanager
+    def flags_watched(self) -> Iterator[None]:
+        """Django's own flags are lowered for the block, so that they say what the view has done."""
+        meta, messages = self._request.META, getattr(self._request, "_messages", None)
+        holders = {"accessed": self._session, "added_new": messages}
+
+        def raised() -> set[str]:
+            return {flag for flag, holder in holders.items() if getattr(holder, flag, False)} | (
+                {CSRF_FLAG} if meta.get(CSRF_FLAG) else set())
+
+        def set_flags(value: bool) -> None:
+            for flag in self._of_middleware:
+                if flag == CSRF_FLAG:
+                    meta[flag] = value
+                else:
+                    with contextlib.suppress(AttributeError):       # it stays raised, and counts as the view's
+                        setattr(holders[flag], flag, value)
+
+        self._of_middleware = raised()
+        set_flags(False)
+        try:
+            yield
+        finally:
+            self._of_view = raised()
+            set_flags(True)
 
     def _look(self, found: Any) -> Any:
         self._has_looked = True
         return found
 
-    def has_looked(self) -> bool:
-        """Has the view read the user, or has the view or any middleware read the session?"""
-        return self._has_looked or getattr(self._session, "accessed", False)
+    def who_has_looked(self) -> str:
+        """The reason and the cure if the user or the session was read, else nothing."""
+        if self._has_looked or "accessed" in self._of_view:
+            return f"the view reads the user or the session. {SPLIT}"
+        if "accessed" in self._of_middleware and not self._is_declared:
+            return f"middleware reads the user or the session. {DECLARE}; vary=() if on nothing"
+        return ""
 
     def missed_cookies(self) -> list[str]:
         """As inputs. The page is the same for all who lack them, as `messages` for all who have no message."""
         return sorted(f"cookie {name}" for name in self._cookies.missed)
 
-    def is_personal(self, response: Any) -> bool:
-        request = self._request
-        messages = getattr(request, "_messages", None)
-        return bool(
-            (self._cookies.was_read and not has_vary_header(response, "Cookie"))
-            or getattr(request, "auth", None)                   # Django Ninja has checked a key
-            or request.META.get("CSRF_COOKIE_NEEDS_UPDATE")     # set whenever a token is made
-            or (messages is not None and (messages.added_new or (messages.used and len(messages))))
-            or names_visitor(response.items(), response.content) or self._has_nonce(response.content)
-            or self._has_authenticated(response))
+    def why_personal(self, response: Any) -> str:
+        """The reason and the cure, or nothing."""
+        messages = getattr(self._request, "_messages", None)
+        if self._cookies.was_read and not has_vary_header(response, "Cookie"):
+            return "the view reads a cookie. Put vary_on_cookie below cache_page, for a page for each set of cookies"
+        if CSRF_FLAG in self._of_view:
+            return f"the view makes a CSRF token. {SPLIT}"
+        if "added_new" in self._of_view or (messages is not None and messages.used and len(messages)):
+            return f"the view adds or shows a message. {SPLIT}"
+        if names_visitor(response.items(), response.content) or self._has_nonce(response.content):
+            return f"the response has a cookie or a CSP nonce. {SPLIT}"
+        if getattr(self._request, "auth", None) or self._has_authenticated(response):       # the first in Django Ninja
+            return ("the view authenticates or checks permissions by itself. Put cache_page behind the checks, in REST "
+                    "framework on the method")
+        if not self._is_declared and (self._of_middleware - {"accessed"} or self._had_nonce):
+            return f"middleware makes a CSRF token, a nonce or a message. {DECLARE}; vary=() if on nothing"
+        return ""
 
     def _has_nonce(self, body: bytes) -> bool:
         """Django and django-csp make theirs at first use. Other middleware makes one for each request."""
-        return bool(getattr(self._plain, "_csp_nonce", None)) or any(
+        return (bool(getattr(self._plain, "_csp_nonce", None)) and not self._had_nonce) or any(
             "nonce" in name and type(nonce) is str and nonce and nonce.encode() in body
             for name, nonce in vars(self._plain).items())
 

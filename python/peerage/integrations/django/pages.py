@@ -13,84 +13,106 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
-import time
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, NamedTuple
+from typing import Any
 
 from asgiref.sync import iscoroutinefunction, sync_to_async
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest
 from django.utils.cache import (
     get_conditional_response, get_max_age, has_vary_header, patch_response_headers, patch_vary_headers,
 )  # fmt: skip
 from django.utils.http import parse_http_date_safe
 
 from ... import checks
-from ..._config.environment import warn_once
-from ..._native import MISS, Error
+from ..._native import MISS, Error, encode
 from ..._values.signatures import POSITIONAL
-from ..._values.wrappers import outer_signature
 from ...asking import achange, alookup, change, lookup
+from ...call_keys import callers_signature
 from ...checks import Seconds
+from ...functions import Definition
 from ...keys import Key, place
 from ...terms import Loaded
-from ._inputs import CONTEXT, OPAQUE, URLCONF, VISITOR, Inputs, headers_among
-from ._visitors import Watch, names_visitor
+from ._declarations import Declaration, Vary
+from ._inputs import CONTEXT, OPAQUE, UNREAD, URLCONF, VISITOR, Inputs, digest, headers_among, without_address
+from ._page_reports import Reports, name_of
+from ._stored_pages import CHECKED, Page, attributes_of
+from ._visitors import DECLARE, SPLIT, Watch, names_visitor
 from .results import has_invalidated, results
 
 UNSTORED_S = 120
 FAILED_S = 1            # an exception may be a passing trouble
-PERSONAL = "Authorization", "X-Api-Key", "Range", "Transfer-Encoding"
-# Pages vary on this header, which nobody sends. That tells them from those of the first releases, which stored some
-# personal pages, in a form that those releases can read.
-CHECKED = "peerage-page-2"
+CREDENTIALS = "HTTP_AUTHORIZATION", "HTTP_X_API_KEY"
 # Without these, a view with Django's @condition answers with the whole page.
 CONDITIONS = ("HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH", "HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE")
 
 
 def cache_page(
-    timeout: Seconds, *, key_prefix: str | None = None, tags: Iterable[str] = ()
+    timeout: Seconds, *, key_prefix: str | None = None, tags: Iterable[str] = (), vary: Vary | None = None,
+    ignore: Iterable[str] = (),
 ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
     """Decorate a view, `def` or `async def`, as with Django's `cache_page`:
 
-        @cache_page("10m", tags=["article:{pk}"])
+        @cache_page("10m", tags=["article:{pk}"], vary=lambda request: request.get_host())
         def article(request, pk): ...
 
     While one request renders the page, all others that want it wait. If the view reads the user, the session or a
     cookie, makes a CSRF token or a CSP nonce, shows a message or sets a cookie, the page is for this visitor alone.
-    `tags` are filled with the arguments from the URL: `invalidate_tag("article:7")` deletes all pages with this tag."""
+
+    - `tags` are filled with the arguments from the URL: `invalidate_tag("article:7")` deletes all pages with this tag.
+    - `vary`: a function of the request, or several. It returns what the page depends on beside what the view reads from
+      the request, such as a thread-local's tenant. `()` declares that there is nothing.
+    - `ignore`: keys of `request.META` and attributes of the request that the view reads, but that change no page.
+      "REMOTE_ADDR" stands for the client's address.
+
+    The settings `PEERAGE_PAGE_VARY` and `PEERAGE_PAGE_IGNORE` add to these for all views."""
     seconds = checks.duration("timeout", timeout)
     tags = tuple(checks.several("tags", tags))
+    of_view = Declaration.of(vary, ignore)
 
     def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
-        signature = outer_signature(view).signature if tags else None
+        signature = callers_signature(view).signature if tags else None
+        name = name_of(view)
 
         def visit(request: HttpRequest, args: Any, kwargs: Any) -> _Visit:
             run = functools.partial(view, request, *args, **kwargs)
-            return _Visit(request, run, key_prefix or "", seconds, _fill_tags(tags, signature, run) if signature else [])
+            filled = _fill_tags(tags, signature, run) if signature else []
+            return _Visit(request, run, key_prefix or "", seconds, filled, of_view.with_site(), Reports(name))
 
         @functools.wraps(view)
         def respond(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
             one = visit(request, args, kwargs)
+            if one.key and one.declared.vary is not None:
+                one.declare(one.declared.results(request))
             with contextlib.suppress(Error):        # such as a ClosedError: this worker is leaving the others
                 while one.key:
                     one.take(results().get_or_load(one.key, one.load))
                 if one.is_public:
                     _share_again(*one.place)
+            if one.is_hit and Definition.verifier is not None:
+                with one.unconditional():
+                    one.compare(one.rendered(one.run()))
             return one.end() if one.is_over else one.run()
 
         @functools.wraps(view)
         async def arespond(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
             one = visit(request, args, kwargs)
-            if one.key:
+            if one.key and one.declared.vary is None:
                 await sync_to_async(one.inputs.note_context)()
+            elif one.key:
+                one.declare(await one.declared.aresults(request))
             with contextlib.suppress(Error):
                 while one.key:
                     one.take(await results().aget_or_load(one.key, one.aload))
                 if one.is_public:
                     await _ashare_again(*one.place)
+            if one.is_hit and Definition.verifier is not None:
+                with one.unconditional():
+                    one.compare(await one.arendered(await one.run()))
             return one.end() if one.is_over else await one.run()
 
-        return arespond if iscoroutinefunction(view) else respond
+        made: Any = arespond if iscoroutinefunction(view) else respond
+        made.cached_view = name     # for `Peers.explain`
+        return made  # type: ignore[no-any-return]
 
     return decorate
 
@@ -118,48 +140,50 @@ async def _ashare_again(key: Key, channel: bytes) -> None:
         await achange(cache._node, key, channel, None)
 
 
-class _Page(NamedTuple):
-    """A page as it is stored."""
-
-    status: int
-    reason: str
-    headers: dict[str, str]
-    body: bytes
-    varies: dict[str, str | None]   # the request headers and other inputs that it varies on
-    made: int                       # seconds since 1970
-
-    def is_doubtful(self, inputs: Inputs) -> bool:
-        """An older release stored it, and it may be personal. REST framework always says `Allow`."""
-        return CHECKED not in self.varies and (
-            "Allow" in self.headers or names_visitor(self.headers.items(), self.body) or inputs.has_state())
-
-    def response(self) -> HttpResponse:
-        age = max(int(time.time()) - self.made, 0)
-        return HttpResponse(
-            self.body, status=self.status, reason=self.reason, headers={**self.headers, "Age": str(age)})
-
-
 class _Visit:
     """One request for a page. While it has a key, it asks the cache."""
 
     def __init__(
-        self, request: HttpRequest, run: functools.partial[Any], prefix: str, seconds: float, tags: list[str]
-    ) -> None:
+        self, request: HttpRequest, run: functools.partial[Any], prefix: str, seconds: float, tags: list[str],
+        declared: Declaration, reports: Reports,
+    ) -> None:  # fmt: skip
         self.request, self.run, self.seconds, self.tags = request, run, seconds, tags
+        self.declared, self.reports = declared, reports
         self.response: Any = None
         self.error: Exception | None = None
-        self.is_public = False
-        shares = request.method == "GET" and not has_invalidated() and not request.META.get("REMOTE_USER") and not any(
-            name in request.headers for name in PERSONAL) and request.headers.get("Content-Length", "") in ("", "0")
-        self.inputs = Inputs(request, run)
-        arguments = self.inputs.arguments() if shares else ""
-        if arguments == OPAQUE:
-            self._warn("an argument that does not come from the URL")
-        self.key = f"{prefix}{request.build_absolute_uri()} {arguments}".rstrip() if shares and arguments != OPAQUE else ""
+        self.is_public = self.is_hit = False
+        self.key = ""
+        self._misfit: list[str] = []        # the inputs in which this request differs from the URL's first page
+        if not self._may_share():
+            return
+        reports.url = url = f"{prefix}{request.build_absolute_uri()}"
+        self.inputs = Inputs(request, run, declared)
+        arguments = self.inputs.arguments()
+        if arguments in (OPAQUE, UNREAD):
+            reports.unstored("they depend on an argument that does not come from the URL, which has no __cache_key__(). "
+                             "Give it one, or put cache_page above the decorator that adds it")
+        else:
+            self.key = f"{url} {arguments}".rstrip()
 
-    def _warn(self, what: str) -> None:
-        view = getattr(self.run.func, "__qualname__", "a view")
-        warn_once(f"cache_page does not store the pages of {view}: they depend on {what}, which has no __cache_key__()")
+    def _may_share(self) -> bool:
+        meta = self.request.META
+        if self.request.method != "GET" or "HTTP_RANGE" in meta or "HTTP_TRANSFER_ENCODING" in meta or (
+                meta.get("CONTENT_LENGTH") not in (None, "", "0")):
+            return False
+        if meta.get("REMOTE_USER") or CREDENTIALS[0] in meta or CREDENTIALS[1] in meta:
+            self.reports.unstored("the request has an Authorization, an X-Api-Key or a REMOTE_USER. Cache the view's data "
+                                  "with @cached instead")
+            return False
+        return not has_invalidated()
+
+    def declare(self, found: list[Any]) -> None:
+        """Add the results of `vary` to the key."""
+        varied = digest(found, evaluates=True)
+        if varied in (OPAQUE, UNREAD):
+            self.key = ""
+            self.reports.unstored("vary returns an object that has no key. Return plain values, such as its id")
+        else:
+            self.key += f" vary {varied}"
 
     @property
     def is_over(self) -> bool:
@@ -170,16 +194,36 @@ class _Visit:
         if self.is_over or found is None:       # this request ran its view
             self.key = ""
             return
-        page = _Page(*found)
-        if page.is_doubtful(self.inputs):
+        page = Page(*found)
+        inputs = page.inputs
+        if CHECKED not in inputs and not self._is_shown_public(page):
             self.key += f" {CHECKED}"
-        elif (own := self.inputs.values(page.varies)) == page.varies:
-            self.inputs.report_to_outer(page.varies)
-            self.key, self.response = "", page.response()
-        elif self.key.endswith(variant := f" {sorted(own.items())}"):       # the view changes one of its inputs
+        elif (own := self.inputs.values(inputs)) == inputs:
+            self.inputs.report_to_outer(inputs)
+            self.key, self.response, self.is_hit = "", page.response(), True
+            self.reports.hit()
+        elif self.key.endswith(variant := f" {sorted(own.items())}"):
             self.key = ""
+            self.reports.unstored(f"the view changes {self.reports.named(_differing(own, inputs))}, on which they vary. "
+                                  "Let it change a copy")
         else:
             self.key += variant
+            self._misfit = _differing(own, inputs)
+
+    def _is_shown_public(self, page: Page) -> bool:
+        """Of a page of f43e0bc, which stored some personal ones. REST framework always says `Allow`."""
+        if names_visitor(page.headers.items(), page.body):
+            return False
+        control = next((value for name, value in page.headers.items() if name.lower() == "cache-control"), "")
+        return "public" in control.lower() or not ("Allow" in page.headers or self.inputs.has_state())
+
+    def compare(self, now: Any) -> None:
+        """For `testing.verify`: a hit, with the page that the view has just rendered."""
+        cached = self.response
+        if now.streaming or (now.status_code, now.content) != (cached.status_code, cached.content):
+            raise AssertionError(
+                f"{self.reports.name} has {checks.shown(cached.content)} in the cache for {self.request.get_full_path()}, "
+                f"and answered {now.status_code} {checks.shown(getattr(now, 'content', 'a stream'))} when it ran again")
 
     def end(self) -> Any:
         if self.error is not None:
@@ -194,31 +238,41 @@ class _Visit:
 
     def load(self) -> Loaded[Any]:
         with self._running():
-            self.response = self._rendered(self.run())
+            self.response = self.rendered(self.run())
         return self._loaded()
 
     async def aload(self) -> Loaded[Any]:
         with self._running():
-            response = await self.run()
-            self.response = await sync_to_async(self._rendered)(response) if _is_unrendered(response) else response
+            self.response = await self.arendered(await self.run())
+        if self.declared.vary:      # it may be called again
+            return await sync_to_async(self._loaded)()
         return self._loaded()
+
+    @contextlib.contextmanager
+    def unconditional(self) -> Iterator[None]:
+        meta = self.request.META
+        conditions = {name: meta.pop(name) for name in CONDITIONS if name in meta}
+        try:
+            yield
+        finally:
+            meta.update(conditions)
 
     @contextlib.contextmanager
     def _running(self) -> Iterator[None]:
         """An exception belongs to this request alone: another visitor may be allowed to see the page."""
         self.place = place(results().key(self.key), None)       # the view may change the language
-        meta = self.request.META
-        conditions = {name: meta.pop(name) for name in CONDITIONS if name in meta}
-        self.watch = Watch(self.request, self.run.func)
+        self.inputs.keep_cookies()
+        self.watch = Watch(self.request, self.run.func, self.declared.vary is not None)
         try:
-            with self.inputs.watched():
+            with self.unconditional(), self.watch.flags_watched(), self.inputs.watched():
                 yield
         except Exception as error:
             self.error = error
-        finally:
-            meta.update(conditions)
 
-    def _rendered(self, response: Any) -> Any:
+    async def arendered(self, response: Any) -> Any:
+        return await sync_to_async(self.rendered)(response) if _is_unrendered(response) else response
+
+    def rendered(self, response: Any) -> Any:
         """A TemplateResponse is rendered later otherwise, and may read the session then."""
         if not _is_unrendered(response):
             return response
@@ -233,49 +287,94 @@ class _Visit:
             return Loaded(None, ttl=FAILED_S, shared=False)
         names_read = self.inputs.names_read() + self.watch.missed_cookies()
         self.inputs.report_to_outer(names_read)
-        varies = self._varies(names_read) if _is_public(response) and not has_invalidated() else None
-        if varies is None:
+        if "public" in response.get("Cache-Control", "").lower():
+            names_read = without_address(names_read)
+        try:
+            if response.status_code != 200:
+                self.reports.refused(response.status_code)
+            if response.status_code != 200 or has_invalidated():
+                return Loaded(None, ttl=UNSTORED_S, shared=False)
+            _check_response(response)
+            varies = self._varies(names_read)
+        except _UnstoredError as error:
+            self.reports.unstored(str(error))
             return Loaded(None, ttl=UNSTORED_S, shared=False)
         self.is_public = self.seconds > 0       # cache_page(0) stores nothing
+        if self.is_public:
+            self.reports.stored(self._misfit, self.inputs.context)
         patch_response_headers(response, int(self.seconds))
         if headers := headers_among(names_read):
             patch_vary_headers(response, headers)
-        page = _Page(response.status_code, response.reason_phrase, dict(response.items()), response.content, varies,
-                     int(time.time()))
-        return Loaded(tuple(page), ttl=self.seconds, tags=self.tags)
+        return Loaded(tuple(Page.of(response, varies)), ttl=self.seconds, tags=self.tags)
 
-    def _varies(self, names_read: list[str]) -> dict[str, str | None] | None:
-        """None: the page may be for this visitor alone."""
+    def _varies(self, names_read: list[str]) -> dict[str, str | None]:
+        """Raises _UnstoredError if the page may be for this visitor alone."""
         response = self.response
         names = sorted({name.strip().lower() for name in response.get("Vary", "").split(",")} - {""})
         is_method = hasattr(self.request, "accepted_renderer")      # of REST framework
         if is_method and not hasattr(response, "accepted_renderer"):
             names.append("accept")      # its view adds this to `Vary` later
-        if self.watch.has_looked() or self.inputs.has_read_visitor():
+        looked = f"the view reads the user or the session. {SPLIT}" if self.inputs.has_read_visitor() else ""
+        if looked := looked or self.watch.who_has_looked():
             # REST framework asks for the user of every request. Strangers still share their pages.
             is_api = is_method or hasattr(response, "accepted_renderer") or hasattr(self.run.func, "cls")
             if not is_api or self.inputs.knows_visitor():
-                return None
+                raise _UnstoredError(looked)
             names.append(VISITOR)
-        if self.watch.is_personal(response):
-            return None
-        read = self.inputs.values(names_read)
-        if "public" not in response.get("Cache-Control", "").lower():
-            if opaque := self.inputs.opaque(read):
-                self._warn(opaque[0])
-                return None
+        if personal := self.watch.why_personal(response):
+            raise _UnstoredError(personal)
+        is_public = "public" in response.get("Cache-Control", "").lower()
+        read = self._with_keys(self.inputs.values(names_read), (UNREAD,) if is_public else (UNREAD, OPAQUE))
+        if self.declared.vary is None and not is_public:
+            for name, value in self.inputs.context:
+                if value in (OPAQUE, UNREAD):
+                    raise _UnstoredError(f"they depend on the thread-local or context variable {name!r}, {_lack(value)}. "
+                                         f"{DECLARE}")
             names.append(CONTEXT)
         return self.inputs.values([*names, URLCONF, CHECKED]) | read
+
+    def _with_keys(self, read: dict[str, str | None], unusable: tuple[str, ...]) -> dict[str, str | None]:
+        """Without the inputs that have no key, if `vary` reads them too."""
+        if not (lacking := {name: value for name, value in read.items() if value in unusable}):
+            return read
+        covered = self.inputs.read_by_vary() if self.declared.vary else set()
+        covered |= {name.replace("request ", "api ") for name in covered}       # REST framework passes reads on
+        for name in lacking.keys() - covered:
+            raise _UnstoredError(
+                f"they depend on {self.reports.named([name])}, {_lack(lacking[name])}. Let cache_page(vary=...) return "
+                f"what counts of it, or pass ignore=[{name.partition(' ')[2]!r}] if nothing does")
+        return {name: value for name, value in read.items() if name not in lacking}
+
+
+class _UnstoredError(Exception):
+    """The text is the reason and the cure."""
+
+
+def _lack(value: str | None) -> str:
+    return "which has no __cache_key__()" if value == OPAQUE else "which is lazy or can't be read"
+
+
+def _differing(own: dict[str, str | None], inputs: dict[str, str | None]) -> list[str]:
+    return [name for name in own if own[name] != inputs[name]]
 
 
 def _is_unrendered(response: Any) -> bool:
     return callable(getattr(response, "render", None))
 
 
-def _is_public(response: Any) -> bool:
+def _check_response(response: Any) -> None:
     """Does the response itself allow that others get it?"""
     control = response.get("Cache-Control", "").lower()
-    return (
-        response.status_code == 200 and not response.streaming and not response.cookies
-        and not has_vary_header(response, "*") and get_max_age(response) != 0
-        and not any(word in control for word in ("private", "no-cache", "no-store", "s-maxage=0")))
+    if response.streaming:
+        raise _UnstoredError("the response is a stream. Return an HttpResponse")
+    if response.cookies:
+        raise _UnstoredError("the view sets a cookie. Set it in a decorator above cache_page")
+    if has_vary_header(response, "*") or get_max_age(response) == 0 or any(
+            word in control for word in ("private", "no-cache", "no-store", "s-maxage=0")):
+        raise _UnstoredError("the response's Cache-Control or Vary forbids it. Remove that header, or cache_page")
+    for name, value in attributes_of(response).items():
+        try:
+            encode(value, False, results()._terms.classes)
+        except (TypeError, Error):
+            raise _UnstoredError(
+                f"the response's attribute {name!r} can't be shared. Set it in a decorator above cache_page") from None

@@ -14,9 +14,9 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
+from .._values.modules import package_of
 from .constructors import assigned
 from .held_parts import own_attributes
-from .modules import package_of
 
 Name = tuple[str, str]
 Parts = Callable[[Any], Any]

@@ -9,7 +9,7 @@ from types import CodeType, FunctionType, SimpleNamespace
 from typing import Any
 
 from .._native import TooBigError, decode, encode
-from .plain import attributes_of
+from .._values.plain import attributes_of
 
 BYTES_MAX = 4096        # of a getter's input, and of its result
 # All that a getter can reach when it is checked. Without `range`, its time depends on the size of its input.

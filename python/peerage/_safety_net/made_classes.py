@@ -10,10 +10,9 @@ from types import FunctionType, MemberDescriptorType
 from typing import Any
 
 from .._native import CachedFunction
-from .held_parts import HEAP_TYPE, IMMUTABLE_TYPE
+from .._values.modules import is_made, package_of
+from .._values.plain import DATA
 from .memos import getters
-from .modules import is_named, package_of
-from .plain import SCALARS, WRITTEN
 
 FRAMEWORKS = {"attr", "builtins", "collections", "dataclasses", "enum", "pydantic", "reprlib", "typing"}
 # What Python and these frameworks note in a class.
@@ -24,15 +23,7 @@ BOOKKEEPING = re.compile(
     r"_abc_impl|_field_defaults|_fields|model_(computed_fields|config|fields)")
 WRAPPED = "__func__", "fget", "func", "__wrapped__"     # where descriptors keep their functions
 CONSTANT = type(None), bool, int, float, str, bytes, type, FunctionType
-DATA = (*SCALARS, *WRITTEN, enum.Enum)      # a key spells them out
 OF_MEMBERS = re.compile(r"_(name|value|sort_order|inverted)_|__objclass__")      # what `enum` notes in each
-
-
-@functools.lru_cache(maxsize=1024)
-def is_made(cls: Any) -> bool:
-    cls = getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
-    is_python = cls.__flags__ & (HEAP_TYPE | IMMUTABLE_TYPE) == HEAP_TYPE and cls.__module__ != "unittest.mock"
-    return is_python and not is_named(cls)
 
 
 def traits(cls: Any) -> Any:

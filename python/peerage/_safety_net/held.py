@@ -1,8 +1,8 @@
 """A digest of what a record keeps beside its fields, such as the filters that `__post_init__` has prepared.
 
 These objects need no `__cache_key__`: all that they hold stands for them. If a part can't be read, there is no digest.
-There are two exceptions. A module's variable may count by its name, because all records share it. A connection counts
-by its address, because its state is at the server.
+There are two exceptions. The name of a module's variable stands for its unreadable parts, because all records share
+them. A connection counts by its address, because its state is at the server.
 """
 
 from __future__ import annotations
@@ -24,36 +24,39 @@ from typing import Any, NamedTuple
 
 from .._config.environment import warn_once
 from .._native import TooBigError, encode
+from .._values import variants
+from .._values.modules import is_made, is_named, is_of_application, package_of
+from .._values.plain import CONTENTS, SCALARS, WRITTEN, base_of
 from ..checks import KEY_TEXT_MAX
 from ..key_values import module_name
 from . import constructors, tools
 from .held_parts import (
+    KNOWN_LIBRARIES,
     SIZES,
     SUBCLASSED,
     added_attributes,
     is_proxy,
     is_record,
+    is_refused,
     own_attributes,
     pickled_state,
     shows_state,
     stand_in_for,
 )
-from .made_classes import has_variables, is_made, may_change, traits
+from .made_classes import has_variables, may_change, traits
 from .memos import unexplained
-from .modules import is_installed, is_named, is_of_known_library
-from .plain import CONTENTS, SCALARS, WRITTEN, base_of
 
 COLLECTIONS = (list, tuple, set, frozenset, dict, deque, SimpleNamespace)
 OWN_KEY = operator.methodcaller("__cache_key__")
-TABLE_MIN = 100     # members of a collection that counts by its variable's name alone
+TABLE_MIN = 100     # members of a collection in a module's variable that are too many for each call
 FEW = 8             # members of a sequence that is read at once, if all are scalars
 PACKED_MIN = 1000   # members of a collection that is read in C, if all are plain
 PACKED_BYTES = 32   # so many packed bytes count as one value
 SHORT_BYTES = 128   # a million of these fit into memory several times
 COST = 4            # reading an object takes as long as writing so many values
 HASHED_BYTES = 256  # so many bytes of an array or a text count as one value
-SHARED_VALUES = 4096        # a larger object counts by its variable's name alone
-SLOW_VALUES = 20_000        # a hit takes milliseconds from here on
+COSTLY_VALUES = 200         # from here on, the log names the cheaper way
+SLOW_VALUES = 20_000        # a hit takes milliseconds from here on. A module's variable has at most so many
 CHANGING_MAX = 4096         # digests in `_changing`; further such classes count by their identity
 
 _changing: set[bytes] = set()       # the digests of classes whose closures may change
@@ -87,29 +90,31 @@ class Reader:
         self._reach = 0                     # the least of these depths that the present one refers to
         self._done: dict[tuple[int, _Place], tuple[bytes, Any]] = {}
         self._variables: dict[type, dict[int, str]] = {}
-        self._has_failed = False
+        self._failure = self._cost = ""
 
-    def digest(self, record: Any, held: dict[str, Any]) -> bytes | None:
-        """Empty if the attributes hold only None and locks. None: calls with this record must share no result."""
-        if self._has_failed:
-            return None
+    def digest(self, record: Any, held: dict[str, Any]) -> bytes:
+        """Empty if the attributes hold only None and locks. Unknown: calls with this record must share no result."""
         cls: Any = type(record)
         name, advice = cls.__name__, f"Give {cls.__name__} a __cache_key__()"
+        if self._failure:
+            return variants.unknown(self._failure)
+        before = self.spent
         try:
             found = self._record(record, held, False) + ([class_digest(cls)] if has_variables(cls) else [])
         except _Unreadable as error:
-            warn_once(f"{error}, which has no key, so its calls are not cached. {advice}")
+            self._failure = f"{error}, which has no key. {advice}"
         except (_TooLarge, RecursionError):
-            warn_once(f"a {name} keeps too much beside its fields for a key, so its calls are not cached. {advice}")
+            self._failure = f"a {name} keeps too much beside its fields for a key. {advice}"
         except Exception as error:      # another thread changes it, for example. The call must not fail for that
-            warn_once(f"a {name} holds an object, which has no key ({type(error).__name__}), so such calls are not "
-                      f"cached. {advice}")
+            self._failure = f"a {name} holds an object, which has no key ({type(error).__name__}). {advice}"
         else:
-            if self.spent > SLOW_VALUES:
+            if self._cost:
+                warn_once(f"{self._cost}. {advice}")
+            elif self.spent - before > COSTLY_VALUES or self.spent > SLOW_VALUES:
                 warn_once(f"a {name} holds much data beside its fields, which is read at each call. {advice}")
+            self._cost = ""
             return _hash(found)[1:].hex().encode() if found else b""
-        self._has_failed = True
-        return None
+        return variants.unknown(self._failure)
 
     def _count(self, values: int) -> None:
         if self.spent + values > self._values_max:
@@ -172,18 +177,17 @@ class Reader:
         return None if name is None or is_proxy(kind) else name
 
     def _shared(self, name: str, value: Any, place: _Place) -> bytes:
-        """A variable counts by its name. If its value is small, the readable parts count too, such as a token."""
-        values_max, found = self._values_max, b""
-        if not (type(value) in CONTENTS and len(value) >= TABLE_MIN):
-            self._count(SHARED_VALUES)
-            self._values_max, self.spent = self.spent, self.spent - SHARED_VALUES
-            try:
-                found = self._object(value, place._replace(is_shared=True))
-            except (_TooLarge, RecursionError):
-                pass
-            finally:
-                self._values_max = values_max
-        return _hash([name.encode(), found])
+        """A variable counts by its name, and by its readable parts, such as a token."""
+        values_max = self._values_max
+        self._values_max = min(values_max, self.spent + SLOW_VALUES)
+        try:
+            if type(value) in CONTENTS and len(value) >= TABLE_MIN:
+                raise _TooLarge
+            return _hash([name.encode(), self._object(value, place._replace(is_shared=True))])
+        except _TooLarge:
+            raise _Unreadable(f"{place.cls.__name__}.{place.name} holds the large variable {name}") from None
+        finally:
+            self._values_max = values_max
 
     def _object(self, value: Any, place: _Place) -> bytes:
         if self.spent + _sizes.get(id(value), 0) > self._values_max:
@@ -194,7 +198,8 @@ class Reader:
         try:
             return _hash([self._read(cls, place) if _needs_digest(cls) else _name(cls), *self._parts(value, place)])
         except _TooLarge:
-            if is_installed(cls) and not issubclass(cls, COLLECTIONS) and self.spent - before > SHARED_VALUES // 2:
+            is_installed = "-packages" in (getattr(sys.modules.get(cls.__module__), "__file__", None) or "")
+            if is_installed and not issubclass(cls, COLLECTIONS) and self.spent - before > SLOW_VALUES // 10:
                 _note(_sizes, value, self._values_max - before + COST + 1)
             raise
         finally:
@@ -214,9 +219,13 @@ class Reader:
             return [f"{value} {value!r}".encode()]
         if tools.is_lock(cls):
             return []
+        if is_refused(cls) and not hasattr(cls, "__cache_key__"):
+            raise _Unreadable(_holding(place, cls))
         if is_proxy(cls):
             place = place._replace(is_shared=False)
         stand_in = OWN_KEY if hasattr(cls, "__cache_key__") else tools.stand_in_for(cls) or stand_in_for(cls)
+        if stand_in is not OWN_KEY and tools.is_connection(cls) and not is_of_application(cls.__module__):
+            self._cost = self._cost or f"{_holding(place, cls)}, which is read at each call"
         if not stand_in and shows_state(cls):
             return self._attributes(value, place)
         if not stand_in and tools.is_connection(cls):       # of an unknown kind
@@ -254,8 +263,8 @@ class Reader:
         """The caller may have chosen a tenant or begun a transaction, and only the server knows."""
         if id(connection) not in _tokens and not _note(_tokens, connection, secrets.token_bytes(16)):
             raise _Unreadable(_holding(place, type(connection)))
-        warn_once(f"{_holding(place, type(connection))}, which has no key: calls share a result only if they hold this "
-                  f"very object. Give {place.cls.__name__} a __cache_key__()")
+        self._cost = (f"{_holding(place, type(connection))}, which has no key: calls share a result only if they hold "
+                      "this very object")
         return _tokens[id(connection)]
 
     def _contents(self, value: Any, place: _Place) -> list[bytes]:
@@ -309,7 +318,7 @@ def readable_digest(value: Any) -> str | None:
 @functools.lru_cache(maxsize=1024)
 def _needs_digest(cls: Any) -> bool:
     """A known library may make a class for each client or relation. The parts of its objects say enough."""
-    return is_made(cls) and not is_of_known_library(cls)
+    return is_made(cls) and package_of(cls) not in KNOWN_LIBRARIES
 
 
 def _holding(place: _Place, kind: type) -> str:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import os
 import re
 import sys
 import threading
@@ -16,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextvars import ContextVar
 from datetime import datetime
-from types import FunctionType, MethodType, ModuleType, SimpleNamespace
+from types import FunctionType, MethodType, SimpleNamespace
 from typing import Any, NamedTuple
 from uuid import UUID
 from weakref import WeakKeyDictionary
@@ -26,14 +25,13 @@ from django.db import connections
 from django.db.models import Model
 from django.utils.functional import SimpleLazyObject
 
-from ..._values import tools
-from ..._values.held import readable_digest
-from ..._values.held_parts import own_attributes, shows_state, stand_in_for
-from ..._values.modules import package_of
-from ..._values.plain import base_of
-from ._telemetry import REQUEST_ID, is_now, is_telemetry
+from .._values.modules import is_of_application, package_of
+from .._values.plain import base_of
+from . import tools
+from .held import readable_digest
+from .held_parts import own_attributes, shows_state, stand_in_for
+from .telemetry import is_now, is_telemetry
 
-OF_TENANT_LIBRARIES = re.compile("tenant|^django_scopes")
 NAME_THREADS = threading, threading.get_ident, threading.current_thread
 OF_THREADS = {*vars(threading.Thread()), "_raw_ident"}      # the latter is gevent's
 IDENTIFIERS = str, int, dict, UUID, Model, SimpleNamespace, SimpleLazyObject
@@ -73,7 +71,7 @@ def variables(view_module: str) -> Iterator[tuple[str, Any]]:
 
 
 def _members(name: str, value: Any, seen: dict[int, str]) -> Iterator[tuple[str, Any]]:
-    """A dataclass, namespace or function may hold the request and its id beside what counts."""
+    """A dataclass, namespace or function may hold the request beside what counts."""
     cls = type(value)
     is_bundle = cls is SimpleNamespace or (hasattr(cls, "__dataclass_fields__") and base_of(cls) is None)
     if is_now(value):
@@ -87,8 +85,7 @@ def _members(name: str, value: Any, seen: dict[int, str]) -> Iterator[tuple[str,
         seen[id(value)] = name
         yield name, readable_digest(value.__code__) if cls is FunctionType else cls.__qualname__
         for member, one in (own_attributes(value) if is_bundle else _closed_over(value)).items():
-            if not REQUEST_ID.search(member):
-                yield from _members(f"{name}.{member}", one, seen)
+            yield from _members(f"{name}.{member}", one, seen)
 
 
 def _closed_over(function: Any) -> dict[str, Any]:
@@ -101,12 +98,14 @@ def _closed_over(function: Any) -> dict[str, Any]:
     return held | (function.__kwdefaults__ or {})
 
 
-def is_tool(name: str, cls: Any) -> bool:
-    """Is this a library's connection, pool or the like, whose options can be read? An application's own `client` may
-    be a customer."""
+def tool_digest(name: str, value: Any) -> str | None:
+    """Of a library's connection, pool or the like, whose options can be read. An application's own `client` may be a
+    customer."""
+    cls: Any = type(value)
     is_client = package_of(cls) in OF_CLIENTS or tools.has_session(cls)
     is_readable = shows_state(cls) or tools.stand_in_for(cls) or stand_in_for(cls) or tools.is_lock(cls)
-    return bool((is_client or OF_TOOLS.search(name)) and is_readable) and not is_of_application(cls.__module__)
+    is_tool = (is_client or OF_TOOLS.search(name)) and is_readable and not is_of_application(cls.__module__)
+    return readable_digest(value) if is_tool else None
 
 
 def _reader_of(cls: Any) -> Callable[[Any], dict[str, Any]] | None:
@@ -196,15 +195,3 @@ def _attributes(value: Any, package: str) -> list[Any]:
         with contextlib.suppress(AttributeError):
             return list(object.__getattribute__(value, "__dict__").values())
     return []
-
-
-def is_of_application(name: str, package: str = "") -> bool:
-    module = sys.modules.get(name)
-    if type(module) is not ModuleType:
-        return False
-    top, file = name.partition(".")[0], vars(module).get("__file__") or ""
-    if top in ("django", "peerage") or file.startswith(os.path.dirname(os.__file__)) and "-packages" not in file:
-        return False
-    settings_package = os.environ.get("DJANGO_SETTINGS_MODULE", "").partition(".")[0]
-    is_installed = not file or "-packages" in file
-    return top in (package, settings_package) or not is_installed or bool(OF_TENANT_LIBRARIES.search(top))

@@ -32,20 +32,26 @@ from types import (
 from typing import Any
 
 from .._native import CachedFunction
+from .._values.library_types import form_of
+from .._values.modules import HEAP_TYPE, IMMUTABLE_TYPE, package_of
+from .._values.plain import BOOKKEEPING, CONTENTS, attributes_of, zone_name
 from ..key_values import module_name
 from .constructors import assigned
-from .library_types import form_of
 from .memos import getters, names_in
-from .modules import is_of_known_library, package_of
-from .plain import CONTENTS, attributes_of, zone_name
 
-# What attrs, SQLAlchemy and Pydantic note in an object.
-BOOKKEEPING = ("_attrs_cached_hash", "_sa_instance_state", "__pydantic")
+# The libraries whose objects this module and tools.py describe. An application may be installed beside them.
+KNOWN_LIBRARIES = {
+    "botocore", "dateutil", "django", "jinja2", "msgspec", "numpy", "pandas", "peerage", "pydantic_core", "pytz",
+    "sqlalchemy", "werkzeug", "yarl"}
+# Rows and queries depend on more than they show. Reading a lazy object would run the application's code.
+REFUSED = {
+    "django.db.models.base.Model", "django.db.models.manager.BaseManager", "django.db.models.query.QuerySet",
+    "django.utils.functional.LazyObject", "django.utils.functional.Promise", "sqlalchemy.orm.query.Query",
+    "sqlalchemy.sql.selectable.SelectBase", "werkzeug.local.LocalProxy"}
 # Their objects keep state elsewhere, also if they are written in Python.
 OF_SYSTEM = {"anyio", "asyncio", "gevent", "multiprocessing", "socket", "ssl", "trio", "unittest"}
 PROXIES = {"BaseConnectionProxy", "ContextVar", "LazyObject", "Local", "LocalProxy", "_local"}
 PICKLED_MIN = 1000      # objects in an array that are too many to read one by one
-HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8      # in `type.__flags__`
 
 
 def _of_function(function: FunctionType) -> Any:
@@ -97,24 +103,6 @@ def _of_clause(clause: Any) -> Any:
     return str(compiled) or str(clause), compiled.params, dict(options)
 
 
-def _of_django_row(row: Any) -> Any:
-    loaded = "_state", "_prefetched_objects_cache"
-    return row._state.db, {name: one for name, one in own_attributes(row).items() if name not in loaded}
-
-
-def _of_queryset(rows: Any) -> Any:
-    sql = None if rows.query.is_empty() else rows.query.chain().sql_with_params()
-    return rows.db, sql, rows._iterable_class, rows._prefetch_related_lookups
-
-
-def _of_mapped_row(row: Any) -> Any:
-    """SQLAlchemy loads and expires attributes at any time, so only the changed ones count."""
-    state = row._sa_instance_state
-    if state.identity is None:
-        return own_attributes(row)
-    return state.identity, {name: vars(row).get(name) for name in state.committed_state}
-
-
 def _of_jinja(page: Any) -> Any:
     code = [function.__code__ for function in (page.root_render_func, *page.blocks.values())]
     return page.name, code, dict(page.globals), page.environment
@@ -153,13 +141,8 @@ PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
     "_json.Scanner": attributes_of,
     "datetime.tzinfo": lambda zone: zone_name(zone) or zone.utcoffset(None),
     "logging.Logger": operator.attrgetter("name"),
-    "django.db.models.base.Model": _of_django_row,
-    "django.db.models.manager.BaseManager": lambda manager: manager.all(),
-    "django.db.models.query.QuerySet": _of_queryset,
     "django.template.base.Template": operator.attrgetter("name", "source"),
     "django.template.backends.django.Template": operator.attrgetter("template"),
-    "django.utils.functional.LazyObject": lambda lazy: (lazy.__class__, vars(lazy)["_wrapped"]),
-    "django.utils.functional.Promise": str,
     "jinja2.environment.Template": _of_jinja,
     "msgspec.Struct": lambda record: [getattr(record, name) for name in record.__struct_fields__],
     "numpy.generic": _of_array,
@@ -173,15 +156,13 @@ PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
     "sqlalchemy.engine.row.Row": lambda row: (row._fields, tuple(row)),
     "sqlalchemy.engine.row.RowMapping": dict,
     "sqlalchemy.orm.attributes.QueryableAttribute": str,
-    "sqlalchemy.orm.query.Query": lambda query: query.statement,
     "sqlalchemy.sql.elements.ClauseElement": _of_clause,
     **dict.fromkeys(("types.GenericAlias", "typing._GenericAlias"), _of_alias),
     "weakref.ReferenceType": lambda reference: reference(),
-    "werkzeug.local.LocalProxy": lambda proxy: proxy._get_current_object(),
     "yarl.URL": str,
 }  # fmt: skip
-# Their parts leave out what a subclass adds. A row's attributes are its columns.
-SUBCLASSED = set(PARTS_BY_NAME.values()) - {_of_django_row}
+# Their parts leave out what a subclass adds.
+SUBCLASSED = set(PARTS_BY_NAME.values())
 # How many bytes a stand-in would read.
 SIZES: dict[Callable[[Any], Any], Callable[[Any], int]] = {
     _of_array: operator.attrgetter("nbytes"),
@@ -211,7 +192,7 @@ def added_attributes(value: Any) -> dict[str, Any]:
 @functools.lru_cache(maxsize=1024)
 def _inherited(cls: Any) -> set[str] | None:
     """None for a library's own class."""
-    theirs = [base for base in cls.__mro__ if is_of_known_library(base) or package_of(base) in sys.stdlib_module_names]
+    theirs = [base for base in cls.__mro__ if package_of(base) in KNOWN_LIBRARIES | sys.stdlib_module_names]
     return None if cls in theirs else _lazy_names(cls).union(*map(assigned, theirs))
 
 
@@ -228,13 +209,16 @@ def is_record(cls: type) -> bool:
 
 @functools.lru_cache(maxsize=1024)
 def stand_in_for(cls: Any) -> Callable[[Any], Any] | None:
-    if hasattr(cls, "_sa_class_manager"):
-        return _of_mapped_row
     if issubclass(cls, BuiltinFunctionType) or cls in PARTS:
         return PARTS.get(cls, PARTS[BuiltinFunctionType])
     if form := form_of(cls):
         return form.contents
     return next(filter(None, (PARTS_BY_NAME.get(_name(base)) for base in cls.__mro__)), None)
+
+
+@functools.lru_cache(maxsize=1024)
+def is_refused(cls: Any) -> bool:
+    return hasattr(cls, "_sa_class_manager") or not REFUSED.isdisjoint(map(_name, cls.__mro__))
 
 
 def _name(cls: type) -> str:

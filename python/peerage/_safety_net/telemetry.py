@@ -1,4 +1,4 @@
-"""Values that differ for each request and are kept for logs and metrics. A page does not vary on them."""
+"""Measurements and clock readings, which differ for each request. A page does not vary on them."""
 
 from __future__ import annotations
 
@@ -7,27 +7,17 @@ import time
 from datetime import date, datetime, timezone, tzinfo
 from enum import Enum
 from typing import Any
-from uuid import UUID
 
 from django.db.models import Model
 
-from ..._values.modules import package_of
+from .._values.modules import package_of
 
-
-def _words(pattern: str) -> re.Pattern[str]:
-    return re.compile(rf"(^|[\W_])({pattern})([\W_]|$)", re.IGNORECASE)
-
-
-OF_IDS = _words(r"\w*(req(uest)?|trace|span).?(uu)?id|\w*correlation\w*|traceparent")
 OF_MEASURES = re.compile(
     r"(^|[\W_])(timer|timings?)([\W_]|$)|(^|\.)_?(requests?|query|sql|db)_(count|counter|time|stats|queries)$",
     re.IGNORECASE)
-OF_MOMENTS = _words("start|started|time")       # these count, unless a clock has just said them
+OF_MOMENTS = re.compile(r"(^|[\W_])(start|started|time)([\W_]|$)", re.IGNORECASE)       # if a clock has just said it
 NO_MEASURES = str, date, tzinfo, Enum, Model
-REQUEST_ID = re.compile(r"(req(uest)?|correlation|trace|span).?(uu)?id$", re.IGNORECASE)
-MAY_BE_REQUEST_ID = re.compile(r"(^|[\W_])([rc]id|trace|span)$", re.IGNORECASE)
 LIBRARIES = {"ddtrace", "logging", "loguru", "opentelemetry", "sentry_sdk", "structlog"}
-RANDOM_ID_MIN = 16      # characters
 NOW_S = 10
 CLOCKS = time.time, time.monotonic, time.perf_counter
 
@@ -36,13 +26,7 @@ def is_telemetry(name: str, value: Any) -> bool:
     cls = type(value)
     if package_of(cls) in LIBRARIES or (OF_MEASURES.search(name) and not issubclass(cls, NO_MEASURES)):
         return True
-    if (OF_MOMENTS.search(name) or (cls is int and value > 10**11)) and _may_be_now(value):
-        return True
-    return bool(OF_IDS.search(name) or (is_random_id(value) and MAY_BE_REQUEST_ID.search(name)))
-
-
-def is_random_id(value: Any) -> bool:
-    return type(value) is UUID or (type(value) is str and len(value) >= RANDOM_ID_MIN)
+    return bool(OF_MOMENTS.search(name) or (cls is int and value > 10**11)) and _may_be_now(value)
 
 
 def is_now(value: Any) -> bool:

@@ -1,0 +1,95 @@
+"""Says why the pages of a view are not stored, or not hit."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable
+from typing import Any
+
+from ...usage import STREAK
+from ._declarations import ADDRESS
+from ._inputs import CONTEXT
+from ._visitors import DECLARE
+from .results import results
+
+NAMES = {"meta *": "all of request.META", "meta **": "all of request.META", "scope client": "the client's address",
+         "meta REMOTE_ADDR": "the client's address"}
+
+
+def name_of(view: Callable[..., Any]) -> str:
+    """As its author would call it. `as_view`, `method_decorator` and Django Ninja hide it in a function of their own."""
+    method = getattr(view, "func", view)
+    holder = getattr(method, "__self__", None)
+    named: Any = getattr(holder, "view_func", None) or (method if holder is None else type(holder))
+    named = getattr(named, "view_class", None) or getattr(named, "cls", None) or named
+    if not hasattr(named, "__qualname__"):
+        named = type(named)
+    return f"{named.__module__}.{named.__name__ if isinstance(named, type) else named.__qualname__}"
+
+
+class Reports:
+    """Of one request."""
+
+    url = ""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self._uncached = results()._node.figures.uncached
+
+    def _report(self, line: str) -> None:
+        self._uncached.report(self.name, line, results().key(self.url).channel if self.url else b"")
+
+    def unstored(self, why: str) -> None:
+        self._report(f"cache_page does not store the pages of {self.name}: {why}")
+
+    def hit(self) -> None:
+        self._uncached.note_hit(self.name, self.url)
+
+    def refused(self, status: int) -> None:
+        """A 404 is normal, unless the view never has another answer."""
+        if status < 400 and self._uncached.count_unhit(self.name, self.url) >= STREAK:
+            self.unstored(f"the view answers {status}, and only a 200 is stored. Cache its data with @cached instead")
+
+    def stored(self, misfit: list[str], context: list[tuple[str, str]]) -> None:
+        """`misfit`: the inputs for which the URL got another page. `context`: the digests of its thread-locals."""
+        if not misfit:
+            if self._uncached.count_unhit(self.name, self.url) >= STREAK:
+                self._report(f"cache_page keeps storing pages of {self.name} that nobody hits: vary or an argument "
+                             "differs for each request, or they expire first. Check both, and the timeout")
+            return
+        last = _last_context(self.name)
+        changed = sorted({name for name, _ in last.symmetric_difference(context)})
+        last.clear()
+        last.update(context)
+        if max(self._uncached.count_unhit(self.name), self._uncached.count_unhit(self.name, self.url)) < STREAK:
+            return
+        if CONTEXT in misfit:
+            what, cure = f"thread-locals or context variables ({', '.join(changed)})", f"{DECLARE}; vary=() if on nothing"
+        else:
+            what, cure = self.named(misfit), _cure(misfit[0])
+        self._report(f"cache_page keeps storing pages of {self.name} that nobody hits: they vary on {what}. {cure}")
+
+    @staticmethod
+    def named(inputs: list[str]) -> str:
+        return ", ".join(NAMES.get(name) or _named(*name.partition(" ")[::2]) for name in inputs)
+
+
+def _named(kind: str, name: str) -> str:
+    if not name:
+        return f"the header {kind}"
+    return {"meta": f"request.META[{name!r}]", "api": f"request.{name}"}.get(kind, f"{kind}.{name}")
+
+
+def _cure(first: str) -> str:
+    name = first.partition(" ")[2]
+    if not name:
+        return "Remove it from the response's Vary"
+    if name.startswith("*"):
+        return "Read the keys that count by their names"
+    name = "REMOTE_ADDR" if first == "scope client" or name in ADDRESS else name
+    return f"If that changes no page, pass ignore=[{name!r}] to cache_page, or add it to PEERAGE_PAGE_IGNORE"
+
+
+@functools.lru_cache(maxsize=1024)
+def _last_context(view: str) -> set[tuple[str, str]]:
+    return set()

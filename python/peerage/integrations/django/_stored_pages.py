@@ -1,0 +1,67 @@
+"""A page as it is stored, and the response that is made of it."""
+
+from __future__ import annotations
+
+import functools
+import time
+from typing import Any, NamedTuple
+
+from django.http import HttpResponse
+
+# Pages vary on this header, which nobody sends. That tells them from those of the first releases, which stored some
+# personal pages, in a form that those releases can read.
+CHECKED = "peerage-page-2"
+# In `varies`, since older releases read six fields. No request has this input, so they render such a page themselves.
+ATTRIBUTES = "response attributes"
+# The other fields of a page say what these do.
+OF_RESPONSES = {
+    "headers", "cookies", "closed", "status_code", "text", "_container", "_charset", "_reason_phrase", "_handler_class",
+    "_resource_closers", "_closable_objects"}
+OF_RENDERING = {"using", "_is_rendered", "data", "exception", "content_type", "accepted_media_type"}
+
+
+class Page(NamedTuple):
+    status: int
+    reason: str
+    headers: dict[str, str]
+    body: bytes
+    varies: dict[str, Any]      # the request headers and other inputs that it varies on
+    made: int                   # seconds since 1970
+
+    @classmethod
+    def of(cls, response: Any, varies: dict[str, Any]) -> Page:
+        if attributes := attributes_of(response):
+            varies = varies | {ATTRIBUTES: attributes}
+        return cls(response.status_code, response.reason_phrase, dict(response.items()), response.content, varies,
+                   int(time.time()))
+
+    @property
+    def inputs(self) -> dict[str, str | None]:
+        if ATTRIBUTES not in self.varies:
+            return self.varies
+        return {name: value for name, value in self.varies.items() if name != ATTRIBUTES}
+
+    def response(self) -> HttpResponse:
+        age = max(int(time.time()) - self.made, 0)
+        made = HttpResponse(self.body, status=self.status, reason=self.reason, headers={**self.headers, "Age": str(age)})
+        vars(made).update(self.varies.get(ATTRIBUTES, ()))
+        return made
+
+
+def attributes_of(response: Any) -> dict[str, Any]:
+    """What decorators such as `xframe_options_exempt` have left for middleware. As in Django's own cache, the
+    `__getstate__` of a template's response leaves out what only rendering needs."""
+    cls: Any = type(response)
+    is_rendered = hasattr(cls, "render")
+    held = response.__getstate__() if is_rendered and hasattr(cls, "rendering_attrs") else vars(response)
+    found = {name: value for name, value in (_of_class(cls) | held).items()
+             if name not in OF_RESPONSES and not (is_rendered and name in OF_RENDERING)}
+    return found | ({"_charset": charset} if (charset := vars(response).get("_charset")) else {})
+
+
+@functools.lru_cache(maxsize=256)
+def _of_class(cls: Any) -> dict[str, Any]:
+    """The plain class attributes that an application's subclass adds."""
+    return {
+        name: value for base in reversed(cls.__mro__) if not base.__module__.startswith(("django.", "rest_framework."))
+        for name, value in vars(base).items() if not name.startswith("__") and type(value) in (bool, int, str, dict)}
