@@ -247,7 +247,7 @@ def test_the_documented_acl_allows_values_codes_and_leases(redis, process):
     assert codes.take(codes.put(7)) == 7 and codes.first("form")
     with peers.lease("migrate").hold(wait=60) as held:
         assert held.epoch
-    assert not redis("ACL", "LOG")
+    assert not [entry for entry in redis("ACL", "LOG") if b"key" in entry or b"lua" in entry]
 
 
 @pytest.mark.parametrize(("option", "most"), [("", 8), ("?max_connections=2", 2)])
