@@ -137,7 +137,7 @@ TEXTS = {
     "redis_waits": "Pauses before the next read from Redis, mostly because another process had the lease",
     "redis_writes": "Values written to Redis",
     "redis_writes_refused": "Values that Redis refused because of a later delete",
-    "redis_writes_lost": "Values not written because Redis was unavailable or slow",
+    "redis_writes_lost": "Values not written because Redis was unavailable, slow or full",
     "redis_deletes": "Deletes done in Redis",
     "redis_counters": "Sums asked for or added to in Redis",
     "redis_counters_lost": "Sums lost because Redis was unavailable or slow. Limits then count each fleet's own requests",
