@@ -15,9 +15,11 @@ import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
+from ..greenlets import Wakeup
 from .keeper import Keeper
 
 SKEW_S = 30.0       # clocks of a fleet differ by less
+READ_S = 0.5        # a run is delayed by no more, for the result of the one before
 
 
 class Run(NamedTuple):
@@ -77,6 +79,19 @@ class Runs:
         last = self.last()
         if self.begun and (last is None or last.slot != self.begun or last.result == "running"):
             self.keeper.read(self._last_name)
+
+    def unfinished(self) -> Run | None:
+        """The last run, if its worker never told its end. Call it with the lease, before the next run."""
+        last = self.last()
+        if not self.begun or (last and last.slot == self.begun and last.result != "running"):
+            return None
+        self.keeper.records.pop(self._last_name, None)
+        self.keeper.read(self._last_name)
+        until, pause = time.monotonic() + READ_S, Wakeup()
+        while self._last_name not in self.keeper.records and time.monotonic() < until:
+            pause.wait(0.002)
+        last = self.last()
+        return last if last and last.slot == self.begun and last.result == "running" else None
 
     def load(self, timetable: str, started: float) -> float | None:
         """Since when runs have been due by this timetable. None: the arbiter has not answered yet, so call it again."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import atexit
 import contextlib
 import functools
@@ -19,9 +20,10 @@ from .. import checks
 from .._config.environment import warn_once
 from .._native import Error
 from ..checks import Seconds
-from ..greenlets import call_in_main
+from ..greenlets import Wakeup, call_in_main
 from ..loops import in_loop
 from ..node import DRAIN_S
+from ..processes._shutdown import shutdown
 from . import _job_names, _jobs
 from ._timetables import Timetable
 from .every import Plan, Schedule
@@ -29,6 +31,8 @@ from .leases import Leases
 
 log = logging.getLogger("peerage")
 
+POLL_S = 0.05
+BRIEF_S = 0.5       # for threads and leases to end, when a run has used up the server's time
 UNSTARTED = "no known server is serving in this process yet. Outside of one, call peerage.get_peers().start()"
 
 F = TypeVar("F", bound=Callable[[], Any])
@@ -105,21 +109,55 @@ class Schedules:
     def describe(self) -> list[dict[str, Any]]:
         return [schedule.describe() for schedule in self._mine()]
 
-    def close(self, drain: float) -> None:
-        """Begin no further run, and let the present ones end. Nobody hurries a guest, so it waits for them."""
+    def close(self, drain: float) -> float:
+        """Begin no further run, and let the present ones end. Nobody hurries a guest, so it waits for them. In a worker
+        of a server, the server's timeout replaces the default `drain`. Returns the time that is left for leases."""
         schedules, self._started, self._fresh = self._mine(), {}, set()
         for schedule in schedules:
             schedule.stop()
         loop = self._node.loops.first()
+        if drain == DRAIN_S and self._node.role.is_served and not in_loop():
+            while _are_awaited(schedules):
+                _pause(loop)
+            drain = BRIEF_S if any(schedule.is_running for schedule in schedules) else drain
         is_loop_stuck = in_loop() or (loop is not None and not loop.is_running() and not loop.is_closed())
         until = time.monotonic() + (math.inf if drain and self._node.is_guest and not is_loop_stuck else drain)
         for schedule in schedules:
             if schedule.thread is not threading.current_thread():
                 schedule.has_ended.wait(until - time.monotonic())
+                if drain:
+                    schedule.cut()
         atexit.unregister(self.close)
+        return drain
 
 
 _of_process: weakref.WeakSet[Schedules] = weakref.WeakSet()
+
+
+async def finish_runs() -> None:
+    """A server shuts down. The schedules stay, because the process may go on to run another."""
+    schedules = [schedule for one in list(_of_process) if one._node.role.is_served for schedule in one._mine()]
+    while _are_awaited(schedules):
+        await asyncio.sleep(POLL_S)
+
+
+def _are_awaited(schedules: list[Schedule]) -> bool:
+    """Is there a run, and time to wait for it? Cuts the runs when the time is over."""
+    awaited = [schedule for schedule in schedules if schedule.is_awaited]
+    if awaited and shutdown.allows_waiting():
+        return True
+    for schedule in awaited:
+        schedule.cut()
+    return False
+
+
+def _pause(loop: asyncio.AbstractEventLoop | None) -> None:
+    """Some servers just stop their event loop, on which a run may be waiting."""
+    is_main = threading.current_thread() is threading.main_thread()
+    if loop is not None and is_main and not (loop.is_running() or loop.is_closed()):
+        loop.run_until_complete(asyncio.sleep(POLL_S))
+    else:
+        Wakeup().wait(POLL_S)
 
 
 @functools.cache

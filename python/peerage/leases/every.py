@@ -20,6 +20,7 @@ from .._native import ClosedError, UnsupportedError
 from ..greenlets import Wakeup
 from ..node import Node
 from ..processes._serving import is_starting
+from ..processes._shutdown import shutdown
 from . import _jobs
 from ._runs import Run, Runs
 from ._schedule_status import OVERDUE_S, ask, utc
@@ -66,6 +67,7 @@ class Schedule:
         self._started = self._since = time.time()       # runs are expected since then
         self._is_loaded = self._is_running = self._is_stopped = self._has_warned = False
         self._hold: Hold | None = None
+        self._awaited: Run | None = None        # the present run, unless it has been cut
         self._wakeup, self.has_ended = Wakeup(), Wakeup()
         self.thread = threading.Thread(target=self._run, name="peerage-every", daemon=True)
 
@@ -80,6 +82,22 @@ class Schedule:
         self._wakeup.set()
         if self._hold is not None:
             self._hold.give_up()
+
+    @property
+    def is_running(self) -> bool:
+        return self._is_running
+
+    @property
+    def is_awaited(self) -> bool:
+        """Has it a run that is worth waiting for?"""
+        return self._awaited is not None and self.thread is not threading.current_thread()
+
+    def cut(self) -> None:
+        """Give up waiting for the present run. The process may end at any time now."""
+        run, self._awaited = self._awaited, None
+        if run is not None:
+            self._log_cut(run, "its worker shuts down, and can't wait any longer")
+            self._runs.tell(run._replace(result="failed", error="cut", seconds=time.time() - (run.started or 0)))
 
     def describe(self) -> dict[str, Any]:
         last = self._runs.last()
@@ -152,6 +170,8 @@ class Schedule:
         return [row for row in ask(self._node) if row["name"] == self._plan.name]
 
     def _run_slot(self, slot: int) -> None:
+        while shutdown.is_under_way and self._node.role.is_served and not self._is_stopped:
+            self._wakeup.wait(LOAD_S)
         ends_at = self._plan.after(_end_of(slot))
         if self._node.is_guest and self._yields(ends_at):
             self._since = _end_of(slot)
@@ -198,19 +218,27 @@ class Schedule:
         first = self._pending() if self._is_loaded or not self._runs.begun else self._plan.after(_end_of(self._runs.begun))
         if first < slot:
             self._log_missed(first, latest(self._plan.after, first, _end_of(slot - 1)))
+        if unfinished := self._runs.unfinished():
+            self._log_cut(unfinished, "its worker was killed, or lost the lease")
         run, began = Run(slot, "running", time.time(), worker=self._node.native.address()), time.monotonic()
-        self._is_running = True
+        self._is_running, self._awaited = True, run
         self._runs.hear(str(slot))
         self._runs.tell(run)
         try:
             _jobs.run(self._plan.function, held, self._node)
             run = run._replace(result="ok")
+        except _jobs.CutError:
+            self.cut()
+            run = run._replace(result="failed", error="cut")
         except BaseException as error:      # sys.exit() or a cancelled task would end this thread
             run = run._replace(result="failed", error=type(error).__name__)
             if held.is_valid or not isinstance(error, LeaseLost):       # else the end of the hold says it
                 log.exception("%s() failed. It runs again when it is due", self._plan.name)
         self._runs.tell(run._replace(seconds=time.monotonic() - began))
-        self._is_running = False
+        self._is_running, self._awaited = False, None
+
+    def _log_cut(self, run: Run, reason: str) -> None:
+        log.warning("%s() was cut in its run for %s: %s", self._plan.name, utc(run.slot), reason)
 
     def _log_missed(self, first: float, last: float) -> None:
         when = f"at {utc(first)}" if int(first) == int(last) else f"from {utc(first)} to {utc(last)}"

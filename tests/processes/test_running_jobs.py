@@ -1,0 +1,94 @@
+"""A worker that shuts down gives a scheduled run its server's graceful timeout."""
+
+import contextlib
+import os
+import signal
+import time
+
+import pytest
+from restarting.web_servers import GUNICORN, HOOKS, serving
+from workers import until
+
+# A run takes SECONDS from when the test lets it. The application notes the end of its lifespan.
+APPLICATION = """
+import asyncio, os, time, peerage
+SECONDS = float(os.environ["SECONDS"])
+
+def note(word):
+    with open("notes", "a") as notes:
+        print(word, file=notes)
+
+def work():
+    note(os.getpid())
+    while not os.path.exists("go"):
+        time.sleep(0.05)
+    time.sleep(SECONDS)
+
+def job():
+    work()
+    note("finished")
+
+async def async_job():
+    await asyncio.to_thread(work)
+    note("finished")
+
+if not os.path.exists("notes") or "AGAIN" in os.environ:
+    peerage.every(1, name="job")(async_job if "ASYNC" in os.environ else job)
+
+def wsgi(environ, start_response):
+    start_response("200 OK", [])
+    return [b"[0, 0]"]
+
+async def asgi(scope, receive, send):
+    if scope["type"] == "http":
+        await send({"type": "http.response.start", "status": 200, "headers": []})
+        return await send({"type": "http.response.body", "body": b"[0, 0]"})
+    for event in "startup", "shutdown":
+        await receive()
+        if event == "shutdown":
+            note("closed")
+        await send({"type": f"lifespan.{event}.complete"})
+"""
+
+
+@pytest.fixture
+def running(tmp_path, monkeypatch):
+    """running(command, **environment) -> the server, the worker whose run has begun, and a function for the notes."""
+    (tmp_path / "jobs.py").write_text(APPLICATION)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=":")
+
+    def start(command, **settings):
+        server = stack.enter_context(serving(command, workers=1, PEER_ARBITER="host", **settings))
+        path = server.log.with_name("notes")
+        until(lambda: path.exists() and path.read_text(), 60)
+        path.with_name("go").touch()
+        return server, int(path.read_text().split()[0]), lambda: path.read_text().split()[1:]
+
+    with contextlib.ExitStack() as stack:
+        yield start
+
+
+@pytest.mark.parametrize(("command", "settings", "expected"), [
+    (GUNICORN + HOOKS + "--max-requests 1 --timeout 6 --graceful-timeout 60 jobs:wsgi", {}, ["finished"]),
+    ("{python} -m uvicorn --port {port} --limit-max-requests 1 jobs:asgi", {"ASYNC": "1"}, ["finished", "closed"]),
+], ids=["gunicorn", "uvicorn"])  # fmt: skip
+def test_a_run_outlasts_the_recycling_of_its_worker(running, command, settings, expected):
+    server, pid, notes = running(command, SECONDS="9", **settings)
+    server.get("/")
+    until(lambda: not os.path.exists(f"/proc/{pid}/cwd"), 60)
+    assert notes() == expected and "was cut" not in server.log.read_text()
+
+
+def test_a_run_that_outlasts_the_graceful_timeout_is_logged(running):
+    server, pid, notes = running(GUNICORN + "--max-requests 1 --graceful-timeout 1 jobs:wsgi", SECONDS="600")
+    server.get("/")
+    until(lambda: not os.path.exists(f"/proc/{pid}/cwd"), 60)
+    assert notes() == [] and server.log.read_text().count("job() was cut") == 1
+
+
+def test_the_next_run_logs_that_the_last_one_was_killed(running):
+    server, pid, notes = running(GUNICORN + HOOKS + "jobs:wsgi", SECONDS="600", AGAIN="1")
+    time.sleep(0.5)     # for the arbiter to hear that it runs
+    os.kill(pid, signal.SIGKILL)
+    until(notes, 60)
+    assert server.log.read_text().count("job() was cut") == 1
