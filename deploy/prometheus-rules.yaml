@@ -168,7 +168,7 @@ groups:
         expr: increase(peerage_too_big_total[1h]) > 0
         labels: {severity: info}
         annotations:
-          summary: "{{ $labels.instance }} (port {{ $labels.port }}) loaded values above 8 MiB, which are not shared"
+          summary: "{{ $labels.instance }} (port {{ $labels.port }}) loaded values above the size limit, which are not shared"
           action: "Every worker loads them for itself: split them"
 
       - alert: PeerageScheduleOverdue

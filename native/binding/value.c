@@ -47,6 +47,7 @@ struct packing {
     PyObject *out;              /* `bytes`, with room behind what is written */
     Py_ssize_t bytes;
     unsigned depth;
+    bool seen_overflowed;
 };
 
 static bool pack(struct packing *p, PyObject *value);
@@ -313,8 +314,10 @@ static bool pack_again(struct packing *p, Py_ssize_t from, Py_ssize_t bytes)
 
 static bool note_packed(struct packing *p, PyObject *id, PyObject *value, Py_ssize_t from)
 {
-    if (PyDict_GET_SIZE(p->seen) == SEEN_MAX)
+    if (PyDict_GET_SIZE(p->seen) == SEEN_MAX) {
         PyDict_Clear(p->seen);
+        p->seen_overflowed = true;
+    }
     /* The reference keeps its address from being used again. */
     PyObject *note = Py_BuildValue("InnO", p->depth, from, p->bytes - from, value);
     bool noted = note && PyDict_SetItem(p->seen, id, note) == 0;
@@ -386,12 +389,12 @@ static bool pack_any(struct packing *p, PyObject *value)
     return pack_once(p, value, p->rules->classes ? pack_object : pack_stand_in);
 }
 
-/* Beyond the size of a frame, everything that may come again is packed once. Else a small value with
- * shared children could take many seconds to reach the limit for values in pieces. */
+/* In a large value, everything that may come again is packed once. Else one with shared children
+ * could take many seconds to reach the limit. */
 static bool may_come_again(const struct packing *p, PyObject *value)
 {
-    return p->bytes > FRAME_BYTES_MAX && Py_REFCNT(value) > 2 && value != Py_None && !PyLong_Check(value) &&
-           !PyUnicode_CheckExact(value) && !PyFloat_CheckExact(value);
+    return (p->bytes > FRAME_BYTES_MAX || p->seen_overflowed) && Py_REFCNT(value) > 2 && value != Py_None &&
+           !PyLong_Check(value) && !PyUnicode_CheckExact(value) && !PyFloat_CheckExact(value);
 }
 
 static bool pack(struct packing *p, PyObject *value)

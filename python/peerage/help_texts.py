@@ -47,7 +47,7 @@ TEXTS = {
     # The store.
     "stored": "Values stored",
     "stored_refused": "Values not stored, because of a delete or because this worker was joining",
-    "too_big": "Values above 8 MiB, which only their callers got. Above 0, make the results smaller",
+    "too_big": "Results above the size limit, which only their callers got. Above 0, the log names the limit",
     "evicted": "Entries removed because memory was full. Above a tenth of stored, raise PEER_CACHE_BYTES",
     "evicted_copies": "Copies of other workers' entries removed because memory was full. Each costs a lookup, no load",
     "expired": "Entries removed because their time was over",

@@ -141,10 +141,10 @@ class Running:
         return self._awrite_pieces(self._items) if self._needs_pieces(self._items) else None
 
     def _needs_pieces(self, items: list[Item]) -> bool:
-        """Without the peer layer, a result stays whole."""
+        """A result that no other process can get stays whole."""
         for item in items:
             if len(item[2]) > WHOLE_BYTES_MAX and item[1] != PASS_TYPE:
-                return bool(self._node.members())
+                return bool(self._node.members() or self._node.stats()["redis_state"])
         return False
 
     def _write_pieces(self, items: list[Item]) -> list[Item]:

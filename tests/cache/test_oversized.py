@@ -53,6 +53,7 @@ assert cache.get_or_load("result", lambda: value) is value and cache.get("k") ==
 @pytest.mark.parametrize("value", [
     "[bytes(1 << 20)] * 5000", "doubled(lambda child: [child, child])", "[Text('a' * 40)] * 5_000_000",
     "doubled(lambda child: collections.OrderedDict(a=child, b=child))", "bytes(300_000_000)", "'é' * 200_000_000",
+    "[[Text(number) for number in range(20_000)]] * 10_000",
 ])  # fmt: skip
 def test_oversized_input_is_refused_early(value):
     ran = subprocess.run(

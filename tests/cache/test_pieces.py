@@ -42,7 +42,7 @@ def pieces_of(cache, key):
 
 def test_each_method_writes_and_reads_a_whole_value(caches):
     a, b, c = caches
-    rows = [{"text": "ž" * (5 * MIB)}, 7]
+    rows = [{"text": "ž" * (5 * MIB)}, *[[{"shared": (1, 2.5)}] * 2] * 2]
     assert not a.set("bytes", LARGE).unreached
     assert b.add("rows", rows) and not c.add("rows", LARGE)
     c.set_many({"text": "x" * (8 * MIB), "small": 1})

@@ -1,10 +1,13 @@
 """Values in pieces, between real processes: readers get one whole version or a miss."""
 
+import contextlib
 import os
 import random
+import subprocess
 import time
 
 import pytest
+from redis_server import PROGRAM, RedisServer
 from releases import PRESENT, V0_2, python
 from workers import Worker, joined, until
 
@@ -62,3 +65,15 @@ def test_a_worker_of_0_2_0_keeps_pieces_and_sees_a_miss(start):
     assert [worker("result", version, 9 << 20) for version, worker in enumerate((writer, reader, old))] == [0, 0, 2]
     old("write", 3, 10)
     assert reader("read") == [3, 10]
+
+
+@pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
+def test_processes_without_peers_share_large_values_through_redis(peer_env, base_port, tmp_path):
+    with contextlib.closing(RedisServer(base_port + 20, tmp_path)) as redis:
+        env = peer_env(ENABLE_PEERS="false", PEER_REDIS_URL=redis.url)
+        for code in (
+            "cache.set('key', b'a' * size); cache.get_or_load('result', lambda: b'b' * size)",
+            "assert cache.get('key') == b'a' * size and cache.get_or_load('result', bytes) == b'b' * size",
+        ):
+            program = f"import peerage; cache, size = peerage.cache(), 9 << 20; {code}"
+            subprocess.run(python(PRESENT, program), env=env, check=True)

@@ -181,7 +181,11 @@ def write_results(node: Node, terms: Terms, items: list[Item]) -> list[Item]:
 def _write_result(node: Node, terms: Terms, item: Item) -> Item:
     check_room(node, item)
     new = Pieces.new(terms.names.prefix, item, None)
+    has_peers = bool(node.members())
     for key, piece in new.cut(terms.names.prefix, item):
+        if not has_peers:       # only Redis shares them. A set waits for it, and loads would overrun its queue
+            node.change(key, b"", Verb.SET, 0, piece)
+            continue
         load = node.ask(*_request(key, b"", LOADS | FRESH | NO_WAIT))
         if type(load) is not Load:
             raise LoadLostError("no worker took its pieces")
