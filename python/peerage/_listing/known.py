@@ -14,6 +14,7 @@ from ..node import Node
 from ..processes import _django_caches
 
 NEAR = 3        # names that are offered for a misspelt one
+TRIES = 8       # each waits for PEER_TIMEOUT, and a worker's Python may be busy
 
 
 class Known(NamedTuple):
@@ -39,15 +40,19 @@ def ask(node: Node, name: str, text: str) -> Known:
     question = f"cache {json.dumps([name, text])}"
     if len(question) > QUESTION_BYTES_MAX:
         question = f"cache {json.dumps([name, None])}"
-    said = dict(node.native.inquire(question, b"", True)[1:]) if len(question) <= QUESTION_BYTES_MAX else {}
-    answers = [json.loads(one) for one in said.values() if one]
-    owners = [member.address for member in node.native.members() if member.owns and not member.self]
+    owners = {member.address for member in node.native.members() if member.owns and not member.self}
+    said: dict[str, bytes] = {}
+    for _ in range(TRIES if len(question) <= QUESTION_BYTES_MAX else 0):
+        said |= {address: one for address, one in node.native.inquire(question, b"", True)[1:] if one}
+        if owners <= said.keys():
+            break
+    answers = [json.loads(one) for one in said.values()]
 
     def union(field: str) -> list[str]:
         return sorted({one for found in answers for one in found[field]})
 
     versions = {version: varies for found in answers for version, varies in found["versions"].items()}
-    return Known(bool(owners) and all(map(said.get, owners)), versions, union("near")[:NEAR], union("renamed"),
+    return Known(bool(owners) and owners <= said.keys(), versions, union("near")[:NEAR], union("renamed"),
                  union("keys"), union("patterns"))
 
 

@@ -74,13 +74,14 @@ def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held
         tasks[0].add_done_callback(lambda _: has_ended.set())
 
     loop.call_soon_threadsafe(begin)
-    ran_at = time.monotonic()
+    ran_at, is_cut = time.monotonic(), False
     while not (tasks and tasks[0].done()):
         if loop.is_closed():
             raise RuntimeError("its event loop was closed")
-        if not node.is_guest and tasks and getattr(tasks[0], "is_awaited", False) and not shutdown.allows_waiting():
+        is_awaited = tasks and getattr(tasks[0], "is_awaited", False)
+        if is_awaited and not (is_cut or node.is_guest or shutdown.allows_waiting()):
+            is_cut = True
             loop.call_soon_threadsafe(tasks[0].cancel)
-            raise CutError
         if loop.is_running():
             ran_at = time.monotonic()
         elif time.monotonic() - ran_at > STOPPED_S:
@@ -88,6 +89,8 @@ def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held
             loop.call_soon_threadsafe(lambda: tasks[0].cancel())
             raise RuntimeError("its event loop has stopped; later runs get a loop of their own")
         has_ended.wait(1.0)
+    if is_cut and tasks[0].cancelled():
+        raise CutError
     tasks[0].result()
 
 

@@ -32,7 +32,7 @@ from .leases import Leases
 log = logging.getLogger("peerage")
 
 POLL_S = 0.05
-BRIEF_S = 0.5       # for threads and leases to end, when a run has used up the server's time
+BRIEF_S = 0.5       # for leases to end, when a run has used up the server's time
 UNSTARTED = "no known server is serving in this process yet. Outside of one, call peerage.get_peers().start()"
 
 F = TypeVar("F", bound=Callable[[], Any])
@@ -119,7 +119,9 @@ class Schedules:
         if drain == DRAIN_S and self._node.role.is_served and not in_loop():
             while _are_awaited(schedules):
                 _pause(loop)
-            drain = BRIEF_S if any(schedule.is_running for schedule in schedules) else drain
+            if any(schedule.is_running for schedule in schedules):
+                atexit.unregister(self.close)
+                return BRIEF_S
         is_loop_stuck = in_loop() or (loop is not None and not loop.is_running() and not loop.is_closed())
         until = time.monotonic() + (math.inf if drain and self._node.is_guest and not is_loop_stuck else drain)
         for schedule in schedules:

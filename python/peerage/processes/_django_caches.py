@@ -15,10 +15,10 @@ def backends() -> dict[str, Any]:
     from django.core.cache import caches
     from django.utils.module_loading import import_string
 
-    aliases = []
+    found = {}
     for alias, entry in settings.CACHES.items():
-        with contextlib.suppress(Exception):        # another backend may be unused, and broken
+        with contextlib.suppress(Exception):        # an entry may be broken, and unused
             bases = import_string(entry["BACKEND"]).__mro__
             if any(base.__module__ == "peerage.integrations.django.backend" for base in bases):
-                aliases.append(alias)
-    return {alias: caches[alias] for alias in aliases}
+                found[alias] = caches[alias]
+    return found

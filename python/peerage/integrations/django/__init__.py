@@ -4,7 +4,7 @@
     INSTALLED_APPS = ["peerage.integrations.django"]        # and yours
 
 The cache also works without the second setting. With it, `manage.py check` warns if sessions are in the cache alone,
-and the hooks of your web server let workers join each other before their first request.
+and idle workers join each other even without the hooks of your web server.
 
 Pages and functions have decorators that know Django's languages, time zones and transactions:
 
