@@ -271,7 +271,8 @@ def _fetch(node: Node, pieces: Pieces, terms: Terms | None) -> bytes | None:
 
 def _decoded(terms: Terms, key: bytes, hit: Hit, value_type: int, content: bytes) -> Any:
     try:
-        return Hit((decode(value_type, content, terms.pickle), *hit[1:], hit.ttl_ms))
+        fields: Any = decode(value_type, content, terms.pickle), *hit[1:], hit.ttl_ms
+        return Hit(fields)
     except MemoryError:
         raise
     except Exception as error:

@@ -86,7 +86,8 @@ class Site:
 
     def at_each_worker(self, path: str, call: Callable[[], Any]) -> list[Any]:
         """Repeat a request of the API, several at a time, until each worker has answered it."""
-        before, results = len(self._served(f"/api/v1/{path}")), []
+        before = len(self._served(f"/api/v1/{path}"))
+        results: list[Any] = []
 
         def is_done() -> bool:
             with ThreadPoolExecutor(WORKERS) as pool:
