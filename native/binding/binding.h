@@ -144,6 +144,8 @@ int manifest_type_add(PyObject *module);
 PyObject *manifest_new(const void *at, size_t bytes);
 PyObject *manifests_ask(struct node_object *, PyObject *args);
 PyObject *manifests_take_all(struct node_object *, PyObject *unused);
+PyObject *manifests_any(PyObject *module, PyObject *args);
+PyObject *manifests_any_above(PyObject *module, PyObject *args);
 static inline bool answer_is_manifest(const struct peerage_answer *a)
 {
     return a->value_type == PEERAGE_PLAIN && a->bytes && *(const uint8_t *)a->at == PEERAGE_MANIFEST_TAG;

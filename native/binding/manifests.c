@@ -63,3 +63,41 @@ PyObject *manifests_take_all(struct node_object *self, PyObject *unused)
     node_leave(native);
     return out;
 }
+
+/* These two look through every batch. In Python, they made get_many and set_many 10% slower. */
+
+/* any_manifest({key: value}) -> bool */
+PyObject *manifests_any(PyObject *module, PyObject *args)
+{
+    PyObject *found, *value;
+    Py_ssize_t at = 0;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!", &PyDict_Type, &found))
+        return NULL;
+    while (PyDict_Next(found, &at, NULL, &value)) {
+        if (Py_IS_TYPE(value, manifest_type))
+            Py_RETURN_TRUE;
+    }
+    Py_RETURN_FALSE;
+}
+
+/* any_above([item], bytes) -> has one of them a larger value? */
+PyObject *manifests_any_above(PyObject *module, PyObject *args)
+{
+    PyObject *items;
+    Py_ssize_t bytes;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!n", &PyList_Type, &items, &bytes))
+        return NULL;
+    for (Py_ssize_t i = 0; i < PyList_GET_SIZE(items); i++) {
+        PyObject *value = PyTuple_GetItem(PyList_GET_ITEM(items, i), 2);
+        Py_ssize_t size = value ? PyBytes_Size(value) : -1;
+        if (size < 0)
+            return NULL;
+        if (size > bytes)
+            Py_RETURN_TRUE;
+    }
+    Py_RETURN_FALSE;
+}

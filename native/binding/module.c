@@ -182,6 +182,8 @@ static PyMethodDef functions[] = {
     {"encode", encode, METH_VARARGS, NULL},
     {"decode", decode, METH_VARARGS, NULL},
     {"probe", probe, METH_VARARGS, NULL},
+    {"any_manifest", METHOD_CAST(manifests_any), METH_VARARGS, NULL},
+    {"any_above", METHOD_CAST(manifests_any_above), METH_VARARGS, NULL},
     {"digest", METHOD_CAST(asking_digest), METH_O, NULL},
     {"channel_hash", channel_hash, METH_VARARGS, NULL},
     {"places", many_keys_places, METH_VARARGS, NULL},

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import operator
 from collections.abc import Iterable
 from enum import IntEnum
 from itertools import chain
@@ -13,8 +12,8 @@ from typing import Any, NamedTuple, TypeGuard
 
 from . import _native, errors, greenlets, tracing
 from ._native import (
-    HERE, LOADS, MISS, NO_WAIT, PASS, STALE, WHOLE_BYTES_MAX, ClosedError, Failed, Hit, Load, LoadLostError, LoadTimeout,
-    Manifest, TooBigError,
+    HERE, LOADS, MISS, NO_WAIT, PASS, STALE, WHOLE_BYTES_MAX, ClosedError, Failed, Hit, Load, LoadLostError,
+    LoadTimeout, Manifest, TooBigError,
 )  # fmt: skip
 from .loads import Work, arun, as_it_failed, loaded, run, run_apart
 from .loops import in_loop
@@ -108,8 +107,8 @@ def get_many(
     parts = [slice(at, at + KEYS_AT_ONCE) for at in range(0, len(keys), KEYS_AT_ONCE)]
     answers = [node.ready().ask_many(keys[part], places[part], common) for part in parts]
     found = answers[0] if len(answers) == 1 else dict(chain.from_iterable(one.items() for one in answers))
-    if Manifest in map(type, found.values()):
-        greenlets.run_blocking(_pieces().read_many, node.native, terms, dict(zip(keys, places)), found)
+    if _native.any_manifest(found):
+        greenlets.run_blocking(_pieces().read_many, node.native, terms, dict(zip(keys, places, strict=True)), found)
     terms.usage.count_many(len(keys), len(found))
     return found
 
@@ -129,8 +128,8 @@ async def aget_many(
         missing = [at + i for i in unsure]
         answers = await _ask_all(node, [(*places[i], *common[2:]) for i in missing])
         found.update((keys[i], a.value) for i, a in zip(missing, answers, strict=True) if a is not MISS)
-    if Manifest in map(type, found.values()):
-        await asyncio.to_thread(_pieces().read_many, node.native, terms, dict(zip(keys, places)), found)
+    if _native.any_manifest(found):
+        await asyncio.to_thread(_pieces().read_many, node.native, terms, dict(zip(keys, places, strict=True)), found)
     terms.usage.count_many(len(keys), len(found))
     return found
 
@@ -363,7 +362,7 @@ CHANGES_AT_ONCE = 1024      # the node holds its lock for those that it owns
 def change_many(node: Node, places: list[tuple[bytes, bytes]], items: list[Item]) -> tuple[Report, int]:
     """Set each key to its item, or delete all if there are no items. Also returns how many had a value."""
     results = []
-    if _any_in_pieces(items):
+    if _native.any_above(items, WHOLE_BYTES_MAX):
         node.ready()
         results, places, items = greenlets.run_blocking(_pieces().write_many, node.native, places, items)
     return _sum_up(results + [node.ready().change_many(*batch) for batch in _batches(places, items)])
@@ -373,17 +372,13 @@ async def achange_many(node: Node, places: list[tuple[bytes, bytes]], items: lis
     """`change_many`, from an event loop."""
     client = await node.loop_client()
     results = []
-    if _any_in_pieces(items):
+    if _native.any_above(items, WHOLE_BYTES_MAX):
         results, places, items = await asyncio.to_thread(_pieces().write_many, node.native, places, items)
     for batch in _batches(places, items):
         future = asyncio.get_running_loop().create_future()
         client.change_many(batch, future)
         results.append(await _answer(client, future, None))
     return _sum_up(results)
-
-
-def _any_in_pieces(items: list[Item]) -> bool:
-    return max(map(len, map(operator.itemgetter(2), items)), default=0) > WHOLE_BYTES_MAX
 
 
 def _batches(places: list[Any], items: list[Item]) -> list[tuple[list[Any], list[Item]]]:
