@@ -36,6 +36,7 @@ def link(native_build, tmp_path):
 def uses_of(header, with_values):
     """C that calls each function of a header with its own types, and names each field and constant."""
     text = re.sub(r"/\*.*?\*/", "", header, flags=re.DOTALL)
+    text = re.sub(r"PEERAGE_RENAMED\(([\w ]+), (\w+), (\w+)\);", r"\1 \2, \3;", text)
     yield "#include <peerage.h>"
     for result, name, parameters in re.findall(r"(?ms)^PEERAGE_API ([\w *]+?)(peerage_\w+)\((.*?)\);", text):
         declared = [] if parameters == "void" else re.split(r",(?![^(]*\))", parameters)
