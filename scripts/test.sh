@@ -22,6 +22,7 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 cd "$ROOT"
 export PEERAGE_WERROR=1
+unset PYTHONDONTWRITEBYTECODE       # thousands of processes would each compile the tests, scripts and releases anew
 
 part=plain
 names_tests=
