@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from . import _native, checks
+from ._config.environment import warn_once
+from ._values.variants import why_unknown
 from .key_values import escaped, text
 
 KEY_BYTES_MAX = 1024
@@ -110,7 +112,10 @@ class Names:
         # If something follows the raw key, `/` stands in front of it, not `=`. So no other raw key can look
         # the same.
         if self.vary is not None:
-            varied = shortened(self.prefix + b"/" + raw + self.vary())
+            end = self.vary()
+            if reason := why_unknown(end):
+                warn_once(f"The cache {self.prefix.decode()} finds no value, because of what its vary returns: {reason}")
+            varied = shortened(self.prefix + b"/" + raw + end)
             return Key.of(varied, shortened(whole, CHANNEL_BYTES_MAX), varies=True)
         return Key(whole if len(whole) <= KEY_BYTES_MAX else hashed(self.prefix + b"/" + raw))
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import logging
 import time
+import weakref
 import zlib
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote, unquote
@@ -130,7 +131,7 @@ class Uncached:
     def reset(self) -> None:
         self._reasons: dict[str, dict[str, tuple[float, int]]] = {}     # by name and line: when last, and about what
         self._streaks: dict[tuple[str, int], int] = {}
-        self._copies: dict[str, Usage] = {}
+        self._copies: weakref.WeakValueDictionary[str, Usage] = weakref.WeakValueDictionary()
 
     def __contains__(self, name: str) -> bool:
         return name in self._reasons
@@ -165,7 +166,9 @@ class Uncached:
         """A function was decorated that has keys of its own, as has each earlier one of its name."""
         name = usage.label
         earlier, self._copies[name] = self._copies.get(name), usage
-        if earlier is None or not earlier.runs or earlier.totals().hits:
+        if earlier is None:     # it is collected already
+            return
+        if not earlier.runs or earlier.totals().hits:
             self.note_hit(name)
         elif self.count_unhit(name) >= STREAK:
             usage.report(f"{name}() is decorated again and again, and each copy has results of its own. Decorate it "

@@ -1,4 +1,4 @@
-"""A function that gets nothing from the cache says why: in the log, a statistic, the dashboard's figures and `explain`."""
+"""A function that gets nothing from the cache says why: in the log, a statistic, the dashboard and `explain`."""
 
 import collections
 import dataclasses

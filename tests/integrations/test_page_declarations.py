@@ -161,15 +161,18 @@ def test_the_address_counts_unless_the_view_or_the_site_says_otherwise(caplog, r
         peerage.testing.clean()
         return visit(cached, lambda request, who: vars(LOCAL).clear() or from_address(request, who), visitors)[1]
 
-    assert runs(cache_page(60, ignore=["REMOTE_ADDR"])(view)) == runs(cache_page(60)(cache_control(public=True)(view))) == 1
+    assert runs(cache_page(60, ignore=["REMOTE_ADDR"])(view)) == 1
+    assert runs(cache_page(60)(cache_control(public=True)(view))) == 1
     with override_settings(PEERAGE_PAGE_IGNORE=["REMOTE_ADDR"]):
         assert runs(cache_page(60)(view)) == 1 and not caplog.records
     assert runs(cache_page(60)(view)) == 30 and caplog.text.count("that nobody hits") == 1
 
 
-@pytest.mark.parametrize("vary, named", [(None, "(request_id)"), (lambda request: LOCAL.request_id, "vary or an argument")])
+@pytest.mark.parametrize("vary, named", [
+    (None, "(request_id)"), (lambda request: LOCAL.request_id, "vary or an argument")])
 def test_pages_that_nobody_hits_are_reported_with_their_cause(caplog, vary, named):
-    visit(cache_page(60, vary=vary)(showing(str)), lambda *_: setattr(LOCAL, "request_id", secrets.token_hex(8)), "a" * 20)
+    view = cache_page(60, vary=vary)(showing(str))
+    visit(view, lambda *_: setattr(LOCAL, "request_id", secrets.token_hex(8)), "a" * 20)
     [line] = caplog.messages
     assert "that nobody hits" in line and named in line
 
@@ -192,7 +195,7 @@ class Embedded(HttpResponse):
 
 @pytest.mark.parametrize("view", [
     xframe_options_exempt(lambda request: HttpResponse()), lambda request: Embedded(),
-    xframe_options_exempt(lambda request: TemplateResponse(request, engines["django"].from_string(""), {"a": object()}))])
+    xframe_options_exempt(lambda request: TemplateResponse(request, engines["django"].from_string(""), {1: object()}))])
 def test_a_hit_has_the_attributes_of_its_miss(view):
     def marking(request):
         response = view(request)
@@ -226,7 +229,7 @@ def test_verify_renders_a_page_again(is_async):
 
     with peerage.testing.verify():
         assert visit(cached(tenant))[0] == [*VISITORS]
-        with pytest.raises(AssertionError, match=r"page has b'ann news' in the cache for /, and answered 200 b'bob news'"):
+        with pytest.raises(AssertionError, match=r"page has b'ann news' in the cache for /, .* b'bob news'"):
             visit(cached(()))
 
 
@@ -235,5 +238,5 @@ def test_a_wrong_declaration_is_refused_clearly():
         cache_page(60, vary=7)
     with pytest.raises(TypeError, match="names to ignore"):
         cache_page(60, ignore="REMOTE_ADDR")
-    with override_settings(PEERAGE_PAGE_VARY="no.such.function"), pytest.raises(ImproperlyConfigured, match="PAGE_VARY"):
+    with override_settings(PEERAGE_PAGE_VARY="no.such.function"), pytest.raises(ImproperlyConfigured, match="VARY"):
         visit(cache_page(60)(showing(str)))

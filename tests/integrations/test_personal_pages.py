@@ -350,7 +350,8 @@ def test_a_view_that_changes_its_input_stores_no_page_for_each_request():
 
 
 @pytest.mark.parametrize("view,is_shared", [
-    (in_local(OF_THREAD, "request_id"), False), (in_local(OF_THREAD, "db", lambda _: sqlite3.connect(":memory:")), True),
+    (in_local(OF_THREAD, "request_id"), False),
+    (in_local(OF_THREAD, "db", lambda _: sqlite3.connect(":memory:")), True),
     (in_local(OF_THREAD, "shop", lambda who: [who, object()]), False),
     (in_local(OF_THREAD, "client", lambda who: Current()), False),
     (in_local(OF_THREAD, "cid", lambda who: secrets.token_hex(16)), False),

@@ -51,8 +51,8 @@ def wrong_imports(package):
         own = RANKS.get(parts[0], 0)
         for node, is_deferred in imports(ast.parse(path.read_text())):
             for target in targets(node, folder) - {parts[0]}:
-                rank = RANKS.get(target, 0)
-                if (rank > own and (target in EDGES or not is_deferred)) or (target == "_safety_net" and not is_deferred):
+                is_above = RANKS.get(target, 0) > own
+                if (is_above and target in EDGES) or (not is_deferred and (is_above or target == "_safety_net")):
                     yield f"{path.relative_to(package)}:{node.lineno} imports {target}"
 
 
@@ -65,8 +65,8 @@ def test_no_layer_imports_one_above_it():
 @pytest.mark.parametrize("path, line, is_wrong", [
     ("node.py", "from .integrations.asgi import Lifespan", True), ("node.py", "def f(): from . import cli", True),
     ("_values/a.py", "from .. import leases", True), ("leases/a.py", "import peerage.metrics", True),
-    ("integrations/django/a.py", "from ..._safety_net import held", True), ("peers.py", "def f(): from . import bus", False),
-    ("leases/a.py", "from ..node import Node", False)])
+    ("integrations/django/a.py", "from ..._safety_net import held", True),
+    ("peers.py", "def f(): from . import bus", False), ("leases/a.py", "from ..node import Node", False)])
 def test_the_check_finds_a_wrong_import(tmp_path, path, line, is_wrong):
     (tmp_path / path).parent.mkdir(parents=True, exist_ok=True)
     (tmp_path / path).write_text(line)
@@ -95,7 +95,7 @@ django.conf.settings.configure(ALLOWED_HOSTS=["*"])
 from django.http import HttpResponse
 from django.test import RequestFactory
 from peerage.integrations.django import cache_page
-view = cache_page(60, vary=lambda request: 1)(lambda request: HttpResponse(request.headers.get("X-A", vars(request) and "")))
+view = cache_page(60, vary=lambda request: 1)(lambda request: HttpResponse(len(vars(request))))
 assert "Age" in [view(RequestFactory().get("/")) for _ in range(2)][1]
 assert not loaded("peerage._safety_net") and not loaded("peerage.owned")
 

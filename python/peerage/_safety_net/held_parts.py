@@ -50,7 +50,7 @@ REFUSED = {
     "sqlalchemy.sql.selectable.SelectBase", "werkzeug.local.LocalProxy"}
 # Their objects keep state elsewhere, also if they are written in Python.
 OF_SYSTEM = {"anyio", "asyncio", "gevent", "multiprocessing", "socket", "ssl", "trio", "unittest"}
-PROXIES = {"BaseConnectionProxy", "ContextVar", "LazyObject", "Local", "LocalProxy", "_local"}
+PROXIES = {"BaseConnectionProxy", "ContextVar", "Local", "_local"}
 PICKLED_MIN = 1000      # objects in an array that are too many to read one by one
 
 
@@ -242,7 +242,7 @@ def _adds_nothing_hidden(cls: Any) -> bool:
 
 @functools.lru_cache(maxsize=1024)
 def is_proxy(cls: Any) -> bool:
-    """Such as Flask's `request`: one object that stands for many."""
+    """Such as Django's `connection`: one object that stands for many."""
     return any(base.__name__ in PROXIES for base in cls.__mro__)
 
 

@@ -66,8 +66,8 @@ class Schedules:
             if _job_names.is_same(known.function, plan.function):
                 plan.timetables = known.timetables | plan.timetables
             elif _job_names.is_called_again(self._makers[plan.name], maker):
-                warn_once(f"The schedule {checks.shown(plan.name)} was made again, and only the newest runs. If all should, "
-                          "give each its own name=")
+                warn_once(f"The schedule {checks.shown(plan.name)} was made again, and only the newest runs. "
+                          "If all should, give each its own name=")
             else:
                 raise ValueError(f"two schedules are named {checks.shown(plan.name)}: give each its own name=")
         self._makers[plan.name] = maker

@@ -71,8 +71,9 @@ async def _on_both_threads(function: Function, request: Any) -> list[Any]:
 
 @functools.cache
 def _of_site() -> Declaration:
+    vary, ignore = getattr(settings, "PEERAGE_PAGE_VARY", None), getattr(settings, "PEERAGE_PAGE_IGNORE", ())
     try:
-        return Declaration.of(getattr(settings, "PEERAGE_PAGE_VARY", None), getattr(settings, "PEERAGE_PAGE_IGNORE", ()))
+        return Declaration.of(vary, ignore)
     except (TypeError, ImportError) as error:
         raise ImproperlyConfigured(f"PEERAGE_PAGE_VARY or PEERAGE_PAGE_IGNORE: {error}") from error
 

@@ -1,7 +1,7 @@
 """What a view gets beside its URL: headers, and what middleware or decorators have found out before it runs.
 
 A page varies on each input that its view has read. The name of such an input has a space, unlike that of a header in
-`Vary`, and its value is a digest, since keys show in logs.
+`Vary`, and its value is a digest.
 """
 
 from __future__ import annotations
@@ -14,19 +14,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from types import FunctionType, MethodType
 from typing import Any
 
-from django.db.models import Model, QuerySet
 from django.http import HttpRequest
-from django.utils.functional import LazyObject, Promise, SimpleLazyObject, empty
+from django.utils.functional import SimpleLazyObject, empty
 
-from ..._values.variants import why_unknown
-from ...key_values import text
 from .._read_headers import TRACING
 from ._declarations import ADDRESS, Declaration
+from ._digests import OPAQUE, UNREAD, digest, is_lazy
 from ._noting import ALL, Headers, Meta, noting_attributes, unwatched, write_back
 
-# In place of a digest.
-OPAQUE = "?"                # nothing tells such objects apart. `public` says that they do not change the page
-UNREAD = "!"                # the object has a value, but to read it would run the application's code, or cost too much
 ALL_BUT_ADDRESS = "meta **"
 VISITOR = "visitor known"
 CONTEXT = "context variables"
@@ -141,7 +136,8 @@ class Inputs:
             return hashlib.sha256(ascii(self.context).encode()).hexdigest()[:32]
         kind, _, attribute = name.partition(" ")
         if not attribute:
-            header: str | None = self._request.headers.get(name)
+            meta, key = self._before["meta"], name.upper().replace("-", "_")       # `request.headers` takes long
+            header: str | None = meta.get(f"HTTP_{key}", meta.get(key) if key.startswith("CONTENT_") else None)
             return header
         if kind == "cookie":
             return "sent" if attribute in (self._plain.COOKIES if self._cookies is None else self._cookies) else None
@@ -171,12 +167,12 @@ class Inputs:
         return (getattr(self._request, name, None) if kind == "api" else self._before.get(kind, {}).get(name)) is None
 
     def _is_impersonal(self, kind: str, name: str, value: Any) -> bool:
-        cls = type(value)
+        cls: Any = type(value)
         if cls is FunctionType and not (value.__closure__ or value.__defaults__):
             return True
         if cls is MethodType and value.__self__ is self._holders.get(kind):
             return True
-        held = None if _is_lazy(cls) else getattr(value, "__dict__", None)
+        held = None if is_lazy(cls) else getattr(value, "__dict__", None)
         if held and all(one is self._plain for one in held.values()):
             return True         # such as `request.htmx`, which asks the request each time
         if (kind, name, cls) == ("view", "headers", dict) and "Allow" in value:     # REST framework's, for the response
@@ -288,43 +284,5 @@ def headers_among(names: Iterable[str]) -> list[str]:
 def without_address(names: Iterable[str]) -> list[str]:
     """These inputs, for a page that says that it is the same for all clients."""
     dropped = {"scope client", *(f"meta {name}" for name in ADDRESS)}
-    return [ALL_BUT_ADDRESS if name in (f"meta {ALL}", "scope headers") else name for name in names if name not in dropped]
-
-
-class _LazyError(Exception): ...
-
-
-@functools.lru_cache(maxsize=1024)
-def _is_lazy(cls: type) -> bool:
-    """A proxy answers for `__class__` with that of the object behind it."""
-    return issubclass(cls, Promise) or any("__class__" in vars(base) for base in cls.__mro__[:-1])
-
-
-def _identity(value: Any, evaluates: bool) -> Any:
-    cls: Any = type(value)
-    if cls in (str, int):
-        return value
-    if cls is dict:
-        return {name: _identity(one, evaluates) for name, one in value.items()}
-    if cls in (list, tuple):
-        return cls(_identity(one, evaluates) for one in value)
-    if _is_lazy(cls) and not evaluates:
-        raise _LazyError
-    if isinstance(value, Model) and value.pk is not None:
-        return value._meta.label, value.pk
-    if isinstance(value, QuerySet):
-        return value.db, None if value.query.is_empty() else value.query.chain().sql_with_params()
-    if isinstance(value, Promise) or value.__class__.__name__ == "AnonymousUser":
-        return value.__class__.__name__, str(value)
-    return value._wrapped if isinstance(value, LazyObject) else value       # `isinstance` has evaluated it
-
-
-def digest(value: Any, infers: bool = True, evaluates: bool = False) -> str:
-    """`evaluates`: the application has handed it over, so a lazy object in it may be evaluated."""
-    try:
-        written = text(_identity(value, evaluates), infers)
-    except _LazyError:
-        return UNREAD
-    except Exception:
-        return OPAQUE
-    return UNREAD if why_unknown(written) else hashlib.sha256(written).hexdigest()[:32]
+    whole = f"meta {ALL}", "scope headers"
+    return [ALL_BUT_ADDRESS if name in whole else name for name in names if name not in dropped]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import sys
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from django.http.request import HttpHeaders
@@ -20,7 +20,7 @@ def unwatched(meta: Any) -> dict[str, Any]:
     return dict(dict.items(meta)) if type(meta) is Meta else dict(meta)
 
 
-def _reading_all(method: Callable[..., Any]) -> Callable[..., Any]:
+def _reading_all(method: Any) -> Any:
     def read(holder: Any, *args: Any) -> Any:
         holder._note_all()
         return method(holder, *args)
@@ -28,7 +28,7 @@ def _reading_all(method: Callable[..., Any]) -> Callable[..., Any]:
     return read
 
 
-def _reading_one(method: Callable[..., Any]) -> Callable[..., Any]:
+def _reading_one(method: Any) -> Any:
     def read(holder: Any, name: Any, *default: Any) -> Any:
         holder._note(name)
         return method(holder, name, *default)
@@ -50,7 +50,8 @@ class WatchedDict(dict[str, Any]):
     __iter__, __reversed__, __len__, __repr__, __eq__, __ne__, __or__, __ror__ = map(_reading_all, (
         dict.__iter__, dict.__reversed__, dict.__len__, dict.__repr__, dict.__eq__, dict.__ne__, dict.__or__,
         dict.__ror__))
-    keys, items, values, copy, popitem = map(_reading_all, (dict.keys, dict.items, dict.values, dict.copy, dict.popitem))
+    keys, items, values, copy, popitem = map(_reading_all, (
+        dict.keys, dict.items, dict.values, dict.copy, dict.popitem))
 
 
 class Meta(WatchedDict):

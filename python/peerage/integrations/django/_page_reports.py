@@ -17,7 +17,7 @@ NAMES = {"meta *": "all of request.META", "meta **": "all of request.META", "sco
 
 
 def name_of(view: Callable[..., Any]) -> str:
-    """As its author would call it. `as_view`, `method_decorator` and Django Ninja hide it in a function of their own."""
+    """As its author would call it. `as_view`, `method_decorator` and Django Ninja wrap it."""
     method = getattr(view, "func", view)
     holder = getattr(method, "__self__", None)
     named: Any = getattr(holder, "view_func", None) or (method if holder is None else type(holder))
@@ -33,6 +33,7 @@ class Reports:
     url = ""
 
     def __init__(self, name: str) -> None:
+        """SettingError if the settings of peerage are wrong."""
         self.name = name
         self._uncached = results()._node.figures.uncached
 
@@ -64,7 +65,8 @@ class Reports:
         if max(self._uncached.count_unhit(self.name), self._uncached.count_unhit(self.name, self.url)) < STREAK:
             return
         if CONTEXT in misfit:
-            what, cure = f"thread-locals or context variables ({', '.join(changed)})", f"{DECLARE}; vary=() if on nothing"
+            what = f"thread-locals or context variables ({', '.join(changed)})"
+            cure = f"{DECLARE}; vary=() if on nothing"
         else:
             what, cure = self.named(misfit), _cure(misfit[0])
         self._report(f"cache_page keeps storing pages of {self.name} that nobody hits: they vary on {what}. {cure}")

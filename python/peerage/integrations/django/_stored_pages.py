@@ -42,8 +42,8 @@ class Page(NamedTuple):
         return {name: value for name, value in self.varies.items() if name != ATTRIBUTES}
 
     def response(self) -> HttpResponse:
-        age = max(int(time.time()) - self.made, 0)
-        made = HttpResponse(self.body, status=self.status, reason=self.reason, headers={**self.headers, "Age": str(age)})
+        headers = {**self.headers, "Age": str(max(int(time.time()) - self.made, 0))}
+        made = HttpResponse(self.body, status=self.status, reason=self.reason, headers=headers)
         vars(made).update(self.varies.get(ATTRIBUTES, ()))
         return made
 

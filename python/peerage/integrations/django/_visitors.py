@@ -125,7 +125,8 @@ class Watch:
 
     def _has_nonce(self, body: bytes) -> bool:
         """Django and django-csp make theirs at first use. Other middleware makes one for each request."""
-        return (bool(getattr(self._plain, "_csp_nonce", None)) and not self._had_nonce) or any(
+        made = getattr(self._plain, "_csp_nonce", None)
+        return (bool(made) and (not self._had_nonce or str(made).encode() in body)) or any(
             "nonce" in name and type(nonce) is str and nonce and nonce.encode() in body
             for name, nonce in vars(self._plain).items())
 

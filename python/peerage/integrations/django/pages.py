@@ -1,7 +1,7 @@
 """`cache_page`: while one request renders a page, all others that want it wait, in all workers.
 
-A page is stored under its URL, with the inputs that it varies on and their values. If a request has other
-values, it asks again, under the URL and its own values.
+A page is stored under its URL and the results of `vary`, with the inputs that it varies on and their values. If a
+request has other values, it asks again, under the URL and its own values.
 
 If a response may not be stored, the requests that wait run their views at once. For two minutes, no request for that
 URL waits for another: private pages would render one after the other. (Varnish calls this hit-for-miss.) It ends
@@ -24,6 +24,7 @@ from django.utils.cache import (
 from django.utils.http import parse_http_date_safe
 
 from ... import checks
+from ..._config.environment import warn_once
 from ..._native import MISS, Error, encode
 from ..._values.signatures import POSITIONAL
 from ...asking import achange, alookup, change, lookup
@@ -33,7 +34,8 @@ from ...functions import Definition
 from ...keys import Key, place
 from ...terms import Loaded
 from ._declarations import Declaration, Vary
-from ._inputs import CONTEXT, OPAQUE, UNREAD, URLCONF, VISITOR, Inputs, digest, headers_among, without_address
+from ._digests import OPAQUE, UNREAD, digest
+from ._inputs import CONTEXT, URLCONF, VISITOR, Inputs, headers_among, without_address
 from ._page_reports import Reports, name_of
 from ._stored_pages import CHECKED, Page, attributes_of
 from ._visitors import DECLARE, SPLIT, Watch, names_visitor
@@ -73,14 +75,20 @@ def cache_page(
         signature = callers_signature(view).signature if tags else None
         name = name_of(view)
 
-        def visit(request: HttpRequest, args: Any, kwargs: Any) -> _Visit:
+        def visit(request: HttpRequest, args: Any, kwargs: Any) -> _Visit | None:
+            try:
+                reports = Reports(name)
+            except Error as error:
+                warn_once(f"cache_page does not store the pages of {name}: {error}")
+                return None
             run = functools.partial(view, request, *args, **kwargs)
             filled = _fill_tags(tags, signature, run) if signature else []
-            return _Visit(request, run, key_prefix or "", seconds, filled, of_view.with_site(), Reports(name))
+            return _Visit(request, run, key_prefix or "", seconds, filled, of_view.with_site(), reports)
 
         @functools.wraps(view)
         def respond(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
-            one = visit(request, args, kwargs)
+            if (one := visit(request, args, kwargs)) is None:
+                return view(request, *args, **kwargs)
             if one.key and one.declared.vary is not None:
                 one.declare(one.declared.results(request))
             with contextlib.suppress(Error):        # such as a ClosedError: this worker is leaving the others
@@ -95,7 +103,8 @@ def cache_page(
 
         @functools.wraps(view)
         async def arespond(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
-            one = visit(request, args, kwargs)
+            if (one := visit(request, args, kwargs)) is None:
+                return await view(request, *args, **kwargs)
             if one.key and one.declared.vary is None:
                 await sync_to_async(one.inputs.note_context)()
             elif one.key:

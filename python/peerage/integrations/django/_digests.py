@@ -1,0 +1,56 @@
+"""The digest by which a page varies on a value. Keys show in logs, so they never hold the value itself."""
+
+from __future__ import annotations
+
+import functools
+import hashlib
+from typing import Any
+
+from django.db.models import Model, QuerySet
+from django.utils.functional import LazyObject, Promise
+
+from ..._values.variants import why_unknown
+from ...key_values import text
+
+# In place of a digest.
+OPAQUE = "?"                # nothing tells such objects apart. `public` says that they do not change the page
+UNREAD = "!"                # the object has a value, but to read it would run the application's code, or cost too much
+
+
+class _LazyError(Exception): ...
+
+
+@functools.lru_cache(maxsize=1024)
+def is_lazy(cls: Any) -> bool:
+    """A proxy answers for `__class__` with that of the object behind it."""
+    return issubclass(cls, Promise) or any("__class__" in vars(base) for base in cls.__mro__[:-1])
+
+
+def _identity(value: Any, evaluates: bool) -> Any:
+    cls: Any = type(value)
+    if cls in (str, int):
+        return value
+    if cls is dict:
+        return {name: _identity(one, evaluates) for name, one in value.items()}
+    if cls in (list, tuple):
+        return cls(_identity(one, evaluates) for one in value)
+    if is_lazy(cls) and not evaluates:
+        raise _LazyError
+    if isinstance(value, Model) and value.pk is not None:
+        return value._meta.label, value.pk
+    if isinstance(value, QuerySet):
+        return value.db, None if value.query.is_empty() else value.query.chain().sql_with_params()
+    if isinstance(value, Promise) or value.__class__.__name__ == "AnonymousUser":
+        return value.__class__.__name__, str(value)
+    return value._wrapped if isinstance(value, LazyObject) else value       # `isinstance` has evaluated it
+
+
+def digest(value: Any, infers: bool = True, evaluates: bool = False) -> str:
+    """`evaluates`: the application has handed it over, so a lazy object in it may be evaluated."""
+    try:
+        written = text(_identity(value, evaluates), infers)
+    except _LazyError:
+        return UNREAD
+    except Exception:
+        return OPAQUE
+    return UNREAD if why_unknown(written) else hashlib.sha256(written).hexdigest()[:32]
