@@ -7,8 +7,9 @@
  *
  *     any sign of life: a datagram, a refutation, a witness that reaches it    the check ends
  *     none for `host_silence_ms`, and a witness agrees, or there is none       all its members are dead
- *     none for `cut_off_ms`, and the witnesses are silent too                  the same, unless its
- *                                                                              siblings are silent as well
+ *     none for `cut_off_ms`, the witnesses are silent too, siblings answer     the same
+ *     nobody answers at all                                                    the same after twice that time:
+ *                                                                              this node may only be deaf
  *
  * The check takes twice as long as the shortest suspicion, so a host that stalls for a few seconds fares
  * as in SWIM. Without a third host's word, this node may be the one that is cut off. It then tells only
@@ -93,7 +94,7 @@ static bool is_lost(const struct swim *s, const struct silent_host *h, const str
         return false;
     if (h->nacks >= ANSWERS_MIN || (!p->third && !p->sibling))
         return true;
-    return silent_ms >= s->p.cut_off_ms && (!p->sibling || h->echoes >= ANSWERS_MIN);
+    return silent_ms >= (h->echoes >= ANSWERS_MIN ? 1 : 2) * (uint64_t)s->p.cut_off_ms;
 }
 
 /* These pings carry no news, which would count as sent. */
@@ -113,6 +114,8 @@ static void ask(struct swim *s, struct silent_host *h, const struct parties *p)
                                    .target_id = p->accused->node_id, .target = p->accused->addr};
     if (witness)
         swim_send(s, &witness->addr, witness->node_id, &request, MEMBER_NONE, WITH_NOTHING);
+    if (p->third && h->rounds > ANSWERS_MIN && !h->nacks)       /* its probes are too slow by now to find out */
+        swim_host_silent(s, &p->third->addr, s->now_ms);
 }
 
 static void tell_siblings(struct swim *s, uint32_t about)
@@ -146,12 +149,13 @@ void swim_silent_hosts_tick(struct swim *s)
         if (s->now_ms < h->round_ms)
             continue;
         struct parties p = draw_parties(s, h);
-        if (p.accused && is_lost(s, h, &p))
-            bury(s, &h->host, h->nacks >= ANSWERS_MIN && p.third);
-        else if (p.accused && s->now_ms < h->since_ms + 2 * (uint64_t)s->p.cut_off_ms)
+        if (p.accused && !is_lost(s, h, &p)) {
             ask(s, h, &p);
-        if (s->now_ms >= h->round_ms)       /* it has not asked again */
-            end_check(s, h);
+            continue;
+        }
+        if (p.accused)
+            bury(s, &h->host, h->nacks >= ANSWERS_MIN && p.third);
+        end_check(s, h);
     }
 }
 
