@@ -125,6 +125,33 @@ static void late_network(struct write_run *r, struct fault_period *p)
         shut_down(r, others);
 }
 
+/* The same, but one of the other hosts lets it through a second or two before the rest. Meanwhile reads of
+ * keys without copies may wait, and must not miss. */
+static void uneven_network(struct write_run *r, struct fault_period *p)
+{
+    uint32_t host = run_host_of(r, run_pick(r, running(r))), others = everybody(r) & ~host;
+    uint32_t last = others ? others & ~run_host_of(r, run_pick(r, others)) : 0;
+
+    if (!last)
+        return;
+    p->sides[0] = host;
+    shut_down(r, host);
+    fleet_run(r->fleet, RUN_REPAIR_MS);
+    clients_finish(r);
+    fleet_cut(r->fleet, host, last);
+    fleet_cut(r->fleet, last, host);
+    fleet_boot_new_hosts(r->fleet, host);
+    for (uint32_t left = 15 + run_below(r, 10); left > 0; left--) {
+        for (unsigned key = 0; key < RUN_KEYS; key++) {
+            if (!key_has_copies(span_text(r->keys[key].key)))
+                clients_call(r, run_pick(r, fleet_serving(r->fleet)), key, OP_GET);
+        }
+        if (left == 5)
+            fleet_heal(r->fleet);
+        fleet_run(r->fleet, 100);
+    }
+}
+
 /* Losses. */
 
 static void lose(struct write_run *r, struct fault_period *p, uint32_t nodes, bool with_host)
@@ -525,6 +552,7 @@ const struct fault_kind fault_kinds[] = {
     {"recycle", LEVEL_CALM, recycle},
     {"reload", LEVEL_CALM, reload},
     {"late-network", LEVEL_CALM, late_network},
+    {"uneven-network", LEVEL_CALM, uneven_network},
     {"clock-all", LEVEL_CALM, clock_all},
     {"clock-restart", LEVEL_CALM, clock_restart},
     {"crash", LEVEL_LOSS, crash},

@@ -22,7 +22,7 @@ TEXTS = {
     "requests_sent": "Requests for these lookups",
     "asks_silent": "Workers that did not answer in time. Above a few percent of requests_sent, look for lost packets and "
                    "for hosts without CPU time",
-    "reads_held": "Reads of keys without copies that waited, because neither replica answered",
+    "reads_held": "Reads of keys without copies that waited, because no worker that may have the value answered",
     "reads_unanswered": "Such reads that missed, because the outage had outlasted PEER_LOAD_TIMEOUT. The value may exist",
     "asks_busy": "Workers that said they were busy. If it rises, look at served_busy of the others",
     "calls": "Requests of the node itself, for example for copies, deletes, counters and statistics",

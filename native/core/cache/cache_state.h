@@ -77,8 +77,10 @@ void stop_if_deserted(struct cache *, struct flight *, struct effects *);
 /* outage.c */
 /* Is this a read of a key without copies, whose replicas are all silent? */
 bool outage_concerns(const struct cache *, const struct flight *);
-/* Nobody has a value for this flight: park its waiters, if the outage concerns it. */
-void outage_hold(struct cache *, struct flight *, uint64_t now_ms);
+/* May the value be at a member that this node has not reached yet? */
+bool outage_lacks_source(const struct cache *, uint64_t channel_hash, uint64_t asked_ms, uint64_t now_ms);
+/* Nobody has a value for this flight: take its waiters away, if one of these two is the reason. */
+void outage_hold(struct cache *, struct flight *, uint64_t now_ms, struct effects *);
 void outage_tick(struct cache *, uint64_t now_ms, struct effects *);
 
 /* results.c */

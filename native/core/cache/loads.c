@@ -185,7 +185,7 @@ void choose_loader(struct cache *s, struct flight *f, uint64_t now_ms, struct ef
         enqueue(s, f, registered->async, now_ms, fx);
     } else if (!pass_on(s, f, now_ms, fx)) {
         struct answer miss = {.outcome = OUTCOME_MISS};
-        outage_hold(s, f, now_ms);
+        outage_hold(s, f, now_ms, fx);
         s->stats.served_misses += !list_empty(&f->waiters);
         end_with(s, f, &miss, now_ms, fx);
     }

@@ -3,6 +3,9 @@
  * Such a key is a session or a code, and a false miss logs somebody out. So a read that can't load is
  * parked, and asks again until a replica or a successor answers.
  *
+ * The same holds for a new replica that has not reached the former ones yet, as when firewalls open to a
+ * new host one by one. It sends the callers of other nodes on to the next rank.
+ *
  * Waiting reads hold the application's threads. So they all wait only for PEER_LOAD_TIMEOUT from the
  * first of them, and miss from then on. The outage is over when a silent peer answers again, or when no
  * read has met it for as long.
@@ -11,9 +14,30 @@
 
 #define PAUSE_MS 50u            /* between two attempts, which may fail at once */
 
+static bool may_wait(const struct cache *s, const struct flight *f)
+{
+    return !key_has_copies(f->key) && !f->fresh && !can_load(s, f);
+}
+
+bool outage_lacks_source(const struct cache *s, uint64_t channel_hash, uint64_t asked_ms, uint64_t now_ms)
+{
+    if (view_is_calm(&s->view, channel_hash))
+        return false;
+    for (unsigned i = 0; i < s->view.list->count; i++) {
+        const struct listed_member *m = &s->view.list->members[i];
+        bool has_failed = m->standing.unreachable || now_ms >= asked_ms + s->config.timeout_ms;
+        /* Requests from before its first answer may still time out. */
+        bool is_stranger = !m->standing.answered_ms || now_ms < m->standing.answered_ms + AVOID_MS;
+        if (is_stranger && (has_failed || m->standing.answered_ms >= asked_ms) &&
+            !s->view.list->legacy && view_is_source(&s->view, channel_hash, m))
+            return true;
+    }
+    return false;
+}
+
 bool outage_concerns(const struct cache *s, const struct flight *f)
 {
-    if (key_has_copies(f->key) || f->fresh || can_load(s, f))
+    if (!may_wait(s, f))
         return false;
     unsigned at[RANKS_MAX], count = member_list_rank(s->view.list, f->channel_hash, 2, at);
     for (unsigned i = 0; i < count; i++) {
@@ -24,32 +48,37 @@ bool outage_concerns(const struct cache *s, const struct flight *f)
     return count > 0;
 }
 
-void outage_hold(struct cache *s, struct flight *f, uint64_t now_ms)
+static void park(struct cache *s, struct waiter *w, uint64_t now_ms)
+{
+    s->stats.reads_held += !w->insists;
+    w->insists = w->is_parked = true;
+    w->flight = NULL;
+    list_remove(&w->link);
+    if (list_empty(&s->parked))
+        s->outage.retry_ms = now_ms + PAUSE_MS;
+    list_add_tail(&s->parked, &w->link);
+    due_by(s, s->outage.retry_ms);
+}
+
+void outage_hold(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
 {
     struct outage *o = &s->outage;
     uint64_t limit_ms = s->config.load_timeout_ms;
 
-    if (!outage_concerns(s, f))
+    if (!outage_concerns(s, f) &&
+        !(may_wait(s, f) && outage_lacks_source(s, f->channel_hash, f->started_ms, now_ms)))
         return;
     if (!o->is_on || now_ms > o->met_ms + limit_ms + AVOID_MS)
-        o->since_ms = now_ms - min_u64(now_ms, s->config.timeout_ms);       /* it has waited that long */
+        o->since_ms = f->started_ms;
     o->is_on = true;
     o->met_ms = now_ms;
     FOREACH_WAITER(f, w) {
-        if (w->remote)
-            continue;
-        if (now_ms >= o->since_ms + limit_ms) {
+        if (now_ms >= o->since_ms + limit_ms)
             s->stats.reads_unanswered++;
-            continue;
-        }
-        s->stats.reads_held += !w->insists;
-        w->insists = w->is_parked = true;
-        w->flight = NULL;
-        list_remove(&w->link);
-        if (list_empty(&s->parked))
-            o->retry_ms = now_ms + PAUSE_MS;
-        list_add_tail(&s->parked, &w->link);
-        due_by(s, o->retry_ms);
+        else if (w->remote)
+            complete(s, w, &(struct answer){.outcome = OUTCOME_NOT_ME}, now_ms, fx);
+        else
+            park(s, w, now_ms);
     }
 }
 

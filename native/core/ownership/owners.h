@@ -65,6 +65,7 @@ struct listed_member {
         bool holds;             /* it may hold entries as a replica, or as a former one */
         bool done;              /* it has handed this node everything, for the same placement */
         bool unreachable;       /* a request failed, and it has not been heard since */
+        uint64_t answered_ms;   /* when it first answered a request; 0: never */
     } standing;
 };
 

@@ -155,6 +155,8 @@ void partners_heard(struct replication *r, uint64_t node_id, bool answered)
 {
     struct partner *p = partners_find(r, node_id);
 
+    if (p && answered && !p->member->standing.answered_ms)
+        p->member->standing.answered_ms = r->now_ms;
     if (p && !answered && p->member->standing.unreachable)
         sides_shrink(r);
     if (!p || p->member->standing.unreachable != answered)
