@@ -174,7 +174,7 @@ static void long_gap(struct run *r)
 {
     struct host *h = any_host(r);
     plug(r, h, false);
-    sim_run(&r->sim, 30000);
+    sim_run(&r->sim, 40000);
     FOREACH_WORKER(h, k) {
         if (r->host_count > 1 && !swim_host_is_alone(swim_of(r, k)))
             sim_fail(&r->sim, "a host that is cut off does not know that it is alone: node %u", k);

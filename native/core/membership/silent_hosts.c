@@ -5,15 +5,16 @@
  * starts a check of the member's host. In each period, this node pings all members there, and asks a
  * witness to ping one of them: a member of a third host, or else a sibling.
  *
- *     any sign of life: a datagram, a refutation, a witness that reaches it    the check ends
- *     none for `host_silence_ms`, and a witness agrees, or there is none       all its members are dead
- *     none for `cut_off_ms`, the witnesses are silent too, siblings answer     the same
- *     nobody answers at all                                                    the same after twice that time:
- *                                                                              this node may only be deaf
+ * Any sign of life ends the check: a datagram, a refutation, a witness that gets through. Else all members
+ * of the host are dead after
  *
- * The check takes twice as long as the shortest suspicion, so a host that stalls for a few seconds fares
- * as in SWIM. Without a third host's word, this node may be the one that is cut off. It then tells only
- * its siblings, so that its verdict kills nobody on the other side when the network heals.
+ *     `host_silence_ms`                        if witnesses agree, or there are none
+ *     `cut_off_ms`                             if the witnesses are silent too, but siblings answer
+ *     `cut_off_ms` and the longest suspicion   if nobody answers: this node may only be deaf
+ *
+ * The first of these is twice the shortest suspicion, so a host that stalls for a few seconds fares as in
+ * SWIM. Without a third host's word, this node may be the one that is cut off. It then tells only its
+ * siblings, so that its verdict kills nobody on the other side when the network heals.
  */
 #include "core/membership/swim_state.h"
 
@@ -94,7 +95,8 @@ static bool is_lost(const struct swim *s, const struct silent_host *h, const str
         return false;
     if (h->nacks >= ANSWERS_MIN || (!p->third && !p->sibling))
         return true;
-    return silent_ms >= (h->echoes >= ANSWERS_MIN ? 1 : 2) * (uint64_t)s->p.cut_off_ms;
+    uint64_t longest_ms = (uint64_t)s->p.suspicion_max_factor * s->p.suspicion_periods * s->p.period_ms;
+    return silent_ms >= s->p.cut_off_ms + (h->echoes >= ANSWERS_MIN ? 0 : longest_ms);
 }
 
 /* These pings carry no news, which would count as sent. */
