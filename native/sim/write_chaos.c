@@ -102,6 +102,7 @@ static void check_cost(struct write_run *r)
     unsigned node = run_pick(r, fleet_running(r->fleet));
 
     r->busy_keys = 0;
+    fleet_run(r->fleet, RUN_REPAIR_MS);     /* until the replicas have told each other of the last reads */
     for (unsigned k = 0; k < 3; k++) {
         size_t before = fleet_requests(r->fleet);
         clients_call(r, node, key, verb);

@@ -1,5 +1,5 @@
 /* A hash map of the caller's structs, which contain its links. It never fails: without memory for
- * more buckets, the chains only get longer.
+ * more buckets, the chains only get longer. It grows in steps, so no call takes long.
  *
  * Several elements may have the same hash, so the caller compares their keys. One list holds all
  * elements, in the order in which they were added.
@@ -21,6 +21,8 @@ struct map {
     size_t count;
     unsigned bits;              /* there are 1 << bits buckets */
     struct map_link **buckets, *first[8];   /* `first` until there are more */
+    struct map_link **former;   /* half as many, while it grows; else NULL */
+    size_t moved;               /* so many of these have been split into `buckets` */
 };
 
 void map_init(struct map *);        /* don't move it afterwards */
@@ -30,6 +32,9 @@ void map_deinit(struct map *);      /* the caller frees the elements */
 void map_add(struct map *, struct map_link *, uint64_t hash);
 /* Harmless if it is in no map. */
 void map_remove(struct map *, struct map_link *);
+
+/* Empty it at once. The elements go to the end of the list, by their `of`, and are good only for that. */
+void map_move_all(struct map *, struct list *to);
 
 /* The first with this hash, and the next after `link`. NULL: none. */
 struct map_link *map_find(const struct map *, uint64_t hash);

@@ -6,16 +6,17 @@
  */
 #include "core/replication/replication_state.h"
 
-#define LANES 16u               /* atomic writes of one key under way at once */
+#include "core/replication/lanes.h"
+
 #define UNSENT 0
 #define WRITTEN UINT64_MAX
 
 struct write_call {
-    struct map_link of_waiter, of_key;
-    struct list requests;
+    struct map_link of_waiter;
+    struct list requests, of_due;
     struct waiter *waiter;
     struct write_command command;
-    unsigned lane;              /* 1..LANES; 0: none yet */
+    struct lane lane;           /* of an atomic write */
     bool in_tier, skips_tier, joining;
     uint64_t begun_ms, due_ms, copies_dropped;
     uint32_t pause_ms;
@@ -32,11 +33,11 @@ struct write_call {
     } items[];
 };
 
-#define call_of_lane(l) CONTAINER_OF(l, struct write_call, of_key)
-
 static void due_at(struct replication *r, struct write_call *c, uint64_t at_ms)
 {
     c->due_ms = min_u64(c->due_ms, at_ms);
+    if (list_empty(&c->of_due))
+        list_add_tail(&r->calls_due, &c->of_due);
     tick_by(r, c->due_ms);
 }
 
@@ -61,44 +62,25 @@ bool caller_tier_decides(const struct replication *r)
     return *r->config.has_tier && (!list || (!list->had_peers && list->count <= 1));
 }
 
-/* An owner remembers one result for each caller, so a node counts as several. The second tier gets one
- * write of a key at a time: more would get in each other's way. False: all lanes are in use. */
+/* The second tier gets one write of a key at a time: more would get in each other's way. */
 static bool take_lane(struct replication *r, struct write_call *c)
 {
-    uint32_t used = 1;
-
-    MAP_FOREACH(&r->lanes, c->of_key.hash, l)
-        used |= 1u << call_of_lane(l)->lane;
-    unsigned lane = (unsigned)__builtin_ctz(~used);
-    if (lane > (caller_tier_decides(r) ? 1 : LANES))
+    if (!lanes_take(&c->lane, caller_tier_decides(r) ? 1 : LANES))
         return false;
-    c->lane = lane;
-    c->command.caller = r->caller_id + lane;
+    c->command.caller = r->caller_id + c->lane.number;
     c->command.number = ++r->last_id;
     return true;
 }
 
-static void pass_lane_on(struct replication *r, uint64_t key_hash)
-{
-    struct write_call *next = NULL;
-
-    MAP_FOREACH(&r->lanes, key_hash, l) {
-        if (!call_of_lane(l)->lane && call_of_lane(l)->due_ms)
-            next = call_of_lane(l);
-    }
-    if (next)
-        due_at(r, next, 0);
-}
-
 static void free_call(struct replication *r, struct write_call *c)
 {
-    uint64_t key_hash = c->of_key.hash;
+    struct lane *next = lanes_leave(&r->lanes, &c->lane);
 
+    if (next)
+        due_at(r, CONTAINER_OF(next, struct write_call, lane), 0);
     requests_cancel(r, &c->requests);
     map_remove(&r->calls, &c->of_waiter);
-    map_remove(&r->lanes, &c->of_key);
-    if (verb_is_atomic(c->command.verb))
-        pass_lane_on(r, key_hash);
+    list_remove(&c->of_due);
     r->calls_in_tier -= c->in_tier;
     for (unsigned i = 0; i < c->count; i++)
         blob_unref(c->items[i].it.item.blob);
@@ -155,7 +137,7 @@ static void answered(struct replication *r, const struct request_sent *q, const 
         if (written)
             learn_own_write(r, c, c->items[i].it, m->delete_id);
     }
-    if (request_timed_out(r, q, m) && !partners_find(r, q->node_id) && !c->lane)
+    if (request_timed_out(r, q, m) && !partners_find(r, q->node_id) && !c->lane.number)
         report_note(&c->report, &q->addr, false);       /* no stand-in will name it */
     bool unsure = c->in_tier && (!m || m->kind == MESSAGE_LOST);
     bool refused = m && m->kind == MESSAGE_UNSUPPORTED;
@@ -276,7 +258,7 @@ static void send_request(struct replication *r, struct write_call *c, unsigned f
         legacy_ask(r, q, to, &c->command, &c->items[first].it);
     else if (to)
         run_there(r, c, first, q);
-    else if (c->lane && !c->skips_tier && caller_tier_decides(r))
+    else if (c->lane.number && !c->skips_tier && caller_tier_decides(r))
         run_in_tier(r, c, q);
     else
         run_here(r, c, first, count, q);
@@ -286,8 +268,8 @@ static void send_items(struct replication *r, struct write_call *c)
 {
     bool waits = false;
 
-    if (verb_is_atomic(c->command.verb) && !c->lane && !take_lane(r, c))
-        return;                 /* see pass_lane_on */
+    if (verb_is_atomic(c->command.verb) && !c->lane.number && !take_lane(r, c))
+        return;                 /* free_call makes it due */
     for (struct call_item *one = c->items; one < c->items + c->count; one++) {
         if (one->request == UNSENT) {
             one->runner = find_runner(r, c, one->it.item.channel_hash);
@@ -342,11 +324,15 @@ void caller_begin(struct replication *r, const struct write *write, struct waite
         .count = write->count, .open = write->count,
     };
     list_init(&c->requests);
+    list_init(&c->of_due);
     copy_items(r, c, write);
     map_add(&r->calls, &c->of_waiter, (uintptr_t)w);
-    if (verb_is_atomic(write->verb))
-        map_add(&r->lanes, &c->of_key, siphash_span(&r->hash_key, write->items[0].key));
-    due_at(r, c, deadline_ms(r, c));
+    if (verb_is_atomic(write->verb) &&
+        !lanes_join(&r->lanes, &c->lane, siphash_span(&r->hash_key, write->items[0].key))) {
+        end_call(r, c, OUTCOME_NOMEM);
+        return;
+    }
+    tick_by(r, deadline_ms(r, c));
     send_items(r, c);
 }
 
@@ -358,19 +344,38 @@ void replication_leave(struct replication *r, const struct waiter *w)
         free_call(r, CONTAINER_OF(l, struct write_call, of_waiter));
 }
 
-void caller_tick(struct replication *r)
+/* The calls are in the order of their start, and none ends before patience_ms. */
+static void end_late_calls(struct replication *r)
 {
     LIST_FOREACH_SAFE(&r->calls.all, l) {
         struct write_call *c = MAP_ELEMENT(l, struct write_call, of_waiter);
-        if (r->now_ms >= deadline_ms(r, c)) {
-            end_call(r, c, OUTCOME_UNSURE);
-            continue;
+        if (r->now_ms < c->begun_ms + r->config.patience_ms) {
+            tick_by(r, c->begun_ms + r->config.patience_ms);
+            return;
         }
-        if (r->now_ms >= c->due_ms) {
-            c->due_ms = deadline_ms(r, c);
+        if (r->now_ms >= deadline_ms(r, c))
+            end_call(r, c, OUTCOME_UNSURE);
+        else
+            tick_by(r, deadline_ms(r, c));
+    }
+}
+
+void caller_tick(struct replication *r)
+{
+    struct list due;
+
+    end_late_calls(r);
+    list_init(&due);
+    list_move_all(&due, &r->calls_due);
+    while (!list_empty(&due)) {
+        struct write_call *c = CONTAINER_OF(due.next, struct write_call, of_due);
+        list_remove(&c->of_due);
+        if (r->now_ms < c->due_ms) {
+            due_at(r, c, c->due_ms);
+        } else {
+            c->due_ms = NEVER_MS;
             send_items(r, c);
         }
-        tick_by(r, c->due_ms);
     }
 }
 

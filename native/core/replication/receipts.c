@@ -3,7 +3,7 @@
  *     caller 8 | number 8 | said 1 | sum 8        the latest first
  *
  * They travel with the value and are replaced with it, because a result may only be given for a value
- * that contains it. A caller has one write of a key under way at a time (caller.c, lanes).
+ * that contains it. A caller has one write of a key under way at a time (lanes.h).
  */
 #include "core/replication/replication_state.h"
 
@@ -41,6 +41,8 @@ struct span receipts_of(const struct replication *r, struct span key)
 
 void receipts_sweep(struct replication *r, uint64_t now_ms)
 {
+    unsigned steps = 0;
+
     LIST_FOREACH_SAFE(&r->receipts.all, l) {
         struct kept_receipts *k = MAP_ELEMENT(l, struct kept_receipts, link);
         size_t room = (size_t)UPDATED_KEYS_MAX * (now_ms < k->kept_ms + FAILOVER_MS ? 4 : 1);
@@ -48,9 +50,15 @@ void receipts_sweep(struct replication *r, uint64_t now_ms)
             tick_by(r, k->until_ms + 1000);
             return;
         }
+        if (steps++ == CHORE_STEP) {
+            tick_by(r, now_ms + 1);
+            return;
+        }
         forget(r, k);
     }
 }
+
+void receipts_clear(struct replication *r) { store_discard(r->store, &r->receipts); }
 
 void receipts_keep(struct replication *r, struct span key, struct span receipts, bool in_use)
 {

@@ -19,9 +19,11 @@ struct replication *replication_new(const struct replication_config *config, uin
     struct map *maps[] = {&r->requests, &r->calls, &r->lanes, &r->receipts, &r->partners};
     for (size_t i = 0; i < ARRAY_COUNT(maps); i++)
         map_init(maps[i]);
-    struct list *lists[] = {&r->answered, &r->pages, &r->runs, &r->first_updates, &r->reads.requests};
+    struct list *lists[] = {&r->answered, &r->pages, &r->runs, &r->first_updates, &r->reads.requests,
+                            &r->calls_due};
     for (size_t i = 0; i < ARRAY_COUNT(lists); i++)
         list_init(lists[i]);
+    store_report_chores(r->store, config->due_ms);
     /* Without peers, only loads can bring an old value back. */
     store_tombstones(r->store, true)->kept_ms = store_tombstones(r->store, false)->kept_ms;
     return r;
@@ -36,7 +38,8 @@ void replication_free(struct replication *r)
     partners_free_all(r);
     requests_cancel(r, &r->pages);
     requests_cancel(r, &r->reads.requests);
-    receipts_sweep(r, NEVER_MS);
+    store_report_chores(r->store, NULL);
+    receipts_clear(r);
     blob_unref(page_take(&r->journal));
     struct map *maps[] = {&r->requests, &r->calls, &r->lanes, &r->receipts, &r->partners};
     for (size_t i = 0; i < ARRAY_COUNT(maps); i++)
@@ -159,10 +162,22 @@ void replication_doubt(struct replication *r, bool stalled, uint64_t now_ms)
     partners_doubt(r);
 }
 
+/* One step in each millisecond, so that other threads get the lock in between. */
+static void do_chores(struct replication *r)
+{
+    uint64_t forgotten_ms = store_tombstones(r->store, true)->forgotten_ms;
+
+    if (store_do_chores(r->store, r->now_ms))
+        tick_by(r, r->now_ms + 1);
+    if (forgotten_ms != store_tombstones(r->store, true)->forgotten_ms)
+        sides_watch_horizon(r);
+}
+
 void replication_tick(struct replication *r, uint64_t now_ms, uint64_t wall_ms, struct effects *fx)
 {
     enter(r, now_ms, fx);
     versions_follow_wall(r, wall_ms);
+    do_chores(r);
     if (r->now_ms >= r->partners_ms) {
         r->partners_ms = NEVER_MS;
         if (r->lacks_partners)

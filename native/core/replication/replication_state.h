@@ -12,6 +12,7 @@
 #include "core/replication/run_state.h"
 #include "core/replication/side_state.h"
 #include "core/store/bundled.h"
+#include "core/store/chores.h"
 
 #define PAGE_BYTES (128u << 10)     /* a page or batch ends before this, unless one value is larger */
 #define VALUE_BYTES_MAX (FRAME_BYTES_MAX - HEAD_BYTES_MAX)
@@ -49,6 +50,7 @@ struct replication {
     struct list answered;       /* requests whose answer waits for requests_deliver */
     struct list pages;          /* requests of the handoff */
     struct map calls, lanes;    /* caller.c */
+    struct list calls_due;      /* those that have something to send, now or after a pause */
     uint64_t caller_id, last_id;
     unsigned calls_in_tier;
     bool wrote_in_tier;
@@ -192,6 +194,7 @@ struct write_command receipts_latest(struct span receipts);
 struct blob *receipts_with(const struct replication *, struct span receipts, const struct write_command *,
                            const struct report *);
 void receipts_sweep(struct replication *, uint64_t now_ms);
+void receipts_clear(struct replication *);
 
 /* caller.c */
 void caller_begin(struct replication *, const struct write *, struct waiter *);

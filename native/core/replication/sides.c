@@ -336,10 +336,9 @@ void sides_empty(struct replication *r)
     r->stats.times_emptied++;
     handoff_abort(r);
     store_clear(r->store);
-    tombstones_sweep(store_tombstones(r->store, true), NEVER_MS, UINT32_MAX);
-    tombstones_sweep(store_tombstones(r->store, false), NEVER_MS, UINT32_MAX);
+    store_clear_tombstones(r->store);
     sides_note_verdict(r);
-    receipts_sweep(r, NEVER_MS);
+    receipts_clear(r);
     sides_reset(r);
     FOREACH_PARTNER(r, p) {
         partners_step(p, PARTNER_PARTS);

@@ -269,6 +269,8 @@ bool store_evict(struct store *s, const struct entry *keep, enum queue_name to, 
     uint64_t copies_bytes = s->queues[COPIES].bytes + (to == COPIES ? incoming : 0);
     struct entry *victim = NULL, *winner = NULL;
 
+    if (chores_free_entry(s))
+        return true;
     sketch_fit(&s->sketch, s->keys.items, 0);   /* smaller, if few are left */
     if (copies_bytes > part(s, COPIES_PERCENT))
         victim = by_hand(s, &s->queues[COPIES], keep, now_ms);

@@ -14,7 +14,6 @@
 #include "core/base/limits.h"
 #include "core/base/memory.h"
 #include "core/store/manifests.h"
-#include "core/ownership/view.h"
 #include "core/store/bundled.h"
 
 #define REMOVALS_MAX 4096u      /* for one put, because it holds the lock */
@@ -49,9 +48,15 @@ struct entry *store_find(const struct store *s, struct span key, uint32_t hash)
     return NULL;
 }
 
-static struct entry *find(const struct store *s, struct span key)
+/* No caller may see a dropped copy, although store_do_chores has not come to it yet. */
+static struct entry *unless_dropped(struct store *s, struct entry *e)
 {
-    return store_find(s, key, (uint32_t)siphash_span(&s->hash_key, key));
+    return e && s->chores.view && e->queue == COPIES && chores_drop_copy(s, e) ? NULL : e;
+}
+
+static struct entry *find(struct store *s, struct span key)
+{
+    return unless_dropped(s, store_find(s, key, (uint32_t)siphash_span(&s->hash_key, key)));
 }
 
 static struct entry *find_leader(const struct store *s, uint64_t channel_hash)
@@ -72,7 +77,9 @@ struct store *store_new(size_t bytes_max, const uint8_t hash_key[16])
         return NULL;
     s->hash_key = siphash_key_of(hash_key);
     atomic_init(&s->generation, siphash_span(&s->hash_key, SPAN_NONE));
-    s->bytes_max = bytes_max;
+    s->bytes_max = s->chores.bytes_goal = bytes_max;
+    list_init(&s->chores.entries);
+    list_init(&s->chores.blocks);
     for (unsigned i = 0; i < QUEUES; i++) {
         list_init(&s->queues[i].entries);
         s->queues[i].hand = &s->queues[i].entries;
@@ -95,7 +102,9 @@ void store_free(struct store *s)
 {
     if (!s)
         return;
+    s->chores.due_ms = NULL;
     store_clear(s);
+    chores_finish_freeing(s);
     blob_free_all(s->dropped);
     while (s->manifests)
         mem_free(manifests_take(s));
@@ -151,9 +160,9 @@ static void leave_channel(struct store *s, struct entry *e)
     list_remove(&e->ring);
 }
 
-/* Free an entry that is in no structure any more. */
-static void discard(struct store *s, struct entry *e)
+void store_free_entry(struct store *s, struct entry *e)
 {
+    s->bytes_freed += entry_bytes(e);
     s->entry_bytes -= entry_bytes(e);
     blob_unref_later(blob_of(e), &s->dropped);
     mem_free(e);
@@ -165,7 +174,7 @@ void store_remove(struct store *s, struct entry *e)
     table_remove(&s->keys, e->hash, &e->of_key);
     leave_channel(s, e);
     store_leave(s, e);
-    discard(s, e);
+    store_free_entry(s, e);
 }
 
 struct blob *store_take_dropped(struct store *s)
@@ -305,7 +314,9 @@ int store_put(struct store *s, const struct store_item *item, uint64_t now_ms)
         return ERR_TOO_BIG;
 
     uint32_t hash = (uint32_t)siphash_span(&s->hash_key, item->key);
-    struct entry *old = store_find(s, item->key, hash);
+    struct entry *old = unless_dropped(s, store_find(s, item->key, hash));
+    if (item->is_copy && s->chores.view)
+        return ERR_FULL;
     if (item->is_copy && !old && !fits(s, bytes) && !store_admits_copy(s, hash, bytes, now_ms)) {
         sketch_add(&s->sketch, hash);
         return ERR_FULL;
@@ -337,7 +348,7 @@ int store_put(struct store *s, const struct store_item *item, uint64_t now_ms)
         leave_channel(s, old);
         store_enter(s, e, queue, queue == SETS ? &s->queues[SETS].entries : old->link.next);
         store_leave(s, old);        /* if the hand was there, it is now at the new one */
-        discard(s, old);
+        store_free_entry(s, old);
     } else {
         table_insert(&s->keys, hash, &e->of_key);
         store_enter(s, e, queue, &s->queues[queue].entries);
@@ -491,30 +502,7 @@ void store_delete_channel(struct store *s, uint64_t channel_hash, uint64_t below
         bundled_forget(s, channel_hash);
 }
 
-void store_drop_copies(struct store *s, const struct view *view)
-{
-    change(s);
-    s->copies_dropped++;
-    LIST_FOREACH_SAFE(&s->queues[COPIES].entries, l) {
-        struct entry *e = entry_of_link(l);
-        if (e->is_set || !view_keeps(view, e->channel_hash, true))
-            store_remove(s, e);
-        else
-            move(s, e, MAIN);
-    }
-}
-
 uint64_t store_copies_dropped(const struct store *s) { return s->copies_dropped; }
-
-void store_clear(struct store *s)
-{
-    for (unsigned i = 0; i < QUEUES; i++) {
-        LIST_FOREACH_SAFE(&s->queues[i].entries, l)
-            store_remove(s, entry_of_link(l));
-    }
-    sketch_deinit(&s->sketch);
-    s->reserve = 0;
-}
 
 void store_sweep(struct store *s, uint64_t now_ms, unsigned steps)
 {
@@ -571,7 +559,9 @@ uint64_t store_walk(struct store *s, uint64_t cursor, uint64_t now_ms, struct sp
 
     if (!e)
         return 0;
-    if (is_gone(e, now_ms) || is_marked(s, e)) {
+    if (!unless_dropped(s, e)) {
+        *out = (struct store_hit){.gone = true};
+    } else if (is_gone(e, now_ms) || is_marked(s, e)) {
         *out = (struct store_hit){.gone = true};
         s->expired++;
         store_retire(s, e, now_ms);
@@ -583,16 +573,9 @@ uint64_t store_walk(struct store *s, uint64_t cursor, uint64_t now_ms, struct sp
     return cursor + 1;
 }
 
-void store_set_bound(struct store *s, uint64_t bytes_max, uint64_t now_ms)
-{
-    s->bytes_max = bytes_max;
-    while (bytes_in_use(s) > bytes_max && store_evict(s, NULL, SETS, 0, now_ms))
-        ;
-}
-
 void store_stats(const struct store *s, struct store_stats *out)
 {
     *out = (struct store_stats){s->keys.items, bytes_in_use(s), s->bytes_max, s->evicted,
                                 s->evicted_copies, s->expired, s->queues[SETS].count,
-                                s->evicted_sets};
+                                s->evicted_sets, s->bytes_freed};
 }

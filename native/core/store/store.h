@@ -60,14 +60,15 @@ struct store_hit {
 
 /* bytes_max: the bound. hash_key: random, against chosen collisions. NULL: out of memory. */
 struct store *store_new(size_t bytes_max, const uint8_t hash_key[16]);
-/* A lower bound evicts the excess at once, so lower it in small steps. */
+/* A lower bound evicts the excess, in steps (chores.h). */
 void store_set_bound(struct store *, uint64_t bytes_max, uint64_t now_ms);
 void store_free(struct store *);        /* needs no lock */
 
 /* Store or replace. May evict others, and frees a few expired entries each time.
  *
  * ERR_TOO_BIG: it could never fit. ERR_NOMEM. ERR_FULL: too many others would have to go at once,
- * or it is a copy that was asked for less often than the one that would go for it.
+ * or it is a copy that was asked for less often than the one that would go for it, or that comes
+ * while copies are being dropped (chores.h).
  * After an error the old entry stays, because a failed write must not also be a delete. A
  * stale time above 49 days becomes 49 days, except for NEVER_MS. */
 int store_put(struct store *, const struct store_item *, uint64_t now_ms);
@@ -105,7 +106,7 @@ bool store_swap(struct store *, struct span key, struct blob *old, struct blob *
 bool store_delete(struct store *, struct span key);    /* false: there was no such entry */
 void store_delete_channel(struct store *, uint64_t channel_hash, uint64_t below_version);
 /* Writes may have missed this node. Backups of loaded values stay if `view` says that it is their
- * replica, but no longer as copies. */
+ * replica, but no longer as copies. Borrows the view until its chores are done. */
 struct view;
 void store_drop_copies(struct store *, const struct view *);
 /* How often that happened. A copy that was asked for before may be out of date. */
@@ -123,6 +124,7 @@ uint64_t store_walk(struct store *, uint64_t cursor, uint64_t now_ms, struct spa
 
 struct store_stats {
     uint64_t entries, bytes, bytes_max, evicted, evicted_copies, expired, sets, evicted_sets;
+    uint64_t bytes_freed;       /* of all entries that have gone, for any reason */
 };
 void store_stats(const struct store *, struct store_stats *out);
 

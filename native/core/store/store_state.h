@@ -66,6 +66,15 @@ struct eviction_queue {
     uint64_t count, bytes;
 };
 
+struct chores {                 /* chores.h */
+    const struct view *view;    /* not NULL: all that is in the queue COPIES has been dropped, */
+    uint64_t placement;         /* under this placement */
+    struct list entries;        /* of store_clear, in no other structure */
+    struct list blocks;
+    uint64_t bytes_goal;        /* of store.bytes_max */
+    uint64_t *due_ms;
+};
+
 struct store {
     struct siphash_key hash_key;
     struct table keys, channels;
@@ -82,7 +91,8 @@ struct store {
     struct tombstones lasting, brief;       /* versions.h */
     uint64_t floors_since_ms, floors_until_ms;
     struct map bundled;         /* bundled.h */
-    uint64_t copies_dropped;
+    uint64_t copies_dropped, bytes_freed;
+    struct chores chores;
     struct marks marks;
     /* store_generation: changes before an entry goes, is replaced, or forgets that it was hit.
      * Begins at random, so that two stores have different ones. */
@@ -187,6 +197,14 @@ void store_settle(struct store *);
 /* store.c */
 struct entry *store_find(const struct store *, struct span key, uint32_t hash);
 void store_remove(struct store *, struct entry *);
+void store_free_entry(struct store *, struct entry *);      /* one that is in no structure any more */
+
+/* chores.c */
+void chores_report(struct store *);         /* after whatever may have caused one */
+/* An entry of the queue COPIES, while chores.view is set. False: it stays, and is no copy any more. */
+bool chores_drop_copy(struct store *, struct entry *);
+bool chores_free_entry(struct store *);     /* False: store_clear has left none */
+void chores_finish_freeing(struct store *);
 
 /* versions.c: remove an entry that has expired or is evicted. */
 void store_retire(struct store *, struct entry *, uint64_t now_ms);

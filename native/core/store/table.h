@@ -29,6 +29,7 @@ struct table {
 bool table_init(struct table *, uint32_t (*hash_of)(const void *context, const struct table_link *),
                 const void *context);
 void table_deinit(struct table *);
+void table_clear(struct table *);       /* forgets all links at once */
 
 /* Bytes in use. An insertion adds one bucket at most. */
 uint64_t table_bytes(const struct table *);

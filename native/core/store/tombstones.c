@@ -69,6 +69,35 @@ const struct tombstone *tombstones_find(const struct tombstones *d, uint64_t has
     return l && now_ms < at_link(&l->of)->at_ms + d->kept_ms ? at_link(&l->of) : NULL;
 }
 
+static bool is_full(const struct tombstones *d, uint64_t now_ms)
+{
+    return d->all.count && d->bytes / (now_ms < d->overdraft_until_ms ? OVERDRAFT : 1) > d->bytes_max;
+}
+
+static void forget_oldest(struct tombstones *d)
+{
+    const struct tombstone *oldest = at_link(d->all.all.next);
+
+    d->forgotten_ms = max_u64(d->forgotten_ms, oldest->at_ms);
+    tombstones_remove(d, oldest);
+}
+
+void tombstones_trim(struct tombstones *d, uint64_t now_ms, unsigned steps)
+{
+    for (unsigned i = 0; d->is_overfull && i < steps && is_full(d, now_ms); i++)
+        forget_oldest(d);
+    d->is_overfull &= is_full(d, now_ms);
+}
+
+void tombstones_move_all(struct tombstones *d, struct list *to)
+{
+    map_move_all(&d->all, to);
+    d->bytes = d->channels = 0;
+    d->is_overfull = false;
+    for (unsigned i = 0; i < TOMBSTONES_WALKS; i++)
+        d->visited[i] = &d->all.all;
+}
+
 void tombstones_put(struct tombstones *d, uint64_t hash, const struct tombstone *t, uint64_t now_ms)
 {
     tombstones_sweep(d, now_ms, SWEEP_STEPS);
@@ -86,13 +115,12 @@ void tombstones_put(struct tombstones *d, uint64_t hash, const struct tombstone 
     k->it.name = span_copy(t->name, &at);
     if (old)
         tombstones_remove(d, old);
+    uint64_t bytes_before = d->bytes;
     d->bytes += bytes_of(t);
     d->channels += t->of_channel;
-    while (d->bytes / (now_ms < d->overdraft_until_ms ? OVERDRAFT : 1) > d->bytes_max && d->all.count) {
-        const struct tombstone *oldest = at_link(d->all.all.next);
-        d->forgotten_ms = max_u64(d->forgotten_ms, oldest->at_ms);
-        tombstones_remove(d, oldest);
-    }
+    while (d->bytes > bytes_before && is_full(d, now_ms))
+        forget_oldest(d);
+    d->is_overfull = is_full(d, now_ms);
     map_add(&d->all, &k->link, hash);
 }
 

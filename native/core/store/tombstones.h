@@ -31,6 +31,7 @@ struct tombstones {
     uint64_t kept_ms, bytes, bytes_max;
     uint64_t overdraft_until_ms;    /* until then it is full only at several times bytes_max */
     uint64_t forgotten_ms;      /* the time of the latest one that went early; 0: none did */
+    bool is_overfull;           /* an overdraft has ended, and tombstones_trim has more to do */
 };
 
 void tombstones_init(struct tombstones *, uint64_t kept_ms, uint64_t bytes_max);
@@ -43,6 +44,11 @@ const struct tombstone *tombstones_find(const struct tombstones *, uint64_t hash
 void tombstones_remove(struct tombstones *, const struct tombstone *);
 /* Free expired ones, the oldest first, up to `steps`. */
 void tombstones_sweep(struct tombstones *, uint64_t now_ms, unsigned steps);
+
+/* Forget the oldest of an overfull table, up to `steps`. */
+void tombstones_trim(struct tombstones *, uint64_t now_ms, unsigned steps);
+/* Empty the table at once. Each link of the list is then the start of a block for mem_free. */
+void tombstones_move_all(struct tombstones *, struct list *to);
 
 void tombstones_rewind(struct tombstones *, enum tombstones_walk);
 /* NULL: none for now. The walk also meets those that arrive later. */

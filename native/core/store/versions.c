@@ -88,6 +88,7 @@ bool store_bury(struct store *s, const struct tombstone *t, bool lasting, uint64
     if (!lasting)
         forget_lasting(s, hash, t->version);
     tombstones_put(store_tombstones(s, lasting), hash, t, now_ms);
+    chores_report(s);
     return s->keys.items < before;
 }
 
@@ -102,7 +103,9 @@ void store_retire(struct store *s, struct entry *e, uint64_t now_ms)
     struct tombstone floor = {key_of(e), e->channel_hash, e->version, now_ms, false};
 
     if (e->version && e->queue != COPIES && now_ms < s->floors_until_ms &&
-        (e->stored_ms >= s->floors_since_ms || e->updated))
+        (e->stored_ms >= s->floors_since_ms || e->updated)) {
         tombstones_put(&s->lasting, siphash_span(&s->hash_key, floor.name), &floor, now_ms);
+        chores_report(s);
+    }
     store_remove(s, e);
 }

@@ -1,4 +1,5 @@
 /* The functions of the store. */
+#include "core/store/chores.h"
 #include "tests/support/shelf.h"
 
 static void a_stored_value_can_be_read(void **state)
@@ -438,6 +439,8 @@ static void clear_deletes_everything(void **state)
     for (unsigned i = 0; i < 5000; i++)
         assert_int_equal(shelf_put_text(s, shelf_key(i), "v"), ERR_OK);
     store_clear(s);
+    while (store_do_chores(s, 0))
+        ;
     assert_int_equal(shelf_entries(s), 0);
     assert_int_equal(shelf_bytes(s), shelf_bytes(empty));
     store_clear(s);
