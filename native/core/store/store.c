@@ -573,9 +573,17 @@ uint64_t store_walk(struct store *s, uint64_t cursor, uint64_t now_ms, struct sp
     return cursor + 1;
 }
 
+bool store_has_freed(struct store *s, uint64_t bytes)
+{
+    if (s->bytes_freed < bytes)
+        return false;
+    s->bytes_freed = 0;
+    return true;
+}
+
 void store_stats(const struct store *s, struct store_stats *out)
 {
     *out = (struct store_stats){s->keys.items, bytes_in_use(s), s->bytes_max, s->evicted,
                                 s->evicted_copies, s->expired, s->queues[SETS].count,
-                                s->evicted_sets, s->bytes_freed};
+                                s->evicted_sets};
 }

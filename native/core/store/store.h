@@ -122,9 +122,11 @@ void store_sweep(struct store *, uint64_t now_ms, unsigned steps);
 uint64_t store_walk(struct store *, uint64_t cursor, uint64_t now_ms, struct span *key,
                     uint64_t *channel_hash, struct store_hit *out);
 
+/* Have entries of so many bytes gone, for any reason, since this last returned true? */
+bool store_has_freed(struct store *, uint64_t bytes);
+
 struct store_stats {
     uint64_t entries, bytes, bytes_max, evicted, evicted_copies, expired, sets, evicted_sets;
-    uint64_t bytes_freed;       /* of all entries that have gone, for any reason */
 };
 void store_stats(const struct store *, struct store_stats *out);
 

@@ -1,6 +1,6 @@
 /* The callback thread: the application's thread that waits for the node's messages (notices.h).
  * Meanwhile it frees expired entries. Each store_put does so too, but an application may store
- * nothing any more.
+ * nothing any more. It also gives the memory of entries that have gone back to the system.
  */
 #include "peerage.h"
 
@@ -48,10 +48,16 @@ static void tick_alone(struct peerage *p, uint64_t now_ms)
     bus_unlock(p, true);
 }
 
-/* glibc keeps freed values that lie between others, unless it is asked to trim. */
-static void give_back(struct sweep *s)
+/* glibc keeps freed values that lie between others, unless it is asked to trim. A value of another size,
+ * or from another thread's arena, can't reuse that memory. So evicted entries count as expired ones do. */
+static void give_back(struct peerage *p)
 {
-    s->freed_bytes = 0;
+    pthread_mutex_lock(&p->lock);
+    bool has_freed = store_has_freed(cache_store(node_cache(p->node)), GIVE_BACK_BYTES);
+    pthread_mutex_unlock(&p->lock);
+    if (!has_freed && p->sweep.freed_bytes < GIVE_BACK_BYTES)
+        return;
+    p->sweep.freed_bytes = 0;
 #ifdef __GLIBC__
     malloc_trim(0);
 #endif
@@ -63,8 +69,7 @@ int peerage_next_notice(peerage *p, uint32_t timeout_ms, struct peerage_notice *
 
     if (shell_is_foreign(p))
         return ERR_FORKED;
-    if (p->sweep.freed_bytes >= GIVE_BACK_BYTES)
-        give_back(&p->sweep);
+    give_back(p);
     tick_alone(p, now_ms);
     for (;;) {
         uint64_t wake_ms = max_u64(min_u64(until_ms, p->sweep.due_ms), now_ms);
