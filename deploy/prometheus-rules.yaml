@@ -134,6 +134,13 @@ groups:
           summary: "{{ $labels.instance }} (port {{ $labels.port }}) holds values without a second replica"
           action: "A worker is unreachable: peerage status shows which"
 
+      - alert: PeerageJournalFails
+        expr: max by (job, instance) (peerage_journal_state) >= 5
+        labels: {severity: warning}
+        annotations:
+          summary: "The journal of {{ $labels.instance }} can't be written or has no room: a crash would lose the sessions"
+          action: "The log says why. Free space in PEER_STATE_DIR, or set it to a directory on a disk"
+
       - alert: PeerageSetValuesEvicted
         expr: increase(peerage_evicted_sets_total[15m]) > 0
         labels: {severity: warning}

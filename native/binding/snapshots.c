@@ -1,9 +1,18 @@
-/* Snapshots, for python/peerage/processes/_warm_restart.py. */
+/* Snapshots and the journal, for python/peerage/processes/_warm_restart.py. */
 #include "process.h"
 
 #include <errno.h>
 
-/* Call a function of the node and one number, without the GIL. ERR_SYSTEM becomes an OSError. */
+/* ERR_SYSTEM becomes an OSError. */
+static PyObject *make_result(int rc, int why)
+{
+    errno = why;
+    if (rc == PEERAGE_E_SYSTEM)
+        return PyErr_SetFromErrno(PyExc_OSError);
+    return rc < 0 ? errors_raise(rc, NULL) : PyBool_FromLong(rc);
+}
+
+/* Call a function of the node and one number, without the GIL. */
 static PyObject *call_blocking(struct node_object *self, int (*function)(peerage *, int),
                                PyObject *args)
 {
@@ -17,10 +26,7 @@ static PyObject *call_blocking(struct node_object *self, int (*function)(peerage
     why = errno;
     Py_END_ALLOW_THREADS
     node_leave(native);
-    errno = why;
-    if (rc == PEERAGE_E_SYSTEM)
-        return PyErr_SetFromErrno(PyExc_OSError);
-    return rc < 0 ? errors_raise(rc, NULL) : PyBool_FromLong(rc);
+    return make_result(rc, why);
 }
 
 static int drain(peerage *p, int drain_ms) { return peerage_drain(p, (uint32_t)drain_ms); }
@@ -37,10 +43,29 @@ PyObject *snapshots_save(struct node_object *self, PyObject *args)
     return call_blocking(self, peerage_save, args);
 }
 
-/* journal(fd or -1) */
-PyObject *snapshots_journal(struct node_object *self, PyObject *args)
+/* open_journal(folder, sentinel or None, sentinels, durable, wanted, code_prefix) */
+PyObject *snapshots_open_journal(struct node_object *self, PyObject *args)
 {
-    return call_blocking(self, peerage_journal, args);
+    struct peerage_journal_options o = {.sentinel = NULL};
+    Py_ssize_t prefix_bytes;
+    PyObject *sentinel;
+    const char *prefix;
+    int rc, why;
+
+    if (!PyArg_ParseTuple(args, "yOyppy#", &o.folder, &sentinel, &o.sentinels, &o.durable, &o.wanted, &prefix, &prefix_bytes) ||
+        (sentinel != Py_None && !(o.sentinel = PyBytes_AsString(sentinel))))
+        return NULL;
+    struct native_node *native = node_enter(self);
+    if (!native)
+        return NULL;
+    o.code_prefix = prefix;
+    o.code_prefix_bytes = (size_t)prefix_bytes;
+    Py_BEGIN_ALLOW_THREADS
+    rc = peerage_open_journal(native->p, &o);
+    why = errno;
+    Py_END_ALLOW_THREADS
+    node_leave(native);
+    return make_result(rc, why);
 }
 
 /* restore(fd, is_journal, verify_only) -> what is wrong with the file, or None */

@@ -143,14 +143,31 @@ enum peerage_state {
 };
 PEERAGE_API int peerage_state(const peerage *);
 
+/* The journal (docs/RESTARTS.md). It needs the peer layer. */
+
+struct peerage_journal_options {
+    const char *folder;         /* it must exist. All nodes of the host give the same */
+    const char *sentinel;       /* the path of an empty file beside the folder; NULL: this node makes none */
+    const char *sentinels;      /* the journal counts only while a name beside the folder has this pattern */
+    int durable;                /* fsync once a second */
+    int wanted;                 /* 0: recover what is there, then remove it */
+    const void *code_prefix;    /* keys that begin with this are dropped after a power loss */
+    size_t code_prefix_bytes;
+};
+
+/* Once, best before the start. Copies the options, and blocks. 0, PEERAGE_E_NOMEM, PEERAGE_E_SETTING, or
+ * PEERAGE_E_SYSTEM with errno. Later faults of the disk are only logged. */
+PEERAGE_API int peerage_open_journal(peerage *, const struct peerage_journal_options *);
+
 /* Snapshots (docs/RESTARTS.md). They need a secret. The descriptors stay the caller's. */
 
-/* The first part of peerage_close. 1: others have this node's entries. 0: nobody is there to take them,
- * or the time was up: call peerage_close(p, 0), then peerage_save. */
+/* The first part of peerage_close. 1: others have this node's entries, or the journal does. 0: nobody is
+ * there to take them, or the time was up: call peerage_close(p, 0), then peerage_save. */
 PEERAGE_API int peerage_drain(peerage *, uint32_t drain_ms);
 /* Write a snapshot. Blocks. 0, PEERAGE_E_NOMEM, PEERAGE_E_SETTING, or PEERAGE_E_SYSTEM with errno. */
 PEERAGE_API int peerage_save(peerage *, int fd);
-/* From now on, append each write that this node keeps to `fd` (O_APPEND). -1: no more. */
+/* From now on, append each write that this node keeps to `fd` (O_APPEND), in the format of snapshots.
+ * -1: no more. peerage_open_journal does more, and needs no help. */
 PEERAGE_API int peerage_journal(peerage *, int fd);
 
 enum peerage_restore_flags { PEERAGE_IS_JOURNAL = 1, PEERAGE_VERIFY_ONLY = 2 };

@@ -8,13 +8,43 @@ from typing import Any
 from .figures import REPLICA_STATS as STATS
 
 HORIZON_S = 900
+JOURNAL = ("off", "on", "filling", "other hosts", "not shared", "failing", "full")      # by journal_state
+WHY_AT_RISK = {
+    "off": "there is no journal",
+    "on": "a worker has no journal",
+    "filling": "the journal is still being filled",
+    "other hosts": "with several hosts, each value has its second replica on another one instead of a journal",
+    "not shared": "a worker of this host does not share the journal",
+    "failing": "the journal can't be written",
+    "full": "the journal has no room",
+}
 
 
 def total(workers: Sequence[Mapping[str, Any]]) -> dict[str, int]:
     """The sums of their statistics, and the shortest horizon. Workers of older releases have none."""
     found = {name: int(sum(one.get(name, 0) for one in workers)) for name in STATS}
     found["horizon_seconds"] = int(min([HORIZON_S, *(one.get("horizon_seconds", HORIZON_S) for one in workers)]))
+    found["journal_state"] = int(max([0, *(one.get("journal_state", 0) for one in workers)]))
+    found["journal_durable"] = int(any(one.get("journal_durable") for one in workers))
     return found
+
+
+def journal(counts: Mapping[str, float]) -> str:
+    return JOURNAL[min(int(counts["journal_state"]), len(JOURNAL) - 1)]
+
+
+def journal_fault(counts: Mapping[str, float]) -> str | None:
+    if journal(counts) in ("failing", "full"):
+        return f"{WHY_AT_RISK[journal(counts)]}: a crash of all workers would lose the set values"
+    return None
+
+
+def crash_cost(counts: Mapping[str, float]) -> str:
+    """What a crash of all workers would cost now."""
+    if journal(counts) == "on" and not counts["sets_at_risk"]:
+        limit = "" if counts["journal_durable"] else ", as long as the server's master lives"
+        return f"A crash of all workers would lose no set value{limit}"
+    return f"A crash of all workers would lose the set values (about {counts['sets_at_risk']:,}): {WHY_AT_RISK[journal(counts)]}"
 
 
 def loss(counts: Mapping[str, float]) -> str | None:
@@ -29,6 +59,8 @@ def loss(counts: Mapping[str, float]) -> str | None:
 
 def risk(counts: Mapping[str, float], workers: int) -> str | None:
     """A single worker has no second replica, and nobody to be absent from."""
+    if fault := journal_fault(counts):
+        return fault.capitalize()
     if workers > 1 and counts["under_replicated"]:
         return f"Values without a second replica: {counts['under_replicated']:,}"
     if workers > 1 and counts["horizon_seconds"] < HORIZON_S:

@@ -48,7 +48,7 @@ from .fleet import Fleet
 from .leases import _schedule_status
 from .owned._upstream import command as hold
 from .peers import Peers
-from .processes._snapshot_files import SnapshotFiles
+from .processes._journal_folder import has_stored_entries
 from .typed_keys import Unknown
 
 WELL, NOT_WELL, WRONG = 0, 1, 2
@@ -101,9 +101,9 @@ def join_fleet(env: Mapping[str, str]) -> Peers:
 
 
 def join_or_stand_in(env: Mapping[str, str]) -> Peers:
-    """`join_fleet`, or a guest if stopped workers have left snapshots."""
+    """`join_fleet`, or a guest if stopped workers have left their entries in files."""
     peers = join_fleet(env)
-    if any(not m.guest for m in others(peers)) or not SnapshotFiles(peers._node.settings, 0).pending():
+    if any(not m.guest for m in others(peers)) or not has_stored_entries(peers._node.settings):
         return peers
     peers.close(0)
     guest = Peers.from_env(env, role="guest", coordinate=False, enable_peers=True)
@@ -265,6 +265,7 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         workers = list(roles.values()).count("worker")
         for line in filter(None, (_replica_health.loss(replication), _replica_health.risk(replication, workers))):
             print(line)
+        print(_replica_health.crash_cost(replication))
         if schedules:
             print()
             print_table(_schedule_status.HEADS, [_schedule_status.cells(one) for one in schedules])

@@ -29,11 +29,12 @@ from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
-from . import _native, settings
+from . import _native, _replica_health, metrics, settings
 from ._config import environment
 from ._native import Error, SettingError
 from .health import REDIS
 from .peers import Member, Peers
+from .processes._journal_folder import why_unwritable
 
 UNREACHED, SHUT, MUTE, FOREIGN, OTHER_LABEL, OTHER_MODE, REFUSED, PROVEN, OTHER_RELEASE = range(9)
 PROBE_MS = 4000         # enough for four round trips
@@ -201,6 +202,7 @@ class Doctor:
         if not self.settings():
             return
         self._own_ports()
+        self._state_dir()
         targets = self.targets()
         if any(not is_loopback(host) for _, host, _ in targets[1:]):
             self._own_address()
@@ -251,6 +253,12 @@ class Doctor:
             self.find("note", "settings", "off", "ENABLE_PEERS is not true: workers with this "
                       "environment run without the peer layer", "Set ENABLE_PEERS=true")
         return True
+
+    def _state_dir(self) -> None:
+        if "state_dir" in self.given and (problem := why_unwritable(self.given["state_dir"])):
+            self.find("fault", "settings", "state-dir", f"PEER_STATE_DIR {self.given['state_dir']} can't be written "
+                      f"({problem}), so a stop or a crash loses the cache",
+                      "Give the workers' user a directory with free space, and run the doctor as that user")
 
     def range(self) -> str:
         return f"{self.port}-{self.port + self.count - 1}"
@@ -442,6 +450,12 @@ class Doctor:
             self.find("fault", address, "refused", "UDP and TCP work both ways, but it refuses this host",
                       'Search its log for "Refused"')
 
+    def _journal(self, observer: Peers, address: str) -> None:
+        answers = observer._node.native.inquire("counters", b"", True)
+        counts = _replica_health.total([metrics.read(said)[1] for other, said in answers if said and other == address])
+        if fault := _replica_health.journal_fault(counts):
+            self.find("fault", address, "journal", fault, 'Search its log for "The journal"')
+
     def _has(self, address: str, node_id: int) -> bool:
         """Does the peer list this node as a live member?"""
         return any(m.node_id == node_id and m.state < 2 for m in probe(self.given, address).seen or ())
@@ -463,6 +477,7 @@ class Doctor:
                 joined = me is not None and self._has(address, me) and proves(stats)
                 if joined or time.monotonic() > until:
                     self.members = max(self.members, peers.members(), key=len)
+                    self._journal(peers, address)
                     return joined, stats, peers.address
                 time.sleep(0.1)
         finally:

@@ -99,7 +99,7 @@ class Fleet:
         return {
             "time": time.time(), "verdict": _judge(members, functions, total, self.peers.enabled, schedules),
             "members": members, "schedules": schedules, "total": total, "caches": _merge_caches(live), "functions": functions,
-            "uncached": _merge_uncached(live),
+            "uncached": _merge_uncached(live), "crash": _replica_health.crash_cost(total),
             "events": [event for event in events if _is_news(event)],
             "history": _merge_steps({address: one["steps"] for address, one in said.items()}, _last_step() - FRESH_STEPS),
         }  # fmt: skip

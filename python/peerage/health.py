@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from . import _replica_health
 from .processes import _joined
 
 if TYPE_CHECKING:
@@ -25,7 +26,7 @@ REDIS_NOTES = {
 def health(peers: Peers) -> dict[str, Any]:
     """A dict for JSON: `ready`, `live` (the node has not closed), `state`, `settled` (this worker has finished joining), `members` (live ones,
     with itself), `joining` (members that own nothing yet, as far as this worker has heard), `alone` (it has no
-    peer, or its host reaches none of the others that `PEERS` or Redis names), `redis`,
+    peer, or its host reaches none of the others that `PEERS` or Redis names), `redis`, `journal`,
     and `notes` for people. It starts the node if need be, and does not wait for it."""
     if peers.enabled and peers.state == "new":
         peers._node.start_soon()        # a worker that is not ready may get no request that would
@@ -50,6 +51,8 @@ def health(peers: Peers) -> dict[str, Any]:
         notes.append("this host is new: it is ready when another host answers, or 20 s after its start")
     if note := REDIS_NOTES.get(int(stats["redis_state"])):
         notes.append(note)
+    if note := _replica_health.journal_fault(stats):
+        notes.append(note)
     return {
         "ready": not peers.enabled or (runs and not waits),
         "live": state != "closed",
@@ -60,6 +63,7 @@ def health(peers: Peers) -> dict[str, Any]:
         "warming": sum(m.joining for m in live),        # its name in 12028b4
         "alone": alone,
         "redis": redis,
+        "journal": _replica_health.journal(stats),
         "notes": notes,
     }
 

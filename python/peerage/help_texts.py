@@ -59,6 +59,15 @@ TEXTS = {
     "under_replicated": "Values that were set and are not known to have their second replica. If it stays above 0, a "
                         "worker is unreachable, or this one is alone",
     "replica_pairs_lost": "Times that a worker vanished while another was gone or stalled, so that writes may be lost",
+    "sets_at_risk": "This worker's share of the set values that a crash of all workers would lose now. "
+                    "journal_state says why",
+    "journal_state": "0 none, 1 it has all set values, 2 filling, 3 resting: there are other hosts, 4 resting: a worker of "
+                     "this host does not share it, 5 it can't be written, 6 it has no room. At 5 or 6, look at the log",
+    "journal_durable": "1 if the journal is in PEER_STATE_DIR. Otherwise it lasts only while the server's master lives",
+    "journal_bytes": "The size of the journal's files, which all workers of the host share",
+    "journal_cap_bytes": "The most that they may take. The set values must fit into half of it",
+    "journal_recoveries": "Times that this worker has read its entries from the journal",
+    "journal_compactions": "Times that this worker has merged the journal's files",
     "sets_emptied": "Values that were set and are dropped after an absence beyond the horizon",
     "rebalancing": "1 while this worker waits for a handoff or repair. Reads of moved keys then ask other workers",
     "tombstones": "Deletes that this worker remembers now",

@@ -42,6 +42,7 @@ GAUGES = frozenset({
     "cache_bytes", "cache_bytes_max", "connections_idle", "connections_in", "entries", "flights",
     "members", "owned_share", "redis_state", "state", "counter_keys", "under_replicated", "tombstones",
     "horizon_seconds", "rebalancing", "host_alone", "host_new",
+    "sets_at_risk", "journal_state", "journal_durable", "journal_bytes", "journal_cap_bytes",
 })  # fmt: skip
 
 

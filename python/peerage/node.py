@@ -168,7 +168,7 @@ class Node:
     @property
     def works_on_snapshots(self) -> bool:
         """Is it a guest between the workers' stop and their start?"""
-        return self._restart.has_borrowed
+        return self._restart.stands_in
 
     @property
     def runs_schedules(self) -> bool:

@@ -202,6 +202,7 @@ SETTINGS = [
     Setting("PEER_ROLE", "role", None, role),
     Setting("PEER_ZONE", "zone", "zone", stripped),
     Setting("PEER_STATE_DIR", "state_dir", None, directory),
+    Setting("PEER_JOURNAL", "journal", None, flag),
     Setting("PEER_TIMEOUT", "timeout", "timeout_s", seconds),
     Setting("PEER_LOAD_TIMEOUT", "load_timeout", "load_timeout_s", seconds),
     Setting("PEER_LOAD_THREADS", "load_threads", None, whole(1, 1024, "how many threads")),

@@ -84,6 +84,8 @@ tests:
       - {series: 'peerage_replica_pairs_lost_total{job="web", instance="a", port="7946"}', values: 0x40}
       - {series: 'peerage_sets_emptied_total{job="web", instance="b", port="7946"}', values: 0x40}
       - {series: 'peerage_replica_pairs_lost_total{job="web", instance="b", port="7946"}', values: 0x30 1x10}
+      - {series: 'peerage_journal_state{job="web", instance="b", port="7946"}', values: 1x30 6x10}
+      - {series: 'peerage_journal_state{job="web", instance="single", port="7946"}', values: 1x30 3x10}
       - {series: 'peerage_owned_share{job="web", instance="single", port="7946"}', values: 1x40}
       - {series: 'peerage_under_replicated{job="web", instance="single", port="7946"}', values: 7x40}
       - {series: 'peerage_repairs_total{job="web", instance="single", port="7946"}', values: 0x30 1x10}
@@ -97,3 +99,4 @@ tests:
           - {labels: '{alertname="PeerageHorizonShort", instance="a"}', value: 1}
           - {labels: '{alertname="PeerageRepairsFrequent", instance="a"}', value: 1}
           - {labels: '{alertname="PeerageSetValuesLost", instance="b"}', value: 1}
+          - {labels: '{alertname="PeerageJournalFails", instance="b"}', value: 1}

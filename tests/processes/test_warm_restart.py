@@ -1,4 +1,4 @@
-"""The cache across a full stop, with PEER_STATE_DIR."""
+"""The cache across a graceful stop, with PEER_STATE_DIR. test_journal.py has the crashes."""
 
 import functools
 import secrets
@@ -28,26 +28,38 @@ def start(command):
     return functools.partial(command, PEER_ROLE="worker")
 
 
-@pytest.fixture
-def snapshot(start, state):
-    worker = start()
+def fill(worker):
     worker("cache.set('kept', 'in the clear'); cache.set('tagged', 1, tags=['t']); sessions.set('login', 2)")
     assert worker.exit() == []
+
+
+@pytest.fixture(params=["true", "false"], ids=["journal", "snapshot"])
+def stored(request, start):
+    fill(start(PEER_JOURNAL=request.param))
+
+
+@pytest.fixture
+def snapshot(start, state):
+    """As a host of several leaves it."""
+    fill(start(PEER_JOURNAL="false"))
     (path,) = state.glob("*.snapshot")
     return path
 
 
-def test_values_counts_and_expiry_outlive_a_stop_of_all_workers(start):
-    old = [start(), start()]
+@pytest.mark.parametrize("journal", ["true", "false"])
+def test_values_counts_and_expiry_outlive_a_stop_of_all_workers(start, journal):
+    old = [start(PEER_JOURNAL=journal), start(PEER_JOURNAL=journal)]
     until(lambda: [one("me(); sum(member.owns for member in peers.members())") for one in old] == [2, 2])
     old[0]("sessions.set_many({str(n): n for n in range(100)}); sessions.delete('7'); cache.set('brief', 1, ttl=1)")
     old[1]("cache.set('tagged', 1, tags=['t']); cache.invalidate_tag('t')")
     old[1]("peerage.counter('c', window='40d').add('k', 3)")
+    assert old[0]("cache.get_or_set('result', lambda: 'first')") == "first"
     assert [one.exit() for one in old] == [[], []]
     time.sleep(1)
     new = start()
     assert new("sessions.get_many(map(str, range(100)))") == {str(n): n for n in range(100) if n != 7}
     assert new("cache.get('brief'), cache.get('tagged')") == (None, None)
+    assert new("cache.get_or_set('result', lambda: 'second')") == "first"
     assert new("peerage.counter('c', window='40d').total('k')") == 3
 
 
@@ -67,7 +79,7 @@ def test_a_snapshot_is_private_and_opens_during_a_rotation(snapshot, start, secr
 
 
 @pytest.mark.parametrize("end", ["exit", "kill"])
-def test_commands_between_stop_and_start_are_obeyed(snapshot, command, start, end):
+def test_commands_between_stop_and_start_are_obeyed(stored, command, start, end):
     for line in ("sessions.delete('login'); cache.add('n', 1)", "cache.invalidate_tag('t'); cache.incr('n')"):
         guest = command()
         assert guest(f"{line}; cache.get('kept')") == "in the clear"
@@ -86,7 +98,7 @@ def test_a_guest_that_outlives_the_workers_sees_their_values_and_is_obeyed(comma
     assert start()("sessions.get('a'), sessions.get('b')") == (None, 2)
 
 
-def test_a_guest_that_was_suspended_while_a_worker_came_and_went_catches_up(snapshot, command, start):
+def test_a_guest_that_was_suspended_while_a_worker_came_and_went_catches_up(stored, command, start):
     guest, worker = command(), start()
     assert guest("sessions.get('login')") == 2
     stop(guest)
@@ -100,7 +112,7 @@ def test_a_guest_that_was_suspended_while_a_worker_came_and_went_catches_up(snap
 
 def test_a_worker_that_joins_just_before_the_snapshot_gets_a_handoff(start):
     """It has looked for files already, and would miss values until it looks again."""
-    old, new = start(), start()
+    old, new = start(PEER_JOURNAL="false"), start(PEER_JOURNAL="false")
     old("sessions.set('a', 1); import threading; go, is_late = threading.Event(), threading.Event(); 0")
     old("from peerage.processes._snapshot_files import SnapshotFiles as Files; created, written = Files.created, []; 0")
     old("Files.created = lambda files: is_late.set() or go.wait() and created(files); os.fsync = written.append; 0")
@@ -111,7 +123,7 @@ def test_a_worker_that_joins_just_before_the_snapshot_gets_a_handoff(start):
 
 
 def test_ctrl_c_waits_for_the_snapshot(start):
-    worker = start()
+    worker = start(PEER_JOURNAL="false")
     worker("import signal; cache.set('kept', 1); os.fsync = lambda fd: signal.raise_signal(signal.SIGINT); 0")
     assert "KeyboardInterrupt" in "".join(worker.exit())
     assert start()("cache.get('kept')") == 1
@@ -161,11 +173,11 @@ def test_the_command_line_is_obeyed_between_stop_and_start(start, cli):
     assert found == [["ab"], ["ab", "c1"], ["ab", "c1"]]
 
 
-def test_the_command_line_says_what_it_cannot_delete_from_a_snapshot(snapshot, cli):
+def test_the_command_line_says_what_it_cannot_delete_from_files(stored, cli, start):
     of_function = cli("delete", "shop.price", "7")
     assert of_function.returncode == 2 and "only a running worker" in of_function.stderr
     assert cli("delete", "sessions=login", PEER_SECRET=secrets.token_hex(32)).returncode == 1
-    assert list(snapshot.parent.glob("*.snapshot")) == [snapshot]
+    assert start()("sessions.get('login')") == 2
 
 
 def test_without_a_place_for_a_snapshot_guests_take_over(shell):
@@ -198,7 +210,7 @@ def test_a_bad_snapshot_gives_one_line_and_a_clean_start(snapshot, start, proble
     assert not snapshot.exists()
 
 
-def test_a_command_with_the_wrong_secret_spoils_nothing(snapshot, command, start):
+def test_a_command_with_the_wrong_secret_spoils_nothing(stored, command, start):
     guest = command(PEER_SECRET=secrets.token_hex(32))
     guest("cache.set('kept', 'other')")
     assert len(guest.exit()) == 1
@@ -209,14 +221,14 @@ FULL_DISK = "import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (4000, 4
 
 
 def test_a_full_disk_gives_one_line_and_no_file(start, state):
-    worker = start()
+    worker = start(PEER_JOURNAL="false")
     worker(f"cache.set('big', bytes(10_000)); {FULL_DISK}")
     (line,) = worker.exit()
     assert "File too large" in line
     assert not list(state.iterdir())
 
 
-def test_a_write_that_the_journal_cannot_take_is_not_undone(snapshot, command, start):
+def test_a_write_that_the_journal_cannot_take_is_not_undone(stored, command, start):
     guest = command()
     guest(f"{FULL_DISK}; cache.set('kept', bytes(10_000))")
     guest.kill()

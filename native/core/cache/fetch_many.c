@@ -72,7 +72,7 @@ bool cache_surely_misses(struct cache *s, struct span key, struct span channel, 
     struct store_hit hit;
 
     return !s->tier && owns(s, channel_hash) && view_is_sure(&s->view, channel_hash) &&
-           now_ms >= s->view.paused_until_ms && !store_get(s->store, key, now_ms, true, &hit) &&
+           !view_holds_miss(&s->view, now_ms) && !store_get(s->store, key, now_ms, true, &hit) &&
            !flights_find(s->flights, key, FLIGHT_OWNS) && !outage_lacks_source(s, channel_hash, now_ms, now_ms);
 }
 

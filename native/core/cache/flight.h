@@ -187,7 +187,7 @@ struct flight {
     struct peeked {             /* PEEKING */
         unsigned waiting, rounds;
         bool crossed;           /* the owner has peeked here meanwhile, and loads now */
-        bool paused;            /* it has waited for a snapshot */
+        unsigned pauses;        /* how often it has waited for a file (view.h) */
         uint64_t epoch;         /* of the member list when the round began */
         uint64_t version;       /* the greatest so far, */
         struct loaded item;     /* and its value, with a reference; blob NULL: none */

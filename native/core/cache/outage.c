@@ -40,9 +40,10 @@ bool outage_concerns(const struct cache *s, const struct flight *f)
     if (!may_wait(s, f))
         return false;
     unsigned at[RANKS_MAX], count = member_list_rank(s->view.list, f->channel_hash, 2, at);
+    bool has_asked_others = f->started_ms <= s->view.moved_ms;      /* the replicas have changed meanwhile */
     for (unsigned i = 0; i < count; i++) {
         const struct listed_member *m = &s->view.list->members[at[i]];
-        if (m->self || !m->health.silent_until_ms)
+        if (m->self || !(m->health.silent_until_ms || has_asked_others))
             return false;
     }
     return count > 0;

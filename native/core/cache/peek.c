@@ -91,15 +91,39 @@ static void refuse_loaders(struct cache *s, struct flight *f, uint64_t now_ms, s
     }
 }
 
+/* Tell the callers of other nodes that an answer will come. MESSAGE_MORE says that no load runs. */
+static void keep_waiting(struct flight *f, struct effects *fx)
+{
+    FOREACH_WAITER(f, w) {
+        if (!w->remote)
+            continue;
+        effects_answer(fx, w->conn_id, &(struct message){.kind = MESSAGE_WORKING, .flags = MESSAGE_MORE,
+                                                         .request_id = w->request_id}, NULL);
+        w->accepted = true;
+    }
+}
+
+/* A file may have the entry. */
+static bool must_wait(struct cache *s, const struct flight *f, uint64_t now_ms)
+{
+    struct store_hit hit;
+
+    if (f->peeked.item.blob || !view_holds_miss(&s->view, now_ms))
+        return false;
+    return s->view.waits == VIEW_ALL_WAIT || (!can_hurry(s, f) && !store_get(s->store, f->key, now_ms, false, &hit));
+}
+
 void peek_end(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
 {
     struct peeked got = f->peeked;
     struct store_hit hit;
     struct answer own;
 
-    if (now_ms < s->view.paused_until_ms && !got.item.blob && !can_hurry(s, f)) {
-        f->peeked.paused = true;
-        f->until_ms = now_ms + PAUSE_POLL_MS;
+    if (must_wait(s, f, now_ms)) {
+        if (got.pauses % (WORKING_EVERY_MS / PAUSE_POLL_MS / 4) == 0)
+            keep_waiting(f, fx);
+        f->peeked.pauses++;
+        f->until_ms = now_ms + min_u64(f->peeked.pauses, PAUSE_POLL_MS);
         due_by(s, f->until_ms);
         return;
     }
@@ -116,7 +140,7 @@ void peek_end(struct cache *s, struct flight *f, uint64_t now_ms, struct effects
         s->stats.peeks_hit++;
         /* Its ttl counts from the question on, or from the last WORKING. */
         finish_flight(s, f, &got.item, 1, got.version, TIER_BACKUP, f->started_ms, now_ms, fx);
-    } else if (got.paused) {        /* a new worker may have claimed the snapshot */
+    } else if (got.pauses) {        /* another node may have restored the entry */
         end_with(s, f, &(struct answer){.outcome = OUTCOME_RETRY}, now_ms, fx);
     } else {
         if (got.epoch)

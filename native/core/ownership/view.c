@@ -102,6 +102,8 @@ bool view_is_source(const struct view *v, uint64_t channel_hash, const struct li
 
 bool view_is_sure(const struct view *v, uint64_t channel_hash)
 {
+    if (v->waits == VIEW_ALL_WAIT)
+        return false;
     if (view_is_calm(v, channel_hash))
         return true;
     for (unsigned i = 0; i < v->list->count; i++) {

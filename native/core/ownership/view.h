@@ -15,6 +15,13 @@
 
 #define VIEW_PAST_MAX 8u
 
+/* Who waits, because the journal may have entries that memory lacks. */
+enum view_waits {
+    VIEW_NONE_WAIT,
+    VIEW_SOME_WAIT,                 /* atomic writes, and lookups that would miss */
+    VIEW_ALL_WAIT,
+};
+
 struct view {
     struct member_list *list;       /* NULL: this node works alone */
     struct member_list *past[VIEW_PAST_MAX];    /* earlier placements, the oldest first */
@@ -24,7 +31,20 @@ struct view {
     bool settled;
     bool doubts;                    /* this node may have missed writes of any key */
     uint64_t paused_until_ms;       /* a snapshot may come: until then no write, and no miss */
+    enum view_waits waits;
+    uint64_t waits_until_ms;        /* from then on only atomic writes do */
 };
+
+/* Must a write, or a lookup that has found nothing, wait for a file? */
+static inline bool view_holds_write(const struct view *v, bool is_atomic, uint64_t now_ms)
+{
+    return now_ms < v->paused_until_ms || v->waits >= (is_atomic ? VIEW_SOME_WAIT : VIEW_ALL_WAIT);
+}
+
+static inline bool view_holds_miss(const struct view *v, uint64_t now_ms)
+{
+    return now_ms < v->paused_until_ms || (v->waits && now_ms < v->waits_until_ms);
+}
 
 void view_deinit(struct view *);
 /* Takes the list, which may be NULL. */

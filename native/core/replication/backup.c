@@ -39,6 +39,15 @@ static bool is_fenced(const struct replication *r, const struct replica *e, uint
            (!e->item.is_copy || view_keeps(r->view, e->item.channel_hash, true)) && keeps_rule(r, RULE_FENCE);
 }
 
+/* A guest may own keys without sharing the journal. */
+static void record_if_of_guest(struct replication *r, const struct replica *e, uint64_t sender_id)
+{
+    const struct partner *p = r->wal.mode ? partners_find(r, sender_id) : NULL;
+
+    if (p && p->member->guest && (e->is_mark || (!e->item.is_copy && (e->item.is_set || !e->has_value))))
+        wal_record(r, e);
+}
+
 void backup_replicate(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
 {
     struct reader in = reader_of(blob_span(value));
@@ -50,7 +59,8 @@ void backup_replicate(struct replication *r, struct asker asker, const struct me
             requests_answer_kind(r, asker, MESSAGE_LOST);
             return;
         }
-        replica_merge(r, &e, FROM_WRITE);
+        if (replica_merge(r, &e, FROM_WRITE))
+            record_if_of_guest(r, &e, m->sender_id);
         r->stats.writes_applied++;
         if (e.is_mark ? !view_keeps(r->view, e.item.channel_hash, true) : e.item.is_copy)
             continue;
@@ -118,7 +128,9 @@ void backup_handoff(struct replication *r, struct asker asker, const struct mess
             whole = false;
             continue;
         }
-        replica_merge(r, &e, FROM_PEER);
+        bool is_news = r->wal.mode && p->member->guest && e.item.version > replica_here(r, &e).item.version;
+        if (replica_merge(r, &e, FROM_PEER) && is_news)
+            record_if_of_guest(r, &e, m->sender_id);
         if (!belongs)
             partners_owe_replicas(r, e.item.channel_hash);
     }

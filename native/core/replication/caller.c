@@ -318,7 +318,8 @@ void caller_begin(struct replication *r, const struct write *write, struct waite
         return;
     }
     *c = (struct write_call){
-        .waiter = w, .command = {.verb = write->verb, .amount = write->amount}, .text = text,
+        .waiter = w, .text = text,
+        .command = {.caller = r->caller_id, .number = ++r->last_id, .verb = write->verb, .amount = write->amount},
         .joining = r->view->list && r->view->list->phase <= PHASE_JOINING,
         .begun_ms = r->now_ms, .due_ms = NEVER_MS, .copies_dropped = store_copies_dropped(r->store),
         .count = write->count, .open = write->count,

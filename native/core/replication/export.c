@@ -1,8 +1,6 @@
 /* The store as pages, for a snapshot. A page is a byte for its kind, then marks or replicas. */
 #include "core/replication/replication_state.h"
 
-enum page_kind { PAGE_OF_MARKS = 1, PAGE_OF_REPLICAS = 2 };
-
 static void put_kind(struct page *page, uint8_t kind) { page_put(page, span_of(&kind, 1)); }
 
 static struct blob *export_marks(struct replication *r)
@@ -57,6 +55,23 @@ struct blob *replication_export(struct replication *r, struct export_cursor *cur
     return page_take(&page);
 }
 
+bool export_is_outdated(const struct replication *r, uint64_t age_ms)
+{
+    int64_t horizon_ms = sides_horizon_ms(r, r->now_ms);
+
+    return r->side.workers && age_ms > (uint64_t)horizon_ms && (int64_t)r->now_ms - r->side.born_ms > horizon_ms;
+}
+
+void export_share(struct replication *r)
+{
+    r->has_writes = true;
+    FOREACH_PARTNER(r, p) {
+        partners_owe(r, p, (struct debt){true, 0});
+        partners_warn(r, p);
+    }
+    partners_doubt(r);
+}
+
 bool replication_import(struct replication *r, struct span page, uint64_t elapsed_ms, uint64_t now_ms)
 {
     struct reader in = reader_of(page);
@@ -66,12 +81,9 @@ bool replication_import(struct replication *r, struct span page, uint64_t elapse
     r->now_ms = now_ms;
     partners_keep_tombstones(r);
     partners_hold(r);
-    /* A fleet that has run beyond the horizon without these entries is the larger side. */
-    int64_t horizon_ms = sides_horizon_ms(r, now_ms);
-    bool is_outdated = r->side.workers && elapsed_ms > (uint64_t)horizon_ms &&
-                       (int64_t)now_ms - r->side.born_ms > horizon_ms;
+    bool is_outdated = export_is_outdated(r, elapsed_ms);
     if (!is_outdated)
-        sides_restored(r, elapsed_ms);
+        wal_restored(r, elapsed_ms);
     if (kind == PAGE_OF_MARKS)
         store_read_marks(r->store, take_span(&in, reader_left(&in) / 24 * 24), true);
     while (kind == PAGE_OF_REPLICAS && replica_decode(&in, now_ms, elapsed_ms, &e)) {
@@ -80,12 +92,8 @@ bool replication_import(struct replication *r, struct span page, uint64_t elapse
         else
             replica_merge(r, &e, FROM_SNAPSHOT);
     }
-    r->has_writes = true;
-    FOREACH_PARTNER(r, p) {
-        partners_owe(r, p, (struct debt){true, 0});
-        partners_warn(r, p);
-    }
-    partners_doubt(r);
+    export_share(r);
+    wal_note_trouble(r, WAL_LACKS_ENTRIES);
     return (kind == PAGE_OF_MARKS || kind == PAGE_OF_REPLICAS) && take_done(&in);
 }
 

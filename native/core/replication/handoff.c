@@ -280,6 +280,10 @@ void handoff_tick(struct replication *r)
 {
     struct walk *walk = &r->walk;
 
+    if (r->view->waits == VIEW_ALL_WAIT) {      /* the journal may know better than this node's entries */
+        partners_due(r, r->now_ms + RETRY_MS);
+        return;
+    }
     if (walk->kind == WALK_NONE && !begin_walk(r))
         return;
     for (unsigned steps = 0; !walk->ended && walk->bytes_out < WINDOW_BYTES; steps++) {

@@ -12,7 +12,7 @@ static bool implies(bool condition, bool consequence) { return !condition || con
 static bool is_among(const struct request_sent *q, struct list *requests)
 {
     LIST_FOREACH(requests, l) {
-        if (l == &q->of_owner)
+        if (CONTAINER_OF(l, struct request_sent, of_owner) == q)
             return true;
     }
     return false;
@@ -74,7 +74,7 @@ static const char *check_side(const struct replication *r)
 
 static const char *check_run(const struct replication *r, const struct run *w)
 {
-    bool is_idle = w->state == RUN_PAUSED || w->state == RUN_BEHIND_FIRST;
+    bool is_idle = w->state == RUN_PAUSED || w->state == RUN_LOGGING || w->state == RUN_BEHIND_FIRST;
     bool is_spread = w->state == RUN_SPREADING || w->state == RUN_BEHIND_FIRST;
     bool is_atomic = verb_is_atomic(w->command.verb);
 
@@ -83,6 +83,7 @@ static const char *check_run(const struct replication *r, const struct run *w)
     REQUIRE(implies(w->state == RUN_ASKING_TIER || w->state == RUN_BEHIND_FIRST || w->receipts, is_atomic),
             "a set or delete is run like an atomic write");
     REQUIRE(implies(is_spread, w->version && (w->receipts != NULL) == is_atomic), "a run spreads an unapplied write");
+    REQUIRE(list_empty(&w->wal.of) == (w->state != RUN_LOGGING), "a run does not wait for its record");
     REQUIRE(implies(!list_empty(&w->of_first), w->state == RUN_SPREADING), "a run holds up its series for nothing");
     REQUIRE(implies(w->state == RUN_BEHIND_FIRST, !list_empty(&r->first_updates) || *r->config.due_ms <= r->now_ms),
             "a run waits behind nothing");

@@ -81,6 +81,10 @@ static bool merge_key(struct replication *r, const struct replica *e, enum merge
     if (item->version > known || (e->receipts.bytes && (e->has_value || !holds)))
         receipts_keep(r, item->key, e->receipts, origin == FROM_WRITE && item->updated);
     bool outdates = holds && (held.version < item->version || (e->has_value && !held.is_set));
+    /* A recent write may have left its owner before its record was in a file. */
+    bool is_recent = item->version > known && item->stored_ms + r->config.patience_ms > r->now_ms;
+    if (origin == FROM_PEER && (is_recent || (outdates && held.is_set)) && (item->is_set || !e->has_value))
+        wal_record(r, e);
     if (outdates && origin != FROM_WRITE && (item->is_set || !e->has_value))
         note_repair(r, key_has_copies(item->key) && !(held.updated && item->updated && !r->view->doubts));
     if (!e->has_value || item->stale_until_ms <= r->now_ms) {
@@ -106,9 +110,7 @@ bool replica_merge(struct replication *r, const struct replica *e, enum merge_or
     if (origin == FROM_WRITE && r->journals && (!item->is_copy || e->is_mark))
         export_journal(r, e);
     if (e->is_mark) {
-        struct span cache = marks_cache_of(item->key);
-        store_mark(r->store, (struct mark){hash_name(r, item->key), item->version,
-                                           cache.bytes < item->key.bytes ? hash_name(r, cache) : 0});
+        store_mark(r->store, marks_of_tag(store_marks(r->store), item->key, item->version));
         handoff_note_mark(r);
         return true;
     }

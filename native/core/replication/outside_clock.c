@@ -10,3 +10,4 @@ void replication_hear_clock(struct replication *r, uint64_t version, uint64_t no
 }
 
 uint64_t replication_version_ms(uint64_t version) { return version >> VERSION_TIME_SHIFT; }
+uint64_t replication_version_at(uint64_t time_ms) { return time_ms << VERSION_TIME_SHIFT; }

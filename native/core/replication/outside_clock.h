@@ -9,5 +9,7 @@
 void replication_hear_clock(struct replication *, uint64_t version, uint64_t now_ms);
 /* The time in a version. */
 uint64_t replication_version_ms(uint64_t version);
+/* The first version of a time. */
+uint64_t replication_version_at(uint64_t time_ms);
 
 #endif

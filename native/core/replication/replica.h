@@ -23,6 +23,9 @@ static inline struct span replica_channel(const struct replica *e)
     return e->channel.bytes ? e->channel : e->item.key;
 }
 
+/* The first byte of a page in a file. */
+enum page_kind { PAGE_OF_MARKS = 1, PAGE_OF_REPLICAS = 2 };
+
 /* Bytes that grow. All zero is an empty one. */
 struct page {
     struct blob *blob;

@@ -24,6 +24,7 @@ struct replication *replication_new(const struct replication_config *config, uin
     for (size_t i = 0; i < ARRAY_COUNT(lists); i++)
         list_init(lists[i]);
     store_report_chores(r->store, config->due_ms);
+    wal_init(r);
     /* Without peers, only loads can bring an old value back. */
     store_tombstones(r->store, true)->kept_ms = store_tombstones(r->store, false)->kept_ms;
     return r;
@@ -35,6 +36,7 @@ void replication_free(struct replication *r)
         return;
     caller_free_all(r);
     write_free_all(r);
+    wal_deinit(r);
     partners_free_all(r);
     requests_cancel(r, &r->pages);
     requests_cancel(r, &r->reads.requests);
@@ -187,6 +189,7 @@ void replication_tick(struct replication *r, uint64_t now_ms, uint64_t wall_ms, 
     }
     tick_by(r, r->partners_ms);
     requests_tick(r);
+    wal_tick(r);
     write_tick(r);
     caller_tick(r);
     reads_tick(r);

@@ -11,6 +11,7 @@
 #include "core/replication/replication.h"
 #include "core/replication/run_state.h"
 #include "core/replication/side_state.h"
+#include "core/replication/wal_state.h"
 #include "core/store/bundled.h"
 #include "core/store/chores.h"
 
@@ -76,7 +77,8 @@ struct replication {
     struct side_notes side_notes;
     struct walk walk;
     struct read_pass reads;
-    bool journals;
+    struct wal wal;
+    bool journals;              /* these two are for peerage_journal */
     struct page journal;
     struct replication_stats stats;
 };
@@ -218,6 +220,7 @@ void write_end(struct replication *, struct run *, uint8_t kind);
 void write_tick(struct replication *);
 void write_free_all(struct replication *);
 void spread_begin(struct replication *, struct run *);
+void spread_tell(struct replication *, struct run *);       /* its records are in the journal */
 void spread_confirm(struct replication *, struct run *);
 /* The effect that writes the item to the second tier. Its value is the caller's to set. */
 struct effect spread_tier_effect(const struct replication *, const struct replica *);
@@ -271,6 +274,10 @@ void handoff_tick(struct replication *);
 
 /* export.c */
 void export_journal(struct replication *, const struct replica *);
+/* Has this node's side run beyond the horizon without entries of this age? */
+bool export_is_outdated(const struct replication *, uint64_t age_ms);
+/* This node has got entries from a file. All partners may lack them. */
+void export_share(struct replication *);
 
 /* reads.c */
 void reads_plan(struct replication *);      /* after each call from outside */
@@ -295,6 +302,7 @@ void sides_take_lifetime(struct reader *, struct side *out);
 /* May empty this node. False: the partner has to empty itself first. */
 bool sides_meet(struct replication *, struct partner *, const struct side *, bool first);
 void sides_note_verdict(struct replication *);      /* some node has emptied itself */
+void sides_drop_entries(struct replication *);
 void sides_empty(struct replication *);
 
 /* legacy.c */

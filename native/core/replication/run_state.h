@@ -4,14 +4,15 @@
  *                    v                                                                  |
  *     +---------> PAUSED <---- refused ----+                                            |
  *     | busy         |                     |                                            |
- *     |              +-----------------> COLLECTING ------ gets its version -----> SPREADING --> BEHIND_FIRST
+ *     |              +-----------------> COLLECTING ------ version -> [LOGGING] -> SPREADING --> BEHIND_FIRST
  *     |                                   |  ^   |                                      |             |
  *     ASKING_TIER <-- no value (atomic) --+  |   v                                      v             v
  *          +---------------------------------+  NOT_ME, LATE, or WRITTEN             WRITTEN       WRITTEN
  *                                               if there is nothing to change
  *
  * It begins in COLLECTING, which a calm key leaves at once. Instead of a pause that would outlast its
- * caller's patience, it answers BUSY. write.c has the left half, and spread.c the last two states.
+ * caller's patience, it answers BUSY. write.c has the left half, wal.c LOGGING, and spread.c the last two
+ * states.
  */
 #ifndef PEERAGE_REPLICATION_RUN_STATE_H
 #define PEERAGE_REPLICATION_RUN_STATE_H
@@ -25,6 +26,7 @@ enum run_state {
     RUN_COLLECTING,             /* the sources' answers to COLLECT */
     RUN_ASKING_TIER,            /* the value that the second tier may have */
     RUN_PAUSED,                 /* due_ms */
+    RUN_LOGGING,                /* its records to be in the journal */
     RUN_SPREADING,              /* the answers to REPLICATE, and the second tier's */
     RUN_BEHIND_FIRST,           /* the first atomic write of the key's series to reach all members */
 };
@@ -45,7 +47,7 @@ struct run {
     struct list of, of_first, requests;
     enum run_state state;       /* only write_enter changes it */
     enum run_answers answers;
-    /* The request. These don't change. */
+    /* The request. Only a repetition of it changes `asker` (wal.c). */
     struct write_command command;
     struct asker asker;
     void *client;               /* of a caller in this process */
@@ -70,6 +72,10 @@ struct run {
         unsigned rounds;
         uint64_t doubts;        /* replication.doubts when the first began */
     } spread;
+    struct {
+        struct list of;
+        uint64_t ticket, since_ms, answer_ms;
+    } wal;
     uint64_t version;
     struct report report;
     struct blob *text;          /* holds the spans of the items */

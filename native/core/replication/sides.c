@@ -327,6 +327,14 @@ static bool stays(const struct party *a, const struct party *b)
 
 void sides_note_verdict(struct replication *r) { r->side_notes.verdict_until_ms = r->now_ms + GROWTH_MS; }
 
+void sides_drop_entries(struct replication *r)
+{
+    handoff_abort(r);
+    store_clear(r->store);
+    store_clear_tombstones(r->store);
+    receipts_clear(r);
+}
+
 void sides_empty(struct replication *r)
 {
     struct store_stats held;
@@ -334,11 +342,9 @@ void sides_empty(struct replication *r)
     store_stats(r->store, &held);
     r->stats.sets_emptied += held.sets;
     r->stats.times_emptied++;
-    handoff_abort(r);
-    store_clear(r->store);
-    store_clear_tombstones(r->store);
+    wal_note_trouble(r, WAL_EMPTIED);
+    sides_drop_entries(r);
     sides_note_verdict(r);
-    receipts_clear(r);
     sides_reset(r);
     FOREACH_PARTNER(r, p) {
         partners_step(p, PARTNER_PARTS);

@@ -137,6 +137,7 @@ static void retract(struct replication *r, struct run *w)
     run_note_answer(w, ANSWERS_REFUSED);
     store_forget(r->store, key);
     receipts_keep(r, key, SPAN_NONE, true);
+    wal_note_trouble(r, WAL_RETRACTED);
     partners_doubt(r);
 }
 
@@ -224,21 +225,29 @@ static void tell_member(struct replication *r, struct run *w, const struct liste
     blob_unref(page_take(&page));
 }
 
+static void store_items(struct replication *r, struct run *w, bool records)
+{
+    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
+        struct replica e = with_receipts(r, w, &one->it);
+        one->is_latest = replica_merge(r, &e, FROM_WRITE);
+        if (records && one->is_latest)
+            wal_record(r, &e);
+    }
+}
+
 static void begin_round(struct replication *r, struct run *w)
 {
     const struct member_list *list = r->view->list;
     uint64_t round = ++r->last_id;
     unsigned at[RANKS_MAX];
 
-    w->spread.rounds++;
+    if (w->spread.rounds++)
+        store_items(r, w, false);       /* this leaves a floor, if the value has expired meanwhile */
     w->answers = ANSWERS_GOOD;
     w->changes = r->changes;
     for (struct run_item *one = w->items; one < w->items + w->count; one++) {
-        /* In a later round this leaves a floor, if the value has expired meanwhile. */
-        struct replica e = with_receipts(r, w, &one->it);
-        one->is_latest = replica_merge(r, &e, FROM_WRITE);
-        if (!e.is_mark && !view_keeps(r->view, e.item.channel_hash, true))
-            partners_owe_replicas(r, e.item.channel_hash);
+        if (!one->it.is_mark && !view_keeps(r->view, one->it.item.channel_hash, true))
+            partners_owe_replicas(r, one->it.item.channel_hash);
     }
     for (struct run_item *one = w->items; one < w->items + w->count; one++) {
         unsigned count = member_list_rank(list, one->it.item.channel_hash, 2, at);
@@ -302,12 +311,21 @@ static void tell_tier(struct replication *r, struct run *w, unsigned index)
 
 void spread_begin(struct replication *r, struct run *w)
 {
+    w->spread.doubts = r->doubts;
+    store_items(r, w, true);
+    if (wal_is_awaited(r))
+        wal_await(r, w);
+    else
+        spread_tell(r, w);
+}
+
+void spread_tell(struct replication *r, struct run *w)
+{
     const struct member_list *list = r->view->list;
 
     write_enter(w, RUN_SPREADING);
     w->spread.rounds = 0;
     w->spread.backed_up = false;
-    w->spread.doubts = r->doubts;
     w->spread.broadcasts |= has_legacy(r);
     r->stats.writes_applied += w->count;
     if (w->receipts && w->spread.broadcasts && !has_legacy(r))

@@ -165,8 +165,11 @@ static void answered(struct replication *r, const struct request_sent *q, const 
     hear(r, p, m, &said);
     bool current = p->sync.round == r->round;       /* unless this node has just emptied itself */
     if (partner_is_met(p) || !r->holds || !partner_holds(p)) {
+        uint64_t known = store_marks(r->store)->changes;
         if (keeps_rule(r, RULE_MARKS))
             store_read_marks(r->store, said.marks, true);
+        if (p->member->guest && store_marks(r->store)->changes != known)
+            wal_record_marks(r);
         if (current)
             p->sync.errands &= ~(unsigned)ERRAND_FETCH_MARKS;
     }

@@ -22,6 +22,7 @@ struct run *write_new(struct replication *r, const struct write_command *c, stru
                       .begun_ms = r->now_ms, .deadline = versions_now(r) + (budget_ms << VERSION_TIME_SHIFT)};
     list_init(&w->requests);
     list_init(&w->of_first);
+    list_init(&w->wal.of);
     list_add_tail(&r->runs, &w->of);
     return w;
 }
@@ -35,7 +36,8 @@ void write_add(struct run *w, const struct replica *e)
 void write_enter(struct run *w, enum run_state state)
 {
     static const unsigned may_follow[] = {
-        [RUN_COLLECTING] = 1u << RUN_ASKING_TIER | 1u << RUN_PAUSED | 1u << RUN_SPREADING,
+        [RUN_COLLECTING] = 1u << RUN_ASKING_TIER | 1u << RUN_PAUSED | 1u << RUN_LOGGING | 1u << RUN_SPREADING,
+        [RUN_LOGGING] = 1u << RUN_SPREADING,
         [RUN_ASKING_TIER] = 1u << RUN_COLLECTING | 1u << RUN_PAUSED,
         [RUN_PAUSED] = 1u << RUN_COLLECTING,
         [RUN_SPREADING] = 1u << RUN_PAUSED | 1u << RUN_BEHIND_FIRST,
@@ -52,6 +54,7 @@ static void free_run(struct replication *r, struct run *w)
     requests_cancel(r, &w->requests);
     list_remove(&w->of);
     list_remove(&w->of_first);
+    list_remove(&w->wal.of);
     for (unsigned i = 0; i < w->count; i++)
         blob_unref(w->items[i].it.item.blob);
     blob_unref(w->given.item.blob);
@@ -232,7 +235,7 @@ void write_collected(struct replication *r, struct run *w)
         return;
     bool insists = is_atomic(w) || r->now_ms < w->begun_ms + r->config.timeout_ms;
     bool is_complete = w->answers == ANSWERS_GOOD && w->changes == r->changes;
-    if (r->now_ms < r->view->paused_until_ms || (insists && !is_complete))
+    if (view_holds_write(r->view, is_atomic(w), r->now_ms) || (insists && !is_complete))
         write_again(r, w);
     else if (is_atomic(w))
         apply_atomic(r, w);
@@ -350,6 +353,8 @@ void write_frame(struct replication *r, struct asker asker, const struct message
         requests_answer_kind(r, asker, MESSAGE_UNSUPPORTED);
         return;
     }
+    if (wal_resumes(r, asker, &c, items))
+        return;
     struct run *w = write_new(r, &c, asker, count, value);
     if (!w)
         return;

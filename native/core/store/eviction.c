@@ -290,7 +290,11 @@ bool store_evict(struct store *s, const struct entry *keep, enum queue_name to, 
         s->evicted_copies++;
     else
         s->evicted++;
-    s->evicted_sets += victim->queue == SETS && !is_gone(victim, now_ms);
+    bool loses_set = victim->queue == SETS && !is_gone(victim, now_ms);
+    s->evicted_sets += loses_set;
+    if (loses_set && s->on_eviction)
+        s->on_eviction(s->eviction_context, &(struct tombstone){key_of(victim), victim->channel_hash, victim->version,
+                                                                victim->stored_ms, false});
     store_retire(s, victim, now_ms);
     if (winner)
         promote(s, winner);

@@ -111,6 +111,14 @@ struct span marks_cache_of(struct span key)
     return span_of(key.at, bytes);
 }
 
+struct mark marks_of_tag(const struct marks *m, struct span tag, uint64_t id)
+{
+    struct span cache = marks_cache_of(tag);
+
+    return (struct mark){rendezvous_channel(m->hash, tag), id,
+                         cache.bytes < tag.bytes ? rendezvous_channel(m->hash, cache) : 0};
+}
+
 uint64_t marks_later(const struct marks *m, struct span key, const struct tags *t, uint64_t version)
 {
     uint64_t known = m->by_version ? max_u64(t->mark_id, version) : t->mark_id;

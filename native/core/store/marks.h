@@ -46,6 +46,8 @@ struct marks {
 void marks_init(struct marks *);
 void marks_deinit(struct marks *);
 
+/* The mark of a tag, or of a cache, by its name. */
+struct mark marks_of_tag(const struct marks *, struct span tag, uint64_t id);
 /* Remember a mark. Of two marks of a tag, the later one stays. */
 void marks_add(struct marks *, struct mark);
 /* No entry or load is older than this id any more. */

@@ -8,7 +8,7 @@
 #include "core/base/siphash.h"
 #include "core/store/store.h"
 #include "core/store/table.h"
-#include "core/store/tombstones.h"
+#include "core/store/versions.h"
 
 #define MALLOC_BYTES 8u         /* what the heap adds to a block, before rounding to 16 */
 
@@ -88,6 +88,8 @@ struct store {
     unsigned manifest_count;
     uint32_t sweep;             /* the next bucket of `keys` to sweep */
     uint64_t entry_bytes, bytes_max, evicted, evicted_copies, evicted_sets, expired;
+    store_evicted *on_eviction;     /* of a set value; may be NULL */
+    void *eviction_context;
     struct tombstones lasting, brief;       /* versions.h */
     uint64_t floors_since_ms, floors_until_ms;
     struct map bundled;         /* bundled.h */

@@ -92,6 +92,12 @@ bool store_bury(struct store *s, const struct tombstone *t, bool lasting, uint64
     return s->keys.items < before;
 }
 
+void store_watch_evictions(struct store *s, store_evicted *call, void *context)
+{
+    s->on_eviction = call;
+    s->eviction_context = context;
+}
+
 void store_keep_floors(struct store *s, uint64_t since_ms, uint64_t until_ms)
 {
     s->floors_since_ms = since_ms;

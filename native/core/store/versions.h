@@ -32,6 +32,10 @@ bool store_bury(struct store *, const struct tombstone *, bool lasting, uint64_t
 void store_forget(struct store *, struct span key);
 struct tombstones *store_tombstones(struct store *, bool lasting);
 
+/* Call back, with its key, version and time, just before a set value is evicted. NULL: no more. */
+typedef void store_evicted(void *context, const struct tombstone *);
+void store_watch_evictions(struct store *, store_evicted *, void *context);
+
 /* Until until_ms, entries that were written since since_ms leave a floor. */
 void store_keep_floors(struct store *, uint64_t since_ms, uint64_t until_ms);
 

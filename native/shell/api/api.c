@@ -15,6 +15,7 @@
 #include "core/bus/bus.h"
 #include "shell/api/drain.h"
 #include "shell/client/client.h"
+#include "shell/journal/keeper.h"
 #include "shell/loop/loop.h"
 #include "shell/redis/redis.h"
 #include "shell/runtime/inbox.h"
@@ -85,6 +86,7 @@ static void init_locks(struct peerage *p)
     p->loop_wakes_ms = NEVER_MS;
     p->away_ms = NEVER_MS;
     effects_init(&p->outbox);
+    journaling_init(&p->journaling);
     notice_init(&p->notices);
     mailbox_init(&p->mailbox);
     pool_init(&p->pool);
@@ -176,6 +178,17 @@ static void wait_while(struct peerage *p, enum peerage_state state)
     pthread_mutex_unlock(&p->lock);
 }
 
+/* The node ends the wait itself, after PEER_LOAD_TIMEOUT at the latest. */
+static void await_recovery(struct peerage *p)
+{
+    uint64_t until_ms = clock_now_ms() + p->settings.load_timeout_ms;
+
+    pthread_mutex_lock(&p->lock);
+    while (cache_view(node_cache(p->node))->waits == VIEW_ALL_WAIT && wait_until(&p->changed, &p->lock, until_ms))
+        ;
+    pthread_mutex_unlock(&p->lock);
+}
+
 static bool has_found_peers(struct peerage *p)
 {
     pthread_mutex_lock(&p->lock);
@@ -202,8 +215,10 @@ int peerage_start_quietly(peerage *p, char line[PEERAGE_LINE_MAX])
     if (rc < 0 && !line[0])
         snprintf(line, PEERAGE_LINE_MAX, "The peer layer can't start: %s", err_text(rc));
     pthread_mutex_unlock(&p->life);
-    if (rc == 0)
+    if (rc == 0) {
         wait_while(p, PEERAGE_DISCOVERING);
+        await_recovery(p);
+    }
     return rc;
 }
 
@@ -216,8 +231,9 @@ int peerage_start(peerage *p, char line[PEERAGE_LINE_MAX])
         wait_while(p, PEERAGE_JOINING);
     if (rc < 0 || !p->settings.redis_given || has_found_peers(p) || redis_wait(p, line))
         return rc;
-    if (!p->settings.enabled) {
-        line[0] = 0;            /* the log has it; a worker comes up without Redis too */
+    /* The log has it; a worker comes up without Redis too. Builds without TLS always did. */
+    if (!p->settings.enabled || p->settings.redis.tls) {
+        line[0] = 0;
         return 0;
     }
     pthread_mutex_lock(&p->life);
@@ -239,14 +255,31 @@ int peerage_set_guest(peerage *p, int guest)
     return told ? 0 : ERR_NOMEM;
 }
 
+/* A journal that has just begun is whole in a moment, which spares a snapshot. */
+static bool drain_and_keep(struct peerage *p, uint32_t drain_ms)
+{
+    keeper_await_whole(p, drain_ms / 4);
+    return keeper_keep(p, drain_to_owners(p, drain_ms));
+}
+
 int peerage_drain(peerage *p, uint32_t drain_ms)
 {
     if (shell_is_foreign(p))
         return ERR_FORKED;
     pthread_mutex_lock(&p->life);
-    bool handed_off = drain_to_owners(p, drain_ms);
+    bool is_kept = drain_and_keep(p, drain_ms);
     pthread_mutex_unlock(&p->life);
-    return handed_off;
+    return is_kept;
+}
+
+int peerage_open_journal(peerage *p, const struct peerage_journal_options *o)
+{
+    if (shell_is_foreign(p))
+        return ERR_FORKED;
+    pthread_mutex_lock(&p->life);
+    int rc = keeper_open(p, o);
+    pthread_mutex_unlock(&p->life);
+    return rc;
 }
 
 /* No new questions; all that wait end. */
@@ -279,10 +312,11 @@ void peerage_close(peerage *p, uint32_t drain_ms)
         return;
     pthread_mutex_lock(&p->life);
     if (!p->closed) {
-        if (drain_ms)
+        if (drain_ms && !(p->journaling.core && drain_and_keep(p, drain_ms)))
             drain_to_anybody(p, drain_ms);
         end_questions(p);
         loop_stop(p);
+        keeper_close(p);
         end_subscriptions(p);
         relays_sweep(p, NEVER_MS);
         atomic_store(&p->state, PEERAGE_CLOSED);
@@ -298,6 +332,7 @@ void peerage_free(peerage *p)
     if (p->node)
         peerage_close(p, 0);
     client_free_all(p);
+    keeper_free(p);
     if (p->node)
         node_free(p->node);
     snapshot_file_free(p->journal);

@@ -28,7 +28,9 @@ static bool await_handoff(struct peerage *p, bool guests_count, uint64_t until_m
         bool drains = atomic_load(&p->state) == PEERAGE_DRAINING;
         handed_off = drains && has_heir && list->candidates &&
                      replication_handed_off(node_replication(p->node));
-        done = drains && (handed_off || !has_heir) && cache_flights(node_cache(p->node)) == 0;
+        /* Lookups that wait for a recovery go on at the next owner. */
+        bool has_flights = cache_flights(node_cache(p->node)) && cache_view(node_cache(p->node))->waits != VIEW_ALL_WAIT;
+        done = drains && (handed_off || !has_heir) && !has_flights;
     } while (!done && wait_until(&p->changed, &p->lock, until_ms));
     pthread_mutex_unlock(&p->lock);
     return handed_off;

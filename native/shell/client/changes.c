@@ -4,6 +4,7 @@
 #include "core/base/errors.h"
 #include "core/base/memory.h"
 #include "shell/client/client.h"
+#include "shell/journal/files.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
 
@@ -43,6 +44,31 @@ static int read_items(struct peerage *p, const struct peerage_changes *all, stru
     return refuse(all, write->count, rc);
 }
 
+static void begin_section(struct file_port *f)
+{
+    client_locked_begin(((struct client_question *)f->context)->client, &f->section);
+}
+
+static void end_section(struct file_port *f)
+{
+    struct client_question *q = f->context;
+
+    own_calls_take(q, &f->section);
+    client_locked_end(q->client, &f->section);
+}
+
+/* A thread that would block anyway spares the loop thread's wakeups. An event loop must not wait for a disk. */
+static void append_here(struct client_question *q)
+{
+    struct file_port port;
+
+    files_port_init(&port, q->client->peerage);
+    port.begin = begin_section;
+    port.end = end_section;
+    port.context = q;
+    journal_append(q->client->peerage->journaling.core, &port.port);
+}
+
 static int ask_core(struct client_question *q, const struct write *write)
 {
     struct peerage *p = q->client->peerage;
@@ -53,8 +79,11 @@ static int ask_core(struct client_question *q, const struct write *write)
     int rc = p->closed ? ERR_CLOSED : 0;
     if (rc == 0)
         replication_write(node_replication(p->node), write, &q->waiter, t.now_ms, &t.effects);
+    t.appends = !q->client->is_loop;
     own_calls_take(q, &t);
     client_locked_end(q->client, &t);
+    if (t.appends && t.has_records)
+        append_here(q);
     own_calls_send(q);
     return rc;
 }

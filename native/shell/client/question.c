@@ -514,7 +514,7 @@ static void take_answer(struct request *r, const struct message *m, struct blob 
     struct locked t;
 
     q->last_kind = m->kind;
-    if (m->kind == MESSAGE_ACCEPTED || m->kind == MESSAGE_WORKING) {    /* a load runs */
+    if ((m->kind == MESSAGE_ACCEPTED || m->kind == MESSAGE_WORKING) && !(m->flags & MESSAGE_MORE)) {    /* a load runs */
         if (q->question.skips_loads) {
             request_leave(r, true);
             finish_asking(q, FAILOVER_MISSED);

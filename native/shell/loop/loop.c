@@ -123,6 +123,7 @@ static uint64_t next_due(struct loop *loop, uint64_t now_ms)
         due = min_u64(due, loop->sweep_ms);
     pthread_mutex_lock(&p->lock);
     due = max_u64(min_u64(due, node_due_ms(p->node)), now_ms);    /* 0 means at once */
+    due = journaling_sleep(&p->journaling, now_ms, due);
     p->loop_wakes_ms = due;
     if (now_ms < p->away_ms)        /* else the next locked section notices the stall */
         p->away_ms = swim && !swim_is_alone(swim) ? due + AWAY_MS : NEVER_MS;
@@ -140,17 +141,22 @@ static bool is_sending(struct loop *loop)
     return sends || server_is_writing(loop) || links_are_sending(loop) || !redis_has_left(loop->redis);
 }
 
-static void before_sleep(struct ev_loop *ev, ev_prepare *w, int events)
+void loop_flush(struct loop *loop)
 {
-    struct loop *loop = w->data;
-
-    (void)events;
     do {
         server_flush(loop);
         call_flush(loop);
         links_flush(loop);
     } while (!list_empty(&loop->server.dirty) || !list_empty(&loop->calls.failed) ||
              !list_empty(&loop->calls.connections.dirty));
+}
+
+static void before_sleep(struct ev_loop *ev, ev_prepare *w, int events)
+{
+    struct loop *loop = w->data;
+
+    (void)events;
+    loop_flush(loop);
     uint64_t now_ms = clock_now_ms(), due = next_due(loop, now_ms);
     if (loop->stopping) {
         /* Nobody waits for a node that has left, so write the last answers first. */
@@ -212,7 +218,11 @@ void *loop_run(void *argument)
 {
     struct loop *loop = argument;
 
-    while (!loop->stopped)
-        ev_run(loop->ev, is_polling(loop) ? EVRUN_NOWAIT : EVRUN_ONCE);
+    while (!loop->stopped) {
+        bool appends = atomic_load_explicit(&loop->peerage->journaling.append_due, memory_order_relaxed);
+        ev_run(loop->ev, is_polling(loop) || appends ? EVRUN_NOWAIT : EVRUN_ONCE);
+        appends_run(loop);
+    }
+    appends_end(loop);
     return NULL;
 }

@@ -1,6 +1,7 @@
 /* The loop thread: gossip, answers to other nodes, this node's own requests, and all timers.
  *
- * It blocks all signals, never calls the application, and waits for nothing but its sockets. It
+ * It blocks all signals, never calls the application, and waits for nothing but its sockets
+ * (appends.h says what happens if the disk blocks). It
  * reads what has arrived (up to 64 datagrams, then TCP) before timers fire. So a node that stood
  * still hears the acknowledgements before it accuses anybody. Timers are at most 20 ms late because
  * of that.
@@ -14,6 +15,7 @@
 #include "core/membership/swim.h"
 #include "peerage.h"
 #include "shell/connection/busy_poll.h"
+#include "shell/loop/appends.h"
 #include "shell/loop/calls.h"
 #include "shell/loop/losses.h"
 #include "shell/loop/neighbours.h"
@@ -55,6 +57,7 @@ struct loop {
     bool has_found_fleet;       /* the resolver has been told so */
     uint64_t sweep_ms;
     struct losses losses;
+    struct relief relief;
     uint64_t said_hash;         /* of the last "Peers: ..." line */
     uint64_t said_coordinator;  /* its node id; 0: none */
 };
@@ -75,6 +78,8 @@ void loop_watch(struct loop *);         /* register everything with libev */
 void *loop_run(void *loop);             /* the thread */
 /* Send answers, start calls. Frees the effects. */
 void loop_carry(struct loop *, struct effects *);
+/* Write what waits for the sockets. */
+void loop_flush(struct loop *);
 /* Watch a socket for these events from now on. */
 void loop_watch_io(struct loop *, ev_io *, int events);
 /* A locked section (locked.h). Its answers and calls leave at its end. */

@@ -112,7 +112,7 @@ static int join(struct loop *loop)
         c.flags |= SWIM_NEW_HOST;
     swim_params_default(&c.params);
     /* A snapshot says that no worker stayed on this host, and a reload waits: two rounds will do. */
-    if (atomic_load(&p->restored) && !s->seed_count && !s->redis_given)
+    if ((atomic_load(&p->restored) || p->journaling.awaits_recovery) && !s->seed_count && !s->redis_given)
         c.params.discovering_ms = DISCOVERING_MS / 4;
     if (getentropy(&c.seed, sizeof c.seed) < 0)
         return ERR_SYSTEM;

@@ -274,6 +274,8 @@ static void set_members(struct loop *loop, struct member_list *v)
         atomic_store(&p->state, states[v->phase]);
     pause_for_snapshots(p, v, t.now_ms);
     overdraft_follow(p, v, t.now_ms);
+    if (p->journaling.core)
+        journal_members(p->journaling.core, v, t.now_ms);
     node_set_members(p->node, v, t.now_ms, &t.effects);
     loop_locked_end(loop, &t);
     links_set_members(loop, v);

@@ -36,11 +36,12 @@ static void lock_node(struct peerage *p, struct locked *t, uint64_t now_ms)
     t->to_wake = NULL;
     t->takers_to_wake = 0;
     t->self = NULL;
-    t->on_loop = false;
+    t->on_loop = t->appends = false;
     t->now_ms = now_ms ? now_ms : clock_now_ms();
     pthread_mutex_lock(&p->lock);
     if (t->now_ms >= p->away_ms && !is_advanced(p))
         doubt_after_stall(p, t->now_ms);
+    journaling_begin(&p->journaling, t->now_ms);
     /* Without a loop thread, each section checks the deadlines. */
     if (p->loop_wakes_ms == NEVER_MS && node_due_ms(p->node) <= t->now_ms)
         node_tick(p->node, t->now_ms, clock_wall_ms(), &t->effects);
@@ -170,6 +171,9 @@ void locked_end(struct peerage *p, struct locked *t)
 
     if (p->journal)
         snapshot_file_record(p->journal, replication_take_journal(node_replication(p->node)));
+    t->has_records = journaling_end(&p->journaling);
+    if (t->has_records && !t->appends)
+        wake_loop |= !atomic_exchange(&p->journaling.append_due, true) && !t->on_loop;
     pthread_cond_broadcast(&p->changed);
     wake_loop |= !t->on_loop && p->loop_wakes_ms != NEVER_MS &&
                  node_due_ms(p->node) < p->loop_wakes_ms;

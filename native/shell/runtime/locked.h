@@ -18,6 +18,8 @@ struct locked {
     unsigned takers_to_wake;    /* threads of the pool, for loads that were queued */
     uint64_t now_ms;
     struct completions *self;   /* this thread empties it afterwards, so nobody wakes it */
+    bool appends;               /* this thread appends to the journal afterwards, if has_records */
+    bool has_records;
     bool on_loop;               /* the loop thread sends what is in `effects` itself */
 };
 

@@ -20,6 +20,7 @@
 #include "core/node/node.h"
 #include "peerage.h"
 #include "shell/connection/idle_connections.h"
+#include "shell/runtime/journaling.h"
 #include "shell/runtime/mailbox.h"
 #include "shell/runtime/notices.h"
 #include "shell/runtime/overdraft.h"
@@ -54,6 +55,7 @@ struct peerage {
     struct effects outbox;          /* what the loop thread has yet to send for others (locked.h) */
     struct snapshot_file *journal;  /* of peerage_journal, or NULL. Written under the lock, so that no
                                        write returns before it is there */
+    struct journaling journaling;
     struct overdraft overdraft;
     bool catches_up;                /* the application calls peerage_caught_up */
     uint64_t paused_epoch;          /* of the list in which the last worker had left this guest */

@@ -107,6 +107,19 @@ static void put_replication(struct sink *k, const struct replication_stats *r, c
     put(k, "horizon_seconds", r->horizon_ms / 1000);
 }
 
+static void put_journal(struct sink *k, const struct journal_stats *s, uint64_t sets, const struct member_list *v)
+{
+    uint64_t replicas = v && v->candidates > 1 ? 2 : 1;
+
+    put(k, "journal_state", s->state);
+    put(k, "journal_durable", s->is_durable);
+    put(k, "journal_bytes", s->bytes);
+    put(k, "journal_cap_bytes", s->cap_bytes);
+    put(k, "journal_recoveries", s->recoveries);
+    put(k, "journal_compactions", s->compactions);
+    put(k, "sets_at_risk", s->state == JOURNAL_WHOLE ? 0 : (sets + replicas - 1) / replicas);
+}
+
 static void put_counters(struct sink *k, const struct node_counter_stats *s)
 {
     put(k, "counter_keys", s->counter.keys);
@@ -167,6 +180,8 @@ int peerage_stats(peerage *p, struct peerage_stat *out, int room)
     store_stats(cache_store(node_cache(p->node)), &store);
     struct replication_stats replication = replication_stats(node_replication(p->node), clock_now_ms());
     put_replication(&k, &replication, cache_stats(node_cache(p->node)));
+    struct journal_stats journal = p->journaling.core ? journal_stats(p->journaling.core) : (struct journal_stats){0};
+    put_journal(&k, &journal, store.sets, v);
     node_counter_stats(p->node, &counters);
     put_counters(&k, &counters);
     put(&k, "flights", cache_flights(node_cache(p->node)));

@@ -127,6 +127,6 @@ def delete_stored(peers: Peers, options: argparse.Namespace) -> None:
     if options.json:
         print_json({"key": " ".join(words), **report._asdict()})
     elif report.existed or any(key.varies for key in keys):
-        say(f"{' '.join(words)}: deleted from this host's snapshots")
+        say(f"{' '.join(words)}: deleted from this host's files")
     else:
-        say(f"{' '.join(words)}: there was no value in this host's snapshots")
+        say(f"{' '.join(words)}: there was no value in this host's files")

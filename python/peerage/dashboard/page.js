@@ -228,6 +228,7 @@ function show(seen) {
   caches.update(seen.caches);
   showSchedules(seen);
   showUncached(seen);
+  write(find("#crash"), seen.crash);
   showEvents(seen.events);
   say(...seen.verdict);
 }

@@ -2,7 +2,8 @@
 
     FLEET.MASTER.RANDOM.partial     being written
     FLEET.MASTER.RANDOM.snapshot    complete
-    FLEET.MASTER.guests.journal     what guests have written since
+    FLEET.MASTER.guests.journal     what guests of release 0.2.0 have written since
+    FLEET.MASTER.TAG.journal        a sentinel of the journal (_journal_folder.py)
     FLEET.MASTER.RANDOM.rejected    of no use to the last worker that tried; kept until the next snapshot
 
 A file counts while the process MASTER lives; in PEER_STATE_DIR that is "any". Writers and claimers hold `flock`
@@ -16,12 +17,14 @@ import fcntl
 import hashlib
 import os
 import secrets
+import shutil
 import stat
 import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from .. import _native
 from ..settings import show
 from ._gunicorn import new_master
 
@@ -33,6 +36,24 @@ ABANDONED_S = 600.0     # of a partial file
 Opened = dict[Path, int]
 
 
+def places(settings: Mapping[str, Any], master_pid: int) -> list[SnapshotFiles]:
+    """PEER_STATE_DIR if it is set, then the default directory."""
+    default = SnapshotFiles({name: value for name, value in settings.items() if name != "state_dir"}, master_pid)
+    return [SnapshotFiles(settings, master_pid), default] if "state_dir" in settings else [default]
+
+
+class Partial:
+    """A snapshot that is being written."""
+
+    def __init__(self, path: Path, fd: int, is_durable: bool) -> None:
+        self._path, self.fd, self._is_durable = path, fd, is_durable
+
+    def complete(self) -> None:
+        if self._is_durable:
+            os.fsync(self.fd)
+        self._path.rename(self._path.with_suffix(".snapshot"))
+
+
 class SnapshotFiles:
     """Its methods raise OSError."""
 
@@ -41,29 +62,44 @@ class SnapshotFiles:
         self._master_pid = master_pid
         self.is_durable = "state_dir" in settings
         if self.is_durable:
-            self.folder, self._master, self._fleets = Path(settings["state_dir"]), ANY_MASTER, [_digest(label)]
+            self.folder, self.master, self._fleets = Path(settings["state_dir"]), ANY_MASTER, [digest(label)]
         else:
             # All of a user's applications share this folder, and may have the same label.
-            self.folder, self._master = Path(f"/tmp/peerage-{os.geteuid()}/snapshots"), _identity(master_pid)
-            self._fleets = [_digest(f"{label}\0{secret.lower()}") for secret in show(settings["secret"]).split(",")]
+            self.folder, self.master = Path(f"/tmp/peerage-{os.geteuid()}/snapshots"), _identity(master_pid)
+            self._fleets = [digest(f"{label}\0{secret.lower()}") for secret in show(settings["secret"]).split(",")]
 
     @property
-    def can_save(self) -> bool:
-        return bool(self._master)
+    def fleet(self) -> str:
+        return self._fleets[0]
+
+    def next_master(self) -> str:
+        return ANY_MASTER if self.is_durable else _identity(new_master(self._master_pid)) or self.master
+
+    @staticmethod
+    def master_of(opened: Opened) -> str:
+        return next(iter(opened)).name.split(".")[1]
 
     def pending(self) -> list[Path]:
-        return self._find(".partial", ".snapshot", ".journal")
+        return [path for path in self._find(".partial", ".snapshot", ".journal") if not _is_sentinel(path)]
+
+    def has_snapshots(self) -> bool:
+        with contextlib.suppress(OSError):      # whoever opens them reports it
+            return any(path.suffix == ".snapshot" for path in self.pending())
+        return False
+
+    def sentinels(self) -> list[Path]:
+        return [path for path in self._find(".journal") if _is_sentinel(path)]
 
     def _find(self, *suffixes: str) -> list[Path]:
         """Also removes what nobody will claim, of any fleet."""
-        if not self.folder.exists() or not self._is_private():
+        if not self.is_private():
             return []
         found = []
         for path in sorted(self.folder.iterdir()):
             if path.name.count(".") != 3 or path.suffix not in (".partial", ".snapshot", ".journal", ".rejected"):
                 continue
             if self._is_abandoned(path):
-                path.unlink(missing_ok=True)
+                self._abandon(path)
             elif path.name.partition(".")[0] in self._fleets and path.suffix in suffixes:
                 found.append(path)
         return found
@@ -78,10 +114,18 @@ class SnapshotFiles:
                 return time.time() - path.stat().st_mtime > ABANDONED_S
         return False
 
-    def _is_private(self) -> bool:
-        """Another user may have made the folder in /tmp first."""
-        if self.is_durable:
-            return True
+    def _abandon(self, path: Path) -> None:
+        """A journal goes with its last sentinel."""
+        path.unlink(missing_ok=True)
+        tag = path.name.split(".")[2]
+        if _is_sentinel(path) and tag.isalnum() and not any(self.folder.glob(f"*.*.{tag}.journal")):
+            shutil.rmtree(self.folder / f"{tag}.journals", ignore_errors=True)
+
+    def is_private(self) -> bool:
+        """Does the folder exist, and can it be trusted? Another user may have made the one in /tmp first."""
+        return self.folder.is_dir() and (self.is_durable or self._has_private_parent())
+
+    def _has_private_parent(self) -> bool:
         found = self.folder.parent.lstat()
         return stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid() and not found.st_mode & 0o077
 
@@ -104,41 +148,54 @@ class SnapshotFiles:
             time.sleep(POLL_S)
         raise TimeoutError(f"another process has held them for {WAIT_S:.0f} s")
 
-    @contextlib.contextmanager
-    def created(self) -> Iterator[int]:
-        """A new snapshot. Readers wait for it from now on, and see it if the block writes it without an error."""
+    def restore(self, native: _native.Node, opened: Opened) -> None:
+        """All or nothing: one file may hold the tombstones for the values in another. The oldest is merged first: a
+        tombstone from beyond the horizon deletes what is there, but does not stay."""
+        if opened and not os.access(self.folder, os.W_OK, effective_ids=True):
+            raise PermissionError("the directory is not writable")
+        in_order = sorted(opened, key=lambda path: (is_journal(path), os.fstat(opened[path]).st_mtime_ns))
+        for verify_only in True, False:
+            for path in in_order:
+                if problem := native.restore(opened[path], is_journal(path), verify_only):
+                    raise OSError(f"{path.name} {problem}")
+
+    def make_folder(self) -> None:
         self.folder.parent.mkdir(0o755 if self.is_durable else 0o700, parents=True, exist_ok=True)
-        if not self._is_private():
+        if not self.is_durable and not self._has_private_parent():
             raise PermissionError(f"{self.folder.parent} is open to other users")
         self.folder.mkdir(0o700, exist_ok=True)
+
+    @contextlib.contextmanager
+    def created(self) -> Iterator[Partial]:
+        """A new snapshot. Readers wait for it until the block ends, and see it if the block completes it."""
+        self.make_folder()
         self.remove(self._find(".rejected"))
-        master = ANY_MASTER if self.is_durable else _identity(new_master(self._master_pid)) or self._master
-        path = self.folder / f"{self._fleets[0]}.{master}.{secrets.token_hex(8)}.partial"
+        path = self.folder / f"{self.fleet}.{self.next_master()}.{secrets.token_hex(8)}.partial"
         fd = self._create(path, os.O_EXCL)
         try:
             fcntl.flock(fd, fcntl.LOCK_EX)
-            yield fd
-            if os.fstat(fd).st_size:
-                self.sync(fd)
-                path.rename(path.with_suffix(".snapshot"))
+            yield Partial(path, fd, self.is_durable)
         finally:
             path.unlink(missing_ok=True)
             _release(fd)
 
-    def open_journal(self, snapshot: Path) -> int:
-        """It counts as long as this snapshot does."""
-        return self._create(snapshot.with_suffix("").with_suffix(".guests.journal"), os.O_APPEND)
+    def touch(self, path: Path) -> None:
+        os.close(self._create(path, os.O_NONBLOCK))
 
     def _create(self, path: Path, flags: int) -> int:
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | flags, 0o600)
-        if os.geteuid() == 0 and os.fstat(fd).st_nlink == 1:    # root's command beside another user's service
+        if os.geteuid() == 0 and os.fstat(fd).st_nlink == 1:
             with contextlib.suppress(OSError):
                 os.fchown(fd, self.folder.stat().st_uid, -1)
         return fd
 
-    def sync(self, fd: int) -> None:
-        if self.is_durable:
-            os.fsync(fd)
+    def give_to_owner(self, folder: Path) -> None:
+        """For root's command beside another user's service."""
+        if os.geteuid() == 0:
+            fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
+            with contextlib.suppress(OSError):
+                os.fchown(fd, self.folder.stat().st_uid, self.folder.stat().st_gid)
+            os.close(fd)
 
     def remove(self, paths: list[Path]) -> None:
         """Journals go last, and for good: a snapshot without them, or after a power failure, undoes deletes."""
@@ -148,17 +205,23 @@ class SnapshotFiles:
             path.unlink(missing_ok=True)
         fd = os.open(self.folder, os.O_RDONLY)
         try:
-            self.sync(fd)
+            if self.is_durable:
+                os.fsync(fd)
         finally:
             os.close(fd)
 
     def reject(self) -> None:
         for path in sorted(self._find(".snapshot", ".journal"), key=is_journal):
-            path.replace(path.with_suffix(".rejected"))
+            if not _is_sentinel(path):
+                path.replace(path.with_suffix(".rejected"))
 
 
 def is_journal(path: Path) -> bool:
     return path.suffix == ".journal"
+
+
+def _is_sentinel(path: Path) -> bool:
+    return is_journal(path) and not path.name.endswith(".guests.journal")
 
 
 @contextlib.contextmanager
@@ -179,7 +242,7 @@ def _release(fd: int) -> None:
     os.close(fd)
 
 
-def _digest(text: str) -> str:
+def digest(text: str) -> str:
     return hashlib.blake2b(text.encode(), digest_size=8, person=b"peerage snapshot").hexdigest()
 
 

@@ -1,7 +1,7 @@
 """Starts and closes a native node so that its cache outlives it (docs/RESTARTS.md).
 
-A node that has nobody to hand off to writes a snapshot. A worker claims snapshots: it merges and removes them.
-A guest may be killed at any time, so it only borrows them: it leaves them there, and appends its writes to a journal.
+On one host the engine's journal does that, and this module only opens it. Where there is none, a node that has nobody
+to hand off to writes a snapshot, and the next owner claims it: it merges and removes it.
 """
 
 from __future__ import annotations
@@ -11,20 +11,23 @@ import logging
 import os
 import time
 from collections.abc import Iterator, Mapping
-from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from .. import _native, greenlets
 from ._exits import signals_deferred
 from ._role import Role
-from ._snapshot_files import POLL_S, Opened, SnapshotFiles, is_journal
+
+if TYPE_CHECKING:
+    from ._journal_folder import JournalFolder
+    from ._snapshot_files import Opened, SnapshotFiles
 
 log = logging.getLogger("peerage")
 
 DRAIN_S_MAX = 5.0               # as in the engine
 TAKEOVER_S = 3.0                # until a worker that has claimed the snapshots owns their keys
-TRAIL_S = 5.0                   # guests append to a claimed journal until they hear of the worker
-JOURNAL_BYTES_MAX = 64 << 20    # guests that write so much are the fleet now, and claim the snapshots
+FILLING_S = 10.0                # until the journal has what a guest has restored
+POLL_S = 0.005
+JOURNAL_FILLING = 2             # of the statistic `journal_state`
 
 
 class WarmRestart:
@@ -33,134 +36,119 @@ class WarmRestart:
     def __init__(self, native: _native.Node, settings: Mapping[str, Any], role: Role, is_used: bool) -> None:
         self._native, self._settings, self._role, self._is_used = native, settings, role, is_used
         self._lock = greenlets.real_lock()
-        self._is_running = self._has_warned = False
+        self._is_running = self._has_claimed = self._has_warned = self._has_failed = False
         self._epoch = 0
-        self._borrowed: set[Path] = set()
-        self._journal: int | None = None
-        self._trailed: dict[int, int] = {}      # descriptors of claimed journals, and the bytes merged of each
-        self._trail_until = 0.0
+        self._journal: JournalFolder | None = None
+        self._master = ""       # of the journal
 
-    def _files(self) -> SnapshotFiles | None:
+    def _places(self) -> list[SnapshotFiles]:
+        """PEER_STATE_DIR, and the default directory for when that is full."""
         if not self._is_used or self._role.process.in_development:
-            return None
-        return SnapshotFiles(self._settings, self._role.process.master_pid)
+            return []
+        from ._snapshot_files import places
+
+        return places(self._settings, self._role.process.master_pid)
+
+    # -- the journal -----------------------------------------------------------------------------
+
+    def _keep_journal(self, files: SnapshotFiles, master: str = "") -> None:
+        """Another process may make the folder later, and a cleaner of /tmp may remove it."""
+        from ._journal_folder import JournalFolder
+
+        if self._journal and os.path.exists(self._journal.path):
+            return
+        try:
+            folder = self._journal or JournalFolder(files, self._settings)
+            self._master = self._master or files.master or master
+            if folder.prepare(self._master) and not self._journal:
+                folder.open(self._native, self._master)
+                self._journal = folder
+        except OSError as error:
+            if not self._has_failed and not self._role.is_guest:
+                log.warning("The journal in %s can't be written (%s): a crash of all workers would lose the set values",
+                            files.folder, error.strerror or error)
+            self._has_failed = True
+
+    @property
+    def stands_in(self) -> bool:
+        """Is it a guest that has the entries of stopped workers?"""
+        return self._role.is_guest and bool(self._has_claimed or self._native.stats()["journal_recoveries"])
 
     # -- restoring -------------------------------------------------------------------------------
 
     def start(self, demanded: bool) -> None:
         """A worker restores before it joins, and the host's other workers wait for that. A guest can't know before
         whether there are workers."""
-        files, is_guest = self._files(), self._role.is_guest
-        were_pending = False
-        with contextlib.suppress(OSError):      # `catch_up` reports it
-            were_pending = bool(is_guest and files and any(path.suffix == ".snapshot" for path in files.pending()))
-        with self._claimed(files) if files and not is_guest else contextlib.nullcontext():
+        places, is_guest = self._places(), self._role.is_guest
+        were_pending = is_guest and any(files.has_snapshots() for files in places)
+        if places:
+            self._keep_journal(places[0])
+        with contextlib.ExitStack() as claims:
+            for files in () if is_guest else places:
+                claims.enter_context(self._claimed(files))
             self._native.start(demanded)
         self._is_running = True
         self._native.caught_up(self._epoch)
         self.catch_up()
-        if files and is_guest and self._journal is None and not self._has_warned:
+        if places and is_guest and not self._has_warned and not self._has_claimed:
             self._await_worker(were_pending)
 
     def _await_worker(self, has_claimed: bool) -> None:
-        """A worker is about to take over. Until then this guest would own keys without their values or a journal."""
+        """A worker is about to take over. Until then this guest would own keys without their values."""
         until = time.monotonic() + TAKEOVER_S
         while self._native.heir_epoch() and time.monotonic() < until:
             if not has_claimed and not any(m.joining and not (m.guest or m.observer) for m in self._native.members()):
                 return
             time.sleep(POLL_S)
 
-    @property
-    def has_borrowed(self) -> bool:
-        return self._journal is not None
-
     def is_due(self) -> bool:
         """Has a member left, and perhaps left a snapshot for this node?"""
-        return self._is_used and (self._was_claimed() or self._native.heir_epoch() not in (0, self._epoch))
-
-    def _was_claimed(self) -> bool:
-        """Workers may have come and gone unseen while this guest was suspended."""
-        return self._journal is not None and not any(path.exists() for path in self._borrowed if not is_journal(path))
+        return self._is_used and self._native.heir_epoch() not in (0, self._epoch)
 
     def catch_up(self) -> None:
         if not self._is_running:        # the callback thread must not wait for `close`
             return
         with self._lock:
-            self._trail(ends=time.monotonic() > self._trail_until)
-            if not self._is_running or not (self.is_due() or self._journal is not None):
+            places = self._places() if self._is_running else []
+            if places:
+                self._keep_journal(places[0])
+            if not self._is_running or not self.is_due():
                 return
-            epoch, files = self._native.heir_epoch(), self._files()
-            if files and self._role.is_guest:
-                with self._reporting(files):
-                    self._check_journal(files)
-                    if epoch not in (0, self._epoch):
-                        self._borrow(files)
-            elif files:
+            epoch = self._native.heir_epoch()
+            for files in places:
                 with self._claimed(files):
-                    self._close_journal(files)      # of its time as a guest
+                    pass
             self._epoch = epoch
             self._native.caught_up(epoch)
 
     @contextlib.contextmanager
     def _claimed(self, files: SnapshotFiles) -> Iterator[None]:
-        """If the block fails, the files stay for the next start."""
+        """If the block fails, the files stay for the next start. A guest may be suspended, so it keeps no lock."""
         merged: Opened = {}
         with contextlib.ExitStack() as turn:
             with self._reporting(files):
-                opened = turn.enter_context(files.opened(exclusively=True))
+                opened = turn.enter_context(files.opened(exclusively=not self._role.is_guest))
                 with self._reporting(files):
-                    self._verify(files, opened)
-                    self._merge(opened)
+                    files.restore(self._native, opened)
                     merged = opened
             yield
             if merged:
                 with self._reporting(files):
-                    self._trailed |= {os.dup(fd): 0 for path, fd in merged.items() if is_journal(path)}
-                    self._trail_until = time.monotonic() + TRAIL_S
-                    self._trail(ends=False)
+                    self._await_journal(files.master_of(merged))
                     files.remove(list(merged))
+                    self._has_claimed = True
                     log.info("Restored the cache from %s", files.folder)
 
-    def _trail(self, ends: bool) -> None:
-        for fd, merged_bytes in list(self._trailed.items()):
-            self._trailed[fd] = os.fstat(fd).st_size
-            if self._trailed[fd] != merged_bytes:
-                self._native.restore(fd, True, False)
-            if ends:
-                del self._trailed[fd]
-                os.close(fd)
-
-    def _borrow(self, files: SnapshotFiles) -> None:
-        with files.opened(exclusively=False) as opened:
-            if all(is_journal(path) or path in self._borrowed for path in opened):
+    def _await_journal(self, master: str) -> None:
+        """A guest may be killed at any time, so the snapshots stay until the journal has their entries."""
+        if not self._role.is_guest:
+            return
+        self._keep_journal(self._places()[0], master)
+        until = time.monotonic() + FILLING_S
+        while self._native.stats()["journal_state"] == JOURNAL_FILLING and time.monotonic() < until:
+            if not self._native.heir_epoch():       # a worker has come
                 return
-            new = {path: fd for path, fd in opened.items() if is_journal(path) or path not in self._borrowed}
-            self._borrowed = set(opened)
-            self._verify(files, new)
-            if self._journal is None:
-                try:
-                    self._journal = files.open_journal(next(iter(new)))
-                except OSError:
-                    files.reject()      # they would undo this guest's writes
-                    raise
-                self._native.journal(self._journal)
-            self._merge(new)
-
-    def _verify(self, files: SnapshotFiles, opened: Opened) -> None:
-        """All or nothing: one file may hold the tombstones for the values in another."""
-        if opened and not os.access(files.folder, os.W_OK, effective_ids=True):
-            raise PermissionError("the directory is not writable")
-        for path, fd in opened.items():
-            self._read(path, fd, verify_only=True)
-
-    def _merge(self, opened: Opened) -> None:
-        """The oldest first: a tombstone from beyond the horizon deletes what is there, but does not stay."""
-        for path in sorted(opened, key=lambda path: (is_journal(path), os.fstat(opened[path]).st_mtime_ns)):
-            self._read(path, opened[path], verify_only=False)
-
-    def _read(self, path: Path, fd: int, verify_only: bool) -> None:
-        if problem := self._native.restore(fd, is_journal(path), verify_only):
-            raise OSError(f"{path.name} {problem}")
+            time.sleep(POLL_S)
 
     @contextlib.contextmanager
     def _reporting(self, files: SnapshotFiles) -> Iterator[None]:
@@ -175,57 +163,69 @@ class WarmRestart:
                 with contextlib.suppress(OSError):
                     files.reject()
 
-    def _check_journal(self, files: SnapshotFiles) -> None:
-        if self._journal is None:
-            return
-        if os.fstat(self._journal).st_size > JOURNAL_BYTES_MAX:
-            files.remove(files.pending())
-        if self._was_claimed():
-            self._epoch = 0     # there may be new snapshots
-            self._close_journal(files)
-
-    def _close_journal(self, files: SnapshotFiles) -> None:
-        fd, self._journal = self._journal, None
-        if fd is not None:
-            self._native.journal(-1)
-            with contextlib.suppress(OSError):
-                files.sync(fd)
-            os.close(fd)
-
     # -- saving ----------------------------------------------------------------------------------
 
     def close(self, drain_ms: int) -> None:
         with self._lock:
-            files = self._files() if self._is_running else None
+            places = self._places() if self._is_running and drain_ms else []
             self._is_running = False
-            self._trail(ends=True)
-            if files and self._journal is not None:
+            writable = [files for files in places if files.master] if self._may_own() else []
+            if not writable and not (places and self._journal):
                 self._native.close(drain_ms)
-                self._close_journal(files)
-            elif files and files.can_save and drain_ms and self._may_own():
-                with signals_deferred():
-                    until = time.monotonic() + min(drain_ms / 1000, DRAIN_S_MAX)
-                    if not self._hand_off(until):
-                        self._save(files, until)
-                self._native.close(0)
-            else:
-                self._native.close(drain_ms)
+                return
+            with signals_deferred():
+                until = time.monotonic() + min(drain_ms / 1000, DRAIN_S_MAX)
+                is_kept = self._hand_off(until)
+                if is_kept:
+                    self._pass_journal_on(places[0])
+                elif writable:
+                    self._save(writable, until)
+            self._native.close(0 if is_kept or writable else _ms_left(until))
 
     def _may_own(self) -> bool:
-        """A guest that could not read the snapshots must not spoil them with its own."""
+        """A guest that could not read the files must not spoil them with its own."""
         if not self._role.is_guest:
             return True
-        return not self._has_warned and all(member.guest or member.observer for member in self._native.members())
+        is_excluded = self._journal and self._journal.has_files and not self._native.stats()["journal_state"]
+        return not (self._has_warned or is_excluded) and all(m.guest or m.observer for m in self._native.members())
+
+    def _pass_journal_on(self, files: SnapshotFiles) -> None:
+        """To gunicorn's new master, whose workers may not have started yet."""
+        with contextlib.suppress(OSError):
+            if self._journal and files.sentinels() and (heir := files.next_master()) != files.master:
+                files.touch(self._journal.sentinel(heir))
 
     def _hand_off(self, until: float) -> bool:
-        return self._native.drain(max(int((until - time.monotonic()) * 1000), 1))
+        """Do others have its entries now, or the journal?"""
+        return self._native.drain(_ms_left(until))
 
-    def _save(self, files: SnapshotFiles, until: float) -> None:
-        try:
-            with files.created() as fd:
-                if self._hand_off(until):   # a worker that joined before the file existed does not wait for it
-                    return
-                self._native.close(0)       # whoever sees this node leave finds the file, and no write comes after it
-                self._native.save(fd)
-        except (OSError, MemoryError) as error:
-            log.warning("No snapshot was written to %s, so this worker's entries are lost: %s", files.folder, error)
+    def _save(self, places: list[SnapshotFiles], until: float) -> None:
+        """Whoever sees this node leave must find the file, and no write may come after it. So it makes one in each
+        place first, and fills the first that has room."""
+        problems: list[str] = []
+        with contextlib.ExitStack() as stack:
+            created = []
+            for files in places:
+                try:
+                    created.append((files, stack.enter_context(files.created())))
+                except OSError as error:
+                    problems.append(f"{files.folder}: {error}")
+            if self._hand_off(until):       # a worker that joined before the file existed does not wait for it
+                return
+            self._native.close(0)
+            for files, partial in created:
+                try:
+                    self._native.save(partial.fd)
+                    partial.complete()
+                except (OSError, MemoryError) as error:
+                    problems.append(f"{files.folder}: {error}")
+                    continue
+                if problems:
+                    log.warning("The snapshot went to %s, where it outlives only a reload. It does not fit into %s",
+                                files.folder, problems[0])
+                return
+        log.warning("No snapshot was written, so this worker's entries are lost: %s", "; ".join(problems))
+
+
+def _ms_left(until: float) -> int:
+    return max(int((until - time.monotonic()) * 1000), 1)

@@ -1,0 +1,120 @@
+/* The lane of chores: all that may take long, and that no request waits for. */
+#include "core/journal/journal_state.h"
+
+#define STRANGER_MS 30000u      /* a process that has not joined so long after its marker has ended */
+
+static int sync_log(struct journal *j, struct port *port, const struct file *log)
+{
+    int handle = port->call->open(port, names_path(log).text, PORT_UPDATE);
+
+    if (handle < 0)
+        return handle;
+    int rc = chunks_sync(port, handle, log->bytes, j->config.boot_id,
+                         j->config.is_durable && keeps_rule(j, JOURNAL_RULE_SYNC));
+    port->call->close(port, handle);
+    return rc;
+}
+
+static bool is_kept(const struct listing *l, const struct file *log)
+{
+    FOREACH_FILE(l, f) {
+        if (f->kind == FILE_KEPT && f->id == log->id && f->place == log->place)
+            return true;
+    }
+    return false;
+}
+
+static bool is_to_sync(const struct journal *j, const struct sight *s, const struct file *f)
+{
+    return f->kind == FILE_LOG && f->bytes >= FILE_HEAD_BYTES + CHUNK_HEAD_BYTES + XCHACHA_TAG_BYTES &&
+           (f->id == j->config.node_id || !sight_peer(s, f->id));
+}
+
+
+void chores_sync(struct journal *j, struct port *port)
+{
+    struct sight s = {.peers = NULL};
+    int rc = 0;
+
+    lock(port);
+    j->has_unsynced = false;
+    j->synced_ms = port->now_ms;
+    unlock(port);
+    bool is_listed = sight_take(j, port, &s), is_again = !is_listed;
+    FOREACH_FILE(&s.files, f) {
+        if (is_listed && rc != PORT_FAILED && is_to_sync(j, &s, f))
+            is_again |= (rc = sync_log(j, port, f)) == PORT_RACED;
+    }
+    if (is_listed && rc != PORT_FAILED)
+        rc = lineage_sync_folders(j, port, &s.files);
+    FOREACH_FILE(&s.files, f) {
+        if (is_listed && rc == 0 && f->id == j->config.node_id && is_to_sync(j, &s, f) && !is_again &&
+            !is_kept(&s.files, f))
+            lineage_touch(port, &(struct file){FILE_KEPT, f->id, 0, f->place, f->generation, 0});
+    }
+    sight_deinit(&s);
+    if (rc == PORT_FAILED)
+        lineage_fail(j, port, NEWS_FAILED);
+    lock(port);
+    j->has_unsynced |= is_again;
+    j->synced_ms = is_again ? 0 : j->synced_ms;
+    unlock(port);
+}
+
+void chores_sync_if_due(struct journal *j, struct port *port)
+{
+    lock(port);
+    bool is_due = j->has_unsynced && port->now_ms >= j->synced_ms + SYNC_EVERY_MS / 2;
+    unlock(port);
+    if (is_due)
+        chores_sync(j, port);
+}
+
+static bool is_litter(const struct journal *j, const struct sight *s, const struct file *f)
+{
+    bool is_stranger = f->id != j->config.node_id && !sight_peer(s, f->id);
+
+    switch (f->kind) {
+    case FILE_TRASH:
+        return true;
+    case FILE_RECOVERED:
+        return !sight_has_dead(j, s) && !names_find(&s->files, FILE_HOLDER, GUESTS_ORPHAN);
+    case FILE_SEEDED:
+        return s->files.is_whole || !s->files.has_live;
+    case FILE_PARTIAL:
+        return is_stranger;
+    case FILE_MEMBER:
+    case FILE_NEW:
+        return is_stranger && s->now_ms >= j->chores.strangers_ms + STRANGER_MS && ids_has(&j->chores.strangers, f->id);
+    default:
+        return false;
+    }
+}
+
+static void remove_litter(struct journal *j, struct port *port, const struct sight *s)
+{
+    FOREACH_FILE(&s->files, f) {
+        if (is_litter(j, s, f) && (f->kind == FILE_TRASH || sight_leads(s)))
+            lineage_remove(port, f);
+    }
+    if (j->chores.strangers.count && s->now_ms < j->chores.strangers_ms + STRANGER_MS)
+        return;
+    j->chores.strangers.count = 0;
+    j->chores.strangers_ms = s->now_ms;
+    FOREACH_FILE(&s->files, f) {
+        if ((f->kind == FILE_MEMBER || f->kind == FILE_NEW) && !sight_peer(s, f->id))
+            ids_add(&j->chores.strangers, f->id);
+    }
+}
+
+void journal_chores(struct journal *j, struct port *port)
+{
+    struct sight *s = &j->chores.sight;
+
+    chores_sync_if_due(j, port);
+    if (!sight_take(j, port, s) || !s->is_listed)
+        return;
+    remove_litter(j, port, s);
+    compact_if_due(j, port, s);
+    seed_round(j, port, s);
+}

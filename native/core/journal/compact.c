@@ -1,0 +1,216 @@
+/* A compaction: close the current generation, merge it into a base file of the next, and remove it.
+ *
+ * It reads files, not the store, so it holds up no request and trusts no node's memory. If its process
+ * dies, the first candidate begins again. If two run at once, there are two equal bases for a while.
+ *
+ * A tombstone hides nothing once the older values have gone. It stays for the horizon all the same, for
+ * nodes that are stalled or cut off, as far as its share of the room goes.
+ */
+#include "core/journal/journal_state.h"
+#include "core/replication/outside_clock.h"
+
+#define TOMBSTONES_PART 16u         /* of the cap */
+#define SYNC_BYTES (8u << 20)       /* so that the base's last fsync does not hold up that of the logs */
+#define REKEY_EVERY_MS 10000u
+
+struct compaction {
+    struct file_merge merge;
+    struct journal *journal;
+    struct port *port;
+    struct chunk_writer base;
+    struct page page;
+    uint64_t room_bytes, tombstone_bytes;       /* that are left */
+    uint64_t synced_bytes;
+    int failure;
+};
+
+#define compaction_of(m) CONTAINER_OF(m, struct compaction, merge)
+
+static bool is_durable(const struct journal *j) { return j->config.is_durable && keeps_rule(j, JOURNAL_RULE_SYNC); }
+
+static bool goes_on(struct file_merge *m)
+{
+    struct compaction *c = compaction_of(m);
+
+    chores_sync_if_due(c->journal, c->port);
+    return journal_goes_on(c->journal, c->port);
+}
+
+static bool write_page(struct compaction *c)
+{
+    const struct file_merge *m = &c->merge;
+    struct chunk chunk = {CHUNK_ENTRIES, m->at, m->clock, m->away_ms,
+                          span_of(blob_span(c->page.blob).at, c->page.bytes)};
+
+    if (c->page.failed)
+        c->failure = PORT_FAILED;
+    else if (c->page.bytes && c->base.bytes + c->page.bytes <= c->room_bytes)
+        c->failure = chunks_append(&c->base, c->port, &chunk);
+    else if (c->page.bytes)
+        c->room_bytes = 0;
+    c->page.bytes = 0;
+    if (c->failure == 0 && c->base.bytes > c->synced_bytes + SYNC_BYTES && is_durable(c->journal)) {
+        c->failure = c->port->call->sync(c->port, c->base.handle);
+        c->synced_bytes = c->base.bytes;
+    }
+    return c->failure == 0 && c->room_bytes;
+}
+
+/* Its age counts when the generation was closed: a delayed append may lie in the next one. */
+static bool keeps_tombstone(struct compaction *c, const struct replica *e)
+{
+    uint64_t age_ms = MERGE_NOW_MS - e->item.stored_ms, bytes = replica_bytes(e);
+
+    age_ms -= min_u64(c->merge.idle_ms, age_ms);
+    if (!keeps_rule(c->journal, JOURNAL_RULE_TOMBSTONES))
+        return false;
+    if (age_ms > TOMBSTONE_MS_MIN && (age_ms > c->journal->config.horizon_ms || bytes > c->tombstone_bytes))
+        return false;
+    c->tombstone_bytes -= min_u64(bytes, c->tombstone_bytes);
+    return true;
+}
+
+static bool take(struct file_merge *m, struct replica *e, bool is_of_other_boot)
+{
+    struct compaction *c = compaction_of(m);
+    uint8_t kind = PAGE_OF_REPLICAS;
+
+    (void)is_of_other_boot;
+    if (!e->has_value && !keeps_tombstone(c, e))
+        return true;
+    if (MERGE_NOW_MS - e->item.stored_ms > c->journal->config.horizon_ms)
+        e->receipts = SPAN_NONE;
+    if (!c->page.bytes)
+        page_put(&c->page, span_of(&kind, 1));
+    page_put_replica(&c->page, e, MERGE_NOW_MS);
+    return c->page.bytes < JOURNAL_PAGE_BYTES || write_page(c);
+}
+
+static const struct merge_calls calls = {goes_on, take, NULL};
+
+/* The entries that older marks concern have just been dropped. */
+static bool write_marks(struct compaction *c)
+{
+    struct file_merge *m = &c->merge;
+    uint64_t clock_ms = replication_version_ms(m->clock);
+    uint8_t kind = PAGE_OF_MARKS;
+
+    if (clock_ms > c->journal->config.horizon_ms)
+        marks_forget_before(&m->marks, replication_version_at(clock_ms - c->journal->config.horizon_ms));
+    struct blob *marks = marks_write(&m->marks, true);
+    c->page.failed |= !marks || marks->bytes >= SNAPSHOT_PAGE_BYTES_MAX;
+    page_put(&c->page, span_of(&kind, 1));
+    page_put(&c->page, blob_span(marks));
+    blob_unref(marks);
+    return write_page(c);
+}
+
+/* True: the base is complete. */
+static bool write_base(struct compaction *c, const struct sight *s)
+{
+    struct journal *j = c->journal;
+    struct file_merge *m = &c->merge;
+    enum chunk_verdict verdict = merge_files_index(m, j->config.seal, j->config.boot_id, j->rendezvous);
+
+    if (verdict == CHUNKS_OK && !m->is_cancelled)
+        verdict = merge_files_give(m);
+    if (verdict != CHUNKS_OK && !s->is_guest && lineage_void(j, c->port, true) == 0)
+        journal_tell_verdict(c->port, verdict);
+    if (verdict != CHUNKS_OK || m->is_cancelled || !write_page(c) || !write_marks(c))
+        return false;
+    c->failure = chunks_sync(c->port, c->base.handle, c->base.bytes, j->config.boot_id, is_durable(j));
+    return c->failure == 0;
+}
+
+/* The sources go only when the base would outlive a power loss. */
+static int replace_older(struct journal *j, struct port *port, const struct listing *l, const struct file *partial)
+{
+    struct file base = *partial, older = {FILE_GENERATION, l->older, .place = PLACE_OLDER};
+    struct file trash = {FILE_TRASH, .id = l->older};
+
+    base.kind = FILE_BASE;
+    base.id = journal_random(j, port);
+    base.detail = j->config.seal->keys[0].id;
+    int rc = port->call->rename(port, names_path(partial).text, names_path(&base).text);
+    if (rc == 0)
+        rc = lineage_sync_folders(j, port, l);
+    base.kind = FILE_KEPT;
+    base.detail = 0;
+    if (rc == 0)
+        rc = lineage_touch(port, &base);
+    if (rc == 0)
+        rc = port->call->rename(port, names_path(&older).text, names_path(&trash).text);
+    if (rc == 0 && (rc = lineage_sync_folders(j, port, l)) == 0)
+        lineage_remove(port, &trash);
+    return rc;
+}
+
+static void compact(struct journal *j, struct port *port, const struct sight *s, uint64_t cap_bytes)
+{
+    const struct listing *l = &s->files;
+    struct file partial = {FILE_PARTIAL, j->config.node_id, 0, PLACE_CURRENT, l->current, 0};
+    struct compaction c = {.merge = {.call = &calls, .hash_key = journal_hash_key(j, port)}, .journal = j, .port = port,
+                           .room_bytes = cap_bytes / 2,
+                           .tombstone_bytes = min_u64(cap_bytes / TOMBSTONES_PART, j->config.cache_bytes)};
+
+    c.failure = chunks_create(&c.base, port, names_path(&partial).text, j->config.seal, j->config.boot_id);
+    if (c.failure == 0) {
+        bool is_whole = (c.failure = merge_files_open(&c.merge, port, l, true)) == 0 && write_base(&c, s);
+        merge_files_close(&c.merge);
+        chunks_close(&c.base, port);
+        blob_unref(page_take(&c.page));
+        if (is_whole && (c.failure = replace_older(j, port, l, &partial)) == 0) {
+            lock(port);
+            j->stats.compactions++;
+            j->lanes |= LANE_WATCH;
+            unlock(port);
+        }
+    }
+    if (c.failure == PORT_FAILED || !c.room_bytes)
+        lineage_fail(j, port, c.room_bytes ? NEWS_FAILED : NEWS_FULL);
+    lineage_remove(port, &partial);
+}
+
+/* During a rotation, files must be written anew before the old secret is dropped. */
+static bool has_other_key(const struct journal *j, const struct sight *s)
+{
+    FOREACH_FILE(&s->files, f) {
+        if ((f->kind == FILE_BASE || (f->kind == FILE_LOG && !sight_peer(s, f->id))) &&
+            f->detail != j->config.seal->keys[0].id)
+            return true;
+    }
+    return false;
+}
+
+static bool is_being_merged(const struct sight *s)
+{
+    FOREACH_FILE(&s->files, f) {
+        const struct peer *p = f->kind == FILE_PARTIAL ? sight_peer(s, f->id) : NULL;
+        if (p && !p->is_self)
+            return true;
+    }
+    return false;
+}
+
+void compact_if_due(struct journal *j, struct port *port, struct sight *s)
+{
+    struct listing *l = &s->files;
+
+    /* A recovery comes first: it needs the files as they are, to see a power loss. */
+    if (!l->has_live || !s->is_candidate || sight_has_dead(j, s))
+        return;
+    uint64_t cap_bytes = room_cap(j, port, l);
+    bool rekeys = sight_leads(s) && !s->is_guest && s->now_ms >= j->chores.rekeyed_ms && has_other_key(j, s);
+    lock(port);
+    bool is_due = !l->older && (j->must_compact || rekeys || room_wants_compaction(j, cap_bytes, l));
+    j->must_compact = false;
+    unlock(port);
+    if (is_due ? port->call->rename(port, PATH_CURRENT, PATH_OLDER) != 0
+               : !l->older || !sight_leads(s) || is_being_merged(s))
+        return;
+    j->chores.rekeyed_ms = rekeys ? s->now_ms + REKEY_EVERY_MS : j->chores.rekeyed_ms;
+    if (is_due || !l->current)
+        lineage_open_generation(j, port);
+    if (sight_take(j, port, s) && l->older && l->current && !is_being_merged(s))
+        compact(j, port, s, cap_bytes);
+}

@@ -1,0 +1,117 @@
+/* The journal: on one host, a confirmed write outlives every process.
+ *
+ *     apply at the owner -> append to its log -> tell the backup -> confirm
+ *
+ * It is a write-ahead log with one file for each process, so nobody takes a lock. As in Bitcask (Sheehy
+ * and Smith, 2010), files are merged by reading them, and the greatest version of a key wins. So neither
+ * a recovery nor a compaction needs another process to do anything. Four rules keep the promises of
+ * docs/RESTARTS.md:
+ *
+ *   1. The node that runs a write appends it before anybody hears of it (append.c).
+ *   2. A node that may hold entries has a marker. If it ends without handing them off, the marker stays
+ *      as an *orphan*, and each owner reads its share from all files (watch.c, recover.c).
+ *   3. When the logs have grown, one rename closes their *generation*. One node merges it into a base
+ *      file of the next (compact.c).
+ *   4. The files go, by one rename, before a write may bypass them. A new *lineage* begins when none can
+ *      any more, and is *whole* once each owner has written its entries into it (lineage.c, seed.c).
+ *
+ * Three lanes do the work, each on one thread at a time, so that a slow step of one delays no other.
+ */
+#ifndef PEERAGE_JOURNAL_JOURNAL_H
+#define PEERAGE_JOURNAL_JOURNAL_H
+
+#include "core/journal/port.h"
+#include "core/node/node.h"
+#include "core/protocol/seal.h"
+
+/* The simulator takes these out, one at a time, to show that each is needed. */
+enum journal_rule {
+    JOURNAL_RULE_APPEND = 1,        /* a write is in a file before it is confirmed */
+    JOURNAL_RULE_CHECK = 2,         /* an append counts only if its generation is still open afterwards */
+    JOURNAL_RULE_ORPHANS = 4,       /* survivors recover too, not only a new fleet */
+    JOURNAL_RULE_WAIT = 8,          /* reads and writes wait for a recovery */
+    JOURNAL_RULE_OUTSIDERS = 16,    /* a worker without the files voids them */
+    JOURNAL_RULE_SENTINEL = 32,     /* so does a rollback */
+    JOURNAL_RULE_FAILURE = 64,      /* and an append that fails */
+    JOURNAL_RULE_SEED = 128,        /* a new lineage gets the entries that exist */
+    JOURNAL_RULE_SYNC = 256,        /* logs are synced each second, and a base before its sources go */
+    JOURNAL_RULE_CODES = 512,       /* a power loss drops the one-time codes */
+    JOURNAL_RULE_PASSED_BY = 1024,  /* a node that has slept through a compaction trusts only the files */
+    JOURNAL_RULE_TOMBSTONES = 2048, /* a compaction keeps recent tombstones */
+};
+
+struct journal_config {
+    struct node *node;          /* borrowed, as is the seal */
+    const struct seal *seal;
+    uint64_t node_id, seed;
+    uint64_t boot_id;           /* differs after each boot; not 0 */
+    uint64_t cache_bytes;
+    uint32_t horizon_ms;
+    uint32_t log_bytes_max;     /* logs may take as much before they are compacted; 0: the default */
+    struct span code_prefix;    /* borrowed: the keys that a power loss drops */
+    bool is_durable;            /* PEER_STATE_DIR: the files are synced */
+    bool is_wanted;             /* false: recover the files that are there, then remove them */
+    unsigned broken_rules;
+};
+
+#define JOURNAL_CHORES_MS 500u      /* call journal_chores at least so often */
+
+struct journal;
+
+/* Call these under the node's lock. */
+
+/* Reads and writes wait from now on, until journal_watch has seen the files. NULL: out of memory. */
+struct journal *journal_new(const struct journal_config *, uint64_t now_ms);
+void journal_free(struct journal *);        /* after journal_leave, unless the process has died */
+
+/* The node is about to get this member list, which may be NULL. */
+void journal_members(struct journal *, const struct member_list *next, uint64_t now_ms);
+/* The process has not run since since_ms. Call it before the node answers anything. */
+void journal_woke(struct journal *, uint64_t since_ms, uint64_t now_ms);
+
+enum journal_lane { LANE_APPEND = 1, LANE_WATCH = 2, LANE_CHORES = 4 };
+
+/* The lanes that have got work since the last call. Ask at the end of each locked section. */
+unsigned journal_take_lanes(struct journal *);
+
+/* The numbers are those of the statistic `journal_state`. */
+enum journal_state {
+    JOURNAL_OFF,
+    JOURNAL_WHOLE,              /* a crash of all workers costs no set value */
+    JOURNAL_FILLING,            /* older entries are still being written */
+    JOURNAL_OTHER_HOSTS,
+    JOURNAL_OUTSIDER,           /* a worker of this host does not share the files */
+    JOURNAL_FAILING,
+    JOURNAL_FULL,
+};
+
+struct journal_stats {
+    enum journal_state state;
+    uint64_t bytes, cap_bytes, recoveries, compactions;
+    bool is_durable;
+};
+
+struct journal_stats journal_stats(const struct journal *);
+
+/* Call these without the lock. They block. */
+
+/* Append the records that wait, and let their writes go on. Any thread: it returns at once if another
+ * one is at it. */
+void journal_append(struct journal *, struct port *);
+/* Look at the files: markers, orphans, outsiders. Call it once before the node joins. Returns when to
+ * call it again. */
+uint64_t journal_watch(struct journal *, struct port *);
+/* After the first look: has a node of this host stopped gracefully, without heirs? */
+bool journal_has_stopped_holders(const struct journal *);
+/* Sync, seed, compact and clean up. */
+void journal_chores(struct journal *, struct port *);
+
+/* The node has drained. True: others have its entries, or the files do. In the second case its
+ * results and counts are saved too. Call it when journal_watch and journal_chores have returned for good. */
+bool journal_keep(struct journal *, struct port *, bool handed_off);
+/* The node has left, and runs no more writes. */
+void journal_leave(struct journal *, struct port *);
+/* Under the lock: long steps end soon. */
+void journal_interrupt(struct journal *);
+
+#endif

@@ -1,0 +1,164 @@
+/* Shared by the files of this folder, and included by them alone. */
+#ifndef PEERAGE_JOURNAL_JOURNAL_STATE_H
+#define PEERAGE_JOURNAL_JOURNAL_STATE_H
+
+#include "core/base/limits.h"
+#include "core/base/memory.h"
+#include "core/base/random.h"
+#include "core/journal/journal.h"
+#include "core/journal/merge_files.h"
+#include "core/replication/wal.h"
+
+#define JOURNAL_PAGE_BYTES (128u << 10)
+#define SYNC_EVERY_MS 1000u
+#define TOMBSTONE_MS_MIN 30000u     /* a compaction keeps younger ones, whatever room they take */
+#define PASSED_BY_MS (TOMBSTONE_MS_MIN / 2)     /* so after a longer stall, the files may have forgotten a delete */
+#define GUESTS_ORPHAN 0u            /* a holder marker that only workers remove, because a guest may evict */
+
+/* Numbers in no order. All zero is an empty set. */
+struct ids {
+    uint64_t *at;
+    uint32_t count, room;
+};
+
+/* The members and the files at one moment. */
+struct sight {
+    struct listing files;
+    struct peer {
+        uint64_t node_id, hash;
+        bool is_self, is_candidate, is_guest, is_near;
+        bool is_insider;            /* it shares the files */
+    } *peers;                       /* the live members but observers, by address */
+    uint32_t count, room;
+    uint64_t alarms;                /* journal.alarms then */
+    uint64_t now_ms;
+    struct wal_status wal;
+    bool is_listed, is_candidate, is_guest, is_draining, is_settled, has_candidates;    /* this node */
+};
+
+#define FOREACH_PEER(sight, p) \
+    for (struct peer *p = (sight)->peers; p && p < (sight)->peers + (sight)->count; p++)
+
+struct journal {
+    struct journal_config config;
+    struct replication *replication;
+    struct view *view;
+    const struct rendezvous *rendezvous;
+    /* Under the node's lock. */
+    struct prng prng;
+    unsigned lanes;                 /* that have work */
+    uint64_t alarms;                /* rises with each event after which there may be an orphan */
+    uint64_t alarms_seen;           /* by the last look that found none to wait for */
+    uint64_t slept_ms;              /* the longest stall since the last look */
+    bool has_live, has_orphans;     /* at the last look */
+    bool is_appending;              /* some thread is in the append lane */
+    bool is_interrupted;
+    bool was_passed_by;             /* records were dropped for their age */
+    bool has_unsynced;
+    uint64_t synced_ms;
+    enum wal_trouble trouble_told;  /* the watch lane has been woken for these two */
+    bool holds_told;
+    enum journal_state fault;       /* JOURNAL_FAILING or JOURNAL_FULL until retry_ms; else JOURNAL_OFF */
+    enum journal_state last_fault;  /* the log has heard of it, and not of its end */
+    bool must_void;                 /* the last attempt has failed */
+    uint64_t retry_ms;              /* no new lineage before */
+    uint32_t pause_ms;              /* after the last fault */
+    bool is_excluded;               /* a guest that can't read the files. It leaves them alone */
+    bool must_compact;
+    uint64_t room_retry_ms;         /* appends wait for a compaction until then */
+    struct journal_stats stats;
+    struct {                        /* the append lane */
+        struct chunk_writer writer;
+        struct file file;           /* generation 0: none is open */
+        struct path path;
+        uint64_t allowance;         /* bytes until it looks at the files' size again */
+        struct listing files;
+    } log;
+    struct {                        /* the watch lane */
+        struct sight sight;
+        uint64_t lineage, current;  /* at the last look */
+        bool had_older, had_outsiders;
+        uint64_t ended_round;
+        struct ids orphans, readers;    /* it has recovered these, its share among those candidates */
+        struct ids results;         /* the files of results that it has read */
+        uint64_t outsider_since_ms; /* 0: every worker of this host shares the files */
+    } watch;
+    struct {                        /* the lane of chores */
+        struct sight sight;
+        uint64_t rekeyed_ms, strangers_ms;
+        struct ids strangers;       /* markers without a member, at strangers_ms */
+        uint64_t seeded;            /* the digest of the last round that it has seeded */
+    } chores;
+};
+
+static inline bool keeps_rule(const struct journal *j, enum journal_rule rule)
+{
+    return !(j->config.broken_rules & rule);
+}
+
+static inline void lock(struct port *port) { port->call->lock(port, false); }
+static inline void unlock(struct port *port) { port->call->unlock(port); }
+
+/* journal.c */
+uint64_t journal_random(struct journal *, struct port *);       /* not 0; takes the lock */
+struct siphash_key journal_hash_key(struct journal *, struct port *);
+bool journal_goes_on(struct journal *, struct port *);          /* takes the lock */
+void journal_set_waits(struct journal *, enum view_waits, uint64_t now_ms);
+/* Tell the log why files can't be used. */
+void journal_tell_verdict(struct port *, enum chunk_verdict);
+
+/* sight.c */
+bool ids_has(const struct ids *, uint64_t id);
+void ids_add(struct ids *, uint64_t id);
+/* False: the files can't be listed, or memory is short. */
+bool sight_take(struct journal *, struct port *, struct sight *);
+void sight_deinit(struct sight *);
+const struct peer *sight_peer(const struct sight *, uint64_t node_id);      /* NULL: no member */
+bool sight_is_orphan(const struct journal *, const struct sight *, const struct file *);
+/* Are there any, leaving out GUESTS_ORPHAN? */
+bool sight_has_dead(const struct journal *, const struct sight *);
+/* JOURNAL_OTHER_HOSTS or JOURNAL_OUTSIDER if a worker does not share the files, else JOURNAL_OFF. */
+enum journal_state sight_outsiders(const struct sight *);
+/* Is this node the first of the candidates that share the files? */
+bool sight_leads(const struct sight *);
+
+/* lineage.c. The functions return 0 or the port's error. */
+int lineage_touch(struct port *, const struct file *);
+int lineage_remove(struct port *, const struct file *);
+int lineage_sync_folders(struct journal *, struct port *, const struct listing *);
+int lineage_begin(struct journal *, struct port *);
+int lineage_open_generation(struct journal *, struct port *);
+/* The files no longer count. `keeps`: set them aside, in place of removing them. */
+int lineage_void(struct journal *, struct port *, bool keeps);
+/* The same for a fault of this node, which then rests for a while. */
+void lineage_fail(struct journal *, struct port *, enum journal_news);
+/* A round is a task that each candidate does for its own keys. Its digest covers the candidates. */
+uint64_t lineage_round(const struct sight *, uint64_t task);
+/* This node has done its part. True: all have, and the caller ends the round. */
+bool lineage_finish_round(struct journal *, struct port *, struct sight *, enum file_kind, uint64_t digest);
+
+/* room.c */
+enum room { ROOM_FREE, ROOM_AFTER_COMPACTION, ROOM_NONE };
+uint64_t room_cap(struct journal *, struct port *, const struct listing *);
+enum room room_for(uint64_t cap_bytes, const struct listing *, uint64_t bytes);
+uint64_t room_allowance(const struct journal *, uint64_t cap_bytes, const struct listing *, uint64_t bytes);
+bool room_wants_compaction(const struct journal *, uint64_t cap_bytes, const struct listing *);
+
+/* append.c */
+/* Wait until the records that exist now are in a file. False: that can't be yet. */
+bool append_all(struct journal *, struct port *);
+/* Close the log if its generation is closed. An open file would keep its room on the disk. */
+void append_follow(struct journal *, struct port *, const struct listing *);
+
+/* recover.c */
+enum recovery { RECOVERY_DONE, RECOVERY_AGAIN, RECOVERY_REFUSED };
+enum recovery recover_share(struct journal *, struct port *, const struct sight *);
+
+/* seed.c, compact.c, chores.c */
+void seed_round(struct journal *, struct port *, struct sight *);
+void compact_if_due(struct journal *, struct port *, struct sight *);
+/* Sync this node's logs, and those of the dead. */
+void chores_sync(struct journal *, struct port *);
+void chores_sync_if_due(struct journal *, struct port *);
+
+#endif

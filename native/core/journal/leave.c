@@ -1,0 +1,134 @@
+/* A graceful stop. If the node has heirs, it removes its marker, so that nobody recovers for it. If not,
+ * the marker stays, and the node saves what no log has: function results and counts.
+ */
+#include "core/journal/journal_state.h"
+#include "core/node/counter_exchange.h"
+
+#define HEIR_POLLS 50u
+#define HEIR_POLL_MS 2u
+
+static bool has_heirs(const struct sight *s)
+{
+    FOREACH_PEER(s, p) {
+        if (p->is_candidate && p->is_insider && !names_find(&s->files, FILE_HOLDER, p->node_id))
+            return false;       /* if it died now, it would leave no orphan */
+    }
+    return s->has_candidates;
+}
+
+static int save_results(struct journal *j, struct port *port, struct chunk_writer *file)
+{
+    struct export_cursor cursor = {0};
+    struct wal_batch about;
+    int rc = 0;
+
+    while (rc == 0 && !cursor.done) {
+        struct moment now = port->call->now(port);
+        lock(port);
+        struct blob *page = wal_export_results(j->replication, &cursor, now.boot_ms, &about);
+        unlock(port);
+        rc = page ? chunks_append(file, port, &(struct chunk){CHUNK_ENTRIES, now, about.clock, about.away_ms, blob_span(page)})
+                  : PORT_FAILED;
+        blob_unref(page);
+    }
+    return rc;
+}
+
+static int save_counts(struct journal *j, struct port *port, struct chunk_writer *file)
+{
+    struct counter_page next = {.of_all = true};
+    struct blob *page = blob_new(COUNTER_PAGE_BYTES);
+    int rc = page ? 0 : PORT_FAILED;
+
+    for (bool more = true; rc == 0 && more;) {
+        struct writer w = writer_of(blob_fill(page), COUNTER_PAGE_BYTES);
+        struct moment now = port->call->now(port);
+        lock(port);
+        next.since = counter_encode(node_counter_table(j->config.node), &next, now.wall_ms, &w, &more);
+        unlock(port);
+        if (writer_bytes(&w))
+            rc = chunks_append(file, port, &(struct chunk){CHUNK_COUNTS, now, 0, NEVER_MS, span_of(page->at, writer_bytes(&w))});
+    }
+    blob_unref(page);
+    return rc;
+}
+
+/* They can be loaded again, so a failure costs only them. */
+static void save(struct journal *j, struct port *port, const struct sight *s)
+{
+    const struct listing *l = &s->files;
+    struct file partial = {FILE_PARTIAL, j->config.node_id, 1, PLACE_CURRENT, l->current, 0}, results = partial;
+    struct store_stats held;
+    struct chunk_writer file;
+
+    lock(port);
+    store_stats(cache_store(node_cache(j->config.node)), &held);
+    unlock(port);
+    uint64_t results_bytes = held.entries ? held.bytes / held.entries * (held.entries - held.sets) : 0;
+    if (l->bytes + results_bytes > room_cap(j, port, l) ||
+        chunks_create(&file, port, names_path(&partial).text, j->config.seal, j->config.boot_id) < 0)
+        return;
+    int rc = save_counts(j, port, &file);
+    if (rc == 0)
+        rc = save_results(j, port, &file);
+    if (rc == 0)
+        rc = chunks_sync(port, file.handle, file.bytes, j->config.boot_id, j->config.is_durable);
+    chunks_close(&file, port);
+    results.kind = FILE_RESULTS;
+    results.detail = j->config.seal->keys[0].id;
+    if (rc < 0 || port->call->rename(port, names_path(&partial).text, names_path(&results).text) < 0) {
+        lineage_remove(port, &partial);
+        return;
+    }
+    /* A guest has restored the files that were there, and left them. */
+    FOREACH_FILE(l, f) {
+        if (f->kind == FILE_RESULTS && s->is_guest && s->count == 1 && ids_has(&j->watch.results, f->id))
+            lineage_remove(port, f);
+    }
+}
+
+bool journal_keep(struct journal *j, struct port *port, bool handed_off)
+{
+    struct sight *s = &j->watch.sight;
+
+    lock(port);
+    j->is_interrupted = false;
+    bool is_fine = wal_status(j->replication)->trouble == WAL_FINE && !j->must_void && !j->is_excluded;
+    unlock(port);
+    if (!is_fine && !j->is_excluded)
+        lineage_void(j, port, false);
+    for (unsigned polls = 0; sight_take(j, port, s) && handed_off && !has_heirs(s) && polls < HEIR_POLLS; polls++)
+        port->call->sleep(port, HEIR_POLL_MS);
+    const struct file *marker = names_find(&s->files, FILE_HOLDER, j->config.node_id);
+    if (marker && (!s->files.has_live || (handed_off && has_heirs(s))))
+        lineage_remove(port, marker);
+    if (handed_off || !is_fine || !s->files.is_whole || sight_outsiders(s))
+        return handed_off;
+    if (!s->files.current && lineage_open_generation(j, port) != PORT_FAILED)
+        sight_take(j, port, s);
+    if (marker && s->files.current)
+        save(j, port, s);
+    return true;
+}
+
+void journal_leave(struct journal *j, struct port *port)
+{
+    struct file marker = {FILE_HOLDER, j->config.node_id, .detail = j->config.boot_id}, synced = marker;
+
+    journal_append(j, port);
+    if (!j->is_excluded && port->call->exists(port, PATH_LIVE))
+        chores_sync(j, port);
+    chunks_close(&j->log.writer, port);
+    j->log.file.generation = 0;
+    synced.detail = 0;
+    /* Not by a rename: a listing at that moment might miss both names. */
+    if (port->call->exists(port, names_path(&marker).text) && lineage_touch(port, &synced) == 0) {
+        lineage_remove(port, &marker);
+        lineage_sync_folders(j, port, &(struct listing){.files = NULL});
+    }
+    lineage_remove(port, &(struct file){FILE_MEMBER, .id = j->config.node_id});
+    lock(port);
+    wal_set_mode(j->replication, WAL_OFF);
+    wal_set_waits(j->replication, VIEW_NONE_WAIT, port->now_ms);
+    unlock(port);
+}

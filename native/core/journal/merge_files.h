@@ -1,0 +1,64 @@
+/* Merging a journal's files, for a recovery or a compaction.
+ *
+ * The first pass verifies every chunk, and finds the greatest version of each key. The second gives out
+ * only these winners. So the order of files does not matter, damage shows before anything is used, and
+ * an eviction can't let an older value in. A winner that has expired, or that a mark or the delete of its
+ * channel has dropped, comes out as a tombstone.
+ */
+#ifndef PEERAGE_JOURNAL_MERGE_FILES_H
+#define PEERAGE_JOURNAL_MERGE_FILES_H
+
+#include "core/base/siphash.h"
+#include "core/journal/chunks.h"
+#include "core/journal/names.h"
+#include "core/journal/winners.h"
+#include "core/replication/replica.h"
+
+#define MERGE_NOW_MS (UINT64_C(1) << 44)    /* the records' times count from here, so that no age is cut off */
+
+struct file_merge;
+
+/* Each returns false to end the merge. */
+struct merge_calls {
+    /* After each megabyte. */
+    bool (*goes_on)(struct file_merge *);
+    /* A winner, borrowed. `is_of_other_boot`: it was written before the last boot. */
+    bool (*take)(struct file_merge *, struct replica *, bool is_of_other_boot);
+    /* A page of counts. NULL: files of results are left out. */
+    bool (*take_counts)(struct file_merge *, struct span page);
+};
+
+/* It must not be moved. */
+struct file_merge {
+    /* The caller sets these; the rest is zero. */
+    const struct merge_calls *call;
+    struct siphash_key hash_key;
+    /* After merge_files_index. */
+    struct moment at;           /* what MERGE_NOW_MS stands for */
+    uint64_t clock;             /* the latest */
+    uint64_t idle_ms, away_ms;  /* since the last chunk; since a fleet of workers last ran */
+    struct marks marks;
+    bool is_cancelled;
+    /* Private. */
+    struct chunk_reader reader;
+    struct winners winners;
+    struct source {
+        struct file file;
+        int handle;
+        bool must_begin;
+        uint32_t first_chunk, chunks;
+    } *sources;
+    uint32_t source_count, chunk_count;
+    uint64_t unreported_bytes;
+};
+
+/* Open the files of the listing, of all places or only of the older generation. They can be read from then
+ * on, also if they are removed. Returns 0 or the port's error, and needs merge_files_close either way. */
+int merge_files_open(struct file_merge *, struct port *, const struct listing *, bool only_older);
+/* The first pass, and the second. */
+enum chunk_verdict merge_files_index(struct file_merge *, const struct seal *, uint64_t boot_id,
+                                     const struct rendezvous *);
+enum chunk_verdict merge_files_give(struct file_merge *);
+void merge_files_close(struct file_merge *);
+
+#endif

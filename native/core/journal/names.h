@@ -1,0 +1,87 @@
+/* The files of a journal. Each is named ID.KIND or ID.DETAIL.KIND, with 16 hex digits for a number.
+ *
+ *     NODE.member                      this node shares the files
+ *     NODE.BOOT.holder                 it may hold entries. Without BOOT, all its writes are synced
+ *     NODE.DIGEST.recovered, .seeded   it has done its part of a round (lineage.c)
+ *     RANDOM.trash                     to be removed
+ *     live/                            goes by one rename when the files are void
+ *         LINEAGE.lineage, LINEAGE.whole
+ *         current/RANDOM.generation/   open for appends
+ *             NODE.KEY.log             KEY is the id of the secret
+ *             RANDOM.KEY.base          the generations before, merged. NODE.partial until it is complete
+ *             NODE.KEY.results         function results and counts, from a graceful stop
+ *             ID.kept                  says that the log or base ID must exist
+ *         older/RANDOM.generation/     closed, and being merged
+ *
+ * A path never comes back once it has gone. So a process that stalls between a decision and its effect
+ * can't harm newer files.
+ */
+#ifndef PEERAGE_JOURNAL_NAMES_H
+#define PEERAGE_JOURNAL_NAMES_H
+
+#include "core/journal/port.h"
+
+#define PATH_LIVE "live"
+#define PATH_CURRENT "live/current"
+#define PATH_OLDER "live/older"
+#define PATH_REJECTED "rejected"
+
+enum file_place { PLACE_TOP, PLACE_LIVE, PLACE_CURRENT, PLACE_OLDER };
+
+enum file_kind {
+    FILE_MEMBER, FILE_HOLDER, FILE_RECOVERED, FILE_SEEDED, FILE_TRASH, FILE_NEW,
+    FILE_LINEAGE, FILE_WHOLE, FILE_GENERATION,
+    FILE_LOG, FILE_BASE, FILE_RESULTS, FILE_PARTIAL, FILE_KEPT,     /* these lie in a generation */
+    FILE_KINDS
+};
+
+struct file {
+    enum file_kind kind;
+    uint64_t id, detail;
+    enum file_place place;
+    uint64_t generation;
+    uint64_t bytes;
+};
+
+struct path {
+    char text[112];
+};
+
+struct path names_path(const struct file *);
+/* `inner`'s name within the folder `outer`. */
+struct path names_join(const struct file *outer, const struct file *inner);
+
+struct listing {
+    struct file *files;
+    uint32_t count, room;
+    uint64_t lineage, current, older;       /* 0: there is none */
+    bool has_live, is_whole;
+    uint64_t log_bytes, base_bytes, bytes;  /* of the logs, the bases, and all files */
+    uint64_t digest;                        /* of the names below `live` */
+    bool failed;
+};
+
+#define FOREACH_FILE(listing, f) \
+    for (const struct file *f = (listing)->files; f && f < (listing)->files + (listing)->count; f++)
+
+/* `out` is all zero, or an earlier listing. A directory can't be read in one step, so this lists until
+ * the names stay the same. They count as that at once if they have the digest `known`. False: it failed. */
+bool names_list(struct port *, uint64_t known, struct listing *out);
+void names_deinit(struct listing *);
+/* NULL: there is none. */
+const struct file *names_find(const struct listing *, enum file_kind, uint64_t id);
+
+static inline bool file_has_records(const struct file *f)
+{
+    return f->kind == FILE_LOG || f->kind == FILE_BASE || f->kind == FILE_RESULTS;
+}
+
+/* A sum of these is a digest of a set. */
+static inline uint64_t names_mix(uint64_t a, uint64_t b)
+{
+    uint64_t x = (a ^ b * UINT64_C(0x9e3779b97f4a7c15)) * UINT64_C(0xd6e8feb86659fd93);
+
+    return (x ^ x >> 32) * UINT64_C(0xd6e8feb86659fd93) + b;
+}
+
+#endif

@@ -1,0 +1,195 @@
+/* A recovery: this node reads all files, and stores the winners of which it is a replica.
+ *
+ * Every candidate that shares the files does so, each for its own keys. So no entry has to travel, and no
+ * node needs more memory than its share.
+ */
+#include "core/journal/journal_state.h"
+#include "core/node/counter_exchange.h"
+#include "core/replication/outside_clock.h"
+
+#define REPLICAS 2u
+
+struct reading {
+    struct file_merge merge;
+    struct journal *journal;
+    struct port *port;
+    uint64_t *hashes;           /* of the readers */
+    unsigned readers, self;
+    struct page winners, codes; /* the second has tombstones that the files lack */
+    bool has_lost_power, has_dropped_codes;
+};
+
+#define reading_of(m) CONTAINER_OF(m, struct reading, merge)
+
+/* False: it can't go on. */
+static bool store_page(struct reading *r, struct page *page)
+{
+    struct journal *j = r->journal;
+    struct port *port = r->port;
+    bool is_whole = !page->failed;
+    struct blob *bytes = page_take(page);
+
+    port->call->lock(port, true);
+    bool goes_on = is_whole && !j->is_interrupted && wal_status(j->replication)->trouble != WAL_EMPTIED;
+    if (bytes && goes_on)
+        wal_recover(j->replication, blob_span(bytes), port->now_ms - min_u64(r->merge.at.boot_ms, port->now_ms),
+                    page == &r->codes, port->now_ms);
+    unlock(port);
+    blob_unref(bytes);
+    return goes_on;
+}
+
+static bool goes_on(struct file_merge *m) { return journal_goes_on(reading_of(m)->journal, reading_of(m)->port); }
+
+static bool is_mine(const struct reading *r, uint64_t channel_hash)
+{
+    unsigned at[REPLICAS], count = rendezvous_rank(r->hashes, r->readers, channel_hash, REPLICAS, at);
+
+    return at[0] == r->self || (count == REPLICAS && at[1] == r->self);
+}
+
+static bool is_code(const struct journal *j, struct span key)
+{
+    struct span prefix = j->config.code_prefix;
+
+    return prefix.bytes && span_equal(span_of(key.at, min_size(key.bytes, prefix.bytes)), prefix);
+}
+
+static bool take(struct file_merge *m, struct replica *e, bool is_of_other_boot)
+{
+    struct reading *r = reading_of(m);
+    uint8_t kind = PAGE_OF_REPLICAS;
+
+    if (!is_mine(r, e->item.channel_hash))
+        return true;
+    /* The record that it was spent may be among the lost ones. */
+    bool drops = e->has_value && is_of_other_boot && r->has_lost_power && is_code(r->journal, e->item.key);
+    struct page *page = drops ? &r->codes : &r->winners;
+    r->has_dropped_codes |= drops;
+    e->has_value &= !drops;
+    if (!page->bytes)
+        page_put(page, span_of(&kind, 1));
+    page_put_replica(page, e, MERGE_NOW_MS);
+    return page->bytes < JOURNAL_PAGE_BYTES || store_page(r, page);
+}
+
+static bool take_counts(struct file_merge *m, struct span page)
+{
+    struct reading *r = reading_of(m);
+    uint64_t wall_ms = r->port->call->now(r->port).wall_ms;
+
+    lock(r->port);
+    counter_merge(node_counter_table(r->journal->config.node), page, wall_ms);
+    unlock(r->port);
+    return true;
+}
+
+static const struct merge_calls calls = {goes_on, take, take_counts};
+
+static bool store_marks_first(struct reading *r)
+{
+    struct blob *marks = marks_write(&r->merge.marks, true);
+    struct page page = {.failed = !marks};
+    uint8_t kind = PAGE_OF_MARKS;
+
+    page_put(&page, span_of(&kind, 1));
+    page_put(&page, blob_span(marks));
+    blob_unref(marks);
+    return store_page(r, &page);
+}
+
+static bool find_readers(struct reading *r, const struct sight *s)
+{
+    r->hashes = mem_alloc(s->count * sizeof *r->hashes);
+    FOREACH_PEER(s, p) {
+        r->self = p->is_self ? r->readers : r->self;
+        if (r->hashes && p->is_candidate && p->is_insider)
+            r->hashes[r->readers++] = p->hash;
+    }
+    return r->hashes;
+}
+
+/* A holder that was synced and ended has a marker without its boot. */
+static bool has_lost_power(const struct journal *j, const struct listing *l)
+{
+    FOREACH_FILE(l, f) {
+        if (f->kind == FILE_HOLDER && f->detail && f->detail != j->config.boot_id)
+            return keeps_rule(j, JOURNAL_RULE_CODES);
+    }
+    return false;
+}
+
+/* A guest may only have the wrong secret, so it leaves the files to the workers. */
+static enum recovery refuse(struct journal *j, struct port *port, const struct sight *s, enum chunk_verdict verdict)
+{
+    if (s->is_guest) {
+        lock(port);
+        j->is_excluded = true;
+        wal_set_mode(j->replication, WAL_OFF);
+        unlock(port);
+    }
+    if (s->is_guest || lineage_void(j, port, true) != PORT_RACED)
+        journal_tell_verdict(port, verdict);
+    return RECOVERY_REFUSED;
+}
+
+static enum recovery read_files(struct reading *r, const struct sight *s)
+{
+    struct journal *j = r->journal;
+    struct port *port = r->port;
+    struct file_merge *m = &r->merge;
+    enum chunk_verdict verdict = merge_files_index(m, j->config.seal, j->config.boot_id, j->rendezvous);
+    bool has_outsiders = false;
+
+    if (verdict != CHUNKS_OK || m->is_cancelled)
+        return m->is_cancelled ? RECOVERY_AGAIN : refuse(j, port, s, verdict);
+    if (!m->chunk_count)
+        return RECOVERY_DONE;
+    FOREACH_PEER(s, p)
+        has_outsiders |= !p->is_insider;
+    lock(port);
+    replication_hear_clock(j->replication, m->clock, port->now_ms);
+    bool is_outdated = !wal_begin_recovery(j->replication, m->away_ms, sight_outsiders(s), port->now_ms);
+    unlock(port);
+    if (is_outdated) {
+        if (lineage_void(j, port, false) == 0)
+            port->call->tell(port, NEWS_OUTDATED);
+        return RECOVERY_REFUSED;
+    }
+    if (store_marks_first(r) && (verdict = merge_files_give(m)) != CHUNKS_OK)
+        return refuse(j, port, s, verdict);
+    if (m->is_cancelled || !store_page(r, &r->winners) || !store_page(r, &r->codes))
+        return RECOVERY_AGAIN;
+    lock(port);
+    if (has_outsiders)
+        wal_share(j->replication, port->now_ms);
+    j->stats.recoveries++;
+    j->has_unsynced = true;     /* the logs of the dead */
+    unlock(port);
+    return RECOVERY_DONE;
+}
+
+enum recovery recover_share(struct journal *j, struct port *port, const struct sight *s)
+{
+    struct reading r = {.merge = {.call = &calls, .hash_key = journal_hash_key(j, port)}, .journal = j, .port = port,
+                        .has_lost_power = has_lost_power(j, &s->files)};
+    int rc = merge_files_open(&r.merge, port, &s->files, false);
+    enum recovery result = RECOVERY_AGAIN;
+
+    if (rc == PORT_FAILED)
+        result = refuse(j, port, s, CHUNKS_UNREADABLE);
+    else if (rc == 0 && find_readers(&r, s))
+        result = read_files(&r, s);
+    merge_files_close(&r.merge);
+    blob_unref(page_take(&r.winners));
+    blob_unref(page_take(&r.codes));
+    mem_free(r.hashes);
+    /* The orphans are the only sign of the power loss. */
+    if (result == RECOVERY_DONE && r.has_dropped_codes) {
+        append_all(j, port);
+        chores_sync(j, port);
+    }
+    if (result == RECOVERY_DONE && r.merge.chunk_count && sight_leads(s) && sight_has_dead(j, s))
+        port->call->tell(port, r.has_lost_power ? NEWS_POWER_LOST : NEWS_RECOVERED);
+    return result;
+}

@@ -1,0 +1,122 @@
+/* The members beside the files. Membership says who lives, and the markers say who shares the files. */
+#include "core/journal/journal_state.h"
+
+#define TRIES_MAX 4u
+
+bool ids_has(const struct ids *ids, uint64_t id)
+{
+    for (uint32_t i = 0; i < ids->count; i++) {
+        if (ids->at[i] == id)
+            return true;
+    }
+    return false;
+}
+
+/* Without memory the set stays smaller. */
+void ids_add(struct ids *ids, uint64_t id)
+{
+    uint64_t *at = ids_has(ids, id) ? NULL : mem_room(ids->at, ids->count, &ids->room, sizeof id);
+
+    if (at) {
+        ids->at = at;
+        at[ids->count++] = id;
+    }
+}
+
+static bool copy_members(const struct journal *j, struct sight *s)
+{
+    const struct member_list *list = j->view->list;
+    const struct listed_member *self = list && list->self >= 0 ? &list->members[list->self] : NULL;
+
+    s->count = 0;
+    s->alarms = j->alarms;
+    s->wal = *wal_status(j->replication);
+    s->is_listed = self;
+    s->is_candidate = self && self->candidate;
+    s->is_guest = self && self->guest;
+    s->is_draining = self && self->draining;
+    s->is_settled = j->view->settled && !j->view->doubts;
+    s->has_candidates = self && list->candidates;
+    for (unsigned i = 0; self && i < list->count; i++) {
+        const struct listed_member *m = &list->members[i];
+        struct peer *peers = mem_room(s->peers, s->count, &s->room, sizeof *peers);
+        if (!peers)
+            return false;
+        s->peers = peers;
+        if (!m->observer)
+            peers[s->count++] = (struct peer){m->node_id, m->hash, m->self, m->candidate, m->guest,
+                                              addr_same_host(&m->addr, &self->addr), false};
+    }
+    return true;
+}
+
+/* A node makes its first marker before it joins, and its second afterwards. So the list must not change
+ * while the folder is read. */
+bool sight_take(struct journal *j, struct port *port, struct sight *s)
+{
+    for (unsigned tries = 0;; tries++) {
+        lock(port);
+        bool is_current = tries && s->alarms == j->alarms;
+        bool is_copied = is_current || tries == TRIES_MAX || copy_members(j, s);
+        s->now_ms = port->now_ms;
+        unlock(port);
+        if (is_current || tries == TRIES_MAX)
+            break;
+        if (!is_copied || !names_list(port, s->files.digest, &s->files))
+            return false;
+    }
+    FOREACH_PEER(s, p)
+        p->is_insider = p->is_self || (p->is_near && names_find(&s->files, FILE_MEMBER, p->node_id));
+    return true;
+}
+
+void sight_deinit(struct sight *s)
+{
+    names_deinit(&s->files);
+    mem_free(s->peers);
+}
+
+const struct peer *sight_peer(const struct sight *s, uint64_t node_id)
+{
+    FOREACH_PEER(s, p) {
+        if (p->node_id == node_id)
+            return p;
+    }
+    return NULL;
+}
+
+bool sight_is_orphan(const struct journal *j, const struct sight *s, const struct file *f)
+{
+    return f->kind == FILE_HOLDER && f->id != j->config.node_id && !sight_peer(s, f->id);
+}
+
+bool sight_has_dead(const struct journal *j, const struct sight *s)
+{
+    FOREACH_FILE(&s->files, f) {
+        if (sight_is_orphan(j, s, f) && f->id != GUESTS_ORPHAN)
+            return true;
+    }
+    return false;
+}
+
+/* A guest without the files may own keys while there is no worker. Its writes are recorded by whoever
+ * gets them next (replication/wal.h). */
+enum journal_state sight_outsiders(const struct sight *s)
+{
+    enum journal_state found = JOURNAL_OFF;
+
+    FOREACH_PEER(s, p) {
+        if (!p->is_insider && !p->is_guest && found != JOURNAL_OTHER_HOSTS)
+            found = p->is_near ? JOURNAL_OUTSIDER : JOURNAL_OTHER_HOSTS;
+    }
+    return found;
+}
+
+bool sight_leads(const struct sight *s)
+{
+    FOREACH_PEER(s, p) {
+        if (p->is_candidate && p->is_insider)
+            return p->is_self;
+    }
+    return false;
+}

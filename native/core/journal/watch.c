@@ -1,0 +1,367 @@
+/* The watch lane. It looks at the files once a second, and after each change of the members:
+ *
+ *     own markers -> are the files void? -> orphans: recover -> outsiders: void -> no files: begin
+ *
+ * Orphans come before outsiders, because another host may lack what only the files have.
+ */
+#include "core/journal/journal_state.h"
+
+#define LOOK_EVERY_MS 1000u
+#define ROUND_POLL_MS 20u
+#define OUTSIDER_GRACE_MS 300u  /* a marker may be on its way; a joining worker owns nothing for longer */
+#define CALM_MS 2000u           /* no new lineage so soon after outsiders, which may be back at once */
+
+enum look { LOOK_DONE, LOOK_SOON, LOOK_AGAIN };
+
+static void keep_marker(struct journal *j, struct port *port, const struct file *marker, bool is_wanted)
+{
+    const struct file *found = names_find(&j->watch.sight.files, marker->kind, marker->id);
+
+    if (found && !is_wanted)
+        lineage_remove(port, found);
+    if (found || !is_wanted)
+        return;
+    int rc = lineage_touch(port, marker);
+    if (rc == PORT_RACED && marker->kind == FILE_MEMBER)
+        rc = port->call->exists(port, ".") ? 0 : PORT_FAILED;
+    lock(port);
+    j->has_unsynced = true;
+    /* Files that are there are recovered all the same, and the first append voids them. */
+    bool fails = rc == PORT_FAILED && !j->fault && !j->watch.sight.files.has_live;
+    unlock(port);
+    if (fails)
+        lineage_fail(j, port, NEWS_FAILED);
+}
+
+static void keep_markers(struct journal *j, struct port *port, const struct sight *s, bool shares)
+{
+    bool had_marker = names_find(&s->files, FILE_HOLDER, j->config.node_id);
+
+    keep_marker(j, port, &(struct file){FILE_MEMBER, .id = j->config.node_id}, shares);
+    if (s->is_guest && s->is_candidate && s->files.has_live && !j->is_excluded)
+        keep_marker(j, port, &(struct file){FILE_HOLDER, .id = GUESTS_ORPHAN}, true);
+    keep_marker(j, port, &(struct file){FILE_HOLDER, j->config.node_id, .detail = j->config.boot_id},
+                !j->is_excluded && (shares || s->files.has_live) && (s->is_candidate || (had_marker && s->wal.holds)));
+}
+
+/* Files that can't be trusted. */
+
+static bool lacks_file(const struct listing *l)
+{
+    FOREACH_FILE(l, kept) {
+        bool is_there = kept->kind != FILE_KEPT;
+        for (const struct file *f = l->files; !is_there && f < l->files + l->count; f++)
+            is_there = (f->kind == FILE_LOG || f->kind == FILE_BASE) && f->id == kept->id && f->place == kept->place;
+        if (!is_there)
+            return true;
+    }
+    return !l->lineage;
+}
+
+/* By an orphan that was never a node. */
+static bool demand_recovery(struct journal *j, struct port *port)
+{
+    j->watch.orphans.count = 0;
+    return lineage_touch(port, &(struct file){FILE_HOLDER, .id = journal_random(j, port)}) == 0;
+}
+
+/* True: they are void now, or have changed. */
+static bool void_if_spoiled(struct journal *j, struct port *port, struct sight *s)
+{
+    enum wal_trouble trouble = s->wal.trouble;
+    bool has_live = s->files.has_live;
+
+    lock(port);
+    bool must_void = j->must_void || trouble == WAL_RETRACTED || (trouble == WAL_EMPTIED && sight_outsiders(s));
+    unlock(port);
+    if (trouble >= WAL_NO_MEMORY) {
+        lineage_fail(j, port, trouble == WAL_HANGS ? NEWS_HANGS : NEWS_NO_MEMORY);
+    } else if (has_live && must_void) {
+        lineage_void(j, port, false);
+    } else if (has_live && !port->call->has_sentinel(port) && keeps_rule(j, JOURNAL_RULE_SENTINEL)) {
+        if (lineage_void(j, port, false) == 0)
+            port->call->tell(port, NEWS_ROLLED_BACK);
+    } else if (has_live && lacks_file(&s->files)) {
+        uint64_t digest = s->files.digest;
+        if (names_list(port, 0, &s->files) && s->files.digest == digest && lineage_void(j, port, true) == 0)
+            port->call->tell(port, NEWS_FILE_MISSING);
+    } else if (has_live && trouble == WAL_EMPTIED) {    /* the files have the writes of both sides */
+        demand_recovery(j, port);
+    } else if (has_live && trouble == WAL_LACKS_ENTRIES) {      /* under a new name it is not whole */
+        struct file from = {FILE_LINEAGE, s->files.lineage, .place = PLACE_LIVE}, to = from;
+        to.id = journal_random(j, port);
+        if (port->call->rename(port, names_path(&from).text, names_path(&to).text) == PORT_FAILED)
+            lineage_fail(j, port, NEWS_FAILED);
+        lineage_remove(port, &(struct file){FILE_WHOLE, from.id, .place = PLACE_LIVE});
+    } else if (trouble == WAL_FINE) {
+        return false;
+    }
+    lock(port);
+    wal_clear_trouble(j->replication, trouble);
+    if (j->stats.state == JOURNAL_WHOLE)
+        j->stats.state = JOURNAL_FILLING;
+    unlock(port);
+    return true;
+}
+
+/* A compaction keeps a tombstone only for so long. A node that has slept for longer may hold a value whose
+ * delete the files have forgotten. They have all of its writes, so it starts again from them. */
+static bool forget_if_passed_by(struct journal *j, struct port *port, const struct sight *s)
+{
+    const struct listing *l = &s->files;
+
+    lock(port);
+    bool has_dropped = j->was_passed_by;
+    bool has_slept = j->slept_ms >= PASSED_BY_MS && (l->current != j->watch.current || j->watch.had_older != !!l->older);
+    bool is_current = s->alarms == j->alarms;
+    if (is_current) {
+        j->was_passed_by = false;
+        j->slept_ms = 0;
+        j->watch.current = l->current;
+        j->watch.had_older = l->older;
+    }
+    unlock(port);
+    bool can_recover = l->is_whole && l->lineage == j->watch.lineage;
+    j->watch.lineage = is_current ? l->lineage : j->watch.lineage;
+    if (!is_current || !(has_dropped || has_slept) || !s->wal.holds || !keeps_rule(j, JOURNAL_RULE_PASSED_BY))
+        return false;
+    if (can_recover && demand_recovery(j, port)) {
+        lock(port);
+        wal_forget(j->replication, port->now_ms);
+        unlock(port);
+        return true;
+    }
+    if (has_dropped && l->has_live && !sight_has_dead(j, s))
+        lineage_void(j, port, false);
+    return has_dropped;
+}
+
+/* Orphans. */
+
+/* Has it read its share of all that the orphans held? The share grows if another reader goes. */
+static bool has_recovered(struct journal *j, const struct sight *s)
+{
+    FOREACH_FILE(&s->files, f) {
+        if (sight_is_orphan(j, s, f) && !ids_has(&j->watch.orphans, f->id))
+            return false;
+    }
+    for (uint32_t i = 0; i < j->watch.readers.count; i++) {
+        const struct peer *p = sight_peer(s, j->watch.readers.at[i]);
+        if (!p || !p->is_candidate || !p->is_insider)
+            return false;
+    }
+    return true;
+}
+
+static uint64_t note_orphans(struct journal *j, const struct sight *s)
+{
+    uint64_t digest = 0;
+
+    j->watch.orphans.count = 0;
+    FOREACH_FILE(&s->files, f) {
+        if (sight_is_orphan(j, s, f)) {
+            ids_add(&j->watch.orphans, f->id);
+            digest += names_mix(f->id, 2);
+        }
+    }
+    return digest;
+}
+
+/* Results may be restored only once: a later crash must not undo a refresh. */
+static void end_orphans(struct journal *j, struct port *port, const struct sight *s)
+{
+    FOREACH_FILE(&s->files, f) {
+        if (f->kind == FILE_RESULTS && !s->is_guest)
+            lineage_remove(port, f);
+    }
+    FOREACH_FILE(&s->files, f) {
+        if (sight_is_orphan(j, s, f) && (f->id != GUESTS_ORPHAN || !s->is_guest))
+            lineage_remove(port, f);
+    }
+}
+
+static bool has_orphans(const struct journal *j, const struct sight *s)
+{
+    return s->files.has_live && (sight_has_dead(j, s) || names_find(&s->files, FILE_HOLDER, GUESTS_ORPHAN));
+}
+
+static void set_waits(struct journal *j, struct port *port, const struct sight *s, bool lacks_entries)
+{
+    lock(port);
+    j->has_live = s->files.has_live;
+    j->has_orphans = has_orphans(j, s);
+    if (s->alarms == j->alarms && !lacks_entries) {
+        j->alarms_seen = j->alarms;
+        if (s->has_candidates || s->is_draining || !j->has_live || j->is_excluded)
+            journal_set_waits(j, VIEW_NONE_WAIT, port->now_ms);
+    } else if (lacks_entries && j->view->waits == VIEW_NONE_WAIT) {
+        journal_set_waits(j, s->is_candidate ? VIEW_SOME_WAIT : VIEW_ALL_WAIT, port->now_ms);
+    }
+    unlock(port);
+}
+
+static enum look follow_orphans(struct journal *j, struct port *port, struct sight *s)
+{
+    if (!has_orphans(j, s) || !s->is_candidate) {
+        j->watch.orphans.count = j->watch.readers.count = 0;
+        set_waits(j, port, s, has_orphans(j, s) && s->is_listed && !s->has_candidates);
+        return LOOK_DONE;
+    }
+    bool is_spared = !keeps_rule(j, JOURNAL_RULE_ORPHANS) && (j->stats.recoveries || s->count > 1);
+    if (!has_recovered(j, s) && !is_spared) {
+        set_waits(j, port, s, true);
+        if (recover_share(j, port, s) != RECOVERY_DONE)
+            return LOOK_AGAIN;
+        j->watch.readers.count = j->watch.results.count = 0;
+        FOREACH_FILE(&s->files, f) {
+            if (f->kind == FILE_RESULTS)
+                ids_add(&j->watch.results, f->id);
+        }
+        FOREACH_PEER(s, p) {
+            if (p->is_candidate && p->is_insider)
+                ids_add(&j->watch.readers, p->node_id);
+        }
+    }
+    uint64_t digest = lineage_round(s, note_orphans(j, s));
+    set_waits(j, port, s, false);
+    if (s->is_guest && !sight_has_dead(j, s))
+        return LOOK_DONE;
+    if (!lineage_finish_round(j, port, s, FILE_RECOVERED, digest))
+        return LOOK_SOON;
+    end_orphans(j, port, s);
+    if (j->watch.ended_round == digest)
+        return LOOK_DONE;       /* the markers can't be removed */
+    j->watch.ended_round = digest;
+    return LOOK_AGAIN;
+}
+
+/* Outsiders. */
+
+/* Why there can be no journal now; JOURNAL_OFF: there can be one. */
+static enum journal_state find_obstacle(struct journal *j, struct port *port, const struct sight *s)
+{
+    enum journal_state outsiders = keeps_rule(j, JOURNAL_RULE_OUTSIDERS) ? sight_outsiders(s) : JOURNAL_OFF;
+
+    if (outsiders != JOURNAL_OUTSIDER)
+        j->watch.outsider_since_ms = 0;
+    else if (!j->watch.outsider_since_ms)
+        j->watch.outsider_since_ms = s->now_ms;
+    lock(port);
+    if (j->fault && port->now_ms >= j->retry_ms && !j->is_appending)
+        j->fault = JOURNAL_OFF;
+    if (outsiders && j->watch.had_outsiders)
+        j->retry_ms = max_u64(j->retry_ms, port->now_ms + CALM_MS);
+    enum journal_state obstacle = j->fault ? j->fault : outsiders;
+    unlock(port);
+    return obstacle;
+}
+
+static bool is_in_grace(const struct journal *j, const struct sight *s)
+{
+    return j->watch.outsider_since_ms && s->now_ms < j->watch.outsider_since_ms + OUTSIDER_GRACE_MS;
+}
+
+static void publish(struct journal *j, struct port *port, const struct sight *s, enum journal_state obstacle)
+{
+    const struct listing *l = &s->files;
+    uint64_t cap_bytes = room_cap(j, port, l);
+    enum journal_state state = l->is_whole ? JOURNAL_WHOLE : JOURNAL_FILLING;
+    enum wal_mode mode = keeps_rule(j, JOURNAL_RULE_APPEND) ? WAL_ON : WAL_UNAWAITED;
+
+    lock(port);
+    if (!j->config.is_wanted || j->is_excluded)
+        state = JOURNAL_OFF;
+    else if (obstacle && !is_in_grace(j, s))
+        state = obstacle;
+    bool meets_outsider = state == JOURNAL_OUTSIDER && j->stats.state != state && sight_leads(s);
+    bool keeps_again = state == JOURNAL_WHOLE && j->last_fault && port->now_ms > j->retry_ms + j->pause_ms;
+    j->last_fault = keeps_again ? JOURNAL_OFF : j->last_fault;
+    j->stats.state = state;
+    j->stats.bytes = l->bytes;
+    j->stats.cap_bytes = cap_bytes;
+    wal_set_whole(j->replication, state == JOURNAL_WHOLE);
+    /* Each write looks for files, unless none can appear, or the disk hangs. */
+    if (j->is_excluded || (!l->has_live && obstacle == JOURNAL_OTHER_HOSTS))
+        wal_set_mode(j->replication, WAL_OFF);
+    else if (wal_status(j->replication)->trouble != WAL_HANGS && !(j->fault && j->is_appending))
+        wal_set_mode(j->replication, mode);
+    j->lanes |= j->is_excluded ? 0 : LANE_CHORES;
+    unlock(port);
+    j->watch.had_outsiders = state == JOURNAL_OTHER_HOSTS || state == JOURNAL_OUTSIDER;
+    if (meets_outsider)
+        port->call->tell(port, NEWS_OUTSIDER);
+    if (keeps_again)
+        port->call->tell(port, NEWS_KEEPS_AGAIN);
+}
+
+static enum look look(struct journal *j, struct port *port, struct sight *s)
+{
+    enum journal_state obstacle = find_obstacle(j, port, s);
+    bool shares = j->config.is_wanted && obstacle < JOURNAL_FAILING && !j->is_excluded;
+    enum look next = LOOK_DONE;
+
+    append_follow(j, port, &s->files);
+    if (!j->is_excluded && (void_if_spoiled(j, port, s) || forget_if_passed_by(j, port, s)))
+        return LOOK_AGAIN;
+    keep_markers(j, port, s, shares);
+    if (s->is_guest && s->is_candidate && s->files.has_live && !j->is_excluded && !has_orphans(j, s) &&
+        port->call->exists(port, names_path(&(struct file){FILE_HOLDER, .id = GUESTS_ORPHAN}).text))
+        return LOOK_AGAIN;
+    lock(port);
+    bool may_begin = s->is_candidate && shares && !obstacle && port->now_ms >= j->retry_ms;
+    unlock(port);
+    if (!s->files.has_live && s->is_listed && !j->is_excluded)
+        end_orphans(j, port, s);
+    if (!s->files.has_live && may_begin) {
+        int rc = lineage_begin(j, port);
+        if (rc == PORT_FAILED)
+            lineage_fail(j, port, NEWS_FAILED);
+        if (rc == PORT_FAILED || port->call->exists(port, PATH_LIVE))
+            return LOOK_AGAIN;
+    }
+    if (j->is_excluded)
+        set_waits(j, port, s, false);
+    else if ((next = follow_orphans(j, port, s)) == LOOK_AGAIN)
+        return next;
+    bool is_unwanted = !j->config.is_wanted || (obstacle && !is_in_grace(j, s));
+    if (s->files.has_live && s->is_candidate && is_unwanted && next == LOOK_DONE && !j->is_excluded &&
+        lineage_void(j, port, false) == 0)
+        return LOOK_AGAIN;
+    publish(j, port, s, obstacle);
+    bool fills = s->is_candidate && s->files.has_live && !s->files.is_whole;
+    return is_in_grace(j, s) || fills ? LOOK_SOON : next;
+}
+
+uint64_t journal_watch(struct journal *j, struct port *port)
+{
+    struct sight *s = &j->watch.sight;
+    enum look next = LOOK_AGAIN;
+
+    for (unsigned looks = 0; next == LOOK_AGAIN && looks < 8 && journal_goes_on(j, port); looks++) {
+        if (sight_take(j, port, s)) {
+            next = look(j, port, s);
+            continue;
+        }
+        lineage_fail(j, port, NEWS_FAILED);
+        next = LOOK_DONE;
+        lock(port);
+        j->lanes &= ~(unsigned)LANE_WATCH;
+        j->has_live = false;
+        journal_set_waits(j, VIEW_NONE_WAIT, port->now_ms);
+        unlock(port);
+    }
+    journal_append(j, port);        /* the records that nothing waits for */
+    lock(port);
+    uint64_t due_ms = port->now_ms + (next == LOOK_DONE && !j->room_retry_ms ? LOOK_EVERY_MS : ROUND_POLL_MS);
+    unlock(port);
+    return due_ms;
+}
+
+bool journal_has_stopped_holders(const struct journal *j)
+{
+    FOREACH_FILE(&j->watch.sight.files, f) {
+        if (f->kind == FILE_RESULTS)
+            return true;
+    }
+    return false;
+}

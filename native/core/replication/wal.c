@@ -1,0 +1,254 @@
+/* Records, and the writes that wait for them (see wal.h).
+ *
+ * A slow disk must not make this node look unreachable. So a write that still waits when its caller is
+ * about to give up answers BUSY, and the caller's next request takes the place of the first.
+ */
+#include "core/replication/replication_state.h"
+
+#define HANGS_PART 2u           /* of PEER_LOAD_TIMEOUT: then the disk has failed, and writes go on */
+
+#define run_at(l) CONTAINER_OF(l, struct run, wal.of)
+#define page_at(l) CONTAINER_OF(l, struct wal_page, of)
+
+/* Evictions are not replicated, but the files would keep the value for ever. A guest owns more than it can
+ * hold, and only until a worker comes. */
+static void record_eviction(void *context, const struct tombstone *t)
+{
+    struct replication *r = context;
+    const struct listed_member *owner = r->wal.mode ? member_list_owner(r->view->list, t->channel_hash) : NULL;
+
+    if (owner && owner->self && !owner->guest)
+        wal_record(r, &(struct replica){.item = {.key = t->name, .channel_hash = t->channel_hash,
+                                                 .version = t->version, .stored_ms = t->at_ms}});
+}
+
+void wal_init(struct replication *r)
+{
+    list_init(&r->wal.pages);
+    list_init(&r->wal.runs);
+    r->wal.restored_ms = INT64_MAX;
+    store_watch_evictions(r->store, record_eviction, r);
+}
+
+static void free_pages(struct list *pages)
+{
+    LIST_FOREACH_SAFE(pages, l) {
+        blob_unref(page_take(&page_at(l)->page));
+        mem_free(page_at(l));
+    }
+    list_init(pages);
+}
+
+void wal_deinit(struct replication *r)
+{
+    store_watch_evictions(r->store, NULL, NULL);
+    free_pages(&r->wal.pages);
+}
+
+void wal_batch_deinit(struct wal_batch *batch) { free_pages(&batch->pages); }
+
+const struct wal_status *wal_status(struct replication *r)
+{
+    r->wal.status.changes = r->changes;
+    r->wal.status.holds = r->holds;
+    return &r->wal.status;
+}
+
+void wal_set_mode(struct replication *r, enum wal_mode mode) { r->wal.mode = mode; }
+void wal_set_whole(struct replication *r, bool is_whole) { r->wal.is_whole = is_whole; }
+
+void wal_note_trouble(struct replication *r, enum wal_trouble trouble)
+{
+    if (r->wal.mode && trouble > r->wal.status.trouble)
+        r->wal.status.trouble = trouble;
+    if (r->wal.mode && trouble == WAL_EMPTIED)
+        wal_set_waits(r, VIEW_ALL_WAIT, r->now_ms);
+}
+
+void wal_clear_trouble(struct replication *r, enum wal_trouble trouble)
+{
+    if (r->wal.status.trouble == trouble)
+        r->wal.status.trouble = WAL_FINE;
+}
+
+/* Records. */
+
+/* NULL: out of memory. */
+static struct wal_page *page_for(struct replication *r, uint8_t kind)
+{
+    struct wal_page *p = list_empty(&r->wal.pages) ? NULL : page_at(r->wal.pages.prev);
+
+    if (p && p->page.blob && p->page.blob->at[0] == PAGE_OF_REPLICAS && kind == PAGE_OF_REPLICAS &&
+        p->page.bytes < PAGE_BYTES)
+        return p;
+    if (!(p = mem_alloc(sizeof *p)))
+        return NULL;
+    *p = (struct wal_page){.at_ms = r->now_ms};
+    list_add_tail(&r->wal.pages, &p->of);
+    page_put(&p->page, span_of(&kind, 1));
+    return p;
+}
+
+static void count_record(struct replication *r, const struct wal_page *p, size_t bytes)
+{
+    r->wal.status.ticket++;
+    r->wal.status.bytes += bytes;
+    if (!p || p->page.failed)
+        wal_note_trouble(r, WAL_NO_MEMORY);
+}
+
+void wal_record(struct replication *r, const struct replica *e)
+{
+    if (!r->wal.mode)
+        return;
+    struct wal_page *p = page_for(r, PAGE_OF_REPLICAS);
+    if (p)
+        page_put_replica(&p->page, e, p->at_ms);
+    count_record(r, p, replica_bytes(e));
+}
+
+void wal_record_marks(struct replication *r)
+{
+    if (!r->wal.mode || !store_marks(r->store)->changes)
+        return;
+    struct blob *marks = marks_write(store_marks(r->store), true);
+    struct wal_page *p = marks ? page_for(r, PAGE_OF_MARKS) : NULL;
+    if (p)
+        page_put(&p->page, blob_span(marks));
+    count_record(r, p, blob_span(marks).bytes);
+    blob_unref(marks);
+}
+
+/* A guest's writes don't make old entries any younger (sides.c). */
+void wal_describe(const struct replication *r, struct wal_batch *out)
+{
+    const struct member_list *list = r->view->list;
+    bool is_guest = list && list->self >= 0 && list->members[list->self].guest;
+
+    out->clock = versions_now(r);
+    out->away_ms = is_guest && r->wal.restored_ms < (int64_t)r->now_ms
+                       ? (uint64_t)((int64_t)r->now_ms - r->wal.restored_ms) : 0;
+}
+
+void wal_take(struct replication *r, struct wal_batch *out)
+{
+    list_init(&out->pages);
+    list_move_all(&out->pages, &r->wal.pages);
+    out->ticket = r->wal.status.ticket;
+    wal_describe(r, out);
+    r->wal.status.bytes = 0;
+    r->wal.status.is_awaited = false;
+}
+
+/* Writes that wait. */
+
+static uint64_t answer_by_ms(const struct replication *r)
+{
+    return r->now_ms + (uint64_t)PEER_TIMEOUTS * r->config.timeout_ms;
+}
+
+bool wal_is_awaited(const struct replication *r) { return r->wal.mode == WAL_ON; }
+
+void wal_await(struct replication *r, struct run *w)
+{
+    write_enter(w, RUN_LOGGING);
+    w->wal.ticket = r->wal.status.ticket;
+    w->wal.since_ms = r->now_ms;
+    w->wal.answer_ms = answer_by_ms(r) - (r->now_ms - w->begun_ms);
+    list_add_tail(&r->wal.runs, &w->wal.of);
+    r->wal.status.is_awaited = true;
+    tick_by(r, w->asker.conn_id ? w->wal.answer_ms : r->now_ms + r->config.patience_ms / HANGS_PART);
+}
+
+static void release(struct replication *r, uint64_t ticket, bool counts)
+{
+    r->wal.status.done = max_u64(r->wal.status.done, ticket);
+    while (!list_empty(&r->wal.runs) && run_at(r->wal.runs.next)->wal.ticket <= ticket) {
+        struct run *w = run_at(r->wal.runs.next);
+        list_remove(&w->wal.of);
+        if (counts)
+            spread_tell(r, w);
+        else
+            write_end(r, w, MESSAGE_BUSY);
+    }
+}
+
+void wal_done(struct replication *r, uint64_t ticket, bool counts, uint64_t now_ms, struct effects *fx)
+{
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    r->fx = fx;
+    release(r, ticket, counts);
+    requests_deliver(r);
+    r->fx = NULL;
+}
+
+void wal_woke(struct replication *r, uint64_t now_ms)
+{
+    LIST_FOREACH(&r->wal.runs, l)
+        run_at(l)->wal.since_ms = now_ms;
+}
+
+static bool has_items(const struct replication *r, const struct run *w, struct reader items)
+{
+    struct replica e;
+    unsigned count = 0;
+
+    while (replica_decode(&items, r->now_ms, 0, &e)) {
+        if (count == w->count || !span_equal(e.item.key, w->items[count++].it.item.key))
+            return false;
+    }
+    return count == w->count;
+}
+
+bool wal_resumes(struct replication *r, struct asker asker, const struct write_command *c, struct reader items)
+{
+    /* Those that have answered BUSY are the oldest. */
+    LIST_FOREACH(&r->wal.runs, l) {
+        struct run *w = run_at(l);
+        if (!c->number || r->now_ms < w->wal.since_ms + RETRY_MS)
+            break;
+        if (w->asker.request_id || w->command.caller != c->caller || w->command.number != c->number ||
+            !has_items(r, w, items))
+            continue;
+        w->asker = asker;
+        w->wal.answer_ms = answer_by_ms(r);
+        tick_by(r, w->wal.answer_ms);
+        return true;
+    }
+    return false;
+}
+
+static void tick_runs(struct replication *r)
+{
+    if (list_empty(&r->wal.runs))
+        return;
+    uint64_t hangs_ms = run_at(r->wal.runs.next)->wal.since_ms + r->config.patience_ms / HANGS_PART;
+    if (r->now_ms >= hangs_ms) {
+        r->wal.status.trouble = WAL_HANGS;
+        r->wal.mode = WAL_OFF;
+        r->wal.status.bytes = 0;
+        r->wal.status.is_awaited = false;
+        free_pages(&r->wal.pages);
+        release(r, r->wal.status.ticket, true);
+        return;
+    }
+    tick_by(r, hangs_ms);
+    LIST_FOREACH(&r->wal.runs, l) {
+        struct run *w = run_at(l);
+        if (w->asker.conn_id && r->now_ms >= w->wal.answer_ms) {
+            requests_answer_kind(r, w->asker, MESSAGE_BUSY);
+            w->asker = (struct asker){0, 0};
+        } else if (w->asker.conn_id) {
+            tick_by(r, w->wal.answer_ms);
+        }
+    }
+}
+
+void wal_tick(struct replication *r)
+{
+    tick_runs(r);
+    if (r->view->waits == VIEW_ALL_WAIT && r->now_ms >= r->view->waits_until_ms)
+        r->view->waits = VIEW_SOME_WAIT;
+    else if (r->view->waits == VIEW_ALL_WAIT)
+        tick_by(r, r->view->waits_until_ms);
+}

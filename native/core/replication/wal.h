@@ -1,0 +1,86 @@
+/* The write-ahead log: what replication gives the journal (core/journal), and takes from it.
+ *
+ * While it is on, a write that this node runs becomes a record, and waits until that is in a file. Only
+ * then do its backup and its caller hear of it. So a backup needs no record of its own. Three more things
+ * are recorded, and nothing waits for them: repairs and handoffs of recent writes, what guests bring, and an
+ * owner's evictions.
+ *
+ * Call these functions under the node's lock.
+ */
+#ifndef PEERAGE_REPLICATION_WAL_H
+#define PEERAGE_REPLICATION_WAL_H
+
+#include "core/replication/replica.h"
+#include "core/replication/replication.h"
+
+enum wal_mode {
+    WAL_OFF,
+    WAL_ON,
+    WAL_UNAWAITED,              /* no write waits for its record; only for the simulator */
+};
+
+/* Why the files no longer match the fleet's memory. The greater one counts. */
+enum wal_trouble {
+    WAL_FINE,
+    WAL_LACKS_ENTRIES,          /* a snapshot has brought some */
+    WAL_EMPTIED,                /* this node has met a side that overrules its own (sides.c) */
+    WAL_RETRACTED,              /* they have a write that must not win (spread.c) */
+    WAL_NO_MEMORY,
+    WAL_HANGS,                  /* writes went on without their records, and the mode is WAL_OFF */
+};
+
+struct wal_page {
+    struct list of;
+    struct page page;           /* as replication_export makes it */
+    uint64_t at_ms;             /* its times count from here */
+};
+
+struct wal_batch {
+    struct list pages;
+    uint64_t ticket, clock, away_ms;
+};
+
+struct wal_status {
+    uint64_t bytes;             /* that wait to be taken */
+    uint64_t ticket, done;      /* of the last record, and of the last that is in a file */
+    uint64_t changes;           /* rises whenever this node's entries may be incomplete again */
+    enum wal_trouble trouble;
+    bool is_awaited;            /* a write waits for a record that has not been taken */
+    bool holds;                 /* this node may hold entries */
+};
+
+const struct wal_status *wal_status(struct replication *);
+void wal_set_mode(struct replication *, enum wal_mode);
+/* The files have all set values, so the death of both replicas loses none. */
+void wal_set_whole(struct replication *, bool);
+void wal_clear_trouble(struct replication *, enum wal_trouble);     /* unless it is another by now */
+
+/* Take the records that wait. `out` must not be moved. */
+void wal_take(struct replication *, struct wal_batch *out);
+/* Free its pages. Needs no lock. */
+void wal_batch_deinit(struct wal_batch *);
+/* Let the writes up to this ticket go on. `counts` false: their callers must send them again. */
+void wal_done(struct replication *, uint64_t ticket, bool counts, uint64_t now_ms, struct effects *);
+/* The process has stalled, which is not the disk's fault. */
+void wal_woke(struct replication *, uint64_t now_ms);
+
+/* Recovery. */
+
+/* From now on these wait. All but atomic writes do so for at most PEER_LOAD_TIMEOUT. */
+void wal_set_waits(struct replication *, enum view_waits, uint64_t now_ms);
+/* Files of this age are about to be merged. False: they must not be, because this node's side has
+ * run beyond the horizon without them. */
+bool wal_begin_recovery(struct replication *, uint64_t away_ms, bool has_outsiders, uint64_t now_ms);
+/* Merge a page of winners, and record them too if `records`. */
+void wal_recover(struct replication *, struct span page, uint64_t elapsed_ms, bool records, uint64_t now_ms);
+/* Members that don't share the files need the entries too. */
+void wal_share(struct replication *, uint64_t now_ms);
+/* Drop all entries, because the files are better. */
+void wal_forget(struct replication *, uint64_t now_ms);
+
+/* Record the next few of the set values that this node owns. False: there were none left. */
+bool wal_seed(struct replication *, struct export_cursor *, uint64_t now_ms);
+/* The next page of function results; NULL: `done`, or out of memory. `out` gets its clock and age. */
+struct blob *wal_export_results(struct replication *, struct export_cursor *, uint64_t now_ms, struct wal_batch *out);
+
+#endif

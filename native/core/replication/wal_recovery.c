@@ -1,0 +1,126 @@
+/* Entries from the journal's files into the store, and from the store into new files (see wal.h). */
+#include "core/replication/replication_state.h"
+
+#define WALK_STEPS 1024u        /* under one lock */
+
+void wal_set_waits(struct replication *r, enum view_waits waits, uint64_t now_ms)
+{
+    if (waits > r->view->waits)
+        r->view->waits_until_ms = now_ms + r->config.patience_ms;
+    if (waits == VIEW_ALL_WAIT)
+        tick_by(r, r->view->waits_until_ms);
+    r->view->waits = waits;
+}
+
+void wal_restored(struct replication *r, uint64_t away_ms)
+{
+    sides_restored(r, away_ms);
+    r->wal.restored_ms = (int64_t)r->now_ms - (int64_t)min_u64(away_ms, INT64_MAX / 2);
+}
+
+bool wal_begin_recovery(struct replication *r, uint64_t away_ms, bool has_outsiders, uint64_t now_ms)
+{
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    if (has_outsiders && export_is_outdated(r, away_ms))
+        return false;
+    wal_restored(r, away_ms);
+    return true;
+}
+
+void wal_recover(struct replication *r, struct span page, uint64_t elapsed_ms, bool records, uint64_t now_ms)
+{
+    struct reader in = reader_of(page);
+    uint8_t kind = take_u8(&in);
+    struct replica e;
+
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    if (kind == PAGE_OF_MARKS)
+        store_read_marks(r->store, take_span(&in, reader_left(&in)), true);
+    while (kind == PAGE_OF_REPLICAS && replica_decode(&in, r->now_ms, elapsed_ms, &e)) {
+        struct last_write last = store_last_write(r->store, e.item.key, e.item.channel_hash, r->now_ms);
+        bool is_result = e.has_value && !e.item.is_set;
+        struct store_hit held;
+        if (records)
+            wal_record(r, &e);
+        if (is_result ? store_peek(r->store, e.item.key, r->now_ms, &held)
+                      : e.item.version <= (e.of_channel ? last.of_channel : last.of_key) &&
+                            (!e.has_value || store_peek(r->store, e.item.key, r->now_ms, &held)))
+            continue;
+        e.item.is_copy = is_result && !view_keeps(r->view, e.item.channel_hash, false);
+        if (replica_merge(r, &e, FROM_SNAPSHOT) && !view_keeps(r->view, e.item.channel_hash, true))
+            partners_owe_replicas(r, e.item.channel_hash);
+    }
+}
+
+void wal_share(struct replication *r, uint64_t now_ms)
+{
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    export_share(r);
+}
+
+void wal_forget(struct replication *r, uint64_t now_ms)
+{
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    sides_drop_entries(r);
+    partners_doubt(r);
+}
+
+/* Out of the store. */
+
+/* The next entry that can travel. False: the cursor is done, or the entry is of no use. */
+static bool next_entry(struct replication *r, struct export_cursor *cursor, struct replica *out)
+{
+    struct store_hit hit;
+    uint64_t channel_hash;
+    struct span key;
+
+    cursor->entries = store_walk(r->store, cursor->entries, r->now_ms, &key, &channel_hash, &hit);
+    cursor->done = !cursor->entries;
+    if (cursor->done || hit.gone || hit.value_type == VALUE_ERROR || hit.bytes.bytes > VALUE_BYTES_MAX)
+        return false;
+    *out = replica_of_hit(r, key, &hit);
+    return true;
+}
+
+bool wal_seed(struct replication *r, struct export_cursor *cursor, uint64_t now_ms)
+{
+    struct tombstones *tombstones = store_tombstones(r->store, true);
+    uint64_t until_bytes = r->wal.status.bytes + PAGE_BYTES;
+    struct replica e;
+
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    if (!cursor->begun) {
+        cursor->begun = true;
+        tombstones_rewind(tombstones, TOMBSTONES_EXPORT);
+        wal_record_marks(r);
+    }
+    for (unsigned i = 0; i < WALK_STEPS && !cursor->done && r->wal.status.bytes < until_bytes; i++) {
+        const struct tombstone *t = cursor->entries ? NULL : tombstones_next(tombstones, TOMBSTONES_EXPORT);
+        if (t)
+            e = replica_of_tombstone(r, t);
+        if ((t || (next_entry(r, cursor, &e) && e.item.is_set)) && view_keeps(r->view, e.item.channel_hash, false)) {
+            e.item.is_copy = false;
+            wal_record(r, &e);
+        }
+    }
+    return !cursor->done;
+}
+
+struct blob *wal_export_results(struct replication *r, struct export_cursor *cursor, uint64_t now_ms,
+                                struct wal_batch *out)
+{
+    struct page page = {.blob = NULL};
+    uint8_t kind = PAGE_OF_REPLICAS;
+    struct replica e;
+
+    r->now_ms = max_u64(r->now_ms, now_ms);
+    if (cursor->done)
+        return NULL;
+    wal_describe(r, out);
+    page_put(&page, span_of(&kind, 1));
+    for (unsigned i = 0; i < WALK_STEPS && !cursor->done && page.bytes < PAGE_BYTES; i++) {
+        if (next_entry(r, cursor, &e) && !e.item.is_set)
+            page_put_replica(&page, &e, now_ms);
+    }
+    return page_take(&page);
+}

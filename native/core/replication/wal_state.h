@@ -1,0 +1,34 @@
+/* The write-ahead log within replication (wal.h). Only replication_state.h includes it. */
+#ifndef PEERAGE_REPLICATION_WAL_STATE_H
+#define PEERAGE_REPLICATION_WAL_STATE_H
+
+#include "core/replication/run_state.h"
+#include "core/replication/wal.h"
+
+struct wal {
+    enum wal_mode mode;
+    bool is_whole;
+    struct wal_status status;
+    struct list pages;          /* struct wal_page, not taken yet */
+    struct list runs;           /* that wait, in the order of their tickets */
+    int64_t restored_ms;        /* the entries from a file were current then; INT64_MAX: there are none */
+};
+
+/* wal.c */
+void wal_init(struct replication *);
+void wal_deinit(struct replication *);
+void wal_record(struct replication *, const struct replica *);
+void wal_record_marks(struct replication *);
+void wal_note_trouble(struct replication *, enum wal_trouble);
+void wal_describe(const struct replication *, struct wal_batch *out);
+/* Does a write wait for its record? If so, call wal_await after wal_record. */
+bool wal_is_awaited(const struct replication *);
+void wal_await(struct replication *, struct run *);
+/* Is this WRITE a repetition of one that still waits? Then that one will answer it. */
+bool wal_resumes(struct replication *, struct asker, const struct write_command *, struct reader items);
+void wal_tick(struct replication *);
+
+/* wal_recovery.c */
+void wal_restored(struct replication *, uint64_t away_ms);
+
+#endif

@@ -1,0 +1,52 @@
+/* See journaling.h. */
+#include "shell/runtime/journaling.h"
+
+#include "shell/system/condition.h"
+
+#define HEARTBEAT_MS 500u       /* twice that is too short for a worker to come and go unseen */
+
+void journaling_init(struct journaling *j)
+{
+    wait_init(&j->watch_due);
+    wait_init(&j->chores_due);
+    j->stalls_ms = NEVER_MS;
+}
+
+void journaling_deinit(struct journaling *j)
+{
+    pthread_cond_destroy(&j->watch_due);
+    pthread_cond_destroy(&j->chores_due);
+}
+
+void journaling_begin(struct journaling *j, uint64_t now_ms)
+{
+    if (now_ms < j->stalls_ms)
+        return;
+    j->stalls_ms = NEVER_MS;
+    if (!j->ends)
+        journal_woke(j->core, j->awake_ms, now_ms);
+}
+
+bool journaling_end(struct journaling *j)
+{
+    unsigned lanes = j->core ? journal_take_lanes(j->core) : 0;
+
+    if (lanes & ~j->lanes_due & LANE_WATCH)
+        pthread_cond_signal(&j->watch_due);
+    if (lanes & ~j->lanes_due & LANE_CHORES)
+        pthread_cond_signal(&j->chores_due);
+    j->lanes_due |= lanes;
+    return lanes & LANE_APPEND;
+}
+
+uint64_t journaling_sleep(struct journaling *j, uint64_t now_ms, uint64_t due_ms)
+{
+    if (!j->core)
+        return due_ms;
+    due_ms = min_u64(due_ms, (now_ms / HEARTBEAT_MS + 1) * HEARTBEAT_MS);
+    if (now_ms < j->stalls_ms) {        /* else the next locked section notices the stall */
+        j->awake_ms = now_ms;
+        j->stalls_ms = due_ms + HEARTBEAT_MS;
+    }
+    return due_ms;
+}

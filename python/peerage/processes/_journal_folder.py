@@ -1,0 +1,86 @@
+"""Where a fleet's journal lies on this host. The engine keeps the files in it (native/core/journal).
+
+    TAG.journals/                   the folder, beside the snapshots
+    FLEET.MASTER.TAG.journal        a sentinel: the folder's files count only while it has one
+
+A sentinel is empty, and named like a file of release 0.2.0, which therefore removes it after a rollback.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from .. import _native
+from ..keys import Names
+from ._snapshot_files import SnapshotFiles, digest, places
+
+CODES = Names("peerage once", copies=False).prefix + b"=left "      # as leases/once_stores.py names them
+
+
+def has_stored_entries(settings: Mapping[str, Any]) -> bool:
+    """Is there a journal, or a snapshot?"""
+    found = places(settings, 0)
+    return any(files.pending() for files in found) or JournalFolder(found[0], settings).has_files
+
+
+def why_unwritable(folder: str) -> str | None:
+    """Tries it with a file that has no name, where the folder is or would be made."""
+    nearest = next(path for path in (Path(folder).absolute(), *Path(folder).absolute().parents) if os.path.exists(path))
+    try:
+        with tempfile.TemporaryFile(dir=nearest, buffering=0) as file:
+            file.write(bytes(4096))
+    except OSError as error:
+        return error.strerror
+    return None
+
+
+class JournalFolder:
+    """Its methods raise OSError."""
+
+    def __init__(self, files: SnapshotFiles, settings: Mapping[str, Any]) -> None:
+        self._files, self._is_wanted = files, settings.get("journal", True)
+        self._tag = files.fleet if files.is_durable else self._find_tag(settings)
+        self.path = files.folder / f"{self._tag}.journals"
+
+    def _find_tag(self, settings: Mapping[str, Any]) -> str:
+        """Fleets that share /tmp differ by their secret, their port or their network. The secret may be rotated."""
+        network = os.stat("/proc/self/ns/net").st_ino if os.path.exists("/proc/self/ns/net") else 0
+        place = digest(f"{settings.get('port', 0)} {network}")[:8]
+        tags = (path.name.split(".")[2] for path in self._files.sentinels())
+        return next((tag for tag in tags if tag.startswith(place)), place + self._files.fleet[:8])
+
+    @property
+    def has_files(self) -> bool:
+        return os.path.exists(self.path / "live")
+
+    def sentinel(self, master: str) -> Path:
+        return self._files.folder / f"{self._files.fleet}.{master}.{self._tag}.journal"
+
+    def prepare(self, master: str) -> bool:
+        """Is there a folder now? Only a process that knows a master makes one."""
+        if not self._is_wanted:
+            return self.has_files
+        if not master:
+            return self._files.is_private() and self.path.is_dir()
+        try:
+            self.make(master)
+        except OSError:
+            if not self._files.is_durable:      # else the engine reports it, and begins once there is a folder
+                raise
+        return True
+
+    def make(self, master: str) -> None:
+        self._files.make_folder()
+        if not self.path.is_dir():
+            self._files.touch(self.sentinel(master))
+            self.path.mkdir(0o700, exist_ok=True)
+            self._files.give_to_owner(self.path)
+
+    def open(self, native: _native.Node, master: str) -> None:
+        sentinel = os.fsencode(self.sentinel(master).absolute()) if master else None
+        native.open_journal(os.fsencode(self.path.absolute()), sentinel, f"*.*.{self._tag}.journal".encode(),
+                            self._files.is_durable, self._is_wanted, CODES)
