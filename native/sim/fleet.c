@@ -114,6 +114,7 @@ void fleet_make_node(struct fleet *f, unsigned i, const struct swim_config *swim
         abort();
     cache_set_tier(node_cache(at->node), f->config.tier, f->now_ms, NULL);
     cache_register(node_cache(at->node), span_text("registered"), false);
+    fleet_journal_start(f, i);
 }
 
 struct node *fleet_node(struct fleet *f, unsigned i) { return f->stations[i].node; }
@@ -123,6 +124,7 @@ void fleet_tell_members(struct fleet *f, unsigned i, struct member_list *list)
     struct effects fx;
 
     effects_init(&fx);
+    fleet_journal_members(f, i, list);
     node_set_members(f->stations[i].node, list, f->now_ms, &fx);
     fleet_apply(f, i, &fx);
     effects_deinit(&fx);
@@ -223,6 +225,7 @@ struct fleet *fleet_new(const struct fleet_config *config)
 
 void fleet_free(struct fleet *f)
 {
+    fleet_journal_free(f);
     fleet_gossip_free(f);
     fleet_tier_free(f->tier);
     fleet_retransmit(f);
@@ -462,6 +465,7 @@ void fleet_apply(struct fleet *f, unsigned i, struct effects *fx)
     while (!list_empty(&done))
         completed(f, CONTAINER_OF(done.next, struct waiter, link));
     fleet_tier_follow(f, i);
+    fleet_journal_follow(f, i);
     fleet_trace_store(f, i);
     blob_free_all(store_take_dropped(cache_store(fleet_cache(f, i))));
 }
@@ -670,6 +674,9 @@ void fleet_run(struct fleet *f, uint32_t ms)
         }
         for (unsigned i = 0; i < f->config.nodes; i++)
             next_ms = min_u64(next_ms, tick(f, i));
+        next_ms = min_u64(next_ms, fleet_journal_tick(f));
+        for (unsigned i = 0; f->journal && i < f->config.nodes; i++)
+            next_ms = min_u64(next_ms, tick(f, i));
         if (f->event_count)
             next_ms = min_u64(next_ms, f->events[0]->due_ms);
         if (next_ms > end_ms && f->now_ms == end_ms)
@@ -684,6 +691,7 @@ void fleet_kill(struct fleet *f, unsigned i)
 {
     uint64_t node_id = f->stations[i].node_id;
 
+    fleet_journal_end(f, i);
     f->stations[i].dead = true;
     for (size_t id = 1; id <= f->conn_count; id++) {
         struct sim_connection *c = fleet_conn(f, id);

@@ -258,7 +258,7 @@ void fleet_reply(struct fleet *f, struct caller *a, struct event *e, struct effe
     if (m->kind != MESSAGE_VALUE && m->kind != MESSAGE_FAILED) {
         if (m->kind == MESSAGE_PERMIT)
             a->permit_delete_id = m->delete_id, a->permit_flags = m->flags;
-        if (m->kind == MESSAGE_WORKING)
+        if (m->kind == MESSAGE_WORKING && !(m->flags & MESSAGE_MORE))
             cache_working(s, a->load_id, m, f->now_ms, fx);
         fleet_drive(f, a, failover_frame(&a->failover, m->kind, f->now_ms), fx);
         return;

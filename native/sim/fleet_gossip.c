@@ -83,14 +83,17 @@ void fleet_boot(struct fleet *f, uint32_t nodes)
         sim_start(&f->gossip->sim, i, seeds, f->config.nodes);
 }
 
-void fleet_boot_new_hosts(struct fleet *f, uint32_t nodes)
+static void boot_as(struct fleet *f, uint32_t nodes, enum swim_flags flag)
 {
     FLEET_EACH(i, nodes)
-        f->gossip->sim.nodes[i].flags = SWIM_NEW_HOST;
+        f->gossip->sim.nodes[i].flags = flag;
     fleet_boot(f, nodes);
     FLEET_EACH(i, nodes)
         f->gossip->sim.nodes[i].flags = 0;
 }
+
+void fleet_boot_new_hosts(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, SWIM_NEW_HOST); }
+void fleet_boot_guests(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, SWIM_GUEST); }
 
 void fleet_step_clocks(struct fleet *f, uint32_t nodes, int64_t by_ms)
 {
@@ -168,6 +171,7 @@ static void wake(struct fleet *f, unsigned i)
 {
     f->gossip->stalled &= ~(1u << i);
     fleet_silence(f, i, false);
+    fleet_journal_wake(f, i, f->gossip->stalled_ms[i]);
     if (f->now_ms - f->gossip->stalled_ms[i] >= STALL_NOTICED_MS)
         replication_doubt(node_replication(fleet_node(f, i)), true, f->now_ms);
 }
@@ -198,7 +202,8 @@ uint64_t fleet_gossip_tick(struct fleet *f)
     }
     g->sim.now_us = last_us;
     FLEET_EACH(i, g->draining & ~g->stalled) {
-        if (g->leaves_ms[i] <= f->now_ms || (!fleet_flights(f, i) && fleet_handed_off(f, i)))
+        bool is_drained = g->leaves_ms[i] <= f->now_ms || (!fleet_flights(f, i) && fleet_handed_off(f, i));
+        if (fleet_journal_may_leave(f, i, is_drained))
             end_nodes(f, 1u << i, sim_leave);
     }
     if (g->sweep_ms <= f->now_ms)

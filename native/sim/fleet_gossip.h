@@ -15,6 +15,7 @@
 struct fleet *fleet_on_hosts(const struct fleet_config *, const unsigned *hosts, FILE *trace);
 
 void fleet_boot(struct fleet *, uint32_t nodes);
+void fleet_boot_guests(struct fleet *, uint32_t nodes);
 void fleet_shut_down(struct fleet *, uint32_t nodes);   /* they drain, then leave */
 void fleet_crash(struct fleet *, uint32_t nodes);
 void fleet_vanish(struct fleet *, uint32_t nodes);      /* with their host: nothing is refused */

@@ -94,6 +94,7 @@ struct fleet {
     uint64_t now_ms, order;
     struct station stations[FLEET_NODES_MAX];
     struct fleet_gossip *gossip;    /* NULL: the test sets the member lists */
+    struct fleet_journal *journal;  /* NULL: none */
     struct fleet_tier *tier;        /* NULL: none */
     struct event *delayed;          /* frames that wait for a partition to heal */
     size_t delayed_count;
@@ -139,6 +140,16 @@ bool fleet_is_cut(const struct fleet *, unsigned from, unsigned to);
 /* Do what is due now. Returns when there is more. */
 uint64_t fleet_gossip_tick(struct fleet *);
 void fleet_gossip_free(struct fleet *);
+
+/* fleet_journal.c. Each is fine for a fleet or a node without a journal. */
+void fleet_journal_start(struct fleet *, unsigned i);
+void fleet_journal_follow(struct fleet *, unsigned i);      /* after each step of the node */
+void fleet_journal_members(struct fleet *, unsigned i, const struct member_list *next);
+void fleet_journal_wake(struct fleet *, unsigned i, uint64_t since_ms);
+bool fleet_journal_may_leave(struct fleet *, unsigned i, bool is_drained);
+void fleet_journal_end(struct fleet *, unsigned i);
+uint64_t fleet_journal_tick(struct fleet *);                /* returns when there is more */
+void fleet_journal_free(struct fleet *);
 
 /* fleet_tier.c */
 struct fleet_tier *fleet_tier_new(void);

@@ -4,6 +4,7 @@
 #include "sim/bus_chaos.h"
 #include "sim/check.h"
 #include "sim/figures.h"
+#include "sim/journal_chaos.h"
 #include "sim/write_chaos.h"
 
 #include <getopt.h>
@@ -17,6 +18,7 @@ static const char usage[] =
     "peerage-sim --writes --seed S [--trace]            one seed, with the offending key's history\n"
     "            [--fault NAME]      only this kind of fault\n"
     "            [--broken BITS]     without these rules of replication\n"
+    "peerage-sim --journal [--seeds M] [--seed S]       one host with its files; takes --trace, --fault, --broken\n"
     "peerage-sim --history < FILE                       the same checks of a recorded history\n"
     "peerage-sim --nodes N [--hosts H] [--crash K] [--loss P] [--seconds S] [--seeds M] [--json]\n"
     "            [--latency MS]      one way between hosts, and a tenth of it as jitter\n"
@@ -142,7 +144,7 @@ int main(int argc, char **argv)
 {
     enum { NODES = 256, HOSTS, CRASH, LOSS, SECONDS, SEED, SEEDS, JSON, JOIN, STALL, RUN, DEAF,
            LATENCY, PARTITION, CHAOS, CALM, MUTATIONS, TRACE, HOST_DOWN, VANISH, BUS, HOST_CHAOS,
-           WRITES, FAULT, BROKEN, HISTORY };
+           WRITES, FAULT, BROKEN, HISTORY, JOURNAL };
     static const struct option options[] = {
         {"nodes", 1, NULL, NODES}, {"hosts", 1, NULL, HOSTS}, {"crash", 1, NULL, CRASH},
         {"loss", 1, NULL, LOSS}, {"seconds", 1, NULL, SECONDS}, {"seed", 1, NULL, SEED},
@@ -152,7 +154,7 @@ int main(int argc, char **argv)
         {"chaos", 0, NULL, CHAOS}, {"host-chaos", 0, NULL, HOST_CHAOS}, {"calm", 0, NULL, CALM},
         {"mutations", 0, NULL, MUTATIONS}, {"trace", 0, NULL, TRACE},
         {"writes", 0, NULL, WRITES}, {"fault", 1, NULL, FAULT}, {"broken", 1, NULL, BROKEN},
-        {"history", 0, NULL, HISTORY},
+        {"history", 0, NULL, HISTORY}, {"journal", 0, NULL, JOURNAL},
         {"bus", 0, NULL, BUS}, {"host-down", 0, NULL, HOST_DOWN}, {"vanish", 0, NULL, VANISH}, {NULL, 0, NULL, 0},
     };
     struct scenario c = {.hosts = 1, .seconds = 60, .seed = 1};
@@ -184,12 +186,18 @@ int main(int argc, char **argv)
         case HOST_DOWN: c.host_down = true; break;
         case VANISH: c.vanish = true; break;
         case TRACE: trace = stdout; break;
-        case CHAOS: case HOST_CHAOS: case CALM: case MUTATIONS: case BUS: case WRITES: what = option; break;
+        case CHAOS: case HOST_CHAOS: case CALM: case MUTATIONS: case BUS: case WRITES: case JOURNAL:
+            what = option;
+            break;
         case FAULT: writes.fault = optarg; break;
         case BROKEN: writes.broken_rules = (uint32_t)number; break;
         case HISTORY: return history_check_file(stdin, stdout) ? 0 : 1;
         default: fputs(usage, stderr); return 2;
         }
+    }
+    if (what == JOURNAL) {
+        struct journal_options journal = {writes.fault, writes.broken_rules, trace != NULL, stdout};
+        return journal_chaos(c.seed, max_u64(c.seeds, 1), &journal) ? 0 : 1;
     }
     if (what == WRITES) {
         writes.explains = c.seeds <= 1;

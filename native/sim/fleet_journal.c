@@ -1,0 +1,463 @@
+/* See fleet_journal.h. */
+#include "sim/fleet_journal.h"
+
+#include <stdlib.h>
+#include <ucontext.h>
+
+#include "sim/fleet_gossip.h"
+#include "sim/fleet_state.h"
+
+#define SECRET "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
+#define SENTINEL "sentinel"
+#define STACK_BYTES (128u << 10)
+#define PAUSE_ODDS 12u          /* against a call of the disk taking a moment */
+#define WRITE_BACK_MS 30000u
+#define STALL_NOTICED_MS 1000u  /* as in shell/runtime/journaling.c */
+
+enum { APPEND, WATCH, CHORES, STOP, LANES };
+
+struct lane {
+    struct port port;
+    struct fleet *fleet;
+    unsigned node, kind;
+    struct effects effects;
+    uint64_t due_ms;            /* to begin; NEVER_MS: it has no work */
+    uint64_t resumes_ms;
+    bool has_begun, may_pause;
+    ucontext_t context;
+    void *stack;
+};
+
+struct process {
+    struct journal *journal;    /* NULL: it has none */
+    struct lane lanes[LANES];
+    bool is_dead;               /* its lanes run to their ends, and change nothing */
+    bool is_stopping, has_stopped, is_handed_off;
+};
+
+struct fleet_journal {
+    struct fleet_journal_config config;
+    struct prng prng;
+    struct seal seal;
+    struct disk disk;
+    uint64_t boot_id, write_back_ms;
+    struct process processes[FLEET_NODES_MAX];
+    ucontext_t scheduler;
+    struct {
+        uint32_t nodes, caught, stall_ms;
+        unsigned effects;
+    } trap;
+    unsigned news[NEWS_KINDS];
+};
+
+#define lane_of(p) CONTAINER_OF(p, struct lane, port)
+
+static struct process *process_of(const struct lane *l) { return &l->fleet->journal->processes[l->node]; }
+static struct disk *disk_of(struct port *port) { return &lane_of(port)->fleet->journal->disk; }
+
+/* The port. */
+
+static void pause_lane(struct lane *l, uint64_t ms)
+{
+    if (!l->may_pause || process_of(l)->is_dead)
+        return;
+    l->resumes_ms = l->fleet->now_ms + ms;
+    swapcontext(&l->context, &l->fleet->journal->scheduler);
+}
+
+/* Before a call of the disk. False: the process has died. */
+static bool reach_disk(struct port *port, bool changes, const char *what, const char *path)
+{
+    struct lane *l = lane_of(port);
+    struct fleet_journal *j = l->fleet->journal;
+
+    if (changes && l->may_pause && !process_of(l)->is_dead && j->trap.nodes >> l->node & 1 && j->trap.effects-- == 0) {
+        j->trap.nodes = 0;
+        j->trap.caught = 1u << l->node;
+        fleet_stall(l->fleet, j->trap.caught, j->trap.stall_ms);
+        pause_lane(l, 1);
+    } else if (prng_below(&j->prng, PAUSE_ODDS) == 0) {
+        pause_lane(l, 1);
+    }
+    if (j->config.trace && path && !process_of(l)->is_dead)
+        fprintf(j->config.trace, "[%llu] n%u > %s %s\n", (unsigned long long)l->fleet->now_ms, l->node, what, path);
+    return !process_of(l)->is_dead;
+}
+
+static void be_slow(struct port *port)
+{
+    struct fleet_journal *j = lane_of(port)->fleet->journal;
+
+    if (j->config.slow_ms)
+        pause_lane(lane_of(port), prng_below(&j->prng, j->config.slow_ms));
+}
+
+static void lock(struct port *port, bool imports)
+{
+    (void)imports;
+    effects_init(&lane_of(port)->effects);
+    port->fx = &lane_of(port)->effects;
+    port->now_ms = lane_of(port)->fleet->now_ms;
+}
+
+static void unlock(struct port *port)
+{
+    struct lane *l = lane_of(port);
+
+    if (!process_of(l)->is_dead)
+        fleet_apply(l->fleet, l->node, &l->effects);
+    while (!list_empty(&l->effects.completed))
+        list_remove(l->effects.completed.next);
+    effects_deinit(&l->effects);
+}
+
+static struct moment now(struct port *port)
+{
+    const struct fleet *f = lane_of(port)->fleet;
+
+    return (struct moment){fleet_wall_ms(f) + f->stations[lane_of(port)->node].skew_ms, f->now_ms};
+}
+
+static void sleep_ms(struct port *port, uint32_t ms) { pause_lane(lane_of(port), ms); }
+
+static bool draw(struct port *port, void *to, size_t bytes)
+{
+    for (uint8_t *at = to; bytes; bytes--)
+        *at++ = (uint8_t)prng_next(&lane_of(port)->fleet->journal->prng);
+    return true;
+}
+
+static void tell(struct port *port, enum journal_news news)
+{
+    struct lane *l = lane_of(port);
+    FILE *trace = l->fleet->journal->config.trace;
+
+    if (process_of(l)->is_dead)
+        return;
+    l->fleet->journal->news[news]++;
+    if (trace)
+        fprintf(trace, "[%llu] n%u > news %u\n", (unsigned long long)l->fleet->now_ms, l->node, news);
+}
+
+static int list(struct port *port, port_found *found, void *argument)
+{
+    return reach_disk(port, false, NULL, NULL) ? disk_list(disk_of(port), found, argument) : PORT_FAILED;
+}
+
+static bool exists(struct port *port, const char *path)
+{
+    return reach_disk(port, false, NULL, NULL) && disk_exists(disk_of(port), path);
+}
+
+static int open_file(struct port *port, const char *path, enum port_mode mode)
+{
+    bool creates = mode == PORT_CREATE;
+
+    return reach_disk(port, creates, "create", creates ? path : NULL) ? disk_open(disk_of(port), path, mode) : PORT_FAILED;
+}
+
+static void close_file(struct port *port, int handle) { (void)port, (void)handle; }
+
+static int64_t read_file(struct port *port, int handle, uint64_t offset, uint8_t *to, size_t bytes)
+{
+    return reach_disk(port, false, NULL, NULL) ? disk_read(disk_of(port), handle, offset, to, bytes) : PORT_FAILED;
+}
+
+/* In two parts, unless it is a small one in place. */
+static int write_file(struct port *port, int handle, uint64_t offset, struct span s)
+{
+    size_t first = s.bytes > 8 ? prng_below(&lane_of(port)->fleet->journal->prng, s.bytes) : 0;
+
+    be_slow(port);
+    if (first && (!reach_disk(port, true, NULL, NULL) || disk_write(disk_of(port), handle, offset, span_of(s.at, first))))
+        return PORT_FAILED;
+    if (!reach_disk(port, true, NULL, NULL))
+        return PORT_FAILED;
+    int rc = disk_write(disk_of(port), handle, offset + first, span_of(s.at + first, s.bytes - first));
+    return reach_disk(port, true, NULL, NULL) ? rc : PORT_FAILED;
+}
+
+static int sync_file(struct port *port, int handle)
+{
+    be_slow(port);
+    return reach_disk(port, true, NULL, NULL) ? disk_sync(disk_of(port), handle) : PORT_FAILED;
+}
+
+static int make_folder(struct port *port, const char *path)
+{
+    return reach_disk(port, true, NULL, NULL) ? disk_make_folder(disk_of(port), path) : PORT_FAILED;
+}
+
+static int rename_file(struct port *port, const char *from, const char *to)
+{
+    return reach_disk(port, true, from, to) ? disk_rename(disk_of(port), from, to) : PORT_FAILED;
+}
+
+static int remove_file(struct port *port, const char *path)
+{
+    return reach_disk(port, true, "remove", path) ? disk_remove(disk_of(port), path) : PORT_FAILED;
+}
+
+static uint64_t space(struct port *port, bool *is_memory)
+{
+    (void)port;
+    *is_memory = false;
+    return 1u << 30;
+}
+
+static bool has_sentinel(struct port *port) { return exists(port, SENTINEL); }
+
+static int post_sentinel(struct port *port) { return open_file(port, SENTINEL, PORT_CREATE) == PORT_FAILED ? PORT_FAILED : 0; }
+
+static const struct port_calls calls = {
+    lock, unlock, now, sleep_ms, draw, tell, list, exists, open_file, close_file, read_file, write_file, sync_file,
+    make_folder, rename_file, remove_file, space, has_sentinel, post_sentinel,
+};
+
+/* Lanes. */
+
+static struct lane *beginning;      /* makecontext can't pass a pointer */
+
+static void stop(struct lane *l, struct process *p)
+{
+    while (!p->is_dead && (p->lanes[WATCH].has_begun || p->lanes[CHORES].has_begun))
+        pause_lane(l, 1);
+    journal_keep(p->journal, &l->port, p->is_handed_off);
+    p->has_stopped = true;
+}
+
+static void run_lane(void)
+{
+    struct lane *l = beginning;
+    struct process *p = process_of(l);
+    uint64_t due_ms = NEVER_MS;
+
+    if (l->kind == APPEND) {
+        journal_append(p->journal, &l->port);
+    } else if (l->kind == WATCH) {
+        due_ms = journal_watch(p->journal, &l->port);
+    } else if (l->kind == CHORES) {
+        journal_chores(p->journal, &l->port);
+        due_ms = l->fleet->now_ms + JOURNAL_CHORES_MS;
+    } else {
+        stop(l, p);
+    }
+    l->due_ms = min_u64(l->due_ms, due_ms);
+    l->has_begun = false;
+}
+
+static void resume(struct lane *l)
+{
+    struct fleet_journal *j = l->fleet->journal;
+
+    if (!l->has_begun) {
+        if (!l->stack && !(l->stack = malloc(STACK_BYTES)))
+            abort();
+        getcontext(&l->context);
+        l->context.uc_stack = (stack_t){.ss_sp = l->stack, .ss_size = STACK_BYTES};
+        l->context.uc_link = &j->scheduler;
+        makecontext(&l->context, run_lane, 0);
+        l->has_begun = true;
+        l->due_ms = NEVER_MS;
+        beginning = l;
+    }
+    swapcontext(&j->scheduler, &l->context);
+}
+
+static uint64_t due_ms(const struct process *p, const struct lane *l)
+{
+    if (l->has_begun)
+        return l->resumes_ms;
+    return p->is_stopping && (l->kind == WATCH || l->kind == CHORES) ? NEVER_MS : l->due_ms;
+}
+
+uint64_t fleet_journal_tick(struct fleet *f)
+{
+    struct fleet_journal *j = f->journal;
+    uint64_t next_ms = NEVER_MS;
+
+    if (!j)
+        return NEVER_MS;
+    if (f->now_ms >= j->write_back_ms) {
+        j->write_back_ms = f->now_ms + WRITE_BACK_MS;
+        disk_write_back(&j->disk);
+    }
+    for (unsigned pass = 0; pass < 2; pass++) {
+        for (unsigned i = 0; i < f->config.nodes; i++) {
+            struct process *p = &j->processes[i];
+            for (struct lane *l = p->lanes; p->journal && !f->stations[i].silent && l < p->lanes + LANES; l++) {
+                if (pass == 0 && due_ms(p, l) <= f->now_ms)
+                    resume(l);
+                if (pass == 1)
+                    next_ms = min_u64(next_ms, max_u64(due_ms(p, l), f->now_ms + 1));
+            }
+        }
+    }
+    return next_ms;
+}
+
+/* The life of a process. */
+
+void fleet_journal_start(struct fleet *f, unsigned i)
+{
+    struct fleet_journal *j = f->journal;
+
+    if (!j || !(j->config.nodes >> i & 1))
+        return;
+    struct process *p = &j->processes[i];
+    struct journal_config config = {
+        .node = f->stations[i].node, .seal = &j->seal, .node_id = f->stations[i].node_id, .seed = prng_next(&j->prng),
+        .boot_id = j->boot_id, .cache_bytes = 4u << 20, .horizon_ms = f->config.horizon_ms,
+        .log_bytes_max = j->config.log_bytes_max, .code_prefix = span_text(FLEET_CODES), .is_durable = true,
+        .is_wanted = true, .broken_rules = j->config.broken_rules,
+    };
+    if (!(p->journal = journal_new(&config, f->now_ms)))
+        abort();
+    p->is_dead = p->is_stopping = p->has_stopped = false;
+    for (unsigned kind = 0; kind < LANES; kind++) {
+        p->lanes[kind] = (struct lane){.port.call = &calls, .fleet = f, .node = i, .kind = kind, .due_ms = NEVER_MS,
+                                       .stack = p->lanes[kind].stack};
+    }
+    p->lanes[WATCH].due_ms = journal_watch(p->journal, &p->lanes[WATCH].port);
+    for (unsigned kind = 0; kind < LANES; kind++)
+        p->lanes[kind].may_pause = true;
+}
+
+static struct process *find_process(struct fleet *f, unsigned i)
+{
+    return f->journal && f->journal->processes[i].journal ? &f->journal->processes[i] : NULL;
+}
+
+void fleet_journal_follow(struct fleet *f, unsigned i)
+{
+    struct process *p = find_process(f, i);
+    unsigned lanes = p ? journal_take_lanes(p->journal) : 0;
+
+    for (unsigned kind = APPEND; kind <= CHORES; kind++) {
+        if (lanes >> kind & 1)
+            p->lanes[kind].due_ms = min_u64(p->lanes[kind].due_ms, f->now_ms);
+    }
+}
+
+_Static_assert(LANE_APPEND == 1 << APPEND && LANE_WATCH == 1 << WATCH && LANE_CHORES == 1 << CHORES, "a lane is a bit");
+
+void fleet_journal_members(struct fleet *f, unsigned i, const struct member_list *next)
+{
+    if (find_process(f, i))
+        journal_members(find_process(f, i)->journal, next, f->now_ms);
+}
+
+void fleet_journal_wake(struct fleet *f, unsigned i, uint64_t since_ms)
+{
+    if (!find_process(f, i) || f->now_ms < since_ms + STALL_NOTICED_MS)
+        return;
+    journal_woke(find_process(f, i)->journal, since_ms, f->now_ms);
+    fleet_journal_follow(f, i);
+}
+
+static bool expects_heir(const struct member_list *list)
+{
+    for (unsigned k = 0; k < list->count; k++) {
+        if (!list->members[k].draining && (list->members[k].candidate || !list->members[k].guest))
+            return true;
+    }
+    return false;
+}
+
+/* As in shell/api/drain.c. */
+bool fleet_journal_may_leave(struct fleet *f, unsigned i, bool is_drained)
+{
+    struct process *p = find_process(f, i);
+
+    if (!p)
+        return is_drained;
+    const struct member_list *list = cache_members(fleet_cache(f, i));
+    if (!p->is_stopping && (is_drained || !expects_heir(list))) {
+        p->is_stopping = true;
+        p->is_handed_off = list->candidates && fleet_handed_off(f, i);
+        p->lanes[STOP].due_ms = f->now_ms;
+        journal_interrupt(p->journal);
+    }
+    if (!p->has_stopped || p->lanes[APPEND].has_begun)
+        return false;
+    p->lanes[STOP].may_pause = false;
+    journal_leave(p->journal, &p->lanes[STOP].port);
+    return true;
+}
+
+void fleet_journal_end(struct fleet *f, unsigned i)
+{
+    struct process *p = find_process(f, i);
+
+    if (!p)
+        return;
+    p->is_dead = true;
+    for (struct lane *l = p->lanes; l < p->lanes + LANES; l++) {
+        journal_interrupt(p->journal);
+        if (l->has_begun)
+            resume(l);
+    }
+    journal_free(p->journal);
+    p->journal = NULL;
+}
+
+void fleet_journal_free(struct fleet *f)
+{
+    if (!f->journal)
+        return;
+    for (unsigned i = 0; i < FLEET_NODES_MAX; i++) {
+        fleet_journal_end(f, i);
+        for (unsigned kind = 0; kind < LANES; kind++)
+            free(f->journal->processes[i].lanes[kind].stack);
+    }
+    disk_deinit(&f->journal->disk);
+    free(f->journal);
+}
+
+/* For tests. */
+
+struct fleet_journal_config *fleet_journal_enable(struct fleet *f, const struct fleet_journal_config *config)
+{
+    struct fleet_journal *j = f->journal = calloc(1, sizeof *j);
+
+    if (!j || seal_init(&j->seal, span_text(SECRET), span_text(FLEET_LABEL), FRAME_HMAC))
+        abort();
+    j->config = *config;
+    j->boot_id = 1;
+    prng_seed(&j->prng, prng_next(&f->prng));
+    disk_init(&j->disk, prng_next(&j->prng));
+    return &j->config;
+}
+
+struct disk *fleet_journal_disk(struct fleet *f) { return &f->journal->disk; }
+
+void fleet_journal_trap(struct fleet *f, uint32_t nodes, unsigned effects, uint32_t stall_ms)
+{
+    f->journal->trap.nodes = nodes;
+    f->journal->trap.caught = 0;
+    f->journal->trap.effects = effects;
+    f->journal->trap.stall_ms = stall_ms;
+}
+
+bool fleet_journal_has_trapped(const struct fleet *f) { return f->journal->trap.caught; }
+
+uint32_t fleet_journal_untrap(struct fleet *f)
+{
+    f->journal->trap.nodes = 0;
+    return f->journal->trap.caught;
+}
+
+void fleet_journal_lose_power(struct fleet *f)
+{
+    f->journal->boot_id++;
+    disk_lose_power(&f->journal->disk);
+}
+
+void fleet_journal_remove_sentinel(struct fleet *f) { disk_remove(&f->journal->disk, SENTINEL); }
+
+struct journal_stats fleet_journal_stats(struct fleet *f, unsigned i)
+{
+    return find_process(f, i) ? journal_stats(find_process(f, i)->journal) : (struct journal_stats){.state = JOURNAL_OFF};
+}
+
+unsigned fleet_journal_news(const struct fleet *f, enum journal_news news) { return f->journal->news[news]; }

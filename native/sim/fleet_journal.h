@@ -1,0 +1,42 @@
+/* Journals for a fleet with real membership (fleet_gossip.h). This stands in for shell/journal.
+ *
+ * Each lane of each node is a coroutine that may pause at any call of its port. So lanes and processes
+ * interleave, and a process can be killed or stalled between any two effects, or within a write.
+ * The nodes of the first host have a disk. The others have no journal.
+ */
+#ifndef PEERAGE_SIM_FLEET_JOURNAL_H
+#define PEERAGE_SIM_FLEET_JOURNAL_H
+
+#include "core/journal/journal.h"
+#include "sim/disk.h"
+#include "sim/fleet.h"
+
+#define FLEET_CODES "(codes="       /* the keys that a power loss drops */
+
+struct fleet_journal_config {
+    uint32_t nodes;             /* that open the journal at their next start, as bits */
+    uint32_t log_bytes_max, broken_rules;
+    uint32_t slow_ms;           /* a write or an fsync takes up to so long */
+    FILE *trace;
+};
+
+/* Before any node runs. The test may change what this returns. */
+struct fleet_journal_config *fleet_journal_enable(struct fleet *, const struct fleet_journal_config *);
+struct disk *fleet_journal_disk(struct fleet *);
+
+/* The node among these that makes their `effects`-th change on the disk from now stalls just before it, or
+ * within it. */
+void fleet_journal_trap(struct fleet *, uint32_t nodes, unsigned effects, uint32_t stall_ms);
+/* Disarm the trap. Returns the node that it has caught, as a bit, or 0. */
+uint32_t fleet_journal_untrap(struct fleet *);
+bool fleet_journal_has_trapped(const struct fleet *);
+
+/* Call it when no node runs. */
+void fleet_journal_lose_power(struct fleet *);
+/* What a worker of release 0.2.0 does at its start. */
+void fleet_journal_remove_sentinel(struct fleet *);
+struct journal_stats fleet_journal_stats(struct fleet *, unsigned i);
+/* How often any node has told the log this. */
+unsigned fleet_journal_news(const struct fleet *, enum journal_news);
+
+#endif
