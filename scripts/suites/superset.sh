@@ -6,8 +6,8 @@ set -euo pipefail
 
 root=$PWD
 cd "$WORK"
-# Superset allows Flask-Caching 2.5, but its own backend does not start with it. It imports rich without requiring it.
-"$PYTHON" -m pip install apache-superset 'flask-caching<2.5' rich
+# Superset allows Flask-Caching 2.5, but its own backend does not start with it. It does not declare the last two.
+"$PYTHON" -m pip install apache-superset 'flask-caching<2.5' cachetools rich
 
 cat >superset_config.py <<'SETTINGS'
 import os

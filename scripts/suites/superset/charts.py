@@ -109,7 +109,7 @@ def make_sales() -> str:
 
 @pytest.fixture(scope="module")
 def site() -> Iterator[Site]:
-    os.environ.update(ENABLE_PEERS="true", SUPERSET_HOME=str(Path.cwd()),
+    os.environ.update(ENABLE_PEERS="true", HOME=str(Path.cwd()),
                       SUPERSET_CONFIG_PATH=str(Path("superset_config.py").absolute()))  # fmt: skip
     admin = "fab create-admin --username ann --firstname A --lastname N --email ann@example.com --password right"
     for command in ("db upgrade", admin, "init"):
