@@ -1,9 +1,10 @@
-"""scripts/bench.py runs and prints complete rows. The measured values are not checked, because the machine is
-busy with tests."""
+"""scripts/bench.py runs, and its rows follow from what it measured. Counts are checked. Times are not, because the
+machine is busy with tests."""
 
 import json
 import math
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -13,7 +14,7 @@ import pytest
 from environment import PATIENT_S
 
 ROOT = Path(__file__).resolve().parents[2]
-FIELDS = {"name", "ours", "others", "unit", "ratio"}
+MAY_BE_ZERO = ("% ", "loads in")        # units of shares and counts
 
 
 def bench(*arguments):
@@ -33,11 +34,16 @@ def rows_of(*arguments):
     return {row["name"]: row for row in map(json.loads, done.stdout.splitlines())}
 
 
-def check_shape(row):
-    assert FIELDS <= set(row)
-    numbers = [row["ours"], row["ratio"], *row["others"].values()]
-    assert all(isinstance(n, (int, float)) and math.isfinite(n) and n >= 0 for n in numbers)
-    assert row["others"] and row["against"] in row["others"] and row["unit"]
+def check_row(row):
+    """Each subject did some work, and the ratio is below 1 exactly if peerage is better."""
+    ours, theirs, unit = row["ours"], row["others"][row["against"]], row["unit"]
+    for who, figure in [("ours", ours), *row["others"].items()]:
+        assert math.isfinite(figure) and (figure > 0 or figure == 0 and unit.startswith(MAY_BE_ZERO)), (who, row)
+    if unit == "% hits":
+        ours, theirs = 100 - ours, 100 - theirs
+    elif unit.endswith("/s"):
+        ours, theirs = theirs, ours
+    assert row["ratio"] == pytest.approx(ours / theirs), row
 
 
 def test_the_benchmark_prints_the_rows_of_one_process():
@@ -46,8 +52,11 @@ def test_the_benchmark_prints_the_rows_of_one_process():
     rows = rows_of("--only", "local_hit", "--only", "hit_ratio")
     assert {"local_hit", "hit_ratio_zipf", "hit_ratio_scan", "hit_ratio_loop"} <= set(rows)
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
     assert {"cachebox", "cachetools", "dict"} == set(rows["local_hit"]["others"])
+    for trace in "zipf", "scan", "loop":
+        hits = rows[f"hit_ratio_{trace}"]
+        assert hits["others"]["LRU"] < hits["ours"] < 100, hits
 
 
 def test_the_benchmark_compares_a_hit_at_the_owner_with_redis(native_build):
@@ -62,11 +71,12 @@ def test_the_benchmark_compares_a_hit_at_the_owner_with_redis(native_build):
         "owner_hit_sync_56k", "owner_hit_sync_56k_plain",
         "owner_hit_async_1k", "owner_hit_async_1k_plain"}
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
     assert rows["owner_hit_sync_56k"]["against"] == "redis-py TLS"
     assert "ping-pong" in rows["owner_hit_sync_56k"]["others"]
     assert {"ping-pong", "Protocol"} < rows["owner_hit_async_1k"]["others"].keys()
-    assert "the owner answered" in rows["owner_hit_sync_56k"]["note"]
+    for name in "owner_hit_sync_56k", "owner_hit_async_1k":     # and not the caller's own copy
+        assert float(re.search(r"the owner answered ([\d.]+)%", rows[name]["note"])[1]) > 80
 
 
 @pytest.mark.alone       # on a busy machine, an application may answer nothing in the short time
@@ -80,7 +90,7 @@ def test_the_benchmark_asks_an_application_with_each_cache():
     assert set(rows) == {"application_1k" + what for what in (
         "", "_dict", "_early", "_early_cashews", "_p99", "_early_p99", "_loads", "_memory")}
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
         assert {"redis.asyncio", "cashews", "dict", "nothing"} < set(row["others"])
 
 
@@ -90,7 +100,7 @@ def test_the_benchmark_asks_a_django_application():
     rows = rows_of("--only", "django_application")
     assert set(rows) == {"django_application" + what for what in ("", "_p99", "_memory")}
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
 
 
 def test_the_benchmark_times_reads_and_writes_through_django():
@@ -100,14 +110,14 @@ def test_the_benchmark_times_reads_and_writes_through_django():
     assert {f"verbs_4_{prefix}{verb}" for prefix in ("", "a") for verb in verbs} < set(rows)
     assert {"write_soak_rate", "write_soak_memory"} < set(rows)
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
     assert {"django-redis", "two hops"} <= set(rows["verbs_4_set"]["others"])
 
 
 def test_the_benchmark_asks_a_web_server_that_has_just_started():
     pytest.importorskip("gunicorn")
     row = rows_of("--only", "first_request")["first_request"]
-    check_shape(row)
+    check_row(row)
     assert {"no hooks", "no peers"} == set(row["others"])
 
 
@@ -115,7 +125,8 @@ def test_the_benchmark_compares_a_fleet_with_one_process():
     rows = rows_of("--only", "shared_memory")
     assert {"shared_memory_loads_2", "shared_memory_sets_4", "shared_memory_plenty_4"} == set(rows)
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
+        assert row["ours"] < 1 and row["ratio"] <= row["goal"], row
 
 
 def test_the_benchmark_measures_the_choice_of_an_owner(native_build):
@@ -124,15 +135,14 @@ def test_the_benchmark_measures_the_choice_of_an_owner(native_build):
     counts = ("2", "24", "1000")
     assert set(rows) == {f"grow_owner_{n}{which}" for n in counts for which in ("", "_remembered")}
     for row in rows.values():
-        check_shape(row)
-        assert row["ours"] > 0
+        check_row(row)
 
 
 def test_the_benchmark_measures_snapshots():
     rows = rows_of("--only", "snapshot")
     assert set(rows) == {f"snapshot_{what}{size}" for what in ("save", "restore") for size in ("", "_tenfold")}
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
 
 
 def test_the_benchmark_names_an_unknown_row():
@@ -152,14 +162,15 @@ def test_the_benchmark_compares_the_bus_with_redis():
         "bus_restart", "bus_load_hit", "bus_load_memory", "bus_load_owner_hit",
     }  # fmt: skip
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
+    assert (rows["bus_rooms"]["ours"], rows["bus_restart"]["ours"]) == (1, 0)
 
 
 def test_the_benchmark_measures_presence():
     rows = rows_of("--only", "presence", "--only", "presence_records")
     assert set(rows) == {"presence_join", "presence_goodbye", "presence_killed", "presence_records"}
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
 
 
 def test_the_benchmark_measures_how_leases_change_hands():
@@ -167,7 +178,7 @@ def test_the_benchmark_measures_how_leases_change_hands():
     assert set(rows) == {
         f"lease_{end}_{arbiter}" for end in ("killed", "ended") for arbiter in ("host", "redis", "workers")}
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
 
 
 def test_the_benchmark_compares_a_relay_with_one_by_http():
@@ -175,5 +186,5 @@ def test_the_benchmark_compares_a_relay_with_one_by_http():
         pytest.importorskip(needed)
     rows = rows_of("--only", "relay_")
     assert set(rows) == {"relay_request", "relay_websocket"}
-    check_shape(rows["relay_request"])
+    check_row(rows["relay_request"])
     assert {"httpx", "direct"} == set(rows["relay_request"]["others"])
