@@ -3,7 +3,6 @@
 import subprocess
 import sys
 
-import pytest
 from environment import clean_environment
 
 # The kernel ends the process above 512 MB, or if one call takes 5 s of CPU time.
@@ -41,7 +40,6 @@ def test_the_refusal_is_cheap_and_names_the_limit():
     assert ran.returncode == 0, ran.stderr.decode()
 
 
-@pytest.mark.quick
 def test_text_may_fill_its_limit(peers, cache):
     cache.set("k", 1, ttl="1h".ljust(256))
     assert cache.keys("k".ljust(16_384, "*")) == ["k"] and peers.counter("c" * 255).add("k" * 1024) == 1
