@@ -80,6 +80,7 @@ struct run {
     struct report report;
     struct blob *text;          /* holds the spans of the items */
     struct blob *receipts;      /* an atomic write has them once it is applied */
+    uint64_t deleted;           /* the version of the delete that it has found, or 0 */
     struct replica given;       /* of an atomic write; its item becomes the new state */
     unsigned count;
     struct run_item {

@@ -129,13 +129,18 @@ static void note_missed(struct replication *r, struct run *w, struct partner *p,
 }
 
 /* The backup has declared this node dead. It has all that was confirmed, and the state here must not
- * win against that at the repair. */
+ * win against that at the repair. But it may have missed a delete from before this write. */
 static void retract(struct replication *r, struct run *w)
 {
     struct span key = w->given.item.key;
+    uint64_t channel_hash = w->given.item.channel_hash;
+    struct last_write last = store_last_write(r->store, key, channel_hash, r->now_ms);
+    uint64_t deleted = max_u64(w->deleted, last.buried && last.version < w->version ? last.version : 0);
 
     run_note_answer(w, ANSWERS_REFUSED);
     store_forget(r->store, key);
+    if (deleted)
+        store_bury(r->store, &(struct tombstone){key, channel_hash, deleted, r->now_ms, false}, true, r->now_ms);
     receipts_keep(r, key, SPAN_NONE, true);
     wal_note_trouble(r, WAL_RETRACTED);
     partners_doubt(r);

@@ -192,6 +192,8 @@ static void apply_atomic(struct replication *r, struct run *w)
         write_end(r, w, MESSAGE_WRITTEN);
         return;
     }
+    if (!found.has_value && store_last_write(r->store, found.item.key, found.item.channel_hash, r->now_ms).buried)
+        w->deleted = found.item.version;
     /* Readers keep no copy for UPDATED_MS, so only the first of a series is told to all. */
     bool in_series = found.has_value && found.item.updated && !repeated &&
                      r->now_ms < found.item.stored_ms + UPDATED_MS / 2;
