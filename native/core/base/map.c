@@ -28,7 +28,11 @@ void map_deinit(struct map *m)
 void map_move_all(struct map *m, struct list *to)
 {
     list_move_all(to, &m->all);
-    map_deinit(m);
+    struct map_link **arrays[] = {m->buckets, m->former};
+    for (size_t i = 0; i < ARRAY_COUNT(arrays); i++) {
+        if (arrays[i] && arrays[i] != m->first)
+            list_add_tail(to, (struct list *)arrays[i]);
+    }
     map_init(m);
 }
 

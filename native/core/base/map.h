@@ -33,7 +33,8 @@ void map_add(struct map *, struct map_link *, uint64_t hash);
 /* Harmless if it is in no map. */
 void map_remove(struct map *, struct map_link *);
 
-/* Empty it at once. The elements go to the end of the list, by their `of`, and are good only for that. */
+/* Empty it at once, for the caller to free in steps. The list gets the elements by their `of`, and the
+ * arrays of buckets, which are blocks of mem_alloc, by their first bytes. */
 void map_move_all(struct map *, struct list *to);
 
 /* The first with this hash, and the next after `link`. NULL: none. */

@@ -1,7 +1,6 @@
 /* See chores.h. */
 #include "core/store/chores.h"
 
-#include "core/base/memory.h"
 #include "core/ownership/view.h"
 #include "core/store/store_state.h"
 
@@ -62,13 +61,28 @@ void store_drop_copies(struct store *s, const struct view *view)
 
 /* Clearing. */
 
+/* Freeing a large array, or the last block of a heap, returns much memory to the system at once: 40 ms at
+ * 640 MiB (bench_hold). So the block passes for a blob without bytes, which is freed after the lock. */
+static void free_later(struct store *s, void *block)
+{
+    struct blob *b = block;
+
+    _Static_assert(sizeof *b <= sizeof(struct entry) && sizeof *b <= TABLE_BYTES_MIN, "it fits");
+    if (!b)
+        return;
+    b->release = NULL;
+    b->next = s->dropped;
+    s->dropped = b;
+}
+
 bool chores_free_entry(struct store *s)
 {
     if (list_empty(&s->chores.entries))
         return false;
     struct entry *e = entry_of_link(s->chores.entries.next);
     list_remove(&e->link);
-    store_free_entry(s, e);
+    store_release(s, e);
+    free_later(s, e);
     return true;
 }
 
@@ -88,9 +102,10 @@ void store_clear(struct store *s)
     }
     s->reads_taken = &s->queues[SETS].entries;
     s->chores.view = NULL;
-    table_clear(&s->keys);
-    table_clear(&s->channels);
-    sketch_deinit(&s->sketch);
+    free_later(s, table_clear(&s->keys));
+    free_later(s, table_clear(&s->channels));
+    free_later(s, s->sketch.lines);
+    s->sketch = (struct sketch){.lines = NULL};
     s->reserve = 0;
     free_entries(s);
     chores_report(s);
@@ -101,7 +116,7 @@ static void free_blocks(struct store *s)
     for (unsigned n = 0; n < CHORE_STEP && !list_empty(&s->chores.blocks); n++) {
         struct list *block = s->chores.blocks.next;
         list_remove(block);
-        mem_free(block);
+        free_later(s, block);
     }
 }
 

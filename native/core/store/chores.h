@@ -25,7 +25,8 @@ void store_report_chores(struct store *, uint64_t *due_ms);
 /* One step. True: more are needed. */
 bool store_do_chores(struct store *, uint64_t now_ms);
 
-/* Empty the map. Each element must be a block of mem_alloc that begins with its link. */
+/* Empty the map. Each element must be a block of mem_alloc that begins with its link, and is no smaller
+ * than a struct blob. */
 void store_discard(struct store *, struct map *);
 /* Forget all tombstones. That does not count as a full table. */
 void store_clear_tombstones(struct store *);

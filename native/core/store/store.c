@@ -160,11 +160,16 @@ static void leave_channel(struct store *s, struct entry *e)
     list_remove(&e->ring);
 }
 
-void store_free_entry(struct store *s, struct entry *e)
+void store_release(struct store *s, struct entry *e)
 {
     s->bytes_freed += entry_bytes(e);
     s->entry_bytes -= entry_bytes(e);
     blob_unref_later(blob_of(e), &s->dropped);
+}
+
+static void discard(struct store *s, struct entry *e)
+{
+    store_release(s, e);
     mem_free(e);
 }
 
@@ -174,7 +179,7 @@ void store_remove(struct store *s, struct entry *e)
     table_remove(&s->keys, e->hash, &e->of_key);
     leave_channel(s, e);
     store_leave(s, e);
-    store_free_entry(s, e);
+    discard(s, e);
 }
 
 struct blob *store_take_dropped(struct store *s)
@@ -348,7 +353,7 @@ int store_put(struct store *s, const struct store_item *item, uint64_t now_ms)
         leave_channel(s, old);
         store_enter(s, e, queue, queue == SETS ? &s->queues[SETS].entries : old->link.next);
         store_leave(s, old);        /* if the hand was there, it is now at the new one */
-        store_free_entry(s, old);
+        discard(s, old);
     } else {
         table_insert(&s->keys, hash, &e->of_key);
         store_enter(s, e, queue, &s->queues[queue].entries);

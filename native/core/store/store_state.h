@@ -199,7 +199,8 @@ void store_settle(struct store *);
 /* store.c */
 struct entry *store_find(const struct store *, struct span key, uint32_t hash);
 void store_remove(struct store *, struct entry *);
-void store_free_entry(struct store *, struct entry *);      /* one that is in no structure any more */
+/* Let go of the value of an entry that is in no structure any more. The caller frees the entry. */
+void store_release(struct store *, struct entry *);
 
 /* chores.c */
 void chores_report(struct store *);         /* after whatever may have caused one */

@@ -17,16 +17,17 @@ bool table_init(struct table *t,
 
 void table_deinit(struct table *t) { mem_free(t->buckets); }
 
-void table_clear(struct table *t)
+void *table_clear(struct table *t)
 {
     if (!t->buckets)
-        return;
-    struct table_link **less = t->mask >= BUCKETS_MIN ? mem_resize(t->buckets, TABLE_BYTES_MIN) : NULL;
-    t->buckets = less ? less : t->buckets;
+        return NULL;
+    struct table_link **former = t->buckets, **less = t->mask >= BUCKETS_MIN ? mem_alloc(TABLE_BYTES_MIN) : NULL;
+    t->buckets = less ? less : former;
     memset(t->buckets, 0, TABLE_BYTES_MIN);
     t->count = BUCKETS_MIN;
     t->mask = BUCKETS_MIN - 1;
     t->items = 0;
+    return less ? former : NULL;
 }
 
 uint64_t table_bytes(const struct table *t) { return (uint64_t)t->count * sizeof *t->buckets; }

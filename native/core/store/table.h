@@ -29,7 +29,8 @@ struct table {
 bool table_init(struct table *, uint32_t (*hash_of)(const void *context, const struct table_link *),
                 const void *context);
 void table_deinit(struct table *);
-void table_clear(struct table *);       /* forgets all links at once */
+/* Forget all links at once. Returns the former buckets for mem_free, or NULL if they are still in use. */
+void *table_clear(struct table *);
 
 /* Bytes in use. An insertion adds one bucket at most. */
 uint64_t table_bytes(const struct table *);
