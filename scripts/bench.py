@@ -30,8 +30,8 @@ SCRIPTS = Path(__file__).resolve().parent
 sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
-    application, bus, chart, django_application, figures, first_request, fleet, holder, kept, leases, local, owner,
-    page_hits, patterns, pieces, redis_load, relays, repair, restarts, tables, verbs,
+    application, bus, chart, django_application, figures, first_request, fleet, holder, kept, leases, local, lock,
+    owner, page_hits, patterns, pieces, redis_load, relays, repair, restarts, tables, verbs,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
 from benching.rivals import Missing  # noqa: E402
@@ -64,6 +64,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "shared_memory": kept.shared_memory,
     "memory_per_entry": fleet.memory_per_entry,
     "repair": repair.repair,
+    "lock_hold": lock.lock_hold,
     "delete_pattern": patterns.delete_pattern,
     "large_value": pieces.large_value,
     "restart": restarts.restart,

@@ -97,6 +97,8 @@ TABLES = {
         "set values, 4 workers": "shared_memory_sets_4", "room for all, 4 workers": "shared_memory_plenty_4"}),
     "repair": Table("repair", {"100,000 entries": "100,000 entries", "1,000,000 entries": "ours"}, {
         "time per entry": "repair_time", "memory per entry": "repair_memory"}),
+    "lock_hold": Table("lock_hold", {name: name for name in ("fill", "stall", "repair", "overdraft", "clear")}, {
+        f"{mib} MiB": f"lock_hold_{mib}" for mib in (64, 640)}),
     "restart": Table("restart", {
         "reload": "restart_reload_{}:ours", "reload, peers off": "restart_reload_{}:layer off",
         "stop": "restart_stop_{}:ours", "stop, peers off": "restart_stop_{}:layer off"

@@ -138,6 +138,15 @@ def test_the_benchmark_measures_the_choice_of_an_owner(native_build):
         check_row(row)
 
 
+def test_the_benchmark_measures_the_longest_hold_of_the_lock(native_build):
+    native_build("check")
+    rows = rows_of("--only", "lock_hold")
+    assert set(rows) == {"lock_hold_64", "lock_hold_640"}
+    for row in rows.values():
+        check_shape(row)
+        assert set(row["others"]) == {"allowed", "fill", "stall", "repair", "overdraft", "clear"}
+
+
 def test_the_benchmark_measures_snapshots():
     rows = rows_of("--only", "snapshot")
     assert set(rows) == {f"snapshot_{what}{size}" for what in ("save", "restore") for size in ("", "_tenfold")}
