@@ -119,7 +119,7 @@ def site() -> Iterator[Site]:
         server = stack.enter_context(subprocess.Popen([
             sys.executable, "-m", "gunicorn", "-c", "python:peerage.integrations.gunicorn", f"-w{WORKERS}",
             f"--timeout={PATIENCE_S}", f"--bind=127.0.0.1:{port}", f"--access-logfile={ACCESS_LOG}",
-            "--access-logformat=%(p)s %(U)s", "superset.app:create_app()"]))  # fmt: skip
+            "--access-logformat=%(p)s %(U)s", "--preload", "superset.app:create_app()"]))  # fmt: skip
         stack.callback(server.terminate)
         made = Site(server, port)
         made.settle(set())
