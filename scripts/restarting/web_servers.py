@@ -9,6 +9,7 @@ import os
 import secrets
 import shlex
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -21,6 +22,7 @@ from environment import clean_environment
 from ports import Ports
 
 PATIENCE_S = 60
+GRACE_S = 10
 BATCH = 2000        # keys in one request
 
 
@@ -76,6 +78,37 @@ class WebServer:
         self.process.terminate()
         self.process.wait(PATIENCE_S)
 
+    def workers(self) -> list[int]:
+        """The master's living children, once it has any. The helper of `multiprocessing` is no worker."""
+        until = time.monotonic() + PATIENCE_S
+        while time.monotonic() < until and self.process.poll() is None:
+            found = []
+            for stat in Path("/proc").glob("[0-9]*/stat"):
+                with contextlib.suppress(OSError):
+                    if int(stat.read_text().rpartition(")")[2].split()[1]) == self.process.pid:
+                        command = stat.with_name("cmdline").read_bytes()
+                        if command and b"resource_tracker" not in command:
+                            found.append(int(stat.parent.name))
+            if found:
+                return sorted(found)
+            time.sleep(0.05)
+        raise RuntimeError("the server has no workers")
+
+    def end_orphans(self, workers: list[int]) -> None:
+        """After the master was killed: SIGTERM, a grace period and SIGKILL, until the port is free."""
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.process.pid, signal.SIGTERM)
+        until = time.monotonic() + GRACE_S
+        while any(map(_is_running, workers)) and time.monotonic() < until:
+            time.sleep(0.01)
+        self.kill()
+        while time.monotonic() < until + PATIENCE_S:
+            with socket.socket() as probe:
+                if probe.connect_ex(("127.0.0.1", self._port)):
+                    return
+            time.sleep(0.01)
+        raise TimeoutError("the port stays in use")
+
     def reload(self) -> None:
         old = set(self.pids)
         self.process.send_signal(signal.SIGHUP)
@@ -84,7 +117,7 @@ class WebServer:
     def await_successors(self, old: set[int]) -> None:
         """Until these workers have ended, and another one answers."""
         until = time.monotonic() + PATIENCE_S
-        while any(Path(f"/proc/{pid}/cwd").exists() for pid in old):
+        while any(map(_is_running, old)):
             if time.monotonic() > until:
                 raise TimeoutError(f"the old workers stay:\n{self.log.read_text()[-3000:]}")
             time.sleep(0.01)
@@ -110,6 +143,26 @@ class WebServer:
             return result
         raise RuntimeError(f"no page at {path}:\n{self.log.read_text()[-3000:]}")
 
+    def post_once(self, body: bytes) -> bytes | None:
+        """Waits until somebody listens, but never sends twice. None: the connection ended without an answer."""
+        until = time.monotonic() + PATIENCE_S
+        while time.monotonic() < until:
+            connection = http.client.HTTPConnection("127.0.0.1", self._port, timeout=PATIENCE_S)
+            with contextlib.closing(connection):
+                try:
+                    connection.request("POST", "/", body, headers={"Connection": "close"})
+                    response = connection.getresponse()
+                    answer = response.read()
+                except ConnectionRefusedError:
+                    time.sleep(0.02)
+                    continue
+                except (ConnectionError, http.client.HTTPException):
+                    return None
+            if response.status != http.client.OK:
+                raise RuntimeError(f"the server answered {response.status}")
+            return answer or None
+        raise TimeoutError("nobody listens")
+
     def fill(self, keys: int) -> None:
         self._in_batches("fill", keys)
 
@@ -120,6 +173,11 @@ class WebServer:
 
     def _in_batches(self, action: str, keys: int) -> list[Any]:
         return [self.get(f"/{action}/{first}/{min(first + BATCH, keys)}") for first in range(0, keys, BATCH)]
+
+
+def _is_running(pid: int) -> bool:
+    """A zombie is not."""
+    return os.path.exists(f"/proc/{pid}/cwd")
 
 
 def fleet_settings(port: int) -> dict[str, str]:

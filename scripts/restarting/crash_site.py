@@ -1,0 +1,86 @@
+"""The application of scripts/crashes.py. A request's body is a list of calls, and the answer has the result of each."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import json
+from collections.abc import Callable
+from typing import Any
+
+import peerage
+
+from .ledger import UNCONFIRMED, Call
+
+CACHES = {"copies": peerage.cache("copies", ttl="1d"), "sessions": peerage.cache("sessions", ttl="1d", copies=False)}
+CODES = peerage.once("codes", ttl="1d")
+
+
+def padded(number: int) -> str:
+    """Up to 32 KB, so that the journal is compacted now and then."""
+    return f"{number:015} " * (1 + number % 2000)
+
+
+def unpadded(value: Any) -> Any:
+    if not isinstance(value, str):
+        return value
+    number = int(value[:15])
+    return number if value == padded(number) else "a damaged value"
+
+
+def verdict(report: peerage.Report) -> str | None:
+    """Most callers ignore the report, so a write counts as confirmed unless it has reached nobody."""
+    return UNCONFIRMED if report.unreached and not report.acknowledged else None
+
+
+def run(call: Call) -> Any:
+    if call.verb == "put":
+        CODES.put(call.number, code=call.key)
+        return None
+    if call.verb == "take":
+        return CODES.take(call.key)
+    cache = CACHES[call.place]
+    if call.verb == "set":
+        return verdict(cache.set(call.key, padded(call.number)))
+    if call.verb == "delete":
+        return verdict(cache.delete(call.key))
+    if call.verb == "incr":
+        return cache.incr(call.key, call.number, initial=0)
+    return unpadded(cache.get(call.key))
+
+
+def attempt(call: Call) -> Any:
+    try:
+        return run(call)
+    except peerage.UnreachableError:
+        return UNCONFIRMED
+
+
+def respond(body: bytes) -> bytes:
+    """Neighbouring sets in one cache become a `set_many`."""
+    results = []
+    for (verb, place), group in itertools.groupby(itertools.starmap(Call, json.loads(body)), lambda call: call[:2]):
+        calls = list(group)
+        if verb == "set" and len(calls) > 1:
+            report = CACHES[place].set_many({call.key: padded(call.number) for call in calls})
+            results += [verdict(report)] * len(calls)
+        else:
+            results += map(attempt, calls)
+    return json.dumps(results).encode()
+
+
+def wsgi(environ: dict[str, Any], start_response: Callable[..., Any]) -> list[bytes]:
+    body = respond(environ["wsgi.input"].read())
+    start_response("200 OK", [("Content-Length", str(len(body)))])
+    return [body]
+
+
+async def asgi(scope: dict[str, Any], receive: Callable[..., Any], send: Callable[..., Any]) -> None:
+    if scope["type"] != "http":
+        raise NotImplementedError(scope["type"])
+    parts = [await receive()]
+    while parts[-1].get("more_body"):
+        parts.append(await receive())
+    body = await asyncio.to_thread(respond, b"".join(part["body"] for part in parts))
+    await send({"type": "http.response.start", "status": 200, "headers": [(b"content-length", b"%d" % len(body))]})
+    await send({"type": "http.response.body", "body": body})
