@@ -48,6 +48,7 @@ class Size:
     """How much is measured. `quick` only shows that a row runs; its numbers mean nothing."""
 
     quick: bool = False
+    soak_s: int = 300       # how long the rows about sustained writes run
 
     def calls(self, normal: int, quick: int) -> int:
         return quick if self.quick else normal

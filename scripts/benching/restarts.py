@@ -55,7 +55,8 @@ def _save_and_restore(mebibytes: int) -> tuple[float, float]:
     """All of `close` and of `start`, with fsync and the search for peers."""
     entries = (mebibytes << 20) // VALUE_BYTES
     with contextlib.closing(Ports()) as ports, tempfile.TemporaryDirectory() as folder:
-        env = fleet_settings(ports.base) | {"PEER_STATE_DIR": folder, "PEER_CACHE_BYTES": f"{2 * mebibytes}MiB"}
+        env = fleet_settings(ports.base) | {
+            "PEER_STATE_DIR": folder, "PEER_JOURNAL": "false", "PEER_CACHE_BYTES": f"{2 * mebibytes}MiB"}
         old, new = peerage.Peers.from_env(env).start(), peerage.Peers.from_env(env)
         cache, value = old.cache(ttl="1h"), os.urandom(VALUE_BYTES)
         for number in range(entries):

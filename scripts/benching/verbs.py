@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import statistics
+import tempfile
 import time
 from collections.abc import Iterator
 
@@ -29,25 +30,46 @@ LIMITS = {
     "delete_many": (4.0, None, None),
     "delete_many_miss": (4.0, None, None),
 }
-SOAK_S, SOAK_STEPS = 300, 30
+SOAK_STEPS = 30
+DISK = "/var/tmp"       # /tmp may be memory
+
+
+def state_dir() -> tempfile.TemporaryDirectory[str]:
+    return tempfile.TemporaryDirectory(prefix="peerage-bench-", dir=DISK)
 
 
 @contextlib.contextmanager
-def fleet(size: Size, workers: int, callers: int, others: dict[str, dict[str, str]]) -> Iterator[list[Process]]:
-    """Yields the callers of a settled fleet. They have our backend and the `others`. The other workers only answer."""
-    environment = {**defaults(workers), "CACHES": json.dumps({"ours": django_backends.setting("ours"), **others})}
-    processes = join([Process(environment, "verbs_node" if n < callers else "nodes") for n in range(workers)])
-    try:
-        time.sleep(size.calls(SETTLED_S, 0))
-        yield processes[:callers]
-    finally:
-        close_all(processes)
+def fleet(size: Size, callers: list[str], workers: int, **settings: str) -> Iterator[list[Process]]:
+    """Yields the callers of a settled fleet, each running the named module. The other workers only answer. Unless the
+    `settings` say otherwise, the fleet has a journal, and Django has only our backend."""
+    with state_dir() as folder:
+        environment = {**defaults(workers), "PEER_STATE_DIR": folder, "CACHES": caches({}), **settings}
+        processes = join([Process(environment, module) for module in callers + ["nodes"] * (workers - len(callers))])
+        try:
+            time.sleep(size.calls(SETTLED_S, 0))
+            await_journal_state(processes, int(settings.get("PEER_JOURNAL") != "false"))
+            yield processes[:len(callers)]
+        finally:
+            close_all(processes)
+
+
+def caches(others: dict[str, dict[str, str]]) -> str:
+    return json.dumps({"ours": django_backends.setting("ours"), **others})
+
+
+def await_journal_state(processes: list[Process], wanted: int) -> None:
+    until = time.monotonic() + 60
+    while (states := {process("stats")["journal_state"] for process in processes}) != {wanted}:
+        if time.monotonic() > until:
+            raise RuntimeError(f"journal_state is {states}, not {wanted}")
+        time.sleep(0.1)
 
 
 def verbs(size: Size, workers: int) -> Iterator[Row]:
     names, note = django_backends.installed_rivals(), django_backends.versions()
     with (contextlib.closing(rivals.Redis()) as redis,
-          fleet(size, workers, 1, {who: django_backends.setting(who, redis) for who in names}) as (caller,)):
+          fleet(size, ["verbs_node"], workers,
+                CACHES=caches({who: django_backends.setting(who, redis) for who in names})) as (caller,)):
         for prefix in "", "a":
             for verb, limits in LIMITS.items():
                 timed = caller("time_verb", verb, prefix == "a", size.calls(15, 1))
@@ -62,12 +84,12 @@ def write_soak(size: Size) -> Iterator[Row]:
     import django  # noqa: F401 (if it is missing, nothing starts)
 
     rates, grown = [], []
-    with fleet(size, 4, 4, {}) as writers:
+    with fleet(size, ["verbs_node"] * 4, 4) as writers:
         before = {writer.pid: private_dirty(writer.pid) for writer in writers}
         bound = writers[0]("stats")["cache_bytes_max"] / 2**20
         for _ in range(size.calls(SOAK_STEPS, 5)):
             for writer in writers:
-                writer.begin("write_new_keys", size.calls(SOAK_S, 1) / SOAK_STEPS)
+                writer.begin("write_new_keys", size.calls(size.soak_s, 1) / SOAK_STEPS)
             rates.append(sum(writer.answer() for writer in writers))
             grown.append(max(private_dirty(pid) - was for pid, was in before.items()) / 2**20)
     fifth = len(rates) // 5
