@@ -2,12 +2,13 @@
 """Compares the speed and the memory of peerage with its alternatives. Each row prints medians, the p99, and
 the ratio of peerage to one alternative. Below 1, peerage is better.
 
-    scripts/bench.py                          all rows, in about forty minutes
+    scripts/bench.py                          all rows, in about fifty minutes
     scripts/bench.py --only local_hit         the rows whose names begin like this; may be repeated
     scripts/bench.py --runs 3                 of three runs of each row, the one with the median ratio
     scripts/bench.py --json                   one JSON object per row
     scripts/bench.py --record                 put the rows that ran into docs/figures.json and the manual's tables
     scripts/bench.py --chart docs/bench.png   also draw the ratios
+    scripts/bench.py --soak-seconds 60        instead of five minutes of writes in write_soak and journal_read_pause
     scripts/bench.py --quick                  only check that every row runs; the numbers mean nothing
 
 It needs: pip install -e '.[bench,demo,server]', redis-server, memcached, wrk, openssl and a C compiler. For
@@ -30,8 +31,8 @@ SCRIPTS = Path(__file__).resolve().parent
 sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
-    application, bus, chart, django_application, figures, first_request, fleet, holder, kept, leases, local, lock,
-    owner, page_hits, patterns, pieces, redis_load, relays, repair, restarts, tables, verbs,
+    application, bus, chart, django_application, figures, first_request, fleet, holder, journal, kept, leases, local,
+    lock, owner, page_hits, patterns, pieces, redis_load, relays, repair, restarts, tables, verbs,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
 from benching.rivals import Missing  # noqa: E402
@@ -69,6 +70,9 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "large_value": pieces.large_value,
     "restart": restarts.restart,
     "snapshot": restarts.snapshot,
+    "journal_set": journal.journal_set,
+    "journal_recovery": journal.journal_recovery,
+    "journal_read_pause": journal.journal_read_pause,
     "idle": fleet.idle,
     "idle_redis": redis_load.idle_redis,
     "bus_remote": bus.bus_remote,
@@ -144,13 +148,17 @@ def main() -> int:
     purpose = parser.add_mutually_exclusive_group()
     purpose.add_argument("--quick", action="store_true", help="only check that every row runs")
     purpose.add_argument("--record", action="store_true", help="put the rows that ran into the manual")
+    purpose.add_argument("--soak-seconds", type=int, default=Size.soak_s, metavar="S",
+                         help="how long the rows about sustained writes run")
     parser.add_argument("--chart", metavar="PNG", help="draw the ratios into this file")
     arguments = parser.parse_args()
+    if arguments.soak_seconds < 1:
+        parser.error("--soak-seconds takes at least 1")
     rows: list[Row] = []
     failed = False
     for name, run in chosen(arguments.only).items():
         try:
-            for row in median_of(arguments.runs, run, Size(arguments.quick)):
+            for row in median_of(arguments.runs, run, Size(arguments.quick, arguments.soak_seconds)):
                 rows.append(row)
                 print(json.dumps(row.as_json()) if arguments.json else show(row), flush=True)
                 if arguments.record:

@@ -105,6 +105,13 @@ TABLES = {
     }, {name: name.lower() for name in ("gunicorn", "uWSGI", "hypercorn")}),
     "snapshot": Table("snapshot", {"64 MiB": "ours", "640 MiB": "{}_tenfold:ours"}, {
         "save": "snapshot_save", "restore": "snapshot_restore"}),
+    "journal_set": Table("journal_set", beside("no journal") | {"ratio": "ratio"}, {
+        "`set`": "journal_set", "`set_many`, 100 keys": "journal_set_many", "`get`": "journal_get"}),
+    "journal_recovery": Table("journal_recovery", {
+        "64 MiB": "ours", "640 MiB": "{}_tenfold:ours", "64 MiB, with discovery": "with discovery"
+    }, {"recovery": "journal_recovery"}),
+    "journal_read_pause": Table("journal_read_pause", {"peerage": "ours", "limit": "against"}, {
+        "longest read": "journal_read_pause", "greatest size of the files": "journal_size"}),
     "first_request": Table("first_request", beside("no hooks", "no peers"), {"slowest request": "first_request"}),
     "messages": Table("bus_", BASELINE, {
         "latency over TCP": "bus_remote", "its p99": "bus_remote_p99", "latency over a Unix socket": "bus_host",

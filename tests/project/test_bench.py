@@ -154,6 +154,15 @@ def test_the_benchmark_measures_snapshots():
         check_row(row)
 
 
+def test_the_benchmark_measures_the_journal():
+    pytest.importorskip("django")
+    rows = rows_of("--only", "journal_")
+    assert set(rows) == {"journal_" + what for what in (
+        "set", "set_many", "get", "recovery", "recovery_tenfold", "read_pause", "size")}
+    for row in rows.values():
+        check_shape(row)
+
+
 def test_the_benchmark_names_an_unknown_row():
     done = bench("--only", "owner_hits")
     assert done.returncode != 0
