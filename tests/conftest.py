@@ -60,7 +60,11 @@ def is_alone(item):
 def pytest_collection_modifyitems(config, items):
     """Tests marked `alone` come first. So one process gets them all, and the others wait only once."""
     if part := config.getoption("part"):
-        items[:] = [item for item in items if parts.is_plain(item) == (part == "plain")]
+        divided = {"plain": [], "rest": []}
+        for item in items:
+            divided["plain" if parts.is_plain(item) else "rest"].append(item)
+        items[:] = divided.pop(part)
+        config.hook.pytest_deselected(items=divided.popitem()[1])
     items.sort(key=lambda item: not is_alone(item))
 
 
