@@ -159,8 +159,9 @@ class Cache:
         if template is not None and terms.early_ms and at_owner is None and around is None:
             from ._compat.arguments import early_at_owner
 
+            again: Callable[..., Any] = self.cached
             return early_at_owner(functools.partial(
-                self.cached, template, channel=channel, ignore=ignored, name=name, version=version, tags=tags,
+                again, template, channel=channel, ignore=ignored, name=name, version=version, tags=tags,
                 **options))
 
         def decorate(function: Any) -> Any:

@@ -140,7 +140,8 @@ class Uncached:
         """`about`: the beginning of a function's keys, or the channel of a page. Only its hash leaves the process."""
         if name not in self._reasons and len(self._reasons) >= NAMES_MAX:
             return
-        lines = self._reasons.setdefault(name, first := {})
+        first: dict[str, tuple[float, int]] = {}
+        lines = self._reasons.setdefault(name, first)
         if lines is first:
             self._native.count_uncached()
         if line in lines or len(lines) < REASONS_MAX:
