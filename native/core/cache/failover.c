@@ -271,8 +271,10 @@ void cache_peer(struct cache *s, const struct addr *addr, enum peer_verdict verd
     if (verdict == PEER_BUSY) {
         h->busy_until_ms = now_ms + AVOID_MS;
     } else {
-        if (verdict == PEER_FINE && h->silent_until_ms)
+        if (verdict == PEER_FINE && h->silent_until_ms) {
+            h->recovered_ms = now_ms;
             s->outage.is_on = false;
+        }
         h->silent_until_ms = verdict == PEER_SILENT ? now_ms + AVOID_MS : 0;
         h->probe_until_ms = 0;
     }

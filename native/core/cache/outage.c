@@ -8,10 +8,11 @@
  *
  * Waiting reads hold the application's threads. So they all wait only for PEER_LOAD_TIMEOUT from the
  * first of them, and miss from then on. The outage is over when a silent peer answers again, or when no
- * read has met it for as long.
+ * read has met it for a while.
  */
 #include "core/cache/cache_state.h"
 
+#define ATTEMPT_TIMEOUTS 12u    /* one attempt to read takes less than this x PEER_TIMEOUT */
 #define PAUSE_MS 50u            /* between two attempts, which may fail at once */
 
 static bool may_wait(const struct cache *s, const struct flight *f)
@@ -43,7 +44,9 @@ bool outage_concerns(const struct cache *s, const struct flight *f)
     bool has_asked_others = f->started_ms <= s->view.moved_ms;      /* the replicas have changed meanwhile */
     for (unsigned i = 0; i < count; i++) {
         const struct listed_member *m = &s->view.list->members[at[i]];
-        if (m->self || !(m->health.silent_until_ms || has_asked_others))
+        /* One that has just answered another read has not answered this one. */
+        bool was_silent = m->health.silent_until_ms || m->health.recovered_ms >= f->started_ms;
+        if (m->self || !(was_silent || has_asked_others))
             return false;
     }
     return count > 0;
@@ -61,6 +64,15 @@ static void park(struct cache *s, struct waiter *w, uint64_t now_ms)
     due_by(s, s->outage.retry_ms);
 }
 
+/* Until the limit, parked reads keep asking. After it, there may be no reads for a while. */
+static bool has_ended(const struct cache *s, uint64_t now_ms)
+{
+    const struct outage *o = &s->outage;
+    uint64_t limit_ms = s->config.load_timeout_ms, attempt_ms = ATTEMPT_TIMEOUTS * (uint64_t)s->config.timeout_ms;
+
+    return !o->is_on || now_ms > o->met_ms + attempt_ms + (o->met_ms < o->since_ms + limit_ms ? 0 : limit_ms);
+}
+
 void outage_hold(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
 {
     struct outage *o = &s->outage;
@@ -69,7 +81,7 @@ void outage_hold(struct cache *s, struct flight *f, uint64_t now_ms, struct effe
     if (!outage_concerns(s, f) &&
         !(may_wait(s, f) && outage_lacks_source(s, f->channel_hash, f->started_ms, now_ms)))
         return;
-    if (!o->is_on || now_ms > o->met_ms + limit_ms + AVOID_MS)
+    if (has_ended(s, now_ms))
         o->since_ms = f->started_ms;
     o->is_on = true;
     o->met_ms = now_ms;

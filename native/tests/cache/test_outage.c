@@ -85,6 +85,23 @@ static void the_limit_counts_from_the_start_of_the_outage(void **state)
     fleet_free(s.f);
 }
 
+/* Another read finds the owner back, while this one still waits for the backup. */
+static void a_read_that_ends_just_after_the_gap_asks_again(void **state)
+{
+    struct story s = begin(KEY);
+    struct cache *cache = node_cache(fleet_node(s.f, s.reader));
+
+    (void)state;
+    const struct fleet_ask *a = read_for(&s, KEY, 0, 400);
+    cache_peer(cache, &cache_members(cache)->members[s.owner].addr, PEER_FINE, fleet_now_ms(s.f));
+    fleet_run(s.f, 1000);
+    assert_false(a->done);
+    silence(&s, false);
+    fleet_run(s.f, 1000);
+    assert_string_equal(a->value, "ann");
+    fleet_free(s.f);
+}
+
 static void a_successor_ends_the_wait(void **state)
 {
     struct story s = begin(KEY);
@@ -115,6 +132,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(reads_wait_through_each_short_gap),
         cmocka_unit_test(the_limit_counts_from_the_start_of_the_outage),
+        cmocka_unit_test(a_read_that_ends_just_after_the_gap_asks_again),
         cmocka_unit_test(a_successor_ends_the_wait),
         cmocka_unit_test(loads_and_keys_with_copies_do_not_wait),
     };
