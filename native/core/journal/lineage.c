@@ -99,6 +99,8 @@ void lineage_fail(struct journal *j, struct port *port, enum journal_news news)
 {
     enum journal_state fault = news == NEWS_FULL ? JOURNAL_FULL : JOURNAL_FAILING;
 
+    if (!keeps_rule(j, JOURNAL_RULE_FAILURE))
+        return;
     lock(port);
     bool is_news = j->stats.state != fault && j->last_fault != fault;
     if (!j->fault) {
@@ -110,8 +112,7 @@ void lineage_fail(struct journal *j, struct port *port, enum journal_news news)
     unlock(port);
     if (is_news)
         port->call->tell(port, news);
-    if (keeps_rule(j, JOURNAL_RULE_FAILURE))
-        lineage_void(j, port, false);
+    lineage_void(j, port, false);
 }
 
 /* Rounds. */

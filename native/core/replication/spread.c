@@ -234,7 +234,9 @@ static void store_items(struct replication *r, struct run *w, bool records)
 {
     for (struct run_item *one = w->items; one < w->items + w->count; one++) {
         struct replica e = with_receipts(r, w, &one->it);
+        uint64_t unstored = r->stats.sets_unstored;
         one->is_latest = replica_merge(r, &e, FROM_WRITE);
+        e.has_value &= r->stats.sets_unstored == unstored;      /* else it has only removed the old value */
         if (records && one->is_latest)
             wal_record(r, &e);
     }

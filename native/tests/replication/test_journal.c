@@ -1,0 +1,58 @@
+/* The journal's promises (docs/RESTARTS.md), on a few seeds of sim/journal_chaos.h. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "core/journal/journal.h"
+#include "sim/journal_chaos.h"
+
+#define SEEDS 40u
+#define SEEDS_MAX 400u
+
+static void the_promises_hold_under_every_fault(void **state)
+{
+    (void)state;
+    assert_true(journal_chaos(1, SEEDS, &(struct journal_options){.out = stdout}));
+}
+
+static void without_any_one_rule_a_promise_breaks(void **state)
+{
+    static const struct {
+        uint32_t rule;
+        const char *fault;
+    } needs[] = {
+        {JOURNAL_CHAOS_NO_FILES, "slow-stop"}, {JOURNAL_RULE_APPEND, "slow-disk"}, {JOURNAL_RULE_CHECK, "stall"},
+        {JOURNAL_RULE_ORPHANS, "kill-some"}, {JOURNAL_RULE_WAIT, "kill-some"}, {JOURNAL_RULE_OUTSIDERS, "second-host"},
+        {JOURNAL_RULE_SENTINEL, "rollback"}, {JOURNAL_RULE_FAILURE, "full-disk"}, {JOURNAL_RULE_SEED, "second-host"},
+        {JOURNAL_RULE_SYNC, "power-loss"}, {JOURNAL_RULE_CODES, "power-loss"}, {JOURNAL_RULE_PASSED_BY, "long-stall"},
+        {JOURNAL_RULE_TOMBSTONES, "stall"},
+    };
+    FILE *nowhere = fopen("/dev/null", "w");
+
+    (void)state;
+    assert_non_null(nowhere);
+    for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
+        struct journal_options options = {.fault = needs[i].fault, .broken_rules = needs[i].rule, .out = nowhere};
+        uint64_t seed = 1;
+        while (journal_chaos(seed, 1, &options)) {
+            if (++seed > SEEDS_MAX)
+                fail_msg("no seed needs rule %u", needs[i].rule);
+        }
+        options.broken_rules = 0;
+        assert_true(journal_chaos(seed, 1, &options));
+    }
+    fclose(nowhere);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_promises_hold_under_every_fault),
+        cmocka_unit_test(without_any_one_rule_a_promise_breaks),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,266 @@
+"""One host's set values across crashes. The simulator tries far more moments; these have real files and processes."""
+
+import functools
+import os
+import secrets
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+from restarting.web_servers import KINDS, serving
+from workers import until
+
+STATE = "peers.stats()['journal_state']"
+WHOLE, OTHER_HOSTS, NOT_SHARED, FAILING, FULL = 1, 3, 4, 5, 6
+CODES = "peerage.once('reset', ttl='1h')"
+KEYS = "map(str, range(200))"
+FILLED = {str(n): n for n in range(200) if n != 7}
+
+
+@pytest.fixture
+def state(tmp_path):
+    return tmp_path / "state"
+
+
+@pytest.fixture
+def command(shell, state):
+    return functools.partial(shell, PEER_STATE_DIR=state)
+
+
+@pytest.fixture
+def start(command):
+    """start(count) -> workers that share their keys, and a whole journal."""
+
+    def start(count=1, journal_state=WHOLE, **changes):
+        workers = [command(PEER_ROLE="worker", **changes) for _ in range(count)]
+        settled = f"me(); sum(member.owns for member in peers.members()), peers.stats()['rebalancing'], {STATE}"
+        until(lambda: {one(settled) for one in workers} == {(count, 0, journal_state)})
+        return workers
+
+    return start
+
+
+@pytest.fixture
+def cli(peer_env, state):
+    def run(*words, **changes):
+        return subprocess.run([sys.executable, "-m", "peerage", *words], env=peer_env(**{"PEER_STATE_DIR": state, **changes}),
+                              capture_output=True, text=True, timeout=60, check=False).stdout  # fmt: skip
+
+    return run
+
+
+def fill(worker):
+    worker(f"sessions.set_many({{key: int(key) for key in {KEYS}}}); sessions.delete('7'); 0")
+
+
+def kill(*workers):
+    for one in workers:
+        one.process.kill()
+    for one in workers:
+        one.kill()
+
+
+def logs(state):
+    return sorted(state.glob("*.journals/live/*/*/*.log"))
+
+
+def test_every_kind_of_write_outlives_a_kill_of_all_workers(start, state, cli):
+    first, second = start(2)
+    fill(first)
+    first("cache.set('secret', 'in the clear'); cache.set('tagged', 1, tags=['t']); cache.invalidate_tag('t'); 0")
+    second("cache.add('count', 1); cache.incr('count'); cache.set('brief', 1); cache.set('brief', 2, ttl=0.01); 0")
+    second("other = peerage.cache('other', ttl='1h'); other.set('a', 1); other.clear(); 0")
+    spent, unspent = first(f"{CODES}.put('ada'), {CODES}.put('bob')")
+    assert second(f"{CODES}.take({spent!r}), {CODES}.first('mail')") == ("ada", True)
+    assert "A crash of all workers would lose no set value\n" in cli("status")
+    kill(first, second)
+    assert {path.stat().st_mode & 0o777 for path in logs(state)} == {0o600}
+    assert not any(b"in the clear" in path.read_bytes() for path in logs(state))
+    new, _ = start(2)
+    assert new(f"sessions.get_many({KEYS})") == FILLED
+    assert new("cache.get_many(['secret', 'tagged', 'count', 'brief'])") == {"secret": "in the clear", "count": 2}
+    assert new("peerage.cache('other', ttl='1h').get('a')") is None
+    assert new(f"{CODES}.take({spent!r}), {CODES}.take({unspent!r}), {CODES}.first('mail')") == (None, "bob", False)
+    assert new.exit() == []
+
+
+def test_a_survivor_misses_nothing_when_both_replicas_die(start):
+    survivor, *others = start(3)
+    fill(survivor)
+    kill(*others)
+    assert survivor(f"{{key: value for key in {KEYS} if (value := sessions.get(key)) is not None}}") == FILLED
+    assert survivor("peers.stats()['replica_pairs_lost']") == 0
+    assert survivor.exit() == []
+
+
+def test_a_batch_of_any_size_counts_between_stop_and_start(start, command):
+    (worker,) = start(PEER_CACHE_BYTES="256MiB")
+    fill(worker)
+    worker.exit()
+    guest = command(PEER_CACHE_BYTES="256MiB")
+    guest("cache.set_many({str(n): bytes(1 << 20) for n in range(40)}); 0")
+    kill(guest)
+    (worker,) = start(PEER_CACHE_BYTES="256MiB")
+    assert worker(f"len(cache.get_many({KEYS})), sessions.get_many({KEYS})") == (40, FILLED)
+
+
+def test_a_write_that_was_cut_short_costs_only_itself(start, command, state):
+    (worker,) = start()
+    fill(worker)
+    kill(worker)
+    (log,) = logs(state)
+    with log.open("ab") as file:
+        file.write((1000).to_bytes(4, "big") + (2**32 - 1001).to_bytes(4, "big") + bytes(500))
+    guest = command()
+    assert guest("sessions.delete('8').existed")
+    assert guest.exit() == []
+    assert start()[0](f"sessions.get_many({KEYS})") == {key: value for key, value in FILLED.items() if key != "8"}
+
+
+def flip(path):
+    whole = path.read_bytes()
+    path.write_bytes(whole[:-20] + bytes([whole[-20] ^ 1]) + whole[-19:])
+
+
+@pytest.mark.parametrize("spoil, problem", [
+    (flip, "is damaged"),
+    (lambda path: os.truncate(path, path.stat().st_size - 20), "is damaged"),
+    (Path.unlink, "lacks a file"),
+], ids=["flipped", "cut", "removed"])  # fmt: skip
+def test_a_delete_that_is_lost_from_the_files_voids_them(start, command, state, spoil, problem):
+    (worker,) = start()
+    fill(worker)
+    worker.exit()
+    before, guest = logs(state), command()
+    guest("sessions.delete('8'); 0")
+    guest.exit()
+    spoil(*set(logs(state)) - set(before))
+    (worker,) = start()
+    assert worker(f"sessions.get_many({KEYS})") == {}
+    (line,) = worker.exit()
+    assert problem in line
+    assert list(state.glob("*.journals/rejected/*/*/*.log"))
+
+
+def test_the_journal_follows_a_rotation_of_the_secret(start, secret):
+    new_secret = secrets.token_hex(32)
+    (worker,) = start()
+    fill(worker)
+    kill(worker)
+    (worker,) = start(PEER_SECRET=f"{new_secret},{secret}")
+    until(lambda: worker("peers.stats()['journal_compactions']"))
+    kill(worker)
+    assert start(PEER_SECRET=new_secret)[0](f"sessions.get_many({KEYS})") == FILLED
+
+
+def test_evicted_values_leave_the_files_and_an_idle_fleet_writes_nothing(start, state):
+    (worker,) = start(PEER_CACHE_BYTES="2MiB")
+    assert worker(f"{{(sessions.set(str(n), bytes(20_000)), {STATE})[1] for n in range(5000)}}") == {WHOLE}
+    until(lambda: worker("peers.stats()['journal_bytes']") < 20 << 20)
+
+    def look():
+        time.sleep(1.2)
+        return {path: path.stat().st_mtime_ns for path in state.rglob("*")}
+
+    until(lambda: look() == look())
+    kill(worker)
+    assert start(PEER_CACHE_BYTES="2MiB")[0]("len(sessions.get('4999'))") == 20_000
+
+
+@pytest.mark.parametrize("changes, reason", [
+    ({"PEER_ADVERTISE_ADDR": "127.0.0.2", "PEER_LISTEN": "127.0.0.2", "PEERS": "127.0.0.1"}, OTHER_HOSTS),
+    ({"PEER_JOURNAL": "false"}, NOT_SHARED),
+], ids=["another host", "no journal"])  # fmt: skip
+def test_the_journal_rests_beside_a_worker_that_does_not_share_it(start, shell, state, changes, reason):
+    (worker,) = start()
+    fill(worker)
+    other = shell(PEER_ROLE="worker", **changes)
+    until(lambda: other("me().owns") and worker(STATE) == reason)
+    assert not logs(state)
+    assert worker("peers.stats()['sets_at_risk']") > 0
+    other("sessions.delete('8'); 0")
+    other.exit()
+    until(lambda: worker(f"{STATE}, peers.stats()['sets_at_risk']") == (WHOLE, 0))
+    kill(worker)
+    assert start()[0](f"sessions.get_many({KEYS})") == {key: value for key, value in FILLED.items() if key != "8"}
+
+
+def test_a_failing_disk_costs_no_request_and_is_named_everywhere(start, cli):
+    (worker,) = start()
+    fill(worker)
+    worker("import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (4000, 4000)); 0")
+    assert worker("sessions.delete('8').existed, sessions.incr('9')") == (True, 10)
+    health = worker("from peerage.health import health; health(peers)")
+    assert (health["journal"], health["ready"]) == ("failing", True)
+    assert "would lose the set values (about 198): the journal can't be written" in cli("status")
+    assert "the journal can't be written" in cli("doctor")
+    kill(worker)
+    (line,) = worker.log.read_text().splitlines()
+    assert "File too large" in line
+    assert start()[0]("sessions.get('8')") is None
+
+
+def test_an_unwritable_directory_is_named_at_the_start_and_by_the_doctor(start, cli, tmp_path):
+    (tmp_path / "file").touch()
+    folder = tmp_path / "file" / "state"
+    (worker,) = start(journal_state=FAILING, PEER_STATE_DIR=folder)
+    until(lambda: str(folder) in worker.log.read_text())
+    assert worker("cache.set('a', 1); cache.get('a')") == 1
+    assert f"PEER_STATE_DIR {folder} can't be written (Not a directory)" in " ".join(cli("doctor", PEER_STATE_DIR=folder).split())
+
+
+def test_a_reload_does_without_a_broken_directory(tmp_path):
+    (tmp_path / "file").touch()
+    with serving(KINDS["gunicorn"].command, PEER_STATE_DIR=str(tmp_path / "file" / "state")) as server:
+        server.fill(200)
+        server.reload()
+        assert server.check(200) == (0, 0)
+
+
+@pytest.fixture
+def bad_disk(tmp_path):
+    """The environment for workers with the disk of bad_disk.c."""
+    library = tmp_path / "bad_disk.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("bad_disk.c")], check=True,
+                   env={name: value for name, value in os.environ.items() if name != "LD_PRELOAD"})  # fmt: skip
+    return {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library}".strip(), "SLOW_DISK": tmp_path / "gate"}
+
+
+def block_a_write(guest, gate):
+    gate.touch()
+    guest("import concurrent.futures; job = concurrent.futures.ThreadPoolExecutor().submit(sessions.incr, '9'); 0")
+    until(gate.with_suffix(".blocks").exists)
+
+
+def test_a_slow_disk_delays_a_write_and_no_read(start, command, bad_disk):
+    (worker,), guest = start(PEER_LOAD_TIMEOUT=3600, **bad_disk), command(PEER_LOAD_TIMEOUT=3600, PEER_TIMEOUT=0.25)
+    fill(worker)
+    block_a_write(guest, bad_disk["SLOW_DISK"])
+    assert guest("sessions.get('8'), sessions.get('7')") == (8, None)
+    time.sleep(2)       # the write's first request runs out
+    assert guest("sessions.get('8'), job.done()") == (8, False)
+    bad_disk["SLOW_DISK"].unlink()
+    assert guest("job.result()") == 10
+    kill(worker, guest)
+    assert start()[0]("sessions.get('9')") == 10
+
+
+def test_a_disk_that_hangs_costs_no_request(start, command, bad_disk):
+    (worker,), guest = start(PEER_LOAD_TIMEOUT=2, **bad_disk), command()
+    fill(worker)
+    block_a_write(guest, bad_disk["SLOW_DISK"])
+    assert guest("job.result(), sessions.delete('8').existed") == (10, True)
+    until(lambda: "the disk does not answer" in worker.log.read_text())
+    assert worker(STATE) == FAILING
+
+
+def test_a_small_disk_takes_any_number_of_writes_but_not_too_many_values(start, bad_disk, state):
+    (worker,) = start(SMALL_DISK=4 << 20, PEER_LOAD_TIMEOUT=3600, **bad_disk)
+    assert worker(f"{{(cache.set('a', bytes(50_000)), {STATE})[1] for n in range(400)}}") == {WHOLE}
+    worker("cache.set_many({str(n): bytes(50_000) for n in range(200)}); 0")
+    assert worker(f"{STATE}, len(cache.get_many({KEYS}))") == (FULL, 200)
+    assert not logs(state)
+    (line,) = worker.exit()
+    assert "has no room" in line
