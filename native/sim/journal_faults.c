@@ -70,11 +70,11 @@ static void crash_at_effect(struct journal_run *r, uint32_t nodes)
 
 static void shut_down(struct journal_run *r, uint32_t nodes)
 {
-    nodes &= running(r);
-    fleet_shut_down(r->fleet, nodes);
-    while (running(r) & nodes) {
-        uint32_t before = running(r);
-        model_work(r, 5);
+    for (uint32_t waiting = nodes & running(r); running(r) & nodes;) {
+        uint32_t before = running(r), next = some_of(r, waiting);
+        fleet_shut_down(r->fleet, next);
+        waiting &= ~next;
+        model_work(r, 1 + model_below(r, 5));
         model_orphan(r, before & ~running(r));
     }
 }

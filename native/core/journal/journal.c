@@ -90,15 +90,15 @@ void journal_members(struct journal *j, const struct member_list *next, uint64_t
 {
     const struct member_list *before = j->view->list;
     enum view_waits waits = waits_for_departures(j->view, next);
+    bool was_seen = j->alarms == j->alarms_seen, may_have_orphans = j->has_orphans || !was_seen;
 
     if (is_candidate(next) && !is_candidate(before)) {
-        bool is_calm = j->has_live && !j->has_orphans && j->alarms == j->alarms_seen && !next->members[next->self].guest;
+        bool is_calm = j->has_live && !may_have_orphans && !next->members[next->self].guest;
         waits = is_calm && waits != VIEW_ALL_WAIT ? VIEW_SOME_WAIT : VIEW_ALL_WAIT;
     }
     /* The last holder may leave in the middle of a lookup. */
-    if (next && !next->candidates && (next->phase != PHASE_DRAINING || j->has_orphans))
+    if (next && !next->candidates && (next->phase != PHASE_DRAINING || may_have_orphans))
         waits = VIEW_ALL_WAIT;
-    bool was_seen = j->alarms == j->alarms_seen;
     alarm(j, waits, next, now_ms);
     if (was_seen && waits == VIEW_NONE_WAIT)
         j->alarms_seen = j->alarms;

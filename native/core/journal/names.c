@@ -117,7 +117,7 @@ static void add_file(void *argument, const char *path, uint64_t bytes)
         return;
     l->files = files;
     files[l->count++] = f;
-    if (f.place != PLACE_TOP)
+    if (f.place != PLACE_TOP || f.kind == FILE_HOLDER)
         l->digest += names_mix(f.id + f.generation, (uint64_t)f.kind << 2 | f.place);
     if (f.kind == FILE_LINEAGE)
         l->lineage = f.id;

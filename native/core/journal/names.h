@@ -57,7 +57,7 @@ struct listing {
     uint64_t lineage, current, older;       /* 0: there is none */
     bool has_live, is_whole;
     uint64_t log_bytes, base_bytes, bytes;  /* of the logs, the bases, and all files */
-    uint64_t digest;                        /* of the names below `live` */
+    uint64_t digest;                        /* of the holders, and the names below `live` */
     bool failed;
 };
 

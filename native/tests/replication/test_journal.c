@@ -10,7 +10,7 @@
 #include "sim/journal_chaos.h"
 
 #define SEEDS 40u
-#define SEEDS_MAX 400u
+#define TRIES_MAX 400u
 
 static void the_promises_hold_under_every_fault(void **state)
 {
@@ -38,7 +38,7 @@ static void without_any_one_rule_a_promise_breaks(void **state)
         struct journal_options options = {.fault = needs[i].fault, .broken_rules = needs[i].rule, .out = nowhere};
         uint64_t seed = 1;
         while (journal_chaos(seed, 1, &options)) {
-            if (++seed > SEEDS_MAX)
+            if (++seed > TRIES_MAX)
                 fail_msg("no seed needs rule %u", needs[i].rule);
         }
         options.broken_rules = 0;
