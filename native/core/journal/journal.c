@@ -54,7 +54,7 @@ static bool is_candidate(const struct member_list *list)
 /* A node beside owners leaves all to them. */
 static bool answers_for_keys(const struct member_list *list)
 {
-    return list && list->phase != PHASE_LEFT && (is_candidate(list) || !list->candidates);
+    return list && (is_candidate(list) || !list->candidates);
 }
 
 /* If one of two settled replicas ends, the other has all but the writes that it has missed. That is good
@@ -76,7 +76,7 @@ static enum view_waits waits_for_departures(const struct view *v, const struct m
     return waits;
 }
 
-static void alarm(struct journal *j, enum view_waits waits, const struct member_list *list, uint64_t now_ms)
+static void raise_alarm(struct journal *j, enum view_waits waits, const struct member_list *list, uint64_t now_ms)
 {
     j->alarms++;
     j->lanes |= LANE_WATCH;
@@ -99,7 +99,7 @@ void journal_members(struct journal *j, const struct member_list *next, uint64_t
     /* The last holder may leave in the middle of a lookup. */
     if (next && !next->candidates && (next->phase != PHASE_DRAINING || may_have_orphans))
         waits = VIEW_ALL_WAIT;
-    alarm(j, waits, next, now_ms);
+    raise_alarm(j, waits, next, now_ms);
     if (was_seen && waits == VIEW_NONE_WAIT)
         j->alarms_seen = j->alarms;
 }
@@ -110,7 +110,7 @@ void journal_woke(struct journal *j, uint64_t since_ms, uint64_t now_ms)
     wal_woke(j->replication, now_ms);
     if (j->view->waits == VIEW_ALL_WAIT)
         journal_set_waits(j, VIEW_SOME_WAIT, now_ms);     /* so that the time begins anew */
-    alarm(j, VIEW_ALL_WAIT, j->view->list, now_ms);
+    raise_alarm(j, VIEW_ALL_WAIT, j->view->list, now_ms);
 }
 
 unsigned journal_take_lanes(struct journal *j)

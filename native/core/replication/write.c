@@ -209,7 +209,8 @@ static void apply_atomic(struct replication *r, struct run *w)
 /* After the deadline the caller has turned to another node, and later writes may have followed. */
 static bool may_run(struct replication *r, struct run *w)
 {
-    bool late = versions_now(r) >= w->deadline && keeps_rule(r, RULE_DEADLINE), owns = true;
+    bool late = versions_now(r) >= w->deadline && keeps_rule(r, RULE_DEADLINE);
+    bool owns = !r->has_left || !w->asker.conn_id;      /* a node that has left owns only its callers' keys */
 
     for (unsigned i = 0; i < w->count && !w->stands_in; i++)
         owns &= partners_is_owner(r, w->items[i].it.item.channel_hash);
