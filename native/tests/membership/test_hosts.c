@@ -55,6 +55,22 @@ static void its_verdict_kills_nobody_when_the_network_heals(void **state)
     }
 }
 
+static void a_new_host_outlives_a_predecessor_with_a_later_start(void **state)
+{
+    struct desk d;
+    struct swim_config config = desk_config();
+    (void)state;
+    config.flags |= SWIM_NEW_HOST;
+    desk_open_with(&d, &config);
+    d.swim->admitted = true;        /* by a sibling */
+    struct member_update before = desk_about(1, SWIM_ALIVE, 5);
+    before.m.node_id = 77;
+    before.m.started_ms = WALL + 5000;
+    desk_gossip(&d, 2, before);
+    assert_true(swim_self(d.swim)->started_ms == WALL + 5001);
+    desk_close(&d);
+}
+
 static void a_predecessor_from_the_future_does_not_take_the_address(void **state)
 {
     struct desk d;
@@ -80,6 +96,7 @@ int main(void)
         cmocka_unit_test(hosts_keep_their_promises),
         cmocka_unit_test(one_worker_buries_a_large_host_at_once),
         cmocka_unit_test(its_verdict_kills_nobody_when_the_network_heals),
+        cmocka_unit_test(a_new_host_outlives_a_predecessor_with_a_later_start),
         cmocka_unit_test(a_predecessor_from_the_future_does_not_take_the_address),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
