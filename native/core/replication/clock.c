@@ -52,8 +52,16 @@ uint64_t versions_successor(struct replication *r, uint64_t found, uint64_t age_
 
 static void catch_up(struct replication *r, uint64_t time_ms)
 {
-    if (time_ms > r->ahead_ms + r->now_ms + LAG_MS)
-        r->ahead_ms = time_ms - r->now_ms - LAG_MS;
+    struct lifetime *life = &r->side.lifetime;
+
+    if (time_ms <= r->ahead_ms + r->now_ms + LAG_MS)
+        return;
+    uint64_t step_ms = time_ms - (r->ahead_ms + r->now_ms + LAG_MS);
+    r->ahead_ms += step_ms;
+    /* A step is no time that this side has run. Else a worker that starts after the clock was set back would
+     * seem older than a restored fleet, and empty it. Restored sides compare their times exactly, so theirs stay. */
+    if (life->started_ms && !lifetime_down_ms(*life))
+        *life = (struct lifetime){life->saved_ms + step_ms, life->started_ms + step_ms};
 }
 
 void versions_hear_clock(struct replication *r, uint64_t clock)
