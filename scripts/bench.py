@@ -6,7 +6,7 @@ the ratio of peerage to one alternative. Below 1, peerage is better.
     scripts/bench.py --only local_hit         the rows whose names begin like this; may be repeated
     scripts/bench.py --runs 3                 of three runs of each row, the one with the median ratio
     scripts/bench.py --json                   one JSON object per row
-    scripts/bench.py --record                 put the rows that ran into docs/figures.json and the manual's tables
+    scripts/bench.py --record                 put the rows that ran into docs/dev/figures.json and the manual's tables
     scripts/bench.py --chart docs/bench.png   also draw the ratios
     scripts/bench.py --soak-seconds 60        instead of five minutes of writes in write_soak and journal_read_pause
     scripts/bench.py --quick                  only check that every row runs; the numbers mean nothing

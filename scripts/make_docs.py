@@ -3,7 +3,7 @@
 
     docs/REFERENCE.md       from the docstrings of python/peerage
     docs/STATISTICS.md      its tables, from python/peerage/help_texts.py
-    docs/PERFORMANCE.md     its tables, from docs/figures.json
+    docs/dev/PERFORMANCE.md     its tables, from docs/dev/figures.json
     README.md               the same
 
 Run it after a change of these. tests/project/test_docs.py fails until then.
@@ -133,7 +133,7 @@ class Default:
 
 def text_of(thing: Any) -> str:
     """A docstring as Markdown. Its indented blocks are Python, and documents that it names are links."""
-    text = re.sub(r"docs/(\w+\.md)", r"[\1](\1)", inspect.cleandoc(thing.__doc__)) + "\n"
+    text = re.sub(r"docs/((?:dev/)?(\w+\.md))", r"[\2](\1)", inspect.cleandoc(thing.__doc__)) + "\n"
     return re.sub(r"(?<=\n\n)((?:    .*\n|\n(?=    ))+)",
                   lambda found: "```python\n" + textwrap.dedent(found[1]) + "```\n", text).strip()
 

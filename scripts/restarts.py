@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Runs real web servers through reloads, recycling and restarts, with a filled cache and readers all the while.
-Prints the table of docs/RESTARTS.md, in about five minutes.
+Prints a table of what each has lost (docs/dev/CHECKS.md), in about five minutes.
 
     scripts/restarts.py [--only uWSGI] [--keys 22224]
     scripts/restarts.py --uwsgi-starts 100      instead: start uWSGI so often on one core, with a lease at import

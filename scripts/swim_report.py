@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Measures membership in the simulator, and checks each figure against its limit. It writes the table
-docs/membership-figures.md and, if matplotlib is installed, the drawing docs/membership-figures.png.
+docs/dev/membership-figures.md and, if matplotlib is installed, the drawing docs/dev/membership-figures.png.
 
     make -C native sim && scripts/swim_report.py [--quick] [--jobs N] [--only WORD]
 
@@ -17,7 +17,7 @@ import sys
 import time
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-DOCS = ROOT / "docs"
+DOCS = ROOT / "docs/dev"
 
 
 class Limit:

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes a wheel for the Python of Debian 12 and one for that of Debian 13, with all libraries inside,
 # from the source package. Tries each in a clean root of its release that has python3, python3-venv
-# and no compiler. As root, with debootstrap and a network (docs/WHEELS.md).
+# and no compiler. As root, with debootstrap and a network (docs/dev/WHEELS.md).
 #
 #   scripts/wheel.sh        what is committed; the packages come to dist/
 #

@@ -1,4 +1,4 @@
-# Wheels and the source package, as docs/WHEELS.md describes them.
+# Wheels and the source package, as docs/dev/WHEELS.md describes them.
 name: wheels
 on:
   workflow_dispatch:

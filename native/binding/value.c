@@ -2,7 +2,7 @@
  *
  * `bytes` and `str` (as UTF-8) travel as they are. All other plain values are packed: each comes back
  * equal and of the same type, for the one whose function made it as for everyone else.
- * docs/PROTOCOL.md describes the format. JSON would lose tuples, dates and a dict's int keys, and
+ * docs/dev/PROTOCOL.md describes the format. JSON would lose tuples, dates and a dict's int keys, and
  * takes longer. Pickle is written and read only where the application asked for it.
  *
  * Only exact types are packed here. Python says which plain value stands for any other object:

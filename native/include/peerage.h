@@ -695,7 +695,7 @@ PEERAGE_API int peerage_stats(peerage *, struct peerage_stat *out, int room);
 /* Count a value that the caller could not decode. */
 PEERAGE_API void peerage_unreadable(peerage *);
 
-/* A question to the workers about themselves. docs/PROTOCOL.md has the names and the answers, under
+/* A question to the workers about themselves. docs/dev/PROTOCOL.md has the names and the answers, under
  * STATS. */
 struct peerage_inquiry {
     const char *what;
@@ -717,7 +717,7 @@ struct peerage_worker {
 PEERAGE_API int peerage_inquire(peerage *, const struct peerage_inquiry *,
                                 struct peerage_worker out[PEERAGE_WORKERS_MAX]);
 
-/* One page of keys. `source` is a member's address, "" for this node, or "redis". docs/PROTOCOL.md
+/* One page of keys. `source` is a member's address, "" for this node, or "redis". docs/dev/PROTOCOL.md
  * has the request and the page, under "Listing keys". Blocks for at most timeout_s. */
 PEERAGE_API int peerage_list_keys(peerage *, const char *source, const void *request,
                                   size_t request_bytes, struct peerage_worker *out);
@@ -792,7 +792,7 @@ struct peerage_notice {
 PEERAGE_API int peerage_next_notice(peerage *, uint32_t timeout_ms, struct peerage_notice *out);
 
 /* A value of PEERAGE_PLAIN that begins with this byte names the pieces of a larger one
- * (docs/PROTOCOL.md). The `sum` of its PEERAGE_TOUCH is 1. */
+ * (docs/dev/PROTOCOL.md). The `sum` of its PEERAGE_TOUCH is 1. */
 #define PEERAGE_MANIFEST_TAG 23
 
 struct peerage_manifest {

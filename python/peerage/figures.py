@@ -1,7 +1,7 @@
 """The figures of one worker, for people who look at the fleet: its caches and functions, the last minutes, the last
 events.
 
-Each worker keeps these figures for itself. They are sent only if another worker asks (STATS in docs/PROTOCOL.md).
+Each worker keeps these figures for itself. They are sent only if another worker asks (STATS in docs/dev/PROTOCOL.md).
 So workers that share a web port give the same page, whichever of them is asked, and the history is there when an
 operator opens it.
 """

@@ -1,5 +1,5 @@
 """Keys and channels: the names by which all nodes know a value, and the group that shares an owner.
-docs/PROTOCOL.md has their form."""
+docs/dev/PROTOCOL.md has their form."""
 
 from __future__ import annotations
 

@@ -56,7 +56,7 @@ class Family(NamedTuple):
 
 
 def read(said: bytes) -> tuple[str, dict[str, float]]:
-    """The release and the statistics in a worker's STATS message (docs/PROTOCOL.md)."""
+    """The release and the statistics in a worker's STATS message (docs/dev/PROTOCOL.md)."""
     at = 1 + said[0]
     release, numbers = said[1:at].decode(), {}
     while at < len(said):

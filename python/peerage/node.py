@@ -395,8 +395,8 @@ class Node:
                 log.exception("a callback failed")
 
     def answer(self, question: str) -> bytes | None:
-        """Answer another worker's question about this process (STATS in docs/PROTOCOL.md). None: it does not know the
-        question."""
+        """Answer another worker's question about this process (STATS in docs/dev/PROTOCOL.md). None: it does not know
+        the question."""
         what, _, rest = question.partition(" ")
         if what == "cache":
             from ._listing import known

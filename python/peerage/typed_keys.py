@@ -4,7 +4,7 @@
     pages=home                  the key "home" of the cache "pages"
 
 Only a worker that has imported the application can read them, because it knows the parameters of each function.
-Others ask it (STATS in docs/PROTOCOL.md).
+Others ask it (STATS in docs/dev/PROTOCOL.md).
 """
 
 from __future__ import annotations

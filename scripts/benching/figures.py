@@ -1,4 +1,4 @@
-"""docs/figures.json: the latest result of each row, and the setup that it was measured on. The tables of the manual
+"""docs/dev/figures.json: the latest result of each row, and the setup that it was measured on. The tables of the manual
 are made from it (tables.py)."""
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any
 from . import rivals
 from .measure import Row
 
-FILE = Path(__file__).resolve().parents[2] / "docs/figures.json"
+FILE = Path(__file__).resolve().parents[2] / "docs/dev/figures.json"
 
 Figures = dict[str, dict[str, Any]]
 

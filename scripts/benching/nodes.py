@@ -43,7 +43,7 @@ def base_port(count: int = 24) -> int:
 
 
 def socket_of(address: str) -> str:
-    """The path of a node's Unix socket (docs/PROTOCOL.md)."""
+    """The path of a node's Unix socket (docs/dev/PROTOCOL.md)."""
     network = os.stat("/proc/self/ns/net").st_ino
     return f"/tmp/peerage-{os.geteuid()}/{network}-{address}"
 

@@ -1,9 +1,10 @@
-"""The tables of figures in README.md and docs/PERFORMANCE.md. A page asks for one by the comment
+"""The tables of figures in README.md and docs/dev/PERFORMANCE.md. A page asks for one by the comment
 `<!-- figures: NAME -->`, and `<!-- end -->` follows it."""
 
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from string import ascii_uppercase
@@ -47,12 +48,9 @@ FASTAPI = {"peerage": "ours", "with `early=1`, `at_owner=True`": "ours early", "
            "cashews, with early refresh": "cashews", "a dict per worker": "dict"}
 
 TABLES = {
-    "headline_fastapi": Table("", FASTAPI, {"requests": "application_56k", "p99": "application_56k_p99"}),
-    "headline_django": Table("", DJANGO, {
-        "requests of a whole application": "django_application",
-        **{f"`{verb}`": f"verbs_4_{verb}" for verb in ("get", "set", "incr", "delete")},
-        **{f"`{verb}`, 100 keys": f"verbs_4_{verb}" for verb in ("get_many", "set_many", "delete_many")},
-        "`set`, 40 workers": "verbs_40_set"}),
+    "headline": Table("", DJANGO, {
+        "requests of a whole application": "django_application", "`get`": "verbs_4_get", "`set`": "verbs_4_set",
+        "`set`, 40 workers": "verbs_40_set", "`delete_many`, 100 keys": "verbs_4_delete_many"}),
     "fastapi": Table("application", FASTAPI | {"a third of the memory": "ours third", "no cache": "nothing"}, {
         f"{size}: {what}": f"application_{label}{suffix}" for size, label in (("56 KB", "56k"), ("1 KB", "1k"))
         for what, suffix in (("requests", ""), ("p99", "_p99"), ("loads in 10 s", "_loads"), ("memory", "_memory"))}),
@@ -69,6 +67,7 @@ TABLES = {
     "local": Table("local_", beside("cachebox", "cachetools", "dict"), {
         "`get`": "local_hit", "decorated, bytes": "local_hit_decorated", "decorated, text": "local_hit_str",
         "decorated, list of dicts": "local_hit_json"}),
+    "page_hit": Table("page_hit", beside("Django"), {"a hit": "page_hit"}),
     "remote_sync": Table("owner_hit_sync get_many", remote_reads("redis-py"), {
         "1 KB": "owner_hit_sync_1k", "56 KB": "owner_hit_sync_56k", "56 KB, encrypted": "owner_hit_sync_56k_encrypted",
         "100 keys of 1 KB": "get_many_1k"}),
@@ -176,13 +175,14 @@ def markdown(table: Table, figures: Figures, letters: dict[str, str]) -> str:
     if table.only:
         used = ", ".join(sorted(letters[setup] for setup in setups_of(table, figures)))
         options = " ".join(f"--only {name}" for name in table.only.split())
-        lines += ["", f"`{options}`, " + (f"setup {used}." if used else "not measured.")]
+        lines += ["", f"`{options}`" + {"": ", not measured.", "A": ""}.get(used, f", setup {used}.")]
     return "\n".join(lines)
 
 
 def fill(page: str, figures: Figures) -> str:
     """The page with all its tables of figures made anew."""
-    setups = sorted({setup for table in TABLES.values() for setup in setups_of(table, figures)})
+    uses = Counter(setup for table in TABLES.values() for setup in sorted(setups_of(table, figures)))
+    setups = [setup for setup, _ in uses.most_common()]
     letters = dict(zip(setups, ascii_uppercase, strict=False))
     made = {name: markdown(table, figures, letters) for name, table in TABLES.items()}
     made["setups"] = "\n".join(f"- **{letter}:** {setup}." for setup, letter in letters.items())
@@ -193,4 +193,4 @@ def fill(page: str, figures: Figures) -> str:
 def pages() -> dict[Path, str]:
     """What the pages should be, by the recorded figures."""
     docs = FILE.parent
-    return {page: fill(page.read_text(), read()) for page in (docs / "PERFORMANCE.md", docs.parent / "README.md")}
+    return {page: fill(page.read_text(), read()) for page in (docs / "PERFORMANCE.md", docs.parents[1] / "README.md")}

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds OpenSSL, libsodium, libev and hiredis as static libraries, for wheels (docs/WHEELS.md).
+# Builds OpenSSL, libsodium, libev and hiredis as static libraries, for wheels (docs/dev/WHEELS.md).
 #
 #   scripts/lib/static-libs.sh FOLDER      makes FOLDER/include and FOLDER/lib
 #

@@ -1,5 +1,5 @@
 """Forged, damaged, replayed and oversized frames, sent to running nodes, with and without encryption. The
-attacker (attacker.py) is written from docs/PROTOCOL.md. Some attackers know the secret: frames that break a
+attacker (attacker.py) is written from docs/dev/PROTOCOL.md. Some attackers know the secret: frames that break a
 rule are refused from them as well. After each attack the victim still answers, has released everything, and
 has counted what it refused (attack_fleet.Attacked.unharmed)."""
 

@@ -1,5 +1,5 @@
 """A member that lies. It knows the secret, so all nodes accept its messages. These tests show that it can do
-no more harm than docs/SECURITY.md says."""
+no more harm than docs/dev/THREATS.md says."""
 
 import itertools
 import os
@@ -109,7 +109,7 @@ def test_versions_and_start_times_far_ahead_are_refused(fleet, liar):
 
 def test_invented_members_are_found_out_and_dropped(fleet, liar):
     """The nodes believe in them until they do not answer. Meanwhile all questions are answered. The more
-    invented members there are in a small fleet, the longer it takes (docs/SECURITY.md has figures)."""
+    invented members there are in a small fleet, the longer it takes (docs/dev/THREATS.md has figures)."""
     ghosts = int(os.environ.get("PEERAGE_TEST_GHOSTS", "3"))
     with fleet.unharmed(dead=-1):
         now, began = int(time.time() * 1000) - 1000, time.monotonic()

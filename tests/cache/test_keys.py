@@ -530,7 +530,7 @@ def test_keys_are_written_as_the_protocol_document_says():
     def page(channel, before=None):
         return b""
 
-    said = (pathlib.Path(__file__).parents[2] / "docs/PROTOCOL.md").read_text()
+    said = (pathlib.Path(__file__).parents[2] / "docs/dev/PROTOCOL.md").read_text()
     assert f"`{pages.key('durov')}`" in said
     assert f"`{page.key('durov', 10)}`" in said
     assert f"`{page.definition.loader.decode()}`" in said

@@ -82,7 +82,7 @@ def test_text_with_a_lone_surrogate_is_pickled_where_that_is_allowed(peers):
 
 
 def test_many_processes_read_what_one_wrote(cache):
-    """The format is for ever: docs/PROTOCOL.md describes these bytes."""
+    """The format is for ever: docs/dev/PROTOCOL.md describes these bytes."""
     value = {"id": 300, "tags": ("a", None), "at": dt.date(2026, 12, 17)}
     assert encode(value, False) == (2, bytes.fromhex(
         "0b03" "07026964" "04d804" "070474616773" "0902" "070161" "01" "07026174" "10d41f1822"))

@@ -1,7 +1,7 @@
 """If a node fails, no request fails and no key is loaded twice. Real processes are killed, stopped,
 cut off from the network, or kept busy.
 
-docs/ARCHITECTURE.md has a table of failures. Each has a test here, or one in native/tests/cache if it
+docs/dev/ARCHITECTURE.md has a table of failures. Each has a test here, or one in native/tests/cache if it
 needs exact timing.
 """
 

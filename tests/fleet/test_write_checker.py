@@ -45,8 +45,9 @@ def test_the_checker_judges_what_follows_a_set(native_build, level, calls, verdi
 
 
 def test_the_guarantees_name_tests_and_faults_that_exist(root):
-    page = (root / "docs/GUARANTEES.md").read_text()
+    page = (root / "docs/dev/CHECKS.md").read_text()
     tests = {name for path in root.glob("tests/*/test_*.py") for name in re.findall(r"def (\w+)", path.read_text())}
     faults = set(re.findall(r'\{"([\w-]+)", LEVEL', (root / "native/sim/write_faults.c").read_text()))
+    faults |= {"--journal", *re.findall(r'\{"([\w-]+)", \w+\}', (root / "native/sim/journal_faults.c").read_text())}
     named = set(re.findall(r"`([\w-]+)`", " ".join(re.findall(r"\| ([^|]+) \|$", page, re.MULTILINE))))
     assert len(named) > 20 and named <= tests | faults

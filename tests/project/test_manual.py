@@ -10,6 +10,7 @@ from peerage import settings
 from peerage._compat.renamed import STATISTICS
 
 PACKAGE = ROOT / "python/peerage"
+FOR_USERS = [page for page in PAGES if page.parent != ROOT / "docs/dev"]
 SOURCES = [path for folder in (".github", "deploy", "native", "python", "scripts", "tests")
            for path in (ROOT / folder).rglob("*")
            if path.suffix in (".c", ".h", ".js", ".json", ".md", ".py", ".service", ".sh", ".yaml", ".yml")
@@ -45,14 +46,41 @@ def test_links_lead_to_files_and_headings_that_exist():
                 if not file.exists() or anchor and anchor not in anchors(file)]
 
 
-def test_the_readme_links_to_every_page():
-    assert set((ROOT / "docs").glob("*.md")) <= {file for file, _ in links(ROOT / "README.md")}
+@pytest.mark.parametrize("index, folder", [("README.md", "docs"), ("docs/dev/README.md", "docs/dev")])
+def test_an_index_links_to_every_page(index, folder):
+    assert set((ROOT / folder).glob("*.md")) - {ROOT / index} <= {file for file, _ in links(ROOT / index)}
+
+
+@pytest.mark.quick
+def test_the_pages_for_users_stay_short():
+    written = [page for page in FOR_USERS if page.stem not in ("REFERENCE", "SETTINGS", "STATISTICS")]
+    assert sum(len(page.read_text().split()) for page in written) <= 25_000
+
+
+@pytest.mark.quick
+def test_formats_and_the_names_of_tests_stay_out_of_the_pages_for_users():
+    for_builders = re.compile(r"\btest_\w+|\btests/|\bnative/|make -C|big-endian|_faults\.py")
+    assert not [f"{page.name}: {found}" for page in FOR_USERS for found in for_builders.findall(page.read_text())]
+
+
+@pytest.mark.quick
+def test_only_the_table_of_releases_names_commits():
+    named = [page.name for page in PAGES for _ in re.findall(r"12028b4|f43e0bc|588afd2", page.read_text())]
+    assert named == ["UPGRADING.md"] * 3
+
+
+def test_each_guarantee_has_a_check():
+    def failures(page):
+        return [line.split("|")[1].replace("](../", "](").replace("](dev/", "](")
+                for line in text_of(page).splitlines() if line.startswith("| ")]
+
+    assert failures("GUARANTEES") == failures("dev/CHECKS")
 
 
 @pytest.mark.parametrize("files, pattern, folder", [
     (PAGES, r"`((?:scripts|deploy|tests|native|docs|python)/[\w./-]+)`", "."),
     (PAGES, r"`((?:core|shell|binding)/[\w./-]+)`", "native"),
-    (SOURCES, r"\bdocs/[\w-]+\.md", "."),
+    (SOURCES, r"\bdocs/[\w/-]+\.(?:md|json)", "."),
 ], ids=["in pages", "of the engine", "in code"])
 def test_named_files_exist(files, pattern, folder):
     assert not [f"{file.name}: {name}" for file in files for name in re.findall(pattern, file.read_text())
@@ -66,7 +94,7 @@ def test_named_tests_exist():
 
 @pytest.mark.parametrize("heading, folder", [("The Python package", PACKAGE), ("Scripts", ROOT / "scripts")])
 def test_the_maps_of_the_architecture_are_complete(heading, folder):
-    section = text_of("ARCHITECTURE").split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    section = text_of("dev/ARCHITECTURE").split(f"\n## {heading}\n")[1].split("\n## ")[0]
     assert {name for name in quoted(section) if name.endswith((".py", ".sh"))} == {
         path.name for path in folder.iterdir() if path.suffix in (".py", ".sh") and not path.name.startswith("__")}
 

@@ -1,4 +1,4 @@
-"""Clients, servers and members that can send wrong frames. They are written from docs/PROTOCOL.md alone and
+"""Clients, servers and members that can send wrong frames. They are written from docs/dev/PROTOCOL.md alone and
 share no code with the native part, not even the ciphers, which are in vectors/make_frames.py.
 """
 

@@ -1,5 +1,5 @@
 """Make tests/vectors/frames.json and native/tests/support/frame_vectors.h: frames written from
-docs/PROTOCOL.md by an implementation that shares nothing with ours, not even the ciphers.
+docs/dev/PROTOCOL.md by an implementation that shares nothing with ours, not even the ciphers.
 Poly1305 and ChaCha20 are written out from RFC 8439, HChaCha20 from
 draft-irtf-cfrg-xchacha-03; SHA-256, HMAC and BLAKE2b are hashlib's.
 

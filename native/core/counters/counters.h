@@ -15,7 +15,7 @@
  *     owner and backup also tell it the counts of the others, even of dead nodes.
  * If a node dies while only some know its count, they don't pass it on.
  *
- * docs/PROTOCOL.md has the layout of a page ("The value of COUNTER").
+ * docs/dev/PROTOCOL.md has the layout of a page ("The value of COUNTER").
  *
  * Call these functions under the node's lock.
  */

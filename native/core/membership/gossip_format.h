@@ -1,4 +1,4 @@
-/* Gossip payloads, and the updates in table pages. docs/PROTOCOL.md draws the layout ("The gossip
+/* Gossip payloads, and the updates in table pages. docs/dev/PROTOCOL.md draws the layout ("The gossip
  * payload").
  *
  * "Disputed" marks a suspicion that comes from a tombstone, see merge.c. A suspicion carries all

@@ -76,7 +76,7 @@ static inline bool member_is_live(const struct member *m)
     return m->state <= SWIM_SUSPECT;
 }
 
-/* Times in ms. swim_params_default() fills in the values of docs/MEMBERSHIP.md. */
+/* Times in ms. swim_params_default() fills in the values of docs/dev/MEMBERSHIP.md. */
 struct swim_params {
     uint32_t period_ms;                 /* one probe each, x (health + 1) */
     uint32_t ack_timeout_ms;            /* then helpers are asked, x (health + 1) */

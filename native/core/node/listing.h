@@ -1,5 +1,5 @@
 /* Listing keys: the request for one page, and which entries of this node belong on it.
- * docs/PROTOCOL.md has the format. A node compares only a prefix and leaves patterns to the caller,
+ * docs/dev/PROTOCOL.md has the format. A node compares only a prefix and leaves patterns to the caller,
  * so no request can make its work per entry expensive. */
 #ifndef PEERAGE_NODE_LISTING_H
 #define PEERAGE_NODE_LISTING_H

@@ -2,7 +2,7 @@
  *
  * Every member has a score for every channel. The highest score owns the channel, and the highest
  * in another zone is its backup. A zone is PEER_ZONE, or else a host. With one zone, or while a member
- * speaks protocol 1, the backup is the next. docs/PROTOCOL.md has the formula,
+ * speaks protocol 1, the backup is the next. docs/dev/PROTOCOL.md has the formula,
  * which never changes.
  *
  * A member list holds the live members of the fleet at one moment, and which of them may own

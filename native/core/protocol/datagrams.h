@@ -1,5 +1,5 @@
 /* The frames of a node's UDP socket, and their protection against replay. No sockets here. (TCP:
- * record_layer.h.) docs/PROTOCOL.md has the layout ("Datagrams").
+ * record_layer.h.) docs/dev/PROTOCOL.md has the layout ("Datagrams").
  */
 #ifndef PEERAGE_PROTOCOL_DATAGRAMS_H
 #define PEERAGE_PROTOCOL_DATAGRAMS_H

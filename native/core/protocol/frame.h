@@ -1,5 +1,5 @@
 /* The fixed part of a head: all that a receiver needs to check a frame. It parses the rest only
- * after the tag has verified. docs/PROTOCOL.md draws the layout ("A frame").
+ * after the tag has verified. docs/dev/PROTOCOL.md draws the layout ("A frame").
  */
 #ifndef PEERAGE_PROTOCOL_FRAME_H
 #define PEERAGE_PROTOCOL_FRAME_H

@@ -1,5 +1,5 @@
 /* The content of the frames: one set of fields for every kind, so there is one encoder
- * and one decoder. docs/PROTOCOL.md has their layout ("Fields").
+ * and one decoder. docs/dev/PROTOCOL.md has their layout ("Fields").
  *
  * A receiver skips what follows the fields it knows when the frame's version is
  * higher than its own.

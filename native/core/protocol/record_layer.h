@@ -4,7 +4,7 @@
  * The server speaks first: it sends a challenge. Then the client's first frame is HELLO, and the
  * server's is WELCOME. Every tag covers the random bytes of both sides, so a frame is worthless on
  * any other connection. Counters only rise, and a frame with a value takes two. Any verdict but OK
- * and MORE ends the connection. docs/PROTOCOL.md draws all of it ("A connection").
+ * and MORE ends the connection. docs/dev/PROTOCOL.md draws all of it ("A connection").
  */
 #ifndef PEERAGE_PROTOCOL_RECORD_LAYER_H
 #define PEERAGE_PROTOCOL_RECORD_LAYER_H

@@ -1,7 +1,7 @@
 /* Authenticate or encrypt heads and values. The encrypted mode uses XChaCha20-Poly1305 (xchacha.h),
  * the clear mode HMAC-SHA256 (hmac.h). There, a value is hashed with Poly1305, which takes a quarter
  * of the time of SHA-256, and once for however many receivers. HKDF-SHA256 derives a key for each
- * purpose from the secret. docs/PROTOCOL.md says what each tag covers ("The tag").
+ * purpose from the secret. docs/dev/PROTOCOL.md says what each tag covers ("The tag").
  */
 #ifndef PEERAGE_PROTOCOL_SEAL_H
 #define PEERAGE_PROTOCOL_SEAL_H

@@ -67,7 +67,7 @@ static void answered(struct replication *r, const struct request_sent *q, const 
     send_page(r, p, (struct message){.kind = MESSAGE_HANDOFF}, &lacking, ended);
 }
 
-/* Release 0.2.0 ignores KEEP. For it, only a real read counts as a use (docs/PROTOCOL.md, "Many keys"). */
+/* Release 0.2.0 ignores KEEP. For it, only a real read counts as a use (docs/dev/PROTOCOL.md, "Many keys"). */
 static void fetch(struct replication *r, const struct partner *p, struct span page_of_names)
 {
     struct reader names = reader_of(page_of_names);

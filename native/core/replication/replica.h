@@ -1,4 +1,4 @@
-/* The state of one key as it travels: in writes, handoff pages and snapshots. docs/REPLICATION.md has the
+/* The state of one key as it travels: in writes, handoff pages and snapshots. docs/dev/REPLICATION.md has the
  * bytes ("Replicas"). Snapshots store them, so a change needs a new version there too.
  */
 #ifndef PEERAGE_REPLICATION_REPLICA_H

@@ -12,7 +12,7 @@
  *     idle -- sync_is_wanted, and due_ms has come --> awaited -- answer or failure: sync_pause --> idle
  *
  * Both the request and its answer move the partner's state (partner_state.h). Only an answer can finish
- * it, because only that is surely from this round. A calm fleet sends none. docs/REPLICATION.md has the bytes.
+ * it, because only that is surely from this round. A calm fleet sends none. docs/dev/REPLICATION.md has the bytes.
  */
 #include "core/replication/replication_state.h"
 

@@ -34,7 +34,7 @@ int64_t verb_digest(struct span value)
     return (int64_t)(siphash_span(&key, value) | 1);
 }
 
-/* Whole numbers, as the Python package packs them (docs/PROTOCOL.md): a byte 4, then seven bits a
+/* Whole numbers, as the Python package packs them (docs/dev/PROTOCOL.md): a byte 4, then seven bits a
  * byte, the lowest first, with the sign in the lowest of all. */
 #define NUMBER_TAG 4u
 

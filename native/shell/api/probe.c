@@ -19,7 +19,7 @@
 #include "shell/system/clock.h"
 #include "shell/system/sockets.h"
 
-#define TIME_AT 64                      /* the sender's wall time in a head (docs/PROTOCOL.md) */
+#define TIME_AT 64                      /* the sender's wall time in a head (docs/dev/PROTOCOL.md) */
 #define DIGESTS_BYTES (8u * 64u)        /* of a request for a member table (table_pull.c) */
 
 /* Our side of the connection. */

@@ -6,7 +6,7 @@
 
 struct peerage;
 
-/* The answer to `what`, as docs/PROTOCOL.md lays it out. NULL: the application may know it, or out of
+/* The answer to `what`, as docs/dev/PROTOCOL.md lays it out. NULL: the application may know it, or out of
  * memory. */
 struct blob *stats_reply(struct peerage *, struct span what, struct span argument);
 

@@ -1,4 +1,4 @@
-/* Frames of an independent implementation, which was written from docs/PROTOCOL.md
+/* Frames of an independent implementation, which was written from docs/dev/PROTOCOL.md
  * (tests/vectors/make_frames.py). Our code makes the same bytes, and opens them. Bytes are
  * hexadecimal text; numbers that are 0 are left out.
  */

@@ -17,7 +17,7 @@ from .._listing.glob import escape
 from ..key_values import escaped
 
 DJANGO = b"(django."
-TAGGED, ID_BYTES = b"\2", 16        # docs/PROTOCOL.md, "In Redis"
+TAGGED, ID_BYTES = b"\2", 16        # docs/dev/PROTOCOL.md, "In Redis"
 
 # ARGV: the old value, the new one, its mark id, the old cache's tag. It judges the old value as a read would
 # (native/shell/redis/redis_scripts.h). The mark id stays, so that reads obey a clear under the new name.

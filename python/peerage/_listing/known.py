@@ -1,4 +1,4 @@
-"""What the workers know of a cache that an operator has named (STATS in docs/PROTOCOL.md)."""
+"""What the workers know of a cache that an operator has named (STATS in docs/dev/PROTOCOL.md)."""
 
 from __future__ import annotations
 

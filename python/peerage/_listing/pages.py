@@ -1,4 +1,4 @@
-"""Fetches the keys of one source, a page at a time. docs/PROTOCOL.md has the format."""
+"""Fetches the keys of one source, a page at a time. docs/dev/PROTOCOL.md has the format."""
 
 from __future__ import annotations
 

@@ -95,7 +95,7 @@ class Search:
 
     def _pages(self, source: pages.Source, *, is_listing: bool) -> Iterator[list[str | bytes]]:
         channel = None if self._variant and not self._channel else self._channel
-        # docs/PROTOCOL.md: a key that is hashed or varies has `/` in place of `=`.
+        # docs/dev/PROTOCOL.md: a key that is hashed or varies has `/` in place of `=`.
         prefixes = [(self._names.prefix + b"/" + self._glob.prefix)[:READABLE_BYTES]]
         if not self._variant:
             prefixes.append((self._names.prefix + b"=" + self._glob.prefix)[:KEY_BYTES_MAX])

@@ -53,7 +53,7 @@ Place = tuple[bytes, bytes]     # key and channel
 
 
 class Pieces(NamedTuple):
-    """What a manifest says. docs/PROTOCOL.md has its format."""
+    """What a manifest says. docs/dev/PROTOCOL.md has its format."""
 
     stem: bytes                 # of the keys
     value_type: int

@@ -1,7 +1,7 @@
 """The holder's protocol. A frame is its kind (1 byte), its length (4, big-endian) and its body.
 
 Each request has a Unix connection of its own, and its first frame names the version. A holder outlives deploys, so
-unknown JSON fields are ignored, and any other change needs a new version. docs/UPSTREAM.md has the conversations.
+unknown JSON fields are ignored, and any other change needs a new version. docs/dev/HOLDER.md has the conversations.
 """
 
 from __future__ import annotations
