@@ -26,7 +26,9 @@ local old, new, gone, marks, epoch, written = unpack(KEYS)
 if redis.call('GET', old) ~= ARGV[1] then return end
 local left, at = redis.call('PTTL', old), redis.call('ZSCORE', written, old)
 local mark = redis.call('HGET', marks, ARGV[4]) or ''
-local function lead(at) return (tonumber(mark:sub(at, at + 7), 16) or 0) - (tonumber(ARGV[3]:sub(at, at + 7), 16) or 0) end
+local function lead(at)
+  return (tonumber(mark:sub(at, at + 7), 16) or 0) - (tonumber(ARGV[3]:sub(at, at + 7), 16) or 0)
+end
 local is_outdated = left <= 0 or redis.call('EXISTS', new, gone) > 0 or lead(1) > 0 or lead(1) == 0 and lead(9) > 0
 if not is_outdated then
     local epoch_at, cursor = unpack(redis.call('HMGET', epoch, 'at', 'cursor'))
