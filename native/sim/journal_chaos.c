@@ -46,7 +46,8 @@ static void suffer(struct journal_run *r, const struct journal_fault *fault)
     r->is_strict = true;
     r->busy_keys = ALL_KEYS;
     model_work(r, 1000);
-    r->busy_keys = model_below(r, ALL_KEYS) | model_below(r, ALL_KEYS);
+    r->busy_keys = model_below(r, ALL_KEYS);
+    r->busy_keys |= model_below(r, ALL_KEYS);       /* three quarters of the keys */
     fault->inject(r);
     r->busy_keys &= model_below(r, ALL_KEYS);
     journal_faults_end(r);

@@ -164,7 +164,8 @@ static void stall_for(struct journal_run *r, uint32_t ms)
     bool others_die = model_below(r, 3);
 
     model_work(r, (uint32_t)min_u64(ms / 2, 5000));
-    r->busy_keys &= model_below(r, 1u << MODEL_KEYS) & model_below(r, 1u << MODEL_KEYS);
+    for (int halving = 0; halving < 2; halving++)
+        r->busy_keys &= model_below(r, 1u << MODEL_KEYS);
     model_work(r, ms / 2 - (uint32_t)min_u64(ms / 2, 5000) + model_below(r, ms / 2));
     if (others_die || ms > MODEL_HORIZON_MS / 2)
         crash(r, workers(r) & ~stalled);

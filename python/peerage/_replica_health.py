@@ -44,7 +44,8 @@ def crash_cost(counts: Mapping[str, float]) -> str:
     if journal(counts) == "on" and not counts["sets_at_risk"]:
         limit = "" if counts["journal_durable"] else ", as long as the server's master lives"
         return f"A crash of all workers would lose no set value{limit}"
-    return f"A crash of all workers would lose the set values (about {counts['sets_at_risk']:,}): {WHY_AT_RISK[journal(counts)]}"
+    why = WHY_AT_RISK[journal(counts)]
+    return f"A crash of all workers would lose the set values (about {counts['sets_at_risk']:,}): {why}"
 
 
 def loss(counts: Mapping[str, float]) -> str | None:

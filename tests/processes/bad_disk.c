@@ -14,11 +14,13 @@
 ssize_t pwrite(int fd, const void *at, size_t bytes, off_t offset)
 {
     const char *gate = getenv("SLOW_DISK");
-    char sign[4096];
+    char *sign;
 
     if (gate && access(gate, F_OK) == 0 && bytes > 8) {     /* not the note of an fsync */
-        snprintf(sign, sizeof sign, "%s.blocks", gate);
+        if (asprintf(&sign, "%s.blocks", gate) < 0)
+            abort();
         close(open(sign, O_WRONLY | O_CREAT, 0600));
+        free(sign);
         while (access(gate, F_OK) == 0)
             usleep(5000);
     }

@@ -45,7 +45,8 @@ def start(command):
 @pytest.fixture
 def cli(peer_env, state):
     def run(*words, **changes):
-        return subprocess.run([sys.executable, "-m", "peerage", *words], env=peer_env(**{"PEER_STATE_DIR": state, **changes}),
+        env = peer_env(**{"PEER_STATE_DIR": state, **changes})
+        return subprocess.run([sys.executable, "-m", "peerage", *words], env=env,
                               capture_output=True, text=True, timeout=60, check=False).stdout  # fmt: skip
 
     return run
@@ -208,7 +209,8 @@ def test_an_unwritable_directory_is_named_at_the_start_and_by_the_doctor(start, 
     (worker,) = start(journal_state=FAILING, PEER_STATE_DIR=folder)
     until(lambda: str(folder) in worker.log.read_text())
     assert worker("cache.set('a', 1); cache.get('a')") == 1
-    assert f"PEER_STATE_DIR {folder} can't be written (Not a directory)" in " ".join(cli("doctor", PEER_STATE_DIR=folder).split())
+    said = " ".join(cli("doctor", PEER_STATE_DIR=folder).split())
+    assert f"PEER_STATE_DIR {folder} can't be written (Not a directory)" in said
 
 
 def test_a_reload_does_without_a_broken_directory(tmp_path):

@@ -76,11 +76,13 @@ void wal_clear_trouble(struct replication *r, enum wal_trouble trouble)
 /* NULL: out of memory. */
 static struct wal_page *page_for(struct replication *r, uint8_t kind)
 {
-    struct wal_page *p = list_empty(&r->wal.pages) ? NULL : page_at(r->wal.pages.prev);
+    struct wal_page *p;
 
-    if (p && p->page.blob && p->page.blob->at[0] == PAGE_OF_REPLICAS && kind == PAGE_OF_REPLICAS &&
-        p->page.bytes < PAGE_BYTES)
-        return p;
+    if (kind == PAGE_OF_REPLICAS && !list_empty(&r->wal.pages)) {
+        p = page_at(r->wal.pages.prev);
+        if (p->page.blob && p->page.blob->at[0] == PAGE_OF_REPLICAS && p->page.bytes < PAGE_BYTES)
+            return p;
+    }
     if (!(p = mem_alloc(sizeof *p)))
         return NULL;
     *p = (struct wal_page){.at_ms = r->now_ms};
