@@ -28,6 +28,14 @@ static inline struct lifetime lifetime_merge(struct lifetime a, struct lifetime 
     return (struct lifetime){min_u64(a.saved_ms, b.saved_ms), min_u64(a.started_ms, b.started_ms)};
 }
 
+/* The newcomer may have started on a clock that had been set back. Its start must not make some nodes of
+ * the side look as if they had run before the others were restored. */
+static inline struct lifetime lifetime_admit(struct lifetime side, struct lifetime newcomer)
+{
+    side.saved_ms = lifetime_down_ms(newcomer) ? min_u64(side.saved_ms, newcomer.saved_ms) : side.saved_ms;
+    return side;
+}
+
 /* Were both restored, `a` from a file that is a horizon younger, and written while `b` was down? That
  * does not count against a `b` that had been running again for a horizon when `a` started. */
 static inline bool lifetime_is_younger(struct lifetime a, struct lifetime b, uint32_t horizon_ms)

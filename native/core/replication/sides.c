@@ -18,6 +18,7 @@
 #define HEAD_BYTES 42u
 #define AGE_MS_MAX (UINT64_C(1) << 48)
 #define AWAY_MS 30000u          /* so long after its start, release 0.2.0 counts a restored node as returning */
+#define LATER_MS 2000           /* more than a SYNC is under way */
 #define GROWTH_MS 30000u        /* all sides of a healed partition have met by then */
 
 static void bring_up_to_date(struct replication *);
@@ -354,6 +355,16 @@ void sides_empty(struct replication *r)
     partners_doubt(r);
 }
 
+/* Who came later is known by the monotonic clocks, but only roughly. */
+static struct lifetime pooled_lifetime(const struct side *a, const struct side *b)
+{
+    if (a->born_ms + LATER_MS < b->born_ms)
+        return lifetime_admit(a->lifetime, b->lifetime);
+    if (b->born_ms + LATER_MS < a->born_ms)
+        return lifetime_admit(b->lifetime, a->lifetime);
+    return lifetime_merge(a->lifetime, b->lifetime);
+}
+
 bool sides_meet(struct replication *r, struct partner *p, const struct side *theirs, bool first)
 {
     const struct member_list *list = r->view->list;
@@ -374,12 +385,12 @@ bool sides_meet(struct replication *r, struct partner *p, const struct side *the
     }
     if (first && us.news && them.news)      /* a third side may come just after the horizon */
         sides_note_verdict(r);
+    if (theirs->tells_lifetime || !ours->workers)       /* estimates would differ at each SYNC */
+        ours->lifetime = pooled_lifetime(ours, theirs);
     ours->born_ms = theirs->born_ms < ours->born_ms ? theirs->born_ms : ours->born_ms;
     for (unsigned i = 0; i < theirs->loss_count; i++)
         add_loss(ours, &theirs->losses[i]);
     sides_watch_horizon(r);
-    if (theirs->tells_lifetime || !ours->workers)       /* estimates would differ at each SYNC */
-        ours->lifetime = lifetime_merge(ours->lifetime, theirs->lifetime);
     if (!ours->workers) {
         ours->workers = theirs->workers;
         ours->lowest = theirs->lowest;
