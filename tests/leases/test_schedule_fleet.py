@@ -71,7 +71,7 @@ def test_a_guest_runs_only_what_no_worker_has(peer_env):
 
 
 COMMAND = """
-import asyncio, threading, time, peerage
+import asyncio, threading, time, peerage.leases._schedules, peerage.leases.keeper
 peerage.leases._schedules.DRAIN_S = peerage.leases.keeper.EXIT_S = 0.01
 begun = threading.Event()
 
