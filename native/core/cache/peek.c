@@ -167,6 +167,13 @@ static void take_answer(struct peeked *got, const struct message *m, struct blob
     got->item.key = SPAN_NONE;
 }
 
+static void forget_answers(struct peeked *got)
+{
+    blob_unref(got->item.blob);
+    got->item = (struct loaded){.blob = NULL};
+    got->version = 0;
+}
+
 void peek_answered(struct cache *s, uint64_t flight_id, const struct message *m, struct blob *value,
                    uint64_t now_ms, struct effects *fx)
 {
@@ -191,8 +198,13 @@ void peek_answered(struct cache *s, uint64_t flight_id, const struct message *m,
     bool moved = s->view.list && s->view.list->epoch != f->peeked.epoch;
     bool crossed = f->peeked.crossed && !f->peeked.item.blob;
     f->peeked.crossed = false;
-    if ((moved || crossed) && ++f->peeked.rounds < ROUNDS_MAX)
-        peek_begin(s, f, !crossed, now_ms, fx);
-    else
+    bool emptying = now_ms < s->view.emptying_until_ms;
+    if (!(moved || crossed || emptying) || ++f->peeked.rounds >= ROUNDS_MAX) {
         peek_end(s, f, now_ms, fx);
+        return;
+    }
+    /* The answers may be from the side that has lost. By the last round, this node's SYNC has emptied it. */
+    if (emptying)
+        forget_answers(&f->peeked);
+    peek_begin(s, f, !crossed, now_ms, fx);
 }

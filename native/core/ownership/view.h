@@ -30,6 +30,7 @@ struct view {
     uint64_t moved_ms;              /* when the last one began */
     bool settled;
     bool doubts;                    /* this node may have missed writes of any key */
+    uint64_t emptying_until_ms;     /* this node has emptied itself, and others of its side may be about to */
     uint64_t paused_until_ms;       /* a snapshot may come: until then no write, and no miss */
     enum view_waits waits;
     uint64_t waits_until_ms;        /* from then on only atomic writes do */

@@ -345,6 +345,7 @@ void sides_empty(struct replication *r)
     r->stats.times_emptied++;
     wal_note_trouble(r, WAL_EMPTIED);
     sides_drop_entries(r);
+    r->view->emptying_until_ms = r->now_ms + r->config.timeout_ms;
     sides_note_verdict(r);
     sides_reset(r);
     FOREACH_PARTNER(r, p) {
