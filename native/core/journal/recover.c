@@ -148,7 +148,7 @@ static enum recovery read_files(struct reading *r, const struct sight *s)
     FOREACH_PEER(s, p)
         has_outsiders |= !p->is_insider;
     lock(port);
-    replication_hear_clock(j->replication, m->clock, port->now_ms);
+    replication_resume_clock(j->replication, m->clock, m->idle_ms, port->now_ms);
     bool is_outdated = !wal_begin_recovery(j->replication, m->away_ms, sight_outsiders(s), port->now_ms);
     unlock(port);
     if (is_outdated) {

@@ -6,6 +6,7 @@
  *
  * The wall clock may be corrected, also between two starts, so it only ever moves versions forward. A
  * node goes on from the greatest version that it has heard of, whether a peer, a file or Redis had it.
+ * A file's clock has run on since it was written, so hosts that restore apart still agree on the time.
  *
  * Versions are even, because protocol 1 takes an odd one for a ballot.
  */
@@ -64,17 +65,31 @@ static void catch_up(struct replication *r, uint64_t time_ms)
         *life = (struct lifetime){life->saved_ms + step_ms, life->started_ms + step_ms};
 }
 
+static bool is_credible(const struct replication *r, uint64_t time_ms)
+{
+    return time_ms <= r->wall_ahead_ms + r->now_ms + CLOCK_ERROR_MS_MAX && keeps_rule(r, RULE_CLOCK);
+}
+
 void versions_hear_clock(struct replication *r, uint64_t clock)
 {
     uint64_t time_ms = clock >> VERSION_TIME_SHIFT;
 
-    if (time_ms > r->wall_ahead_ms + r->now_ms + CLOCK_ERROR_MS_MAX || !keeps_rule(r, RULE_CLOCK))
+    if (!is_credible(r, time_ms))
         return;
     r->last_version = max_u64(r->last_version, clock);
     catch_up(r, time_ms);
 }
 
 void versions_hear(struct replication *r, uint64_t version) { versions_hear_clock(r, version); }
+
+void versions_resume(struct replication *r, uint64_t version, uint64_t age_ms)
+{
+    uint64_t time_ms = (version >> VERSION_TIME_SHIFT) + min_u64(age_ms, CLOCK_ERROR_MS_MAX);
+
+    versions_hear(r, version);
+    if (is_credible(r, time_ms))
+        catch_up(r, time_ms);
+}
 
 void versions_follow_wall(struct replication *r, uint64_t wall_ms)
 {

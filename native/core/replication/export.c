@@ -1,6 +1,10 @@
 /* The store as pages, for a snapshot. A page is a byte for its kind, then marks or replicas. */
 #include "core/replication/replication_state.h"
 
+/* Each page of replicas begins with the notice of a delete of this key, whose version is the clock. So even
+ * a file without entries tells the time. To release 0.2.0 it is a delete like any other. */
+#define CLOCK_KEY span_of("\0clock", 6)
+
 static void put_kind(struct page *page, uint8_t kind) { page_put(page, span_of(&kind, 1)); }
 
 static struct blob *export_marks(struct replication *r)
@@ -49,6 +53,9 @@ struct blob *replication_export(struct replication *r, struct export_cursor *cur
         return export_marks(r);
     }
     put_kind(&page, PAGE_OF_REPLICAS);
+    struct replica clock = {.item = {.key = CLOCK_KEY, .version = versions_now(r), .stored_ms = now_ms,
+                                     .is_copy = true}};
+    page_put_replica(&page, &clock, now_ms);
     while (more && !page.failed && page.bytes < PAGE_BYTES)
         more = export_next(r, cursor, &page);
     cursor->done = !more && !page.failed;
@@ -82,16 +89,18 @@ bool replication_import(struct replication *r, struct span page, uint64_t elapse
     partners_keep_tombstones(r);
     partners_hold(r);
     bool is_outdated = export_is_outdated(r, elapsed_ms);
-    if (!is_outdated)
-        wal_restored(r, elapsed_ms);
     if (kind == PAGE_OF_MARKS)
         store_read_marks(r->store, take_span(&in, reader_left(&in) / 24 * 24), true);
     while (kind == PAGE_OF_REPLICAS && replica_decode(&in, now_ms, elapsed_ms, &e)) {
         if (is_outdated)
             r->stats.sets_emptied += e.has_value && e.item.is_set;
+        else if (!e.has_value && span_equal(e.item.key, CLOCK_KEY))
+            versions_resume(r, e.item.version, elapsed_ms);
         else
             replica_merge(r, &e, FROM_SNAPSHOT);
     }
+    if (kind == PAGE_OF_REPLICAS && !is_outdated)       /* only now is the clock where the file's would be */
+        wal_restored(r, elapsed_ms);
     export_share(r);
     wal_note_trouble(r, WAL_LACKS_ENTRIES);
     return (kind == PAGE_OF_MARKS || kind == PAGE_OF_REPLICAS) && take_done(&in);

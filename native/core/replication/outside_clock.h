@@ -7,6 +7,8 @@
 
 /* Later writes get greater versions than this one. */
 void replication_hear_clock(struct replication *, uint64_t version, uint64_t now_ms);
+/* The same for a clock that was read age_ms ago, and would have run on. */
+void replication_resume_clock(struct replication *, uint64_t clock, uint64_t age_ms, uint64_t now_ms);
 /* The time in a version. */
 uint64_t replication_version_ms(uint64_t version);
 /* The first version of a time. */

@@ -125,6 +125,7 @@ uint64_t versions_next(struct replication *, uint64_t beyond);
 uint64_t versions_successor(struct replication *, uint64_t found, uint64_t age_ms);
 void versions_hear_clock(struct replication *, uint64_t clock);
 void versions_hear(struct replication *, uint64_t version);
+void versions_resume(struct replication *, uint64_t version, uint64_t age_ms);     /* it was current so long ago */
 void versions_follow_wall(struct replication *, uint64_t wall_ms);
 
 /* requests.c */

@@ -1,0 +1,140 @@
+/* Restores after the wall clock was set back, so that the versions in the files are ahead of it. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "sim/fleet_gossip.h"
+#include "sim/fleet_snapshot.h"
+
+#define NODES 4u
+#define ALL 15u
+#define FIRST_HOST 3u
+#define SECOND_HOST 12u
+#define SHORT_HORIZON_MS 60000u
+#define SETTLE_MS 15000u
+#define HOUR_MS 3600000
+#define KEY "(session"
+
+static void set(struct fleet *f, unsigned node, const char *value)
+{
+    const struct fleet_change *change =
+        fleet_write(f, node, &(struct fleet_write){WRITE_SET, KEY, value, .ttl_ms = HOUR_MS});
+
+    fleet_run(f, 1000);
+    assert_true(change->done);
+}
+
+static struct fleet *two_hosts(void)
+{
+    static const unsigned hosts[NODES] = {0, 0, 1, 1};
+    static const struct fleet_config config = {.nodes = NODES, .latency_ms = 1, .timeout_ms = 250, .seed = 1,
+                                               .load_timeout_ms = 10000, .horizon_ms = SHORT_HORIZON_MS};
+    struct fleet *f = fleet_on_hosts(&config, hosts, NULL);
+
+    fleet_boot(f, ALL);
+    fleet_run(f, SETTLE_MS);
+    set(f, 0, "old");
+    return f;
+}
+
+static void stop(struct fleet *f, uint32_t nodes, struct fleet_snapshot *snapshots)
+{
+    FLEET_EACH(i, nodes)
+        snapshots[i] = fleet_snapshot_save(f, i);
+    fleet_vanish(f, nodes);
+}
+
+static void restore(struct fleet *f, uint32_t nodes, struct fleet_snapshot *snapshots)
+{
+    fleet_boot(f, nodes);
+    FLEET_EACH(i, nodes)
+        fleet_snapshot_restore(f, i, &snapshots[i]);
+    fleet_run(f, SETTLE_MS);
+}
+
+static void part_hosts(struct fleet *f)
+{
+    fleet_cut(f, FIRST_HOST, SECOND_HOST);
+    fleet_cut(f, SECOND_HOST, FIRST_HOST);
+}
+
+static void assert_ends_with(struct fleet *f, const char *value)
+{
+    unsigned replicas = 0;
+
+    fleet_heal(f);
+    fleet_run(f, SHORT_HORIZON_MS);
+    assert_true(fleet_agrees(f, ALL));
+    FLEET_EACH(i, ALL)
+        replicas += fleet_holds_value(f, i, KEY, value);
+    assert_int_equal(replicas, 2);
+    fleet_free(f);
+}
+
+static void a_worker_that_starts_after_a_step_back_does_not_empty_a_restored_fleet(void **state)
+{
+    struct fleet_snapshot snapshots[NODES];
+    struct fleet *f = two_hosts();
+
+    (void)state;
+    stop(f, ALL, snapshots);
+    fleet_run(f, 1000);
+    restore(f, ALL, snapshots);
+    fleet_run(f, 2 * SHORT_HORIZON_MS);
+    fleet_step_clocks(f, ALL, -HOUR_MS);
+    fleet_shut_down(f, 1);
+    fleet_run(f, SETTLE_MS);
+    part_hosts(f);              /* so it has the age of its sibling's entries when it meets the others */
+    fleet_boot(f, 1);
+    fleet_run(f, 2000);
+    fleet_heal(f);
+    fleet_run(f, SETTLE_MS);
+    FLEET_EACH(i, ALL)
+        assert_int_equal(replication_stats(node_replication(fleet_node(f, i)), fleet_now_ms(f)).times_emptied, 0);
+    assert_ends_with(f, "old");
+}
+
+static void the_later_write_wins_between_hosts_that_restore_apart(void **state)
+{
+    struct fleet_snapshot snapshots[NODES];
+    struct fleet *f = two_hosts();
+
+    (void)state;
+    fleet_step_clocks(f, ALL, -HOUR_MS);
+    stop(f, ALL, snapshots);
+    part_hosts(f);
+    restore(f, FIRST_HOST, snapshots);
+    restore(f, SECOND_HOST, snapshots);
+    set(f, 0, "earlier");
+    set(f, 2, "later");
+    assert_ends_with(f, "later");
+}
+
+static void an_old_restore_loses_against_the_host_that_kept_running(void **state)
+{
+    struct fleet_snapshot snapshots[NODES];
+    struct fleet *f = two_hosts();
+
+    (void)state;
+    fleet_step_clocks(f, ALL, -HOUR_MS);
+    stop(f, FIRST_HOST, snapshots);
+    part_hosts(f);
+    fleet_run(f, SETTLE_MS);
+    restore(f, FIRST_HOST, snapshots);
+    set(f, 2, "new");
+    fleet_run(f, 2 * SHORT_HORIZON_MS);
+    assert_ends_with(f, "new");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_worker_that_starts_after_a_step_back_does_not_empty_a_restored_fleet),
+        cmocka_unit_test(the_later_write_wins_between_hosts_that_restore_apart),
+        cmocka_unit_test(an_old_restore_loses_against_the_host_that_kept_running),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
