@@ -192,12 +192,26 @@ struct inquiry {
     const struct op *reader;
 };
 
+/* Beyond the horizon nobody remembers this write. If the side that has missed it then touches the old value,
+ * that is in Redis again, where the other side finds it. */
+static bool may_be_undone_in_tier(const struct inquiry *q, const struct op *write)
+{
+    const struct timeline *t = q->timeline;
+
+    for (const struct op *op = write + 1; t->has_tier && t->horizon_ms && op < q->end; op++) {
+        if (op->verb == OP_TOUCH && may_write(op) && op->period == write->period &&
+            is_on(op, op->period->may_empty) && op->end_ms > write->end_ms + t->horizon_ms)
+            return true;
+    }
+    return false;
+}
+
 /* The write that hides `source` from the reader, or NULL. A touch hides only an expiry time. */
 static const struct op *superseder(const struct inquiry *q, const struct op *source, bool of_expiry)
 {
     for (const struct op *op = source + 1; op < q->end; op++) {
         if ((op->verb != OP_TOUCH || of_expiry) && binds(op, q->reader) &&
-            outranks(q->timeline, op, source))
+            outranks(q->timeline, op, source) && !(op->value == 0 && may_be_undone_in_tier(q, op)))
             return op;
     }
     return NULL;

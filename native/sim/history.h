@@ -74,6 +74,7 @@ struct timeline {
     struct fault_period *periods;
     size_t count;
     uint32_t skew_ms;
+    uint32_t horizon_ms;        /* 0: longer than the history */
     bool has_tier;              /* through Redis, the sides of a partition see each other's writes */
 };
 

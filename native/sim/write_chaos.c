@@ -129,6 +129,7 @@ static void choose_fleet(struct write_run *r, uint64_t seed, const struct write_
     c->backup = run_below(r, 4);
     c->tier = r->timeline.has_tier = run_below(r, 4) == 0;
     c->skew_ms = r->timeline.skew_ms = skews_ms[run_below(r, ARRAY_COUNT(skews_ms))];
+    r->timeline.horizon_ms = RUN_HORIZON_MS;
     r->host_count = 1 + run_below(r, 4);
     for (unsigned host = 0; host < r->host_count; host++) {
         for (unsigned left = 1 + run_below(r, 3); left > 0; left--)

@@ -22,6 +22,21 @@ static void the_promises_hold_under_every_fault(void **state)
     assert_true(write_chaos(1, SEEDS, &(struct write_options){.explains = true, .out = stdout}));
 }
 
+/* A change to the list of faults gives these seeds other schedules. */
+static void the_promises_hold_in_rare_schedules(void **state)
+{
+    static const uint64_t seeds[] = {
+        677, 1292,              /* the clock is set back, and then hosts restore apart */
+        1606,                   /* the same, while another host keeps running */
+        1536,                   /* an outdated side touches a value in Redis */
+        1844,                   /* a node empties itself, and peeks at one that is about to */
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_COUNT(seeds); i++)
+        assert_true(write_chaos(seeds[i], 1, &(struct write_options){.explains = true, .out = stdout}));
+}
+
 static void without_any_one_rule_a_promise_breaks(void **state)
 {
     static const struct {
@@ -148,6 +163,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_promises_hold_under_every_fault),
+        cmocka_unit_test(the_promises_hold_in_rare_schedules),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
         cmocka_unit_test(a_write_without_copies_takes_two_requests_at_4_and_at_1000_members),
         cmocka_unit_test(a_batch_takes_one_request_for_each_owner_and_each_of_its_backups),
