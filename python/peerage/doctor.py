@@ -211,7 +211,7 @@ class Doctor:
                 self._host(pool, name, host, ports)
         if not self.met and not self.faults:
             self.find("fault", "peers", "nobody", "no worker answers",
-                      "Start a worker, or set PEERS to an address where one runs")
+                      "Start a worker, or give the workers' PEER_PORT, or set PEERS to an address where one runs")
         if said := uneven_hosts(self.members):
             self.find("note", "peers", "uneven", said,
                       "Run about as many workers on each host, or raise PEER_CACHE_BYTES on the smaller ones")
@@ -225,12 +225,17 @@ class Doctor:
         try:
             with Peers.from_env(self.env, observer=True, enable_peers=False) as peers:
                 state = REDIS[int(peers.start().stats()["redis_state"])]
+                if state == "there":
+                    peers.cache("peerage-doctor").set("probe", b"", ttl=1)
         finally:
             log.removeHandler(logged)
+        lines = [line for record in logged.buffer if "redis" in (line := record.getMessage()).lower()]
+        if full := [line for line in lines if "is full" in line]:
+            self.find("fault", "redis", "redis-full", full[0], "Raise its maxmemory, or let it evict (docs/REDIS.md)")
+            return
         if state == "there":
             self.find("ok", "redis", "redis", "it is a primary, and takes writes")
             return
-        lines = [line for record in logged.buffer if "redis" in (line := record.getMessage()).lower()]
         self.find("fault", "redis", "redis", lines[-1] if lines else f"Redis is {state}",
                   "Set PEER_REDIS_URL to a primary or its Sentinels (docs/REDIS.md), or to off")
 

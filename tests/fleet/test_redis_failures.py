@@ -447,3 +447,13 @@ def test_log_health_and_doctor_say_that_a_server_is_not_used(stack, port, tmp_pa
     assert cache.incr("n", initial=0) == 1
     doctor = run([sys.executable, "-m", "peerage", "doctor"], peer_env(REDIS_URL=server.url))
     assert said in doctor.stdout and doctor.returncode
+
+
+def test_the_doctor_finds_a_full_server(redis, peer_env):
+    def doctor():
+        return run([sys.executable, "-m", "peerage", "doctor"], peer_env(REDIS_URL=redis.url)).stdout
+
+    assert "takes writes" in doctor()
+    redis("CONFIG", "SET", "maxmemory", 1)
+    said = doctor()
+    assert "is full" in said and "takes writes" not in said

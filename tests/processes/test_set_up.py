@@ -86,6 +86,17 @@ def own(peer_env):
         yield peers
 
 
+def test_the_command_line_takes_the_keys_of_flask_caching_with_or_without_their_prefix(own, peer_env):
+    def cli(*words):
+        return run("-m", "peerage", *words, env=peer_env()).stdout
+
+    cache = own.cache("cachelib", copies=False, pickle=True)
+    cache.set_many(dict.fromkeys(["a_\x1fk", "b_\x1fk", "a_\x1fv[1]", "b_\x1fv[1]", "a_\x1fw", "w", "a_\x1fkept"], 1))
+    assert ": deleted;" in cli("delete", "cachelib=k") and ": deleted;" in cli("delete", r"cachelib=a_\x1fv[1]")
+    assert cli("delete-pattern", "cachelib", "w*") == "2 keys deleted\n"
+    assert sorted(cli("keys", "cachelib").split()) == [r"a_\x1fkept", r"b_\x1fv[1]"]
+
+
 def test_a_pattern_needs_a_cache_that_exists(own, peer_env):
     caches = own.cache("empty"), own.cache("pages", version=2, vary=lambda: "de")
     caches[1].set("home", 1)

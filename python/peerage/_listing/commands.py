@@ -7,10 +7,12 @@ import contextlib
 import json
 import os
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import TypeVar
 
 from .. import checks, explain
+from .._compat.cachelib_values import SEPARATOR
+from .._log_lines import printable
 from ..asking import Report, change
 from ..cache import Cache
 from ..keys import deletion
@@ -22,6 +24,7 @@ from .output import print_json, say
 from .search import Search
 
 T = TypeVar("T")
+CACHELIB = "cachelib"       # the cache of Flask-Caching, whose keys are stored behind a prefix
 
 
 def add_arguments(command: argparse.ArgumentParser, *, needs_pattern: bool) -> None:
@@ -44,8 +47,8 @@ def _matches(caches: list[Cache], pattern: str | bytes, channel: str | None) -> 
     return (key if isinstance(key, str) else key.decode("utf-8", "backslashreplace") for page in pages for key in page)
 
 
-def _meant(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], str | bytes]:
-    """The cache and the pattern. Raises Unknown rather than let a wrong name look like an empty cache."""
+def _meant(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], list[str | bytes]]:
+    """The cache and the patterns. Raises Unknown rather than let a wrong name look like an empty cache."""
     version, typed = options.cache_version or "", os.fsdecode(checked(options.pattern))
     found = known.ask(peers._node, options.cache, typed)
     caches = _caches(peers, options, found.versions.get(version, False))
@@ -58,11 +61,29 @@ def _meant(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], str 
             raise Unknown(found.why_not(options.cache))
         print(f"peerage: nothing is stored in a cache {checks.shown(options.cache)}, and the workers can't be asked "
               "whether there is one", file=sys.stderr)
+    if options.cache == CACHELIB:
+        return caches, [options.pattern, os.fsencode(_behind_prefixes(typed))]
     if not _is_of_django(options.cache) or has(options.pattern):
-        return caches, options.pattern
+        return caches, [options.pattern]
     if not found.patterns:
         _refuse_untranslated(caches, typed, options.channel)
-    return caches, _only([pattern for pattern in found.patterns if has(pattern)]) or options.pattern
+    return caches, [_only([pattern for pattern in found.patterns if has(pattern)]) or options.pattern]
+
+
+def _behind_prefixes(pattern: str) -> str:
+    """Behind any prefix, unless it has one in the form that `keys` prints."""
+    printed = printable(SEPARATOR)
+    return pattern.replace(printed, SEPARATOR) if printed in pattern else f"*{SEPARATOR}{pattern}"
+
+
+def _prefixed_keys(peers: Peers, options: argparse.Namespace) -> list[str]:
+    """The values of Flask-Caching that CACHE=KEY stands for, in the same form."""
+    cache, _, raw = " ".join([options.key, *options.arguments]).partition("=")
+    if cache != CACHELIB or not raw:
+        return []
+    printed = printable(SEPARATOR)
+    pattern = _behind_prefixes(printed.join(map(escape, raw.split(printed))))
+    return [f"{cache}={key}" for key in _matches([peers.cache(cache, copies=False)], pattern, options.channel)]
 
 
 def _is_of_django(cache: str) -> bool:
@@ -90,6 +111,8 @@ def find(peers: Peers, options: argparse.Namespace) -> list[explain.Place]:
     if found and found.renamed and not found.versions:
         raise Unknown(found.why_not(cache))
     typed = explain.find(peers, words, options.channel)
+    if prefixed := [explain.find(peers, [key], options.channel) for key in _prefixed_keys(peers, options)]:
+        return [*prefixed, typed]
     if not found or _has_value(typed):
         return [typed]
     spelt = {key: explain.find(peers, [f"{cache}={key}"], options.channel) for key in found.keys if key != raw}
@@ -102,7 +125,10 @@ def _has_value(place: explain.Place) -> bool:
 
 
 def list_keys(peers: Peers, options: argparse.Namespace) -> None:
-    keys = _matches(*_meant(peers, options), options.channel)
+    caches, patterns = _meant(peers, options)
+    keys: Iterable[str] = (key for pattern in patterns for key in _matches(caches, pattern, options.channel))
+    if len(patterns) > 1:
+        keys = dict.fromkeys(keys)
     if options.json:
         print_json({"keys": sorted(set(keys))})
         return
@@ -112,14 +138,15 @@ def list_keys(peers: Peers, options: argparse.Namespace) -> None:
 
 
 def delete_keys(peers: Peers, options: argparse.Namespace) -> None:
-    caches, pattern = _meant(peers, options)
-    count = sum(cache.delete_pattern(pattern, channel=options.channel) for cache in caches)
+    caches, patterns = _meant(peers, options)
+    count = sum(cache.delete_pattern(pattern, channel=options.channel) for pattern in patterns for cache in caches)
     print(json.dumps({"deleted": count}) if options.json else f"{count} {'key' if count == 1 else 'keys'} deleted")
 
 
 def delete_stored(peers: Peers, options: argparse.Namespace) -> None:
     words = [options.key, *options.arguments]
-    keys = list(stored.keys_of(peers._node, words))
+    spellings = [words, *([key] for key in _prefixed_keys(peers, options))]
+    keys = [key for spelling in spellings for key in stored.keys_of(peers._node, spelling)]
     report = Report.merged(change(peers._node, *deletion(key, options.channel)) for key in keys)
     cache, _, raw = " ".join(words).partition("=")
     if not report.existed and _is_of_django(cache):
