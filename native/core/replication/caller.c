@@ -103,7 +103,7 @@ static void end_call(struct replication *r, struct write_call *c, enum outcome o
 static void learn_own_write(struct replication *r, const struct write_call *c, struct replica e,
                             uint64_t version)
 {
-    bool keeps = c->command.verb == WRITE_SET && !c->joining &&
+    bool keeps = c->command.verb == WRITE_SET && !c->joining && r->tombstone_dropped_ms < c->begun_ms &&
                  c->copies_dropped == store_copies_dropped(r->store) &&
                  store_tombstones(r->store, false)->forgotten_ms < c->begun_ms;
 

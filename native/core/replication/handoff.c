@@ -203,6 +203,7 @@ static bool step(struct replication *r)
 
     if (t && cleans && !view_keeps(r->view, t->channel_hash, true)) {
         tombstones_remove(all, t);
+        r->tombstone_dropped_ms = r->now_ms;
     } else if (t && !cleans && keeps_rule(r, RULE_TOMBSTONES)) {
         struct replica e = replica_of_tombstone(r, t);
         send_to_replicas(r, &e);

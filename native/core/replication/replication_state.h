@@ -71,6 +71,7 @@ struct replication {
     uint64_t doubts;
     uint64_t partners_ms;       /* sync and handoff have something to do then */
     uint64_t hearsay_ms, cleaned_ms, offered_ms;
+    uint64_t tombstone_dropped_ms;      /* when a cleanup last removed one */
     uint64_t floors_since_ms, floors_until_ms;
     struct listed_member lost;  /* a candidate that vanished since the view was settled, or all zero */
     struct side side;
