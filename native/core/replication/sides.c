@@ -356,14 +356,24 @@ void sides_empty(struct replication *r)
     partners_doubt(r);
 }
 
-/* Who came later is known by the monotonic clocks, but only roughly. */
-static struct lifetime pooled_lifetime(const struct side *a, const struct side *b)
+/* A new node may tell its start before it has caught up with the clock. Its age tells it too. */
+static struct lifetime lifetime_here(const struct replication *r, const struct side *s)
 {
+    uint64_t started_ms = max_u64(s->lifetime.started_ms, before(clock_ms(r), age_ms(r, s->born_ms)));
+
+    return lifetime_down_ms(s->lifetime) ? s->lifetime : (struct lifetime){started_ms, started_ms};
+}
+
+/* Who came later is known by the monotonic clocks, but only roughly. */
+static struct lifetime pooled_lifetime(const struct replication *r, const struct side *a, const struct side *b)
+{
+    struct lifetime of_b = lifetime_here(r, b);
+
     if (a->born_ms + LATER_MS < b->born_ms)
-        return lifetime_admit(a->lifetime, b->lifetime);
+        return lifetime_admit(a->lifetime, of_b);
     if (b->born_ms + LATER_MS < a->born_ms)
-        return lifetime_admit(b->lifetime, a->lifetime);
-    return lifetime_merge(a->lifetime, b->lifetime);
+        return lifetime_admit(of_b, a->lifetime);
+    return lifetime_merge(a->lifetime, of_b);
 }
 
 bool sides_meet(struct replication *r, struct partner *p, const struct side *theirs, bool first)
@@ -387,7 +397,7 @@ bool sides_meet(struct replication *r, struct partner *p, const struct side *the
     if (first && us.news && them.news)      /* a third side may come just after the horizon */
         sides_note_verdict(r);
     if (theirs->tells_lifetime || !ours->workers)       /* estimates would differ at each SYNC */
-        ours->lifetime = pooled_lifetime(ours, theirs);
+        ours->lifetime = pooled_lifetime(r, ours, theirs);
     ours->born_ms = theirs->born_ms < ours->born_ms ? theirs->born_ms : ours->born_ms;
     for (unsigned i = 0; i < theirs->loss_count; i++)
         add_loss(ours, &theirs->losses[i]);
