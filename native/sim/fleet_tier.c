@@ -84,8 +84,8 @@ static void read_key(struct fleet *f, struct span key, struct effect *answer)
     answer->message.kind = MESSAGE_MISS;
     if (!store_get(f->tier->store, key, f->now_ms, false, &hit))
         return;
-    hit.is_set = false;         /* Redis tells neither */
-    hit.version = 0;
+    hit.version = hit.is_set ? hit.version : 0;
+    hit.is_set = false;         /* Redis does not tell */
     describe_hit(&answer->message, &hit, f->now_ms);
     answer->message.kind = MESSAGE_VALUE;
     answer->value = blob_copy(hit.bytes);

@@ -192,16 +192,27 @@ struct inquiry {
     const struct op *reader;
 };
 
-/* Beyond the horizon nobody remembers this write. If the side that has missed it then touches the old value,
- * that is in Redis again, where the other side finds it. */
+/* May the value of this write be gone when the reader ends? */
+static bool may_be_gone(const struct inquiry *q, const struct op *write)
+{
+    for (const struct op *op = write; write->value && op < q->end; op++) {
+        if (op->ttl_ms && may_leave(op, NO_VALUE, q->reader->end_ms))
+            return true;
+    }
+    return !write->value;
+}
+
+/* Beyond the horizon a delete or an expiry may leave no tombstone. If the side that has missed it then touches
+ * the old value, that is in Redis again, where the other side finds it. */
 static bool may_be_undone_in_tier(const struct inquiry *q, const struct op *write)
 {
     const struct timeline *t = q->timeline;
+    uint64_t known_until_ms = (write->value ? write->period->begin_ms : write->end_ms) + t->horizon_ms;
 
     for (const struct op *op = write + 1; t->has_tier && t->horizon_ms && op < q->end; op++) {
         if (op->verb == OP_TOUCH && may_write(op) && op->period == write->period &&
-            is_on(op, op->period->may_empty) && op->end_ms > write->end_ms + t->horizon_ms)
-            return true;
+            is_on(op, op->period->may_empty) && op->end_ms > known_until_ms)
+            return may_be_gone(q, write);
     }
     return false;
 }
@@ -211,7 +222,7 @@ static const struct op *superseder(const struct inquiry *q, const struct op *sou
 {
     for (const struct op *op = source + 1; op < q->end; op++) {
         if ((op->verb != OP_TOUCH || of_expiry) && binds(op, q->reader) &&
-            outranks(q->timeline, op, source) && !(op->value == 0 && may_be_undone_in_tier(q, op)))
+            outranks(q->timeline, op, source) && !may_be_undone_in_tier(q, op))
             return op;
     }
     return NULL;

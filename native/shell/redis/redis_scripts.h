@@ -67,7 +67,7 @@ static const char ask_script[] = TAKE_NAMES READ_VALUE
 /* ARGV[3] is the cache's tag. */
 static const char read_script[] = TAKE_NAMES READ_VALUE
     "return {v or '', redis.call('PTTL', value), v and redis.sha1hex(v):sub(1, 16) or '', "
-    "redis.call('HGET', marks, 'last') or ''}";
+    "redis.call('HGET', marks, 'last') or '', redis.call('GET', version) or ''}";
 
 /* ARGV: token, ms (0: let it go). */
 static const char lease_script[] = TAKE_NAMES

@@ -14,13 +14,14 @@
 struct redis_update {
     struct effect asked;        /* key, channel, and the update as core wrote it */
     struct blob *result;        /* once it has run */
+    uint64_t version;           /* of the value that core asked for, if that was set */
 };
 
 /* Answer core, and free *u. */
 static void tell(struct redis *r, struct redis_update *u, uint8_t kind, const struct loaded *item)
 {
     struct peerage *p = r->peerage;
-    struct message m = {.kind = kind};
+    struct message m = {.kind = kind, .delete_id = u->version};
     struct locked t;
 
     if (item)
@@ -71,12 +72,13 @@ static void was_read(struct redis *r, uint64_t token, const redisReply *got)
     struct loaded item = {.blob = NULL};
     bool changed = false;
 
-    if (!got || got->elements != 4) {
+    if (!got || got->elements != 5) {
         fail(r, u);
         return;
     }
     redis_read_value(r, m->key, got->element[0], got->element[1]->integer, &item);
     if (!u->asked.value) {      /* only the value is wanted */
+        u->version = redis_read_id(got->element[4]);
         tell(r, u, item.blob ? MESSAGE_VALUE : MESSAGE_MISS, &item);
         blob_unref(item.blob);
         return;

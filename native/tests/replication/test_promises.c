@@ -28,7 +28,10 @@ static void the_promises_hold_in_rare_schedules(void **state)
     static const uint64_t seeds[] = {
         677, 1292,              /* the clock is set back, and then hosts restore apart */
         1606,                   /* the same, while another host keeps running */
-        1536,                   /* an outdated side touches a value in Redis */
+        4389,                   /* the same, and a new node tells its start by the wall clock */
+        1536, 3103,             /* an outdated side touches a value in Redis */
+        2038, 4889,             /* one side takes a value from Redis while the other replaces it */
+        4080,                   /* a former replica drops a tombstone while its own set is under way */
         1844,                   /* a node empties itself, and peeks at one that is about to */
     };
 
