@@ -209,9 +209,11 @@ static bool has_sentinel(struct port *port) { return exists(port, SENTINEL); }
 
 static int post_sentinel(struct port *port) { return open_file(port, SENTINEL, PORT_CREATE) == PORT_FAILED ? PORT_FAILED : 0; }
 
+static void revoke_files(struct port *port) { remove_file(port, SENTINEL); }
+
 static const struct port_calls calls = {
     lock, unlock, now, sleep_ms, draw, tell, list, exists, open_file, close_file, read_file, write_file, sync_file,
-    make_folder, rename_file, remove_file, space, has_sentinel, post_sentinel,
+    make_folder, rename_file, remove_file, space, has_sentinel, post_sentinel, revoke_files,
 };
 
 /* Lanes. */

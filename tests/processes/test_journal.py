@@ -213,6 +213,36 @@ def test_an_unwritable_directory_is_named_at_the_start_and_by_the_doctor(start, 
     assert f"PEER_STATE_DIR {folder} can't be written (Not a directory)" in said
 
 
+OBEY_PERMISSIONS = (        # also as root
+    "import ctypes; getattr(ctypes.CDLL(None), 'capset', max)((ctypes.c_uint32 * 2)(0x20080522), bytes(24)); 0"
+)
+
+
+@pytest.mark.parametrize(("journal", "writer"), [("true", "running"), ("true", "worker"), ("true", "guest"),
+                                                 ("false", "worker")])  # fmt: skip
+def test_a_delete_while_the_directory_is_read_only_is_not_undone(command, state, journal, writer):
+    def process(role):
+        made = command(PEER_ROLE=role, PEER_JOURNAL=journal)
+        made(OBEY_PERMISSIONS)
+        return made
+
+    def chmod(change):
+        subprocess.run(["chmod", "-R", change, state], check=True)
+
+    one = process("worker")
+    until(lambda: one(f"me(); {STATE}") == (WHOLE if journal == "true" else 0))
+    fill(one)
+    if writer != "running":
+        one("peers.close()")
+        one = process(writer)
+    chmod("a-w")
+    one("sessions.delete('8'); 0")
+    assert one("sessions.get('8'), sessions.incr('new', initial=0)") == (None, 1)
+    kill(one)
+    chmod("u+w")
+    assert process("worker")("sessions.get('8')") is None
+
+
 def test_a_reload_does_without_a_broken_directory(tmp_path):
     (tmp_path / "file").touch()
     with serving(KINDS["gunicorn"].command, PEER_STATE_DIR=str(tmp_path / "file" / "state")) as server:

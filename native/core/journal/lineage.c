@@ -84,6 +84,8 @@ int lineage_void(struct journal *j, struct port *port, bool keeps)
         names_deinit(&l);
         rc = port->call->remove(port, PATH_LIVE);
     }
+    if (rc == PORT_FAILED)
+        port->call->revoke(port);
     if (rc == 0)
         sync_folder(j, port, ".");
     lock(port);

@@ -72,6 +72,8 @@ struct port_calls {
      * Without PEER_STATE_DIR it also goes when its server's master has ended. */
     bool (*has_sentinel)(struct port *);
     int (*post_sentinel)(struct port *);
+    /* For files that must go, but can't be removed: no sentinel counts for them from now on. */
+    void (*revoke)(struct port *);
 };
 
 struct port {

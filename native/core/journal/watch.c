@@ -332,6 +332,15 @@ static enum look look(struct journal *j, struct port *port, struct sight *s)
     return is_in_grace(j, s) || fills ? LOOK_SOON : next;
 }
 
+/* Files that are void and can't be removed have nothing to wait for. */
+static bool is_stuck(struct journal *j, struct port *port, const struct sight *s)
+{
+    lock(port);
+    bool must_void = j->must_void;
+    unlock(port);
+    return must_void && s->files.has_live;
+}
+
 uint64_t journal_watch(struct journal *j, struct port *port)
 {
     struct sight *s = &j->watch.sight;
@@ -340,7 +349,8 @@ uint64_t journal_watch(struct journal *j, struct port *port)
     for (unsigned looks = 0; next == LOOK_AGAIN && looks < 8 && journal_goes_on(j, port); looks++) {
         if (sight_take(j, port, s)) {
             next = look(j, port, s);
-            continue;
+            if (!is_stuck(j, port, s))
+                continue;
         }
         lineage_fail(j, port, NEWS_FAILED);
         next = LOOK_DONE;

@@ -25,6 +25,7 @@
 #include "shell/system/fork.h"
 
 #define DEPTH_MAX 4u
+#define REVOKED_S 2     /* a modification time; its owner can set that without the permission to write */
 #define TMPFS_TYPE 0x01021994u
 #define RAMFS_TYPE 0x858458f6u
 
@@ -305,6 +306,26 @@ static int post_sentinel(struct port *port)
     return fd < 0 ? fd : close(fd);
 }
 
+static void revoke_files(struct port *port)
+{
+    static const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = REVOKED_S}};
+    struct file_port *f = port_of(port);
+    struct full_path full;
+    int why = f->why;
+
+    begin_call(f);
+    end_call(f, utimensat(AT_FDCWD, resolve(f, PATH_LIVE, &full), times, AT_SYMLINK_NOFOLLOW));
+    f->why = why;
+}
+
+static bool is_revoked(const struct file_port *f)
+{
+    struct full_path full;
+    struct stat about;
+
+    return lstat(resolve(f, PATH_LIVE, &full), &about) == 0 && about.st_mtime == REVOKED_S;
+}
+
 /* A new master takes over the files of one that still lives. */
 static bool has_sentinel(struct port *port)
 {
@@ -312,6 +333,8 @@ static bool has_sentinel(struct port *port)
     struct full_path full;
     bool is_found = false;
 
+    if (is_revoked(port_of(port)))
+        return false;
     if (place->sentinel && access(place->sentinel, F_OK) == 0)
         return true;
     DIR *beside = opendir(resolve(port_of(port), "..", &full));
@@ -327,7 +350,7 @@ static bool has_sentinel(struct port *port)
 
 static const struct port_calls calls = {
     lock, unlock, now, sleep_ms, draw, tell, list, exists, open_file, close_file, read_file, write_file, sync_file,
-    make_folder, rename_file, remove_file, space, has_sentinel, post_sentinel,
+    make_folder, rename_file, remove_file, space, has_sentinel, post_sentinel, revoke_files,
 };
 
 static void begin_section(struct file_port *f) { locked_begin(f->peerage, &f->section); }

@@ -18,7 +18,7 @@ static const char *why_unused(enum journal_news news, int why)
     case NEWS_OTHER_VERSION:
         return "has the format of a later release";
     case NEWS_ROLLED_BACK:
-        return "has lost its *.journal file, as after a rollback";
+        return "may lack writes, as after a rollback or a time without write access";
     default:
         return why ? strerror(why) : "does not fit into memory";
     }

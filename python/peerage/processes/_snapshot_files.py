@@ -32,6 +32,7 @@ ANY_MASTER = "any"
 WAIT_S = 20.0           # for another process's turn; below the 30 s after which gunicorn kills a worker
 POLL_S = 0.005
 ABANDONED_S = 600.0     # of a partial file
+REVOKED_S = 2           # the modification time of a file that could not be set aside
 
 Opened = dict[Path, int]
 
@@ -153,6 +154,8 @@ class SnapshotFiles:
         tombstone from beyond the horizon deletes what is there, but does not stay."""
         if opened and not os.access(self.folder, os.W_OK, effective_ids=True):
             raise PermissionError("the directory is not writable")
+        if any(os.fstat(fd).st_mtime == REVOKED_S for fd in opened.values()):
+            raise OSError("they may lack the deletes of a time without write access")
         in_order = sorted(opened, key=lambda path: (is_journal(path), os.fstat(opened[path]).st_mtime_ns))
         for verify_only in True, False:
             for path in in_order:
@@ -213,7 +216,11 @@ class SnapshotFiles:
     def reject(self) -> None:
         for path in sorted(self._find(".snapshot", ".journal"), key=is_journal):
             if not _is_sentinel(path):
-                path.replace(path.with_suffix(".rejected"))
+                try:
+                    path.replace(path.with_suffix(".rejected"))
+                except PermissionError:     # its owner may still set the time
+                    os.utime(path, (REVOKED_S, REVOKED_S), follow_symlinks=False)
+                    raise
 
 
 def is_journal(path: Path) -> bool:
