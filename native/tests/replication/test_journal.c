@@ -18,6 +18,13 @@ static void the_promises_hold_under_every_fault(void **state)
     assert_true(journal_chaos(1, SEEDS, &(struct journal_options){.out = stdout}));
 }
 
+/* A change to the list of faults gives this seed another schedule. */
+static void seeding_keeps_a_value_beside_a_tombstone_of_its_version(void **state)
+{
+    (void)state;
+    assert_true(journal_chaos(218, 1, &(struct journal_options){.out = stdout}));
+}
+
 static void without_any_one_rule_a_promise_breaks(void **state)
 {
     static const struct {
@@ -51,6 +58,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_promises_hold_under_every_fault),
+        cmocka_unit_test(seeding_keeps_a_value_beside_a_tombstone_of_its_version),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
     };
 
