@@ -68,9 +68,10 @@ static enum appended write_batch(struct journal *j, struct port *port, const str
             continue;
         if (opened != APPENDED)
             return opened;
-        /* The tombstones of later deletes may have been compacted away. */
         struct moment now = port->call->now(port);
-        if (is_new && now.boot_ms > since_ms + PASSED_BY_MS && keeps_rule(j, JOURNAL_RULE_PASSED_BY))
+        j->log.opened_ms = is_new ? now.boot_ms : j->log.opened_ms;
+        /* Before this log was opened, the tombstones of later deletes may have been compacted away. */
+        if (j->log.opened_ms > since_ms + PASSED_BY_MS && keeps_rule(j, JOURNAL_RULE_PASSED_BY))
             return APPEND_TOO_LATE;
         if (write_pages(j, port, batch, now) < 0)
             return APPEND_FAILED;

@@ -72,6 +72,7 @@ struct journal {
         struct file file;           /* generation 0: none is open */
         struct path path;
         uint64_t allowance;         /* bytes until it looks at the files' size again */
+        uint64_t opened_ms;
         struct listing files;
     } log;
     struct {                        /* the watch lane */

@@ -18,11 +18,17 @@ static void the_promises_hold_under_every_fault(void **state)
     assert_true(journal_chaos(1, SEEDS, &(struct journal_options){.out = stdout}));
 }
 
-/* A change to the list of faults gives this seed another schedule. */
-static void seeding_keeps_a_value_beside_a_tombstone_of_its_version(void **state)
+/* A change to the list of faults gives these seeds other schedules. */
+static void the_promises_hold_in_rare_schedules(void **state)
 {
+    static const uint64_t seeds[] = {
+        218,                    /* seeding meets a value beside a tombstone of its version */
+        499,                    /* a second batch of old records follows a long stall */
+    };
+
     (void)state;
-    assert_true(journal_chaos(218, 1, &(struct journal_options){.out = stdout}));
+    for (size_t i = 0; i < ARRAY_COUNT(seeds); i++)
+        assert_true(journal_chaos(seeds[i], 1, &(struct journal_options){.out = stdout}));
 }
 
 static void without_any_one_rule_a_promise_breaks(void **state)
@@ -58,7 +64,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_promises_hold_under_every_fault),
-        cmocka_unit_test(seeding_keeps_a_value_beside_a_tombstone_of_its_version),
+        cmocka_unit_test(the_promises_hold_in_rare_schedules),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
     };
 
