@@ -7,6 +7,7 @@
 #define LONG_TTL_MS 36000000u
 #define BRIEF_TTL_MS 2000u
 #define EXPIRY_SLACK_MS 1500u
+#define IN_FLIGHT_MS 100u
 #define CALL_MS_MAX 30000u
 #define CLEARED 0u              /* this cache is cleared now and then */
 
@@ -69,6 +70,8 @@ static void settle(struct journal_run *r, struct model_key *k, int64_t state)
     }
     k->states[0] = state;
     k->state_count = 1;
+    if (state && k->call.begun_ms < k->incr_until_ms)
+        allow(k, state + 1);
 }
 
 static void check(struct journal_run *r, struct model_key *k, int64_t state)
@@ -144,6 +147,8 @@ static void end_call(struct journal_run *r, struct model_key *k, bool is_answere
                 now_ms(r), c->node, c->verb, k->name, c->value, c->begun_ms, is_answered ? "answer" : "no answer", seen);
     if (c->verb == MODEL_BRIEF)
         k->brief_until_ms = is_answered && r->is_strict ? now_ms(r) + BRIEF_TTL_MS + EXPIRY_SLACK_MS : NEVER_MS;
+    if (!is_answered && c->verb == MODEL_INCR)
+        k->incr_until_ms = now_ms(r) + IN_FLIGHT_MS;
     if (!is_answered)
         end_unanswered(k);
     else if (c->verb == MODEL_GET && c->is_checked)

@@ -20,6 +20,7 @@ struct model_key {
     unsigned state_count;
     int64_t brief;                          /* this value expires, so it may be gone already, */
     uint64_t brief_until_ms;                /* and must be by then */
+    uint64_t incr_until_ms;     /* an increment without an answer may still be on its way */
     struct {
         int64_t state;
         uint64_t until_ms;
