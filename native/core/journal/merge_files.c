@@ -105,12 +105,15 @@ static enum chunk_verdict index_page(struct file_merge *m, struct span page, boo
 static enum chunk_verdict index_file(struct file_merge *m, struct source *s)
 {
     enum chunk_verdict verdict = chunks_begin(&m->reader, s->handle, s->file.bytes);
+    uint64_t batch_clock = 0;
     struct chunk c;
 
     s->first_chunk = m->chunk_count;
     if (verdict == CHUNKS_ENDED && s->must_begin)
         return CHUNKS_DAMAGED;
     while (verdict == CHUNKS_OK && (verdict = chunks_next(&m->reader, &c)) == CHUNKS_OK && goes_on(m, &c)) {
+        s->last_batch = c.clock != batch_clock ? m->chunk_count : s->last_batch;
+        batch_clock = c.clock;
         m->clock = max_u64(m->clock, c.clock);
         m->idle_ms = min_u64(m->idle_ms, elapsed_ms(m, &c));
         m->away_ms = min_u64(m->away_ms, elapsed_ms(m, &c) + min_u64(c.away_ms, ELAPSED_MS_MAX));
@@ -214,6 +217,7 @@ static enum chunk_verdict give_file(struct file_merge *m, const struct source *s
         verdict = chunks_next(&m->reader, has_winner[i] || s->file.kind == FILE_RESULTS ? &c : NULL);
         if (verdict != CHUNKS_OK || !goes_on(m, &c))
             break;
+        m->may_be_late = s->file.kind == FILE_LOG && s->file.place == PLACE_OLDER && i >= s->last_batch;
         give_chunk(m, s, &c, i);
     }
     return verdict == CHUNKS_ENDED ? CHUNKS_DAMAGED : verdict;      /* it has changed since the first pass */

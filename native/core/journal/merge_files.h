@@ -39,6 +39,8 @@ struct file_merge {
     uint64_t idle_ms, away_ms;  /* since the last chunk; since a fleet of workers last ran */
     struct marks marks;
     bool is_cancelled;
+    /* During `take`: it is of the last batch of a closed log, which a compaction may have read too early. */
+    bool may_be_late;
     /* Private. */
     struct chunk_reader reader;
     struct winners winners;
@@ -46,7 +48,7 @@ struct file_merge {
         struct file file;
         int handle;
         bool must_begin;
-        uint32_t first_chunk, chunks;
+        uint32_t first_chunk, chunks, last_batch;
     } *sources;
     uint32_t source_count, chunk_count;
     uint64_t unreported_bytes;

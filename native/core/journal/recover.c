@@ -15,8 +15,9 @@ struct reading {
     struct port *port;
     uint64_t *hashes;           /* of the readers */
     unsigned readers, self;
-    struct page winners, codes; /* the second has tombstones that the files lack */
-    bool has_lost_power, has_dropped_codes;
+    struct page winners;
+    struct page codes, late;    /* these are recorded too: tombstones that the files lack, and what they may lose */
+    bool has_lost_power, has_dropped_codes, has_late;
 };
 
 #define reading_of(m) CONTAINER_OF(m, struct reading, merge)
@@ -31,9 +32,11 @@ static bool store_page(struct reading *r, struct page *page)
 
     port->call->lock(port, true);
     bool goes_on = is_whole && !j->is_interrupted && wal_status(j->replication)->trouble != WAL_EMPTIED;
+    uint64_t elapsed_ms = port->now_ms - min_u64(r->merge.at.boot_ms, port->now_ms);
+    /* After a long stall, a value may have been deleted, and its tombstone compacted away. */
+    bool records = page == &r->codes || (page == &r->late && elapsed_ms < PASSED_BY_MS / 2);
     if (bytes && goes_on)
-        wal_recover(j->replication, blob_span(bytes), port->now_ms - min_u64(r->merge.at.boot_ms, port->now_ms),
-                    page == &r->codes, port->now_ms);
+        wal_recover(j->replication, blob_span(bytes), elapsed_ms, records, port->now_ms);
     unlock(port);
     blob_unref(bytes);
     return goes_on;
@@ -64,7 +67,8 @@ static bool take(struct file_merge *m, struct replica *e, bool is_of_other_boot)
         return true;
     /* The record that it was spent may be among the lost ones. */
     bool drops = e->has_value && is_of_other_boot && r->has_lost_power && is_code(r->journal, e->item.key);
-    struct page *page = drops ? &r->codes : &r->winners;
+    struct page *page = drops ? &r->codes : m->may_be_late ? &r->late : &r->winners;
+    r->has_late |= m->may_be_late;
     r->has_dropped_codes |= drops;
     e->has_value &= !drops;
     if (!page->bytes)
@@ -158,7 +162,7 @@ static enum recovery read_files(struct reading *r, const struct sight *s)
     }
     if (store_marks_first(r) && (verdict = merge_files_give(m)) != CHUNKS_OK)
         return refuse(j, port, s, verdict);
-    if (m->is_cancelled || !store_page(r, &r->winners) || !store_page(r, &r->codes))
+    if (m->is_cancelled || !store_page(r, &r->winners) || !store_page(r, &r->codes) || !store_page(r, &r->late))
         return RECOVERY_AGAIN;
     lock(port);
     if (has_outsiders)
@@ -183,7 +187,10 @@ enum recovery recover_share(struct journal *j, struct port *port, const struct s
     merge_files_close(&r.merge);
     blob_unref(page_take(&r.winners));
     blob_unref(page_take(&r.codes));
+    blob_unref(page_take(&r.late));
     mem_free(r.hashes);
+    if (result == RECOVERY_DONE && r.has_late)
+        append_all(j, port);
     /* The orphans are the only sign of the power loss. */
     if (result == RECOVERY_DONE && r.has_dropped_codes) {
         append_all(j, port);

@@ -25,6 +25,7 @@ static void the_promises_hold_in_rare_schedules(void **state)
         218,                    /* seeding meets a value beside a tombstone of its version */
         499,                    /* a second batch of old records follows a long stall */
         752,                    /* the increment of a caller that has died arrives after a later set */
+        4622,                   /* a recovery reads a record that the compaction has missed */
     };
 
     (void)state;
