@@ -117,7 +117,7 @@ def spoken(value: Any) -> str:
 class _Writer:
     """Writes one value, and stops at the limits. A child that is shared counts each time, but is written once."""
 
-    __slots__ = ("_bytes", "_values", "_seen", "_open", "_reader", "_infers")
+    __slots__ = ("_bytes", "_values", "_seen", "_open", "_reader", "_infers", "_large", "_names")
 
     def __init__(self, infers: bool) -> None:
         self._bytes = self._values = 0
@@ -125,6 +125,8 @@ class _Writer:
         self._open: set[int] = set()        # the ids of the values around the present one
         self._reader: Reader | None = None
         self._seen: dict[int, tuple[bytes, int, Any]] = {}      # by id: its text, how many values it has, and itself
+        self._large = 0                     # the id of the only long text among these
+        self._names: dict[type, bytes] = {}
 
     def write(self, value: Any) -> bytes:
         kind, start = type(value), self._bytes
@@ -156,8 +158,10 @@ class _Writer:
         self._open.remove(id(value))
         if len(self._seen) == 1024:     # a text repeats those of its members, so keep few and short ones
             self._seen.clear()
-        if len(found) < 1 << 16:
-            self._seen[id(value)] = found, self._values - before, value
+        if len(found) >= 1 << 16:
+            self._seen.pop(self._large, None)
+            self._large = id(value)
+        self._seen[id(value)] = found, self._values - before, value
         return found
 
     def _write_composite(self, value: Any) -> bytes:
@@ -185,7 +189,9 @@ class _Writer:
         variant = b""
         if type(state) is arguments.Record:
             state, variant = state.fields, self._digest(value, state.beside)
-        return b"o" + _class_name(kind) + b"=" + self.write(state) + (variant and VARIANT + variant)
+        if kind not in self._names:
+            self._names[kind] = _class_name(kind)
+        return b"o" + self._names[kind] + b"=" + self.write(state) + (variant and VARIANT + variant)
 
     def _class_digest(self, cls: Any) -> bytes:
         if not self._infers:

@@ -11,15 +11,13 @@ import logging
 import os
 import time
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .. import _native, greenlets
 from ._exits import signals_deferred
+from ._journal_folder import JournalFolder
 from ._role import Role
-
-if TYPE_CHECKING:
-    from ._journal_folder import JournalFolder
-    from ._snapshot_files import Opened, SnapshotFiles
+from ._snapshot_files import Opened, SnapshotFiles, places as places_of
 
 log = logging.getLogger("peerage")
 
@@ -45,16 +43,12 @@ class WarmRestart:
         """PEER_STATE_DIR, and the default directory for when that is full."""
         if not self._is_used or self._role.process.in_development:
             return []
-        from ._snapshot_files import places
-
-        return places(self._settings, self._role.process.master_pid)
+        return places_of(self._settings, self._role.process.master_pid)
 
     # -- the journal -----------------------------------------------------------------------------
 
     def _keep_journal(self, files: SnapshotFiles, master: str = "") -> None:
         """Another process may make the folder later, and a cleaner of /tmp may remove it."""
-        from ._journal_folder import JournalFolder
-
         if self._journal and os.path.exists(self._journal.path):
             return
         try:
