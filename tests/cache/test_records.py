@@ -231,9 +231,9 @@ def test_a_warning_says_that_a_result_is_too_large_to_share(caplog):
     with peerage.testing.fleet(2, timeout=10) as nodes:
         for node in nodes:
             assert len(node.cache("files").get_or_load("large", lambda: bytes(129 << 20))) == 129 << 20
-    assert [record.getMessage() for record in caplog.records if record.levelno > 20] == [
+    assert {record.getMessage() for record in caplog.records if record.levelno > 20} == {       # each node may say it
         "Every caller of a loader of files runs it, because its result is not shared: "
-        "too big: a value has at most 128 MiB"]
+        "too big: a value has at most 128 MiB"}
 
 
 class Watched(str):

@@ -100,7 +100,7 @@ def test_status_prints_plain_columns_to_a_pipe_and_a_table_to_a_terminal(fleet, 
     assert code == 0
     lines = out.splitlines()
     assert lines[0].split() == ["MEMBER", "STATE", "UP", "PROTOCOL", "SEES", "ROLE", "DIFFERS"]
-    assert len(lines) == 4 and "all see the same members" in lines[3]
+    assert len(lines) == 5 and "all see the same members" in lines[3] and lines[4].startswith("A crash of all")
     assert "\x1b" not in out and "│" not in out and "─" not in out
     pytest.importorskip("rich")
     ours, theirs = pty.openpty()

@@ -143,7 +143,7 @@ def test_the_benchmark_measures_the_longest_hold_of_the_lock(native_build):
     rows = rows_of("--only", "lock_hold")
     assert set(rows) == {"lock_hold_64", "lock_hold_640"}
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
         assert set(row["others"]) == {"allowed", "fill", "stall", "repair", "overdraft", "clear"}
 
 
@@ -160,7 +160,7 @@ def test_the_benchmark_measures_the_journal():
     assert set(rows) == {"journal_" + what for what in (
         "set", "set_many", "get", "recovery", "recovery_tenfold", "read_pause", "size")}
     for row in rows.values():
-        check_shape(row)
+        check_row(row)
 
 
 def test_the_benchmark_names_an_unknown_row():
