@@ -51,6 +51,13 @@ static bool is_candidate(const struct member_list *list)
     return list && list->self >= 0 && list->members[list->self].candidate;
 }
 
+bool journal_is_guest(const struct journal *j)
+{
+    const struct member_list *list = j->view->list;
+
+    return is_candidate(list) && list->members[list->self].guest;
+}
+
 /* A node beside owners leaves all to them. */
 static bool answers_for_keys(const struct member_list *list)
 {

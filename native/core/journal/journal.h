@@ -73,6 +73,7 @@ enum journal_lane { LANE_APPEND = 1, LANE_WATCH = 2, LANE_CHORES = 4 };
 
 /* The lanes that have got work since the last call. Ask at the end of each locked section. */
 unsigned journal_take_lanes(struct journal *);
+bool journal_is_guest(const struct journal *);      /* and owns keys, because no worker runs */
 
 /* The numbers are those of the statistic `journal_state`. */
 enum journal_state {

@@ -3,7 +3,9 @@
 
 #include "shell/system/condition.h"
 
-#define HEARTBEAT_MS 500u       /* twice that is too short for a worker to come and go unseen */
+/* A stall of two heartbeats is noticed. A guest's is shorter than the time in which a worker can come and go. */
+#define HEARTBEAT_MS 500u
+#define GUEST_HEARTBEAT_MS 100u
 
 void journaling_init(struct journaling *j)
 {
@@ -43,10 +45,11 @@ uint64_t journaling_sleep(struct journaling *j, uint64_t now_ms, uint64_t due_ms
 {
     if (!j->core)
         return due_ms;
-    due_ms = min_u64(due_ms, (now_ms / HEARTBEAT_MS + 1) * HEARTBEAT_MS);
+    uint64_t beat_ms = journal_is_guest(j->core) ? GUEST_HEARTBEAT_MS : HEARTBEAT_MS;
+    due_ms = min_u64(due_ms, (now_ms / beat_ms + 1) * beat_ms);
     if (now_ms < j->stalls_ms) {        /* else the next locked section notices the stall */
         j->awake_ms = now_ms;
-        j->stalls_ms = due_ms + HEARTBEAT_MS;
+        j->stalls_ms = due_ms + beat_ms;
     }
     return due_ms;
 }
