@@ -17,7 +17,8 @@ from .. import _native, greenlets
 from ._exits import signals_deferred
 from ._journal_folder import JournalFolder
 from ._role import Role
-from ._snapshot_files import Opened, SnapshotFiles, places as places_of
+from ._snapshot_files import Opened, SnapshotFiles
+from ._snapshot_files import places as places_of
 
 log = logging.getLogger("peerage")
 
