@@ -109,7 +109,7 @@ static void ask(struct swim *s, struct silent_host *h, const struct parties *p)
     for (uint32_t k = 0; k < t->order_count; k++) {
         const struct member *m = members_at(t, t->order[k]);
         struct swim_message ping = {.kind = SWIM_PING, .sequence = h->sequence};
-        if (addr_same_host(&m->addr, &h->host) || (m == p->sibling && m != witness))
+        if (addr_same_host(&m->addr, &h->host) || (p->sibling && p->third && m == p->sibling))
             swim_send(s, &m->addr, m->node_id, &ping, MEMBER_NONE, WITH_NOTHING);
     }
     struct swim_message request = {.kind = SWIM_PING_REQ, .sequence = h->sequence,
