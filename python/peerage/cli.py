@@ -83,8 +83,8 @@ def print_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
             Console(markup=False, highlight=False).print(table)
             return
     widths = [max(len(row[i]) for row in (heads, *rows)) for i in range(len(heads))]
-    for row in (heads, *rows):
-        print("  ".join(cell.ljust(w) for cell, w in zip(row, widths)).rstrip())
+    for cells in (heads, *rows):
+        print("  ".join(cell.ljust(w) for cell, w in zip(cells, widths)).rstrip())
 
 
 # -- an observer of the fleet ----------------------------------------------------------------------
