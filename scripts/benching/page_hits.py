@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 from collections.abc import Iterator
 from typing import Any
 
@@ -32,7 +33,7 @@ def page_hit(size: Size) -> Iterator[Row]:
         runs.append(1)
         return HttpResponse(BODY)
 
-    request = RequestFactory().get("/hours", headers=OF_BROWSER)
+    request = RequestFactory().get(f"/hours/{secrets.token_hex(4)}", headers=OF_BROWSER)      # new in each run
     as_it_came = dict(vars(request))
     views = {"ours": cache_page(3600, vary=lambda request: "north")(hours), "Django": of_django(3600)(hours)}
     # Django keeps what it has parsed in the request, and each real one is new.

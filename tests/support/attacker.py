@@ -83,6 +83,10 @@ class Identity:
 
 def unseal(key, nonce, bound, sealed, tag):
     subkey, nonce12 = frames.hchacha20(key, nonce[:16]), bytes(4) + nonce[16:]
+    if len(sealed) > 1 << 16:       # pure Python would take minutes, also after its test has ended
+        from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
+
+        return ChaCha20Poly1305(subkey).decrypt(nonce12, bytes(sealed) + bytes(tag), bytes(bound))
     mac = frames.padded(bound) + frames.padded(sealed)
     mac += struct.pack("<QQ", len(bound), len(sealed))
     assert frames.poly1305(frames.chacha20(subkey, nonce12, 0, bytes(32)), mac) == tag, "the tag is wrong"
