@@ -113,7 +113,8 @@ static void merge_other_start(struct swim *s, const struct member_update *u, str
     if (start_compare(u->m.started_ms, u->m.node_id, self_of(s)) > 0) {
         /* Its siblings may have admitted a node of a new host, but the fleet has not. */
         bool is_member = s->admitted && !(next.flags & SWIM_NEW_HOST);
-        if (is_member && u->m.state < SWIM_DEAD && !predates_correction(s, &u->m)) {
+        bool is_alive = u->m.state < SWIM_DEAD && !u->disputed;     /* a disputed one is somebody's tombstone */
+        if (is_member && is_alive && !predates_correction(s, &u->m)) {
             swim_log(s, SWIM_LOG_CONFLICT, &s->config.self, s->config.node_id, u->m.node_id,
                      u->m.started_ms);
             s->out->news |= SWIM_NEWS_CONFLICT;

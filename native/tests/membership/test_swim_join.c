@@ -183,6 +183,12 @@ static void a_running_node_yields_to_a_newer_start_at_its_address(void **state)
     other.m.started_ms = WALL + 5000;
     desk_gossip(&d, 2, other);
     assert_int_equal(swim_phase(d.swim), SWIM_PHASE_READY);
+    struct member_update disputed = desk_about(1, SWIM_SUSPECT, 5);     /* as it travels after a partition */
+    disputed.disputed = true;
+    disputed.m.node_id = 78;
+    disputed.m.started_ms = WALL + 7000;
+    desk_gossip(&d, 2, disputed);
+    assert_int_equal(swim_phase(d.swim), SWIM_PHASE_READY);
     other.m.state = SWIM_ALIVE;
     other.m.started_ms = WALL + 9000;
     desk_gossip(&d, 2, other);
