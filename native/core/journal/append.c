@@ -100,6 +100,7 @@ static bool make_room(struct journal *j, struct port *port, uint64_t bytes)
     if (room == ROOM_AFTER_COMPACTION || room_wants_compaction(j, cap_bytes, l)) {
         lock(port);
         j->lanes |= LANE_CHORES;
+        j->has_chores = true;
         j->must_compact |= room == ROOM_AFTER_COMPACTION && !l->older;
         unlock(port);
     }
@@ -137,6 +138,7 @@ void journal_append(struct journal *j, struct port *port)
 
     if (!take_batch(j, port, &batch))
         return;
+    uint64_t generation = j->log.file.generation;
     enum appended result = list_empty(&batch.pages) ? APPENDED : write_batch(j, port, &batch);
     wal_batch_deinit(&batch);
     if (result == APPEND_FAILED) {
@@ -145,7 +147,11 @@ void journal_append(struct journal *j, struct port *port)
     }
     lock(port);
     j->is_appending = false;
-    j->has_unsynced |= j->log.file.generation != 0;
+    if (j->log.file.generation) {
+        j->has_unsynced |= j->log.file.generation != generation;
+        j->grown_log = j->log.file;
+        j->grown_log.bytes = j->log.writer.bytes;
+    }
     if (result == APPEND_TOO_LATE) {
         j->was_passed_by = true;
         journal_woke(j, port->now_ms, port->now_ms);

@@ -30,7 +30,6 @@ static bool is_to_sync(const struct journal *j, const struct sight *s, const str
            (f->id == j->config.node_id || !sight_peer(s, f->id));
 }
 
-
 void chores_sync(struct journal *j, struct port *port)
 {
     struct sight s = {.peers = NULL};
@@ -38,6 +37,7 @@ void chores_sync(struct journal *j, struct port *port)
 
     lock(port);
     j->has_unsynced = false;
+    j->grown_log.generation = 0;
     j->synced_ms = port->now_ms;
     unlock(port);
     bool is_listed = sight_take(j, port, &s), is_again = !is_listed;
@@ -61,12 +61,22 @@ void chores_sync(struct journal *j, struct port *port)
     unlock(port);
 }
 
+/* Mostly only this node's log has grown. That takes one fsync, and no listing. */
 void chores_sync_if_due(struct journal *j, struct port *port)
 {
     lock(port);
-    bool is_due = j->has_unsynced && port->now_ms >= j->synced_ms + SYNC_EVERY_MS / 2;
+    struct file log = j->grown_log;
+    bool is_due = (j->has_unsynced || log.generation) && port->now_ms >= j->synced_ms + SYNC_EVERY_MS / 2;
+    bool is_only_log = is_due && !j->has_unsynced;
+    if (is_only_log) {
+        j->grown_log.generation = 0;
+        j->synced_ms = port->now_ms;
+    }
     unlock(port);
-    if (is_due)
+    int rc = is_only_log ? sync_log(j, port, &log) : 0;
+    if (rc == PORT_FAILED)
+        lineage_fail(j, port, NEWS_FAILED);
+    else if (is_due && (!is_only_log || rc == PORT_RACED))
         chores_sync(j, port);
 }
 
@@ -112,7 +122,11 @@ void journal_chores(struct journal *j, struct port *port)
     struct sight *s = &j->chores.sight;
 
     chores_sync_if_due(j, port);
-    if (!sight_take(j, port, s) || !s->is_listed)
+    lock(port);
+    bool has_chores = j->has_chores;
+    j->has_chores = false;
+    unlock(port);
+    if (!has_chores || !sight_take(j, port, s) || !s->is_listed)
         return;
     remove_litter(j, port, s);
     compact_if_due(j, port, s);

@@ -54,7 +54,8 @@ struct journal {
     bool is_appending;              /* some thread is in the append lane */
     bool is_interrupted;
     bool was_passed_by;             /* records were dropped for their age */
-    bool has_unsynced;
+    bool has_unsynced;              /* any file or folder may need an fsync */
+    struct file grown_log;          /* this node's, if it has grown since the last one; else generation 0 */
     uint64_t synced_ms;
     enum wal_trouble trouble_told;  /* the watch lane has been woken for these two */
     bool holds_told;
@@ -64,6 +65,7 @@ struct journal {
     uint64_t retry_ms;              /* no new lineage before */
     uint32_t pause_ms;              /* after the last fault */
     bool is_excluded;               /* a guest that can't read the files. It leaves them alone */
+    bool has_chores;                /* besides the fsync. Most members have none, and need not list the files */
     bool must_compact;
     uint64_t room_retry_ms;         /* appends wait for a compaction until then */
     struct journal_stats stats;

@@ -91,6 +91,7 @@ int lineage_void(struct journal *j, struct port *port, bool keeps)
     lock(port);
     j->must_void = rc == PORT_FAILED;
     j->lanes |= LANE_WATCH | LANE_CHORES;
+    j->has_chores = true;
     if (j->stats.state == JOURNAL_WHOLE)
         j->stats.state = JOURNAL_FILLING;
     unlock(port);

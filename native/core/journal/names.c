@@ -15,9 +15,11 @@ static const char hex[] = "0123456789abcdef";
 
 static void put_number(struct writer *w, uint64_t number)
 {
-    for (unsigned i = DIGITS; i-- > 0;)
-        put_u8(w, (uint8_t)hex[number >> 4 * i & 15]);
-    put_u8(w, '.');
+    char text[DIGITS + 1] = {[DIGITS] = '.'};
+
+    for (unsigned i = DIGITS; i-- > 0; number >>= 4)
+        text[i] = hex[number & 15];
+    put_span(w, span_of(text, sizeof text));
 }
 
 static void put_name(struct writer *w, enum file_kind kind, uint64_t id, uint64_t detail)
@@ -70,10 +72,11 @@ static bool take_number(const char **at, uint64_t *out)
     uint64_t number = 0;
 
     for (unsigned i = 0; i < DIGITS; i++) {
-        const char *digit = memchr(hex, (*at)[i], DIGITS);
-        if (!digit)
+        char c = (*at)[i];
+        unsigned digit = (unsigned)(c <= '9' ? c - '0' : c - 'a' + 10);
+        if (digit >= DIGITS || hex[digit] != c)
             return false;
-        number = number << 4 | (uint64_t)(digit - hex);
+        number = number << 4 | digit;
     }
     if ((*at)[DIGITS] != '.')
         return false;

@@ -7,8 +7,9 @@
 #include "shell/system/condition.h"
 #include "shell/system/thread.h"
 
-#define POLL_MS 10u             /* an append that is seen twice has blocked */
-#define POLLS_AWAKE 20u         /* after so many without an append, the relief sleeps */
+#define POLL_MS 20u
+#define BLOCKED_MS 5u           /* an append that a poll finds has blocked if it lasts so much longer */
+#define POLLS_AWAKE 5u          /* after so many without an append, the relief sleeps */
 
 enum runner { BY_LOOP_THREAD, BY_NOBODY, BY_RELIEF };
 
@@ -45,7 +46,7 @@ static void *run_relief(void *argument)
             idle_polls = 0;
             continue;
         }
-        wait_until(&r->changed, &r->lock, clock_now_ms() + POLL_MS);
+        wait_until(&r->changed, &r->lock, clock_now_ms() + (atomic_load(&r->runner) == BY_NOBODY ? BLOCKED_MS : POLL_MS));
         idle_polls = atomic_load(&r->appends) == seen ? idle_polls + 1 : 0;
         if (idle_polls && atomic_compare_exchange_strong(&r->runner, &nobody, BY_RELIEF))
             relieve(loop);
