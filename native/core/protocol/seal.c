@@ -16,17 +16,21 @@
 static_assert(FRAME_RANDOM_BYTES == XCHACHA_RANDOM_BYTES, "the random");
 static_assert(SEAL_TAG_AEAD_BYTES == XCHACHA_TAG_BYTES, "the tag");
 
+#define PLAIN_HASH_BYTES_MAX 1024u      /* up to this, OpenSSL's layers cost more than its speed gains */
+
 struct seal_session {
     const struct seal *seal;
     struct xchacha cipher;              /* zeroed in the clear mode */
     /* Poly1305 for the clear mode: OpenSSL's, which is the fastest. NULL: it has none, as on a host in
      * FIPS mode, and libsodium's `plain_hash` takes its place. */
     EVP_MAC_CTX *hash;
+    bool uses_plain_hash;               /* for this value */
     /* The last head, for the value behind it. */
     enum { NOTHING_DUE, VALUE_DUE, VALUE_BEGUN } stage;
     const struct seal_key *value_key;
     uint8_t value_random[FRAME_RANDOM_BYTES];
     uint64_t value_counter;
+    size_t value_bytes;
     uint8_t value_bound[SEAL_TAG_AEAD_BYTES];   /* the end of the head's tag */
     uint8_t value_mask[DIGEST_BYTES];           /* clear mode: the same without the value's hash */
     crypto_onetimeauth_state plain_hash;
@@ -130,6 +134,7 @@ static void expect_value(struct seal_session *s, const struct frame *f, const st
     s->value_key = key;
     memcpy(s->value_random, f->random, sizeof s->value_random);
     s->value_counter = f->counter + 1;
+    s->value_bytes = f->value_bytes;
     memcpy(s->value_bound, head + f->head_bytes - SEAL_TAG_AEAD_BYTES, SEAL_TAG_AEAD_BYTES);
 }
 
@@ -142,24 +147,25 @@ static void expect_value(struct seal_session *s, const struct frame *f, const st
  * in authentication and set equality", 1981; Bernstein, "The Poly1305-AES message-authentication code",
  * 2005.) */
 
-static bool begin_hash(struct seal_session *s, const struct seal_key *key)
+static bool begin_hash(struct seal_session *s, const struct seal_key *key, size_t bytes)
 {
-    return s->hash ? EVP_MAC_init(s->hash, key->hash, sizeof key->hash, NULL)
-                   : crypto_onetimeauth_init(&s->plain_hash, key->hash) == 0;
+    s->uses_plain_hash = !s->hash || bytes <= PLAIN_HASH_BYTES_MAX;
+    return s->uses_plain_hash ? crypto_onetimeauth_init(&s->plain_hash, key->hash) == 0
+                              : EVP_MAC_init(s->hash, key->hash, sizeof key->hash, NULL);
 }
 
 static bool add_to_hash(struct seal_session *s, struct span part)
 {
-    return s->hash ? EVP_MAC_update(s->hash, part.at, part.bytes)
-                   : crypto_onetimeauth_update(&s->plain_hash, part.at, part.bytes) == 0;
+    return s->uses_plain_hash ? crypto_onetimeauth_update(&s->plain_hash, part.at, part.bytes) == 0
+                              : EVP_MAC_update(s->hash, part.at, part.bytes);
 }
 
 static bool end_hash(struct seal_session *s, uint8_t hash[DIGEST_BYTES])
 {
     size_t bytes;
 
-    return s->hash ? EVP_MAC_final(s->hash, hash, &bytes, DIGEST_BYTES)
-                   : crypto_onetimeauth_final(&s->plain_hash, hash) == 0;
+    return s->uses_plain_hash ? crypto_onetimeauth_final(&s->plain_hash, hash) == 0
+                              : EVP_MAC_final(s->hash, hash, &bytes, DIGEST_BYTES);
 }
 
 /* Little-endian numbers, modulo 2^128, like Poly1305's own. */
@@ -183,7 +189,7 @@ static int add_value(struct seal_session *s, const struct seal_key *key, struct 
     if (atomic_load_explicit(&value->digested, memory_order_acquire)) {
         memcpy(hash, value->digest, sizeof hash);
     } else {
-        if (!begin_hash(s, key) || !add_to_hash(s, blob_span(value)) || !end_hash(s, hash))
+        if (!begin_hash(s, key, value->bytes) || !add_to_hash(s, blob_span(value)) || !end_hash(s, hash))
             return ERR_NOMEM;
         blob_remember(value, hash);
     }
@@ -295,7 +301,7 @@ void seal_open_part(struct seal_session *s, uint8_t *at, size_t bytes)
     /* The end tells if a part has failed. */
     if (s->seal->mode == FRAME_AEAD)
         (void)run_value(s, span_of(at, bytes), at, false);
-    else if (s->stage == VALUE_BEGUN || (s->stage == VALUE_DUE && begin_hash(s, s->value_key)))
+    else if (s->stage == VALUE_BEGUN || (s->stage == VALUE_DUE && begin_hash(s, s->value_key, s->value_bytes)))
         s->stage = add_to_hash(s, span_of(at, bytes)) ? VALUE_BEGUN : NOTHING_DUE;
 }
 
