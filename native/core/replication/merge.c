@@ -67,9 +67,10 @@ static void note_conflict(struct replication *r, const struct replica *e, uint64
 static bool merge_key(struct replication *r, const struct replica *e, enum merge_origin origin)
 {
     const struct store_item *item = &e->item;
-    uint64_t known = store_last_write(r->store, item->key, item->channel_hash, r->now_ms).version;
     struct store_hit held;
-    bool holds = store_peek(r->store, item->key, r->now_ms, &held) && !held.gone;
+    struct last_write last;
+    bool holds = store_look_up(r->store, item, r->now_ms, &held, &last);
+    uint64_t known = last.version;
 
     if (origin == FROM_PEER && (item->version < known ? e->has_value && item->is_set
                                                       : holds && held.is_set && held.version < item->version))
@@ -147,14 +148,11 @@ struct replica replica_here(struct replication *r, const struct replica *name)
 {
     struct span key = name->item.key;
     struct store_hit hit;
-    struct replica e;
+    struct last_write last;
+    struct replica e = store_look_up(r->store, &name->item, r->now_ms, &hit, &last)
+                           ? replica_of_hit(r, key, &hit)
+                           : replica_of_tombstone(r, &(struct tombstone){key, 0, last.version, r->now_ms, false});
 
-    if (store_peek(r->store, key, r->now_ms, &hit) && !hit.gone) {
-        e = replica_of_hit(r, key, &hit);
-    } else {
-        struct last_write last = store_last_write(r->store, key, name->item.channel_hash, r->now_ms);
-        e = replica_of_tombstone(r, &(struct tombstone){key, 0, last.version, r->now_ms, false});
-    }
     e.channel = name->channel;
     e.item.channel_hash = name->item.channel_hash;
     e.item.alone = name->item.alone;

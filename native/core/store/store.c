@@ -17,7 +17,7 @@
 #include "core/store/bundled.h"
 
 #define REMOVALS_MAX 4096u      /* for one put, because it holds the lock */
-#define SWEPT_BY_PUT 4u         /* then at most about every fifth entry has expired */
+#define SWEPT_BY_PUT 4u         /* of a new key; then at most about every fifth entry has expired */
 
 #define entry_of_key(l) CONTAINER_OF(l, struct entry, of_key)
 #define entry_of_channel(l) CONTAINER_OF(l, struct entry, of_channel)
@@ -314,12 +314,13 @@ int store_put(struct store *s, const struct store_item *item, uint64_t now_ms)
     bool has_blob = value.bytes > STORE_INLINE_BYTES_MAX || (item->blob && item->blob->release);
     uint64_t bytes = bytes_of(item->key.bytes + 8 * tag_words(&item->tags), value.bytes, has_blob);
 
-    store_sweep(s, now_ms, SWEPT_BY_PUT);
     if (item->key.bytes > KEY_BYTES_MAX || !could_fit(s, bytes))
         return ERR_TOO_BIG;
 
     uint32_t hash = (uint32_t)siphash_span(&s->hash_key, item->key);
     struct entry *old = unless_dropped(s, store_find(s, item->key, hash));
+    if (!old)
+        store_sweep(s, now_ms, SWEPT_BY_PUT);
     if (item->is_copy && s->chores.view)
         return ERR_FULL;
     if (item->is_copy && !old && !fits(s, bytes) && !store_admits_copy(s, hash, bytes, now_ms)) {
@@ -406,15 +407,21 @@ bool store_get(struct store *s, struct span key, uint64_t now_ms, bool stale_too
     return true;
 }
 
-bool store_peek(struct store *s, struct span key, uint64_t now_ms, struct store_hit *out)
+struct entry *store_peek_hashed(struct store *s, struct span key, uint32_t hash, uint64_t now_ms,
+                                struct store_hit *out)
 {
-    struct entry *e = find(s, key);
+    struct entry *e = unless_dropped(s, store_find(s, key, hash));
 
     if (e) {
         fill(e, now_ms, out);
         out->gone = is_gone(e, now_ms) || is_marked(s, e);
     }
     return e;
+}
+
+bool store_peek(struct store *s, struct span key, uint64_t now_ms, struct store_hit *out)
+{
+    return store_peek_hashed(s, key, (uint32_t)siphash_span(&s->hash_key, key), now_ms, out);
 }
 
 struct tags store_tags(const struct store_hit *hit) { return tags_at(hit->tags, hit->tag_words); }

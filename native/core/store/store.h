@@ -64,7 +64,7 @@ struct store *store_new(size_t bytes_max, const uint8_t hash_key[16]);
 void store_set_bound(struct store *, uint64_t bytes_max, uint64_t now_ms);
 void store_free(struct store *);        /* needs no lock */
 
-/* Store or replace. May evict others, and frees a few expired entries each time.
+/* Store or replace. May evict others, and frees a few expired entries for each new key.
  *
  * ERR_TOO_BIG: it could never fit. ERR_NOMEM. ERR_FULL: too many others would have to go at once,
  * or it is a copy that was asked for less often than the one that would go for it, or that comes
@@ -112,8 +112,8 @@ void store_drop_copies(struct store *, const struct view *);
 /* How often that happened. A copy that was asked for before may be out of date. */
 uint64_t store_copies_dropped(const struct store *);
 void store_clear(struct store *);
-/* Check `steps` entries or a few more, and free those past their stale time. Each put does so
- * too. */
+/* Check `steps` entries or a few more, and free those past their stale time. The put of a new key
+ * does so too. */
 void store_sweep(struct store *, uint64_t now_ms, unsigned steps);
 
 /* Walk through the store in no order. Start with cursor 0. Each call gives one entry, borrowed

@@ -198,6 +198,7 @@ void store_settle(struct store *);
 
 /* store.c */
 struct entry *store_find(const struct store *, struct span key, uint32_t hash);
+struct entry *store_peek_hashed(struct store *, struct span key, uint32_t hash, uint64_t now_ms, struct store_hit *);
 void store_remove(struct store *, struct entry *);
 /* Let go of the value of an entry that is in no structure any more. The caller frees the entry. */
 void store_release(struct store *, struct entry *);

@@ -29,11 +29,10 @@ static uint64_t consider_both(const struct store *s, struct last_write *last, ui
     return max_u64(lasting, consider(last, tombstones_find(&s->brief, hash, now_ms), false));
 }
 
-struct last_write store_last_write(const struct store *s, struct span key, uint64_t channel_hash,
-                                   uint64_t now_ms)
+/* `e`: the key's entry, or NULL. */
+static struct last_write last_write_of(const struct store *s, uint64_t hash, const struct entry *e,
+                                       uint64_t channel_hash, uint64_t now_ms)
 {
-    uint64_t hash = siphash_span(&s->hash_key, key);
-    const struct entry *e = store_find(s, key, (uint32_t)hash);
     struct last_write last = {.version = 0};
 
     last.of_key = consider_both(s, &last, hash, now_ms);
@@ -45,6 +44,24 @@ struct last_write store_last_write(const struct store *s, struct span key, uint6
         last.buried = false;
     }
     return last;
+}
+
+struct last_write store_last_write(const struct store *s, struct span key, uint64_t channel_hash,
+                                   uint64_t now_ms)
+{
+    uint64_t hash = siphash_span(&s->hash_key, key);
+
+    return last_write_of(s, hash, store_find(s, key, (uint32_t)hash), channel_hash, now_ms);
+}
+
+bool store_look_up(struct store *s, const struct store_item *name, uint64_t now_ms, struct store_hit *hit,
+                   struct last_write *last)
+{
+    uint64_t hash = siphash_span(&s->hash_key, name->key);
+    const struct entry *e = store_peek_hashed(s, name->key, (uint32_t)hash, now_ms, hit);
+
+    *last = last_write_of(s, hash, e, name->channel_hash, now_ms);
+    return e && !hit->gone;
 }
 
 struct tombstones *store_tombstones(struct store *s, bool lasting)

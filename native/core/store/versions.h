@@ -25,6 +25,9 @@ struct last_write {
 /* Copies don't count: their owner may have forgotten the version, and loaded the key again. */
 struct last_write store_last_write(const struct store *, struct span key, uint64_t channel_hash,
                                    uint64_t now_ms);
+/* That and store_peek at once, for the key and channel of `name`. False: there is no entry, or it is gone. */
+bool store_look_up(struct store *, const struct store_item *name, uint64_t now_ms, struct store_hit *,
+                   struct last_write *);
 
 /* Remove the older entries of the key or channel, and remember the tombstone. True: there were some. */
 bool store_bury(struct store *, const struct tombstone *, bool lasting, uint64_t now_ms);
