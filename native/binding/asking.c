@@ -219,35 +219,6 @@ PyObject *answer_read(struct native_node *native, const void *key, size_t key_by
     }
 }
 
-static PyObject *addresses(char (*texts)[PEERAGE_ADDRESS_MAX], unsigned count)
-{
-    PyObject *out = PyTuple_New((Py_ssize_t)count);
-    for (unsigned i = 0; out && i < count; i++) {
-        PyObject *text = PyUnicode_FromString(texts[i]);
-        if (!text)
-            Py_CLEAR(out);
-        else
-            PyTuple_SET_ITEM(out, (Py_ssize_t)i, text);
-    }
-    return out;
-}
-
-PyObject *answer_report(int error, struct peerage_report *report)
-{
-    PyObject *out = NULL;
-
-    if (error < 0)
-        errors_raise(error, NULL);
-    else if (!report->acknowledged)
-        out = answer_counted(report->changed, (uint64_t)report->sum);
-    else
-        out = Py_BuildValue("NNi", addresses(report->acknowledged, report->acknowledged_count),
-                            addresses(report->unreached, report->unreached_count),
-                            report->existed);
-    peerage_report_free(report);
-    return out;
-}
-
 PyObject *answer_counted(int rc, uint64_t total)
 {
     return rc < 0 ? errors_raise(rc, NULL)
@@ -291,37 +262,6 @@ int arguments_ask(PyObject *tuple, struct peerage_ask *ask, uint64_t chain[8], i
     if (trace_bytes == 4 * sizeof(uint64_t))
         ask->trace = (const uint64_t *)(const void *)trace;
     return read_chain(ask, chain);
-}
-
-int arguments_item(PyObject *tuple, struct peerage_item *item)
-{
-    PyObject *bytes;
-
-    *item = (struct peerage_item){0};
-    if (!PyTuple_Check(tuple) ||
-        !PyArg_ParseTuple(tuple, "y#iSKIy#", &item->key, &item->key_bytes, &item->value_type,
-                          &bytes, &item->ttl_ms, &item->stale_ms, &item->tags, &item->tags_bytes))
-        return -1;
-    item->at = PyBytes_AS_STRING(bytes);
-    item->bytes = (size_t)PyBytes_GET_SIZE(bytes);
-    if (PyBytes_CheckExact(bytes) && item->bytes >= ALIAS_BYTES_MIN)
-        item->object = Py_NewRef(bytes);
-    return 0;
-}
-
-int arguments_change(PyObject *tuple, struct peerage_ask *name, struct peerage_change *change,
-                     struct peerage_item *item)
-{
-    PyObject *with;
-    long long amount;
-
-    *name = (struct peerage_ask){0};
-    if (!PyArg_ParseTuple(tuple, "y#y#iLO", &name->key, &name->key_bytes, &name->channel,
-                          &name->channel_bytes, &change->verb, &amount, &with))
-        return -1;
-    change->amount = amount;
-    change->item = with == Py_None ? NULL : item;
-    return change->item ? arguments_item(with, item) : 0;
 }
 
 int arguments_count(PyObject *tuple, struct peerage_counter *counter, uint64_t *amount,
@@ -373,9 +313,7 @@ int asking_interrupted(void *argument)
     return raised;
 }
 
-/* ask(key, channel, loader, ttl_ms, stale_ms, load_timeout_ms, timeout_ms, flags, pickle)
- * -> Hit, MISS, PASS, Load or Failed; the calling thread waits. */
-PyObject *asking_ask(struct node_object *self, PyObject *args)
+PyObject *asking_wait(struct node_object *self, PyObject *args, answer_reader *read)
 {
     struct peerage_ask question;
     struct peerage_answer answer;
@@ -390,33 +328,14 @@ PyObject *asking_ask(struct node_object *self, PyObject *args)
     PyThreadState *saved = PyEval_SaveThread();
     peerage_ask(native->p, &question, &answer, asking_interrupted, &saved);
     PyEval_RestoreThread(saved);
-    PyObject *out = answer_read(native, question.key, question.key_bytes, &answer, pickle);
+    PyObject *out = read(native, question.key, question.key_bytes, &answer, pickle);
     node_leave(native);
     return out;
 }
 
-/* change(key, channel, verb, amount, item or None) -> (acknowledged, unreached, existed) of a set or
- * delete, else (changed, sum); the sum modulo 2^64 */
-PyObject *asking_change(struct node_object *self, PyObject *args)
-{
-    struct peerage_ask name;
-    struct peerage_change change;
-    struct peerage_item item;
-    struct peerage_report report = {0};
-
-    struct native_node *native = node_enter(self);
-    if (!native)
-        return NULL;
-    if (arguments_change(args, &name, &change, &item) < 0) {
-        node_leave(native);
-        return NULL;
-    }
-    PyThreadState *saved = PyEval_SaveThread();
-    int rc = peerage_change(native->p, &name, &change, &report, asking_interrupted, &saved);
-    PyEval_RestoreThread(saved);
-    node_leave(native);
-    return answer_report(rc, &report);
-}
+/* ask(key, channel, loader, ttl_ms, stale_ms, load_timeout_ms, timeout_ms, flags, pickle)
+ * -> Hit, MISS, PASS, Load or Failed; the calling thread waits. */
+PyObject *asking_ask(struct node_object *self, PyObject *args) { return asking_wait(self, args, answer_read); }
 
 /* digest(bytes) -> the amount of a REPLACE that expects them */
 PyObject *asking_digest(PyObject *module, PyObject *value)

@@ -27,7 +27,7 @@ extern struct state {
     PyObject *errors[ERROR_COUNT];      /* by negated code */
     PyObject *miss, *pass;              /* the constants MISS and PASS */
     PyObject *tiers[PEERAGE_TIER_LOAD + 1];
-    PyObject *pickle_dumps, *pickle_loads, *stand_in;
+    PyObject *pickle_loads, *stand_in;
     PyObject *uuid, *decimal;
     PyObject *chain;                    /* ContextVar: the keys whose loads led to this call. A
                                            loader's questions carry them, so a load that asks for
@@ -37,6 +37,7 @@ extern struct state {
 
 /* module.c: make a type and, unless `name` is NULL, show it in the module. */
 PyTypeObject *type_add(PyObject *module, PyType_Spec *spec, const char *name);
+PyObject *module_attribute(const char *module, const char *name);     /* imports it; a new reference */
 
 /* errors.c */
 int errors_add(PyObject *module);
@@ -96,8 +97,14 @@ static inline struct native_node *node_native(struct node_object *n)
 /* The same, counted among its users until node_leave: for calls that let the GIL go. */
 struct native_node *node_enter(struct node_object *);
 void node_leave(struct native_node *);
+/* False with an exception: that is more than the rules allow. */
+bool value_fits(const struct value_rules *, Py_ssize_t bytes);
 
-/* asking.c: questions, changes and counts as Python asks them, and the answers as Python objects */
+/* pickles.c */
+int pickles_start(PyObject *module);
+PyObject *pickles_dump(PyObject *value, const struct value_rules *);    /* new bytes, or NULL */
+
+/* asking.c: questions and counts as Python asks them, and the answers as Python objects */
 int answer_types_add(PyObject *module);
 /* The value of a key in the local store. NULL without an exception: there is none that can be read
  * here, or a loader's error. *answer stays readable until the GIL is released. */
@@ -110,22 +117,13 @@ PyObject *answer_read(struct native_node *, const void *key, size_t key_bytes,
 PyObject *answer_value(struct native_node *, const struct peerage_ask *, struct peerage_answer *,
                        bool pickle);
 PyObject *answer_load(const struct peerage_load *);     /* a Load; does not free it */
-/* (acknowledged, unreached, existed) of a set or delete, (changed, sum) of another change. `error`
- * is raised. Frees the report. */
-PyObject *answer_report(int error, struct peerage_report *);
 PyObject *answer_counted(int rc, uint64_t total);       /* (added, total); a negative rc is raised */
 
-/* These four read a tuple and borrow from it. */
+/* These two read a tuple and borrow from it. */
 
 /* key, channel, loader, ttl_ms, stale_ms, load_timeout_ms, timeout_ms, flags, pickle. The caller's
  * chain is copied to `chain`. */
 int arguments_ask(PyObject *tuple, struct peerage_ask *, uint64_t chain[8], int *pickle);
-/* key, type, bytes, ttl_ms, stale_ms, tags. Takes a reference where the bytes are aliased
- * (item->object). */
-int arguments_item(PyObject *tuple, struct peerage_item *);
-/* key, channel, verb, amount, item or None. change->item is `item`, or NULL. */
-int arguments_change(PyObject *tuple, struct peerage_ask *name, struct peerage_change *change,
-                     struct peerage_item *item);
 /* name, key, window_ms, amount, limit or None */
 int arguments_count(PyObject *tuple, struct peerage_counter *, uint64_t *amount, uint64_t *limit);
 
@@ -133,9 +131,12 @@ int arguments_count(PyObject *tuple, struct peerage_counter *, uint64_t *amount,
  * ends. `argument`: where the caller has saved its thread state. */
 int asking_interrupted(void *argument);
 PyObject *asking_peek(struct node_object *, PyObject *args);
+/* Ask with the arguments of `ask`, wait, and return what `read` makes of the answer. */
+typedef PyObject *answer_reader(struct native_node *, const void *key, size_t key_bytes,
+                                struct peerage_answer *, bool pickle);
+PyObject *asking_wait(struct node_object *, PyObject *args, answer_reader *read);
 PyObject *asking_ask(struct node_object *, PyObject *args);
 PyObject *asking_digest(PyObject *module, PyObject *value);
-PyObject *asking_change(struct node_object *, PyObject *args);
 PyObject *asking_counter_add(struct node_object *, PyObject *args);
 PyObject *asking_counter_take(struct node_object *, PyObject *args);
 
@@ -151,10 +152,24 @@ static inline bool answer_is_manifest(const struct peerage_answer *a)
     return a->value_type == PEERAGE_PLAIN && a->bytes && *(const uint8_t *)a->at == PEERAGE_MANIFEST_TAG;
 }
 
-/* many_changes.c */
-int many_changes_read(PyObject *args, struct peerage_changes *out);     /* -1: an exception is set */
-void many_changes_free(struct peerage_changes *);
-PyObject *many_changes_run(struct node_object *, PyObject *args);
+/* changes.c. The readers borrow from their argument, and return -1 with an exception. */
+/* key, type, bytes, ttl_ms, stale_ms, tags. Takes a reference where the bytes are aliased
+ * (item->object). */
+int arguments_item(PyObject *tuple, struct peerage_item *);
+/* key, channel, verb, amount, item or None, quiet=False. change->item is `item`, or NULL. */
+int arguments_change(PyObject *tuple, struct peerage_ask *name, struct peerage_change *change,
+                     struct peerage_item *item);
+/* [(key, channel)], [item] or [] for deletes, quiet=False */
+int changes_read(PyObject *args, struct peerage_changes *out);
+void changes_free(struct peerage_changes *);
+/* (acknowledged, unreached, existed) of a set or delete, without addresses if it was quiet.
+ * (changed, sum modulo 2^64) of another change. `error` is raised. Frees the report. */
+PyObject *answer_report(int error, struct peerage_report *);
+/* Node.change and Node.change_many: the calling thread waits for the report. */
+PyObject *changes_run_one(struct node_object *, PyObject *args);
+PyObject *changes_run_many(struct node_object *, PyObject *args);
+/* items((value, ...), model, pickle, bytes_max) -> [item]: each value with the times and tags of the model */
+PyObject *changes_items(PyObject *module, PyObject *args);
 
 /* many_keys.c */
 /* places(start, [key], other) -> [(full key, channel)], as place() in keys.py. If a key is a short

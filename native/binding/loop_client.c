@@ -229,10 +229,10 @@ static PyObject *change_many(struct loop_client *c, PyObject *args)
 
     if (!begin(c, args, &arguments, &future))
         return NULL;
-    if (many_changes_read(arguments, &changes) < 0)
+    if (changes_read(arguments, &changes) < 0)
         return end_at_once(c, future, NULL);
     int rc = peerage_client_change_many(c->native, &changes, future);
-    many_changes_free(&changes);
+    changes_free(&changes);
     if (rc < 0)
         return end_at_once(c, future, errors_raise(rc, NULL));
     Py_RETURN_NONE;

@@ -16,33 +16,23 @@ PyObject *manifest_new(const void *at, size_t bytes)
     return PyObject_CallFunction((PyObject *)manifest_type, "((y#))", at, (Py_ssize_t)bytes);
 }
 
-/* ask_manifest(the arguments of ask, without LOADS) -> Manifest, MISS, or None for any other value,
- * which is not decoded */
-PyObject *manifests_ask(struct node_object *self, PyObject *args)
+static PyObject *read_manifest(struct native_node *native, const void *key, size_t key_bytes,
+                               struct peerage_answer *a, bool pickle)
 {
-    struct peerage_ask question;
-    struct peerage_answer answer;
-    uint64_t chain[8];
-    int pickle;
+    bool has_value = a->kind == PEERAGE_VALUE && a->value_type != PEERAGE_ERROR && a->value_type != PEERAGE_PASS;
+    PyObject *out = a->kind == PEERAGE_TROUBLE ? errors_raise(a->error, NULL)
+                    : !has_value               ? Py_NewRef(state.miss)
+                    : answer_is_manifest(a)    ? manifest_new(a->at, a->bytes)
+                                               : Py_NewRef(Py_None);
 
-    if (arguments_ask(args, &question, chain, &pickle) < 0)
-        return NULL;
-    struct native_node *native = node_enter(self);
-    if (!native)
-        return NULL;
-    PyThreadState *saved = PyEval_SaveThread();
-    peerage_ask(native->p, &question, &answer, asking_interrupted, &saved);
-    PyEval_RestoreThread(saved);
-    bool has_value = answer.kind == PEERAGE_VALUE && answer.value_type != PEERAGE_ERROR &&
-                     answer.value_type != PEERAGE_PASS;
-    PyObject *out = answer.kind == PEERAGE_TROUBLE ? errors_raise(answer.error, NULL)
-                    : !has_value                   ? Py_NewRef(state.miss)
-                    : answer_is_manifest(&answer)  ? manifest_new(answer.at, answer.bytes)
-                                                   : Py_NewRef(Py_None);
-    peerage_blob_free(answer.blob);
-    node_leave(native);
+    (void)native, (void)key, (void)key_bytes, (void)pickle;
+    peerage_blob_free(a->blob);
     return out;
 }
+
+/* ask_manifest(the arguments of ask, without LOADS) -> Manifest, MISS, or None for any other value,
+ * which is not decoded */
+PyObject *manifests_ask(struct node_object *self, PyObject *args) { return asking_wait(self, args, read_manifest); }
 
 /* take_manifests() -> [(key, Manifest)], which the store has dropped since the last call */
 PyObject *manifests_take_all(struct node_object *self, PyObject *unused)

@@ -21,7 +21,7 @@ PyTypeObject *type_add(PyObject *module, PyType_Spec *spec, const char *name)
     return (PyTypeObject *)type;
 }
 
-static PyObject *attribute(const char *module, const char *name)
+PyObject *module_attribute(const char *module, const char *name)
 {
     PyObject *from = PyImport_ImportModule(module);
     PyObject *found = from ? PyObject_GetAttrString(from, name) : NULL;
@@ -44,10 +44,10 @@ static int add_texts(void)
 
 static int add_imports(void)
 {
-    state.stand_in = attribute("peerage._values.plain", "stand_in");
-    state.pickle_loads = attribute("pickle", "loads");
-    state.uuid = attribute("uuid", "UUID");
-    state.decimal = attribute("decimal", "Decimal");
+    state.stand_in = module_attribute("peerage._values.plain", "stand_in");
+    state.pickle_loads = module_attribute("pickle", "loads");
+    state.uuid = module_attribute("uuid", "UUID");
+    state.decimal = module_attribute("decimal", "Decimal");
     bool found = state.stand_in && state.pickle_loads && state.uuid && state.decimal;
     return found ? value_start() : -1;
 }
@@ -91,7 +91,8 @@ static int execute(PyObject *module)
     }
     if (first)      /* it was taken out of sys.modules, and is imported again */
         return PyDict_Update(PyModule_GetDict(module), PyModule_GetDict(first));
-    if (add_texts() < 0 || add_imports() < 0 || add_chain(module) < 0 || add_constants(module) < 0 ||
+    if (add_texts() < 0 || add_imports() < 0 || pickles_start(module) < 0 ||
+        add_chain(module) < 0 || add_constants(module) < 0 ||
         errors_add(module) < 0 || answer_types_add(module) < 0 || manifest_type_add(module) < 0 ||
         describe_types_add(module) < 0 || node_type_add(module) < 0 ||
         loop_client_type_add(module) < 0 || cached_function_type_add(module) < 0 ||
@@ -187,6 +188,7 @@ static PyMethodDef functions[] = {
     {"digest", METHOD_CAST(asking_digest), METH_O, NULL},
     {"channel_hash", channel_hash, METH_VARARGS, NULL},
     {"places", many_keys_places, METH_VARARGS, NULL},
+    {"items", changes_items, METH_VARARGS, NULL},
     {"seal", seal, METH_VARARGS, NULL},
     {"unseal", unseal, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},

@@ -59,7 +59,7 @@ static bool refuse(PyObject *value, const char *why)
     return false;
 }
 
-static bool fits(const struct value_rules *rules, Py_ssize_t bytes)
+bool value_fits(const struct value_rules *rules, Py_ssize_t bytes)
 {
     if (bytes <= rules->bytes_max)
         return true;
@@ -96,7 +96,7 @@ static char *room(struct packing *p, Py_ssize_t bytes)
 {
     Py_ssize_t needed = p->bytes + bytes;
     /* A count may use less than its room, so value_encode checks the exact size. */
-    if (!fits(p->rules, needed - COUNT_BYTES_MAX))
+    if (!value_fits(p->rules, needed - COUNT_BYTES_MAX))
         return NULL;
     if (needed > PyBytes_GET_SIZE(p->out) &&
         _PyBytes_Resize(&p->out, Py_MIN(needed * 2, p->rules->bytes_max + COUNT_BYTES_MAX)) < 0)
@@ -161,7 +161,7 @@ static bool pack_str(struct packing *p, PyObject *value)
 {
     if (PyUnicode_IS_COMPACT_ASCII(value))
         return pack_text(p, STR, PyUnicode_DATA(value), PyUnicode_GET_LENGTH(value));
-    PyObject *text = fits(p->rules, bytes_min(value)) ? encode_text(value) : NULL;
+    PyObject *text = value_fits(p->rules, bytes_min(value)) ? encode_text(value) : NULL;
     bool packed = text && pack_text(p, STR, PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text));
     Py_XDECREF(text);
     return packed;
@@ -170,7 +170,7 @@ static bool pack_str(struct packing *p, PyObject *value)
 static bool pack_long_int(struct packing *p, PyObject *value)
 {
     PyObject *bits = PyObject_CallMethod(value, "bit_length", NULL);
-    bool has_room = bits && fits(p->rules, PyLong_AsSsize_t(bits) / 4);
+    bool has_room = bits && value_fits(p->rules, PyLong_AsSsize_t(bits) / 4);
     Py_XDECREF(bits);
     return has_room && pack_by(p, LONG_INT, PyNumber_ToBase(value, 16));
 }
@@ -271,7 +271,7 @@ static bool pack_zone(struct packing *p, PyObject *value)
 /* A new reference, or NULL. */
 static PyObject *stand_in(const struct value_rules *rules, PyObject *value)
 {
-    PyObject *plain = fits(rules, bytes_min(value)) ? PyObject_CallOneArg(state.stand_in, value) : NULL;
+    PyObject *plain = value_fits(rules, bytes_min(value)) ? PyObject_CallOneArg(state.stand_in, value) : NULL;
     if (plain == Py_None) {
         Py_CLEAR(plain);
         refuse(value, PyDateTime_Check(value) || PyTime_Check(value)
@@ -291,7 +291,7 @@ static bool pack_stand_in(struct packing *p, PyObject *value)
 
 static bool pack_object(struct packing *p, PyObject *value)
 {
-    if (!fits(p->rules, bytes_min(value)))
+    if (!value_fits(p->rules, bytes_min(value)))
         return false;
     PyObject *how = PyObject_GetItem(p->rules->classes, (PyObject *)Py_TYPE(value));
     if (!how && PyErr_ExceptionMatches(PyExc_LookupError)) {
@@ -696,23 +696,6 @@ static PyObject *unpack_plain(const void *at, size_t bytes)
 
 /* Any value. */
 
-static PyObject *pickled(PyObject *value, const struct value_rules *rules)
-{
-    if (!state.pickle_dumps) {
-        PyObject *module = PyImport_ImportModule("peerage._values.pickles");
-        state.pickle_dumps = module ? PyObject_GetAttrString(module, "dumps") : NULL;
-        Py_XDECREF(module);
-        if (!state.pickle_dumps)
-            return NULL;
-    }
-    PyObject *out = PyObject_CallFunction(state.pickle_dumps, "On", value, rules->bytes_max);
-    if (out == Py_None) {
-        Py_CLEAR(out);
-        fits(rules, PY_SSIZE_T_MAX);
-    }
-    return out;
-}
-
 int value_encode(PyObject *value, const struct value_rules *rules, PyObject **out)
 {
     int type;
@@ -723,15 +706,15 @@ int value_encode(PyObject *value, const struct value_rules *rules, PyObject **ou
         *out = Py_NewRef(value);
     } else if (PyUnicode_CheckExact(value)) {
         type = PEERAGE_STR;
-        *out = fits(rules, bytes_min(value)) ? encode_text(value) : NULL;
+        *out = value_fits(rules, bytes_min(value)) ? encode_text(value) : NULL;
         if (!*out && rules->pickle && PyErr_ExceptionMatches(PyExc_TypeError)) {    /* lone surrogates */
             PyErr_Clear();
             type = PEERAGE_PICKLE;
-            *out = pickled(value, rules);
+            *out = pickles_dump(value, rules);
         }
     } else if (rules->pickle && !PyLong_CheckExact(value)) {    /* `incr` reads whole numbers */
         type = PEERAGE_PICKLE;
-        *out = pickled(value, rules);
+        *out = pickles_dump(value, rules);
     } else if (!rules->classes && (PyUnicode_Check(value) || PyBytes_Check(value))) {
         /* Presence compares ids as bytes, so this must be encoded like the text that it equals. */
         PyObject *plain = stand_in(rules, value);
@@ -741,7 +724,7 @@ int value_encode(PyObject *value, const struct value_rules *rules, PyObject **ou
         type = PEERAGE_PLAIN;
         *out = pack_plain(value, rules);
     }
-    if (*out && !fits(rules, PyBytes_GET_SIZE(*out)))
+    if (*out && !value_fits(rules, PyBytes_GET_SIZE(*out)))
         Py_CLEAR(*out);
     return *out ? type : -1;
 }

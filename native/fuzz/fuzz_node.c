@@ -50,7 +50,7 @@ static uint64_t pick_ms(struct world *w)
 static struct message pick_message(struct world *w)
 {
     struct message m = {
-        .kind = (uint8_t)(MESSAGE_ASK + take_u8(&w->in) % (MESSAGE_LATE - MESSAGE_ASK + 2)),
+        .kind = (uint8_t)(MESSAGE_ASK + take_u8(&w->in) % (MESSAGE_HANDBACK - MESSAGE_ASK + 2)),
         .flags = take_u8(&w->in),
     };
     uint8_t names = take_u8(&w->in), more = take_u8(&w->in);

@@ -207,6 +207,7 @@ enum peerage_ask_flags {
     PEERAGE_NO_WAIT = 8,        /* load here rather than wait for another caller's load */
     PEERAGE_STALE = 16,         /* a stale value will do */
     PEERAGE_SKIP_LOADS = 32,    /* without PEERAGE_LOADS: a key that is being loaded is a miss */
+    PEERAGE_NO_ADDRESSES = 64,  /* on the first name of a change: its report lists no members */
 };
 
 struct peerage_ask {

@@ -100,6 +100,7 @@ struct fleet_write {
     int64_t amount;
     uint32_t ttl_ms;
     bool is_mark;
+    bool by_thread;             /* not by an event loop */
     const char *const *more;    /* further keys of a batch, up to a NULL */
 };
 

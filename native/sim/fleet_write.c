@@ -44,7 +44,7 @@ const struct fleet_change *fleet_write(struct fleet *f, unsigned i, const struct
 {
     struct changer *c = calloc(1, sizeof *c);
     struct write_item items[FLEET_BATCH_MAX];
-    struct write write = {w->verb, w->amount, items, 1};
+    struct write write = {w->verb, w->amount, items, 1, w->by_thread};
     struct effects fx;
 
     if (!c)

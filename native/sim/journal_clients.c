@@ -227,7 +227,7 @@ static void begin_call(struct journal_run *r, struct model_key *k, unsigned node
         k->call.read = fleet_ask(r->fleet, node, k->name, 0, 0, 0);
     else
         k->call.write = fleet_write(r->fleet, node, &(struct fleet_write){
-            verbs[verb], k->name, .number = k->call.value, .amount = 1,
+            verbs[verb], k->name, .number = k->call.value, .amount = 1, .by_thread = r->calls % 4,
             .ttl_ms = verb == MODEL_BRIEF ? BRIEF_TTL_MS : LONG_TTL_MS});
 }
 

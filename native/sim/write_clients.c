@@ -61,9 +61,10 @@ static void write_key(struct write_run *r, struct client_call *call, unsigned ke
     if (key_use(key) == USE_EXPIRING && op->verb != OP_DELETE && run_below(r, 2))
         op->ttl_ms = 1000 + run_below(r, 4000);
     struct fleet_write w = {.verb = verbs[op->verb], .key = r->keys[key].key, .number = op->value,
-                            .amount = 1, .ttl_ms = op->ttl_ms ? op->ttl_ms : RUN_LONG_TTL_MS};
+                            .amount = 1, .ttl_ms = op->ttl_ms ? op->ttl_ms : RUN_LONG_TTL_MS,
+                            .by_thread = r->calls_made % 4};
     const char *more[RUN_KEYS] = {NULL};
-    if (op->verb <= OP_DELETE && !op->ttl_ms && run_below(r, 12) == 0)
+    if (op->verb <= OP_DELETE && !op->ttl_ms && run_below(r, 12) < 2)
         w.more = widen(r, call, more);
     call->write = fleet_write(r->fleet, op->node, &w);
 }

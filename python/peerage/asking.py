@@ -319,6 +319,8 @@ class Verb(IntEnum):
     REPLACE = 7
 
 
+_SET, _DELETE = Verb.SET, Verb.DELETE
+
 # Of a change: key, channel, verb, amount, item or None.
 Change = tuple[bytes, bytes, Verb, int, Item | None]
 
@@ -347,6 +349,15 @@ async def achange(
     return _report(*await _change_from_loop(node, _change(key, channel, item, by_channel)))
 
 
+def write(node: Node, key: bytes, channel: bytes, item: Item | None) -> bool:
+    """`change` for a caller that reads no Report. Did the key have a value?"""
+    try:
+        existed: int = node.ready().change(key, channel, _DELETE if item is None else _SET, 0, item, True)[2]
+        return existed > 0
+    except TooBigError:
+        return change(node, key, channel, item).existed
+
+
 def _is_large(item: Item | None) -> bool:
     """After a TooBigError of the native node: was the value the cause? Then it goes in pieces."""
     return item is not None and len(item[2]) > WHOLE_BYTES_MAX // 2
@@ -359,13 +370,16 @@ def _report(acknowledged: tuple[str, ...], unreached: tuple[str, ...], existed: 
 CHANGES_AT_ONCE = 1024      # the node holds its lock for those that it owns
 
 
-def change_many(node: Node, places: list[tuple[bytes, bytes]], items: list[Item]) -> tuple[Report, int]:
-    """Set each key to its item, or delete all if there are no items. Also returns how many had a value."""
+def change_many(
+    node: Node, places: list[tuple[bytes, bytes]], items: list[Item], quiet: bool = False
+) -> tuple[Report, int]:
+    """Set each key to its item, or delete all if there are no items. Also returns how many had a value. `quiet`: the
+    Report may leave out the addresses."""
     results = []
     if _native.any_above(items, WHOLE_BYTES_MAX):
         node.ready()
         results, places, items = greenlets.run_blocking(_pieces().write_many, node.native, places, items)
-    return _sum_up(results + [node.ready().change_many(*batch) for batch in _batches(places, items)])
+    return _sum_up(results + [node.ready().change_many(*batch, quiet) for batch in _batches(places, items)])
 
 
 async def achange_many(node: Node, places: list[tuple[bytes, bytes]], items: list[Item]) -> tuple[Report, int]:

@@ -526,8 +526,13 @@ class Cache:
     def _items(self, values: Any, channel: Any, ttl: Any, stale: Any, tags: Any) -> tuple[list[Any], list[Item]]:
         checks.mapping("several values: keys and their values", values)
         tags = tuple(checks.several("tags", tags))
-        keys = list(values)
-        items = [self._item(values[key], ttl, stale, tags_for(key, tags) if type(key) is Key else tags) for key in keys]
+        keys, terms = list(values), self._terms
+        given = tuple(values.values())
+        if not keys or terms.jitter or Key in map(type, keys) or any(
+                issubclass(kind, Loaded) for kind in set(map(type, given))):
+            items = [self._item(values[key], ttl, stale, tags_for(key, tags)) for key in keys]
+        else:       # all have the same times and tags
+            items = _native.items(given, self._item(b"", ttl, stale, tags), terms.pickle, PIECES_BYTES_MAX)
         return self._names.places(keys, channel), items
 
     def delete_many(

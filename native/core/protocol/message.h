@@ -64,7 +64,9 @@
     X(COLLECT, 45)      /* owner to sources: what do you have? answered by COLLECT */ \
     X(HANDOFF, 46)      /* a page of entries for their replica; answered by DONE */  \
     X(SYNC, 47)         /* the state of a node's handoff, both ways */               \
-    X(LATE, 48)         /* answer: the request's time was over, so nothing was done */
+    X(LATE, 48)         /* answer: the request's time was over, so nothing was done */ \
+    X(HANDBACK, 49)     /* caller to an owner that has delegated: go on; answered by WRITTEN. With \
+                           DELEGATE: all are told; answered by DONE */
 
 enum message_kind {
 #define X(name, number) MESSAGE_##name = number,
@@ -83,6 +85,8 @@ enum message_flags {
     MESSAGE_OWNER_SILENT = 4,   /* ASK: a higher rank did not answer */
     MESSAGE_BY_CHANNEL = 8,     /* DELETE, DROP: all keys of the channel */
     MESSAGE_KEEP = 8,           /* COLLECT: the sender has served these keys, so count them as used */
+    MESSAGE_DELEGATE = 8,       /* WRITE: I can tell the other candidates. WRITTEN: do so. REPLICATE: the
+                                   value begins with the owner's id. HANDBACK: all are told */
     MESSAGE_WANTS_PERMIT = 8,   /* ASK: you were busy, so let the caller run its function */
     MESSAGE_SET = 16,           /* DELETE, DROP: the value comes in its place. PUSH, VALUE: the
                                    value was set, so nobody can load it again */

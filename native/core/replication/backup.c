@@ -51,11 +51,12 @@ static void record_if_of_guest(struct replication *r, const struct replica *e, u
 void backup_replicate(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
 {
     struct reader in = reader_of(blob_span(value));
+    uint64_t owner_id = m->flags & MESSAGE_DELEGATE ? take_u64(&in) : m->sender_id;
     bool confirmed = true;
     struct replica e;
 
     while (replica_decode(&in, r->now_ms, 0, &e)) {
-        if (is_fenced(r, &e, m->sender_id)) {
+        if (is_fenced(r, &e, owner_id)) {
             requests_answer_kind(r, asker, MESSAGE_LOST);
             return;
         }
@@ -65,7 +66,7 @@ void backup_replicate(struct replication *r, struct asker asker, const struct me
         if (e.is_mark ? !view_keeps(r->view, e.item.channel_hash, true) : e.item.is_copy)
             continue;
         backup_echo(r, &e);     /* the owner may be cut off from the second tier, and end */
-        confirmed &= !(m->flags & MESSAGE_ATOMIC) || confirms(r, &e, m->sender_id);
+        confirmed &= !(m->flags & MESSAGE_ATOMIC) || confirms(r, &e, owner_id);
         if (!view_keeps(r->view, e.item.channel_hash, true)) {
             handoff_note_stray(r);
             if (m->flags & MESSAGE_STAND_IN || m->placement != r->placement)

@@ -2,38 +2,14 @@
  * answered.
  *
  * If the owner is unreachable, the backup runs a set or delete in its place, or else the caller. An
- * atomic write has no stand-in: it waits until the owner answers or has a successor.
+ * atomic write has no stand-in: it waits until the owner answers or has a successor. The caller may
+ * tell the backups itself (delegation.h).
  */
-#include "core/replication/replication_state.h"
+#include "core/replication/call_state.h"
 
-#include "core/replication/lanes.h"
+#include "core/replication/delegation.h"
 
-#define UNSENT 0
-#define WRITTEN UINT64_MAX
-
-struct write_call {
-    struct map_link of_waiter;
-    struct list requests, of_due;
-    struct waiter *waiter;
-    struct write_command command;
-    struct lane lane;           /* of an atomic write */
-    bool in_tier, skips_tier, joining;
-    uint64_t begun_ms, due_ms, copies_dropped;
-    uint32_t pause_ms;
-    struct report report;
-    struct blob *text;          /* holds keys and channels */
-    unsigned count, open;
-    struct call_item {
-        struct replica it;      /* with a reference to its blob */
-        uint64_t request;       /* the id of the request that carries it, UNSENT or WRITTEN */
-        struct runner {
-            const struct listed_member *member;     /* NULL: this node */
-            bool stands_in, exists;
-        } runner;
-    } items[];
-};
-
-static void due_at(struct replication *r, struct write_call *c, uint64_t at_ms)
+void caller_due_at(struct replication *r, struct write_call *c, uint64_t at_ms)
 {
     c->due_ms = min_u64(c->due_ms, at_ms);
     if (list_empty(&c->of_due))
@@ -44,14 +20,19 @@ static void due_at(struct replication *r, struct write_call *c, uint64_t at_ms)
 static void retry(struct replication *r, struct write_call *c)
 {
     c->pause_ms = next_pause_ms(c->pause_ms);
-    due_at(r, c, r->now_ms + c->pause_ms);
+    caller_due_at(r, c, r->now_ms + c->pause_ms);
+}
+
+uint64_t caller_patience_ms(const struct replication *r, enum write_verb verb)
+{
+    uint64_t failovers_ms = 3 * (uint64_t)OWNER_TIMEOUTS * r->config.timeout_ms;
+
+    return r->config.patience_ms + (verb_is_atomic(verb) ? 0 : failovers_ms);
 }
 
 static uint64_t deadline_ms(const struct replication *r, const struct write_call *c)
 {
-    uint64_t failovers_ms = 3 * (uint64_t)OWNER_TIMEOUTS * r->config.timeout_ms;
-
-    return c->begun_ms + r->config.patience_ms + (verb_is_atomic(c->command.verb) ? 0 : failovers_ms);
+    return c->begun_ms + caller_patience_ms(r, c->command.verb);
 }
 
 /* Processes that have never had a peer count together in the second tier. */
@@ -77,14 +58,16 @@ static void free_call(struct replication *r, struct write_call *c)
     struct lane *next = lanes_leave(&r->lanes, &c->lane);
 
     if (next)
-        due_at(r, CONTAINER_OF(next, struct write_call, lane), 0);
+        caller_due_at(r, CONTAINER_OF(next, struct write_call, lane), 0);
     requests_cancel(r, &c->requests);
+    delegation_stop(r, c);
     map_remove(&r->calls, &c->of_waiter);
     list_remove(&c->of_due);
     r->calls_in_tier -= c->in_tier;
     for (unsigned i = 0; i < c->count; i++)
         blob_unref(c->items[i].it.item.blob);
     blob_unref(c->text);
+    blob_unref(c->delegation.atomic.answer);
     report_deinit(&c->report);
     mem_free(c);
 }
@@ -100,43 +83,60 @@ static void end_call(struct replication *r, struct write_call *c, enum outcome o
 
 /* The caller reads what it wrote, also as a guest, for which no owner waits. It keeps the value of a
  * set as a copy, unless a later write may have missed it. */
-static void learn_own_write(struct replication *r, const struct write_call *c, struct replica e,
+static void learn_own_write(struct replication *r, const struct write_call *c, const struct replica *e,
                             uint64_t version)
 {
-    bool keeps = c->command.verb == WRITE_SET && !c->joining && r->tombstone_dropped_ms < c->begun_ms &&
-                 c->copies_dropped == store_copies_dropped(r->store) &&
-                 store_tombstones(r->store, false)->forgotten_ms < c->begun_ms;
-
     if (c->in_tier) {
-        store_delete(r->store, e.item.key);
-        flights_outdate(r->config.flights, e.item.key, 0, UINT64_MAX);
-    } else if (version && (key_has_copies(e.item.key) || e.of_channel) &&
-               !view_keeps(r->view, e.item.channel_hash, true)) {
-        e = replica_notice(&e);
-        e.has_value = keeps;
-        e.item.version = version;
-        replica_merge(r, &e, FROM_WRITE);
+        store_delete(r->store, e->item.key);
+        flights_outdate(r->config.flights, e->item.key, 0, UINT64_MAX);
+    } else if (version && (key_has_copies(e->item.key) || e->of_channel) &&
+               !view_keeps(r->view, e->item.channel_hash, true)) {
+        struct replica copy = replica_notice(e);
+        copy.has_value = c->command.verb == WRITE_SET && !c->joining && r->tombstone_dropped_ms < c->begun_ms &&
+                         c->copies_dropped == store_copies_dropped(r->store) &&
+                         store_tombstones(r->store, false)->forgotten_ms < c->begun_ms;
+        copy.item.version = version;
+        replica_merge(r, &copy, FROM_WRITE);
     }
 }
 
-static void send_items(struct replication *, struct write_call *);
+void caller_note_written(struct replication *r, struct write_call *c, struct call_item *one, uint64_t version)
+{
+    one->state = ITEM_WRITTEN;
+    c->open--;
+    learn_own_write(r, c, &one->it, version);
+}
+
+static bool read_report(struct write_call *c, const struct message *m, struct blob *value)
+{
+    return m->kind == MESSAGE_WRITTEN || m->kind == MESSAGE_UPDATED
+               ? report_decode(blob_span(value), &c->report)
+               : legacy_read_report(m, blob_span(value), &c->report);
+}
 
 static void answered(struct replication *r, const struct request_sent *q, const struct message *m,
                      struct blob *value)
 {
     struct write_call *c = q->owner;
-    bool written = m && (m->kind == MESSAGE_WRITTEN || m->kind == MESSAGE_UPDATED
-                             ? report_decode(blob_span(value), &c->report)
-                             : legacy_read_report(m, blob_span(value), &c->report));
+    bool delegates = m && m->kind == MESSAGE_WRITTEN && m->flags & MESSAGE_DELEGATE;
+    uint64_t run_id = 0;
+    bool written = delegates ? delegation_accept(c, value, &run_id) : m && read_report(c, m, value);
 
-    for (unsigned i = 0; i < c->count; i++) {
-        if (c->items[i].request != q->id)
+    for (struct call_item *one = c->items; one < c->items + c->count; one++) {
+        if (one->state != ITEM_SENT || one->request_id != q->id)
             continue;
-        c->items[i].request = written ? WRITTEN : UNSENT;
-        c->open -= written;
-        if (written)
-            learn_own_write(r, c, c->items[i].it, m->delete_id);
+        if (written && delegates) {
+            one->state = ITEM_DELEGATED;
+            one->run = (struct owners_run){q->node_id, run_id};
+            one->it.item.version = m->delete_id;
+        } else if (written) {
+            caller_note_written(r, c, one, m->delete_id);
+        } else {
+            one->state = ITEM_UNSENT;
+        }
     }
+    if (!written || (delegates && m->placement != r->placement))
+        delegation_stop(r, c);
     if (request_timed_out(r, q, m) && !partners_find(r, q->node_id) && !c->lane.number)
         report_note(&c->report, &q->addr, false);       /* no stand-in will name it */
     bool unsure = c->in_tier && (!m || m->kind == MESSAGE_LOST);
@@ -149,14 +149,19 @@ static void answered(struct replication *r, const struct request_sent *q, const 
     }
     r->calls_in_tier -= c->in_tier;
     c->in_tier = false;
-    if (!c->open)
-        end_call(r, c, OUTCOME_VALUE);
-    else if (unsure || refused)
+    if (unsure || refused)
         end_call(r, c, unsure ? OUTCOME_UNSURE : OUTCOME_NOT_ME);
     else if (written)
-        send_items(r, c);
+        caller_go_on(r, c);
     else
         retry(r, c);
+}
+
+struct request_sent *caller_open_request(struct replication *r, struct write_call *c)
+{
+    struct request_sent how = {.done = answered, .owner = c, .client = c->waiter->client};
+
+    return requests_open(r, &how, &c->requests);
 }
 
 static struct runner find_runner(const struct replication *r, const struct write_call *c,
@@ -175,42 +180,53 @@ static struct runner find_runner(const struct replication *r, const struct write
                            .stands_in = true, .exists = true};
 }
 
-/* Give the request the items from `first` on that have its runner, as many as fit. Returns how many. */
-static unsigned assign(struct write_call *c, unsigned first, const struct request_sent *q)
-{
-    struct runner to = c->items[first].runner;
-    unsigned count = 0, most = to.member && is_legacy(to.member) ? 1 : BATCH_ITEMS_MAX;
-    size_t bytes = 0;
+/* The items of one request. */
+struct assignment {
+    struct call_item *first;
+    unsigned count;
+    size_t bytes;
+};
 
-    for (struct call_item *one = &c->items[first]; one < c->items + c->count; one++) {
-        if (one->request != UNSENT || !one->runner.exists || one->runner.member != to.member ||
+#define FOREACH_ASSIGNED(c, q, a, one)                                            \
+    for (struct call_item *one = (a).first; one < (c)->items + (c)->count; one++) \
+        if (one->state == ITEM_SENT && one->request_id == (q)->id)
+
+/* Give the request the items from `first` on that have its runner, as many as fit. */
+static struct assignment assign(struct write_call *c, struct call_item *first, const struct request_sent *q)
+{
+    struct runner to = first->runner;
+    unsigned most = to.member && is_legacy(to.member) ? 1 : BATCH_ITEMS_MAX;
+    struct assignment a = {.first = first};
+
+    for (struct call_item *one = first; one < c->items + c->count; one++) {
+        if (one->runner.member != to.member || one->state != ITEM_UNSENT || !one->runner.exists ||
             one->runner.stands_in != to.stands_in)
             continue;
-        bytes += replica_bytes(&one->it);
-        if (count && (count == most || bytes > 8 * (size_t)PAGE_BYTES)) {
+        size_t bytes = a.bytes + replica_bytes(&one->it);
+        if (a.count && (a.count == most || bytes > REQUEST_BYTES_MAX)) {
             one->runner.exists = false;     /* it follows when this request is answered */
+            most = a.count;
             continue;
         }
-        one->request = q->id;
-        count++;
+        one->state = ITEM_SENT;
+        one->request_id = q->id;
+        a = (struct assignment){first, a.count + 1, bytes};
     }
-    return count;
+    return a;
 }
 
-static void run_here(struct replication *r, struct write_call *c, unsigned first, unsigned count,
-                     const struct request_sent *q)
+static void run_here(struct replication *r, struct write_call *c, struct assignment a, const struct request_sent *q)
 {
     struct asker asker = {.request_id = request_call_id(q)};
-    struct run *w = write_new(r, &c->command, asker, count, c->text);
+    struct run *w = write_new(r, &c->command, asker, a.count, c->text);
 
     if (!w)
         return;
-    w->stands_in = c->items[first].runner.stands_in;
+    w->stands_in = a.first->runner.stands_in;
+    w->delegation.is_offered = c->delegation.state == DELEGATION_ASKING;
     w->client = q->client;
-    for (unsigned i = first; i < c->count; i++) {
-        if (c->items[i].request == q->id)
-            write_add(w, &c->items[i].it);
-    }
+    FOREACH_ASSIGNED(c, q, a, one)
+        write_add(w, &one->it);
     write_begin(r, w);
 }
 
@@ -228,60 +244,73 @@ static void run_in_tier(struct replication *r, struct write_call *c, const struc
     blob_unref(e.value);
 }
 
-static void run_there(struct replication *r, struct write_call *c, unsigned first, struct request_sent *q)
+static void run_there(struct replication *r, struct write_call *c, struct assignment a, struct request_sent *q)
 {
-    struct runner to = c->items[first].runner;
-    struct message m = {.kind = MESSAGE_WRITE, .flags = to.stands_in ? MESSAGE_STAND_IN : 0,
-                        .budget_ms = OWNER_TIMEOUTS * r->config.timeout_ms + CALL_TRIPS * r->trip_ms_max};
+    struct runner to = a.first->runner;
+    struct message m = {.kind = MESSAGE_WRITE, .budget_ms = owner_budget_ms(r),
+                        .flags = (to.stands_in ? MESSAGE_STAND_IN : 0) |
+                                 (c->delegation.state == DELEGATION_ASKING ? MESSAGE_DELEGATE : 0)};
     struct page page = {.blob = NULL};
 
+    page_reserve(&page, COMMAND_BYTES + a.bytes);
     command_put(&page, &c->command);
-    for (unsigned i = first; i < c->count; i++) {
-        if (c->items[i].request == q->id)
-            page_put_replica(&page, &c->items[i].it, r->now_ms);
-    }
+    FOREACH_ASSIGNED(c, q, a, one)
+        page_put_replica(&page, &one->it, r->now_ms);
     requests_send(r, q, to.member, &m, page_take(&page));
 }
 
-static void send_request(struct replication *r, struct write_call *c, unsigned first)
+static void send_request(struct replication *r, struct write_call *c, struct call_item *first)
 {
-    const struct listed_member *to = c->items[first].runner.member;
-    struct request_sent how = {.done = answered, .owner = c, .client = c->waiter->client};
-    struct request_sent *q = requests_open(r, &how, &c->requests);
+    const struct listed_member *to = first->runner.member;
+    struct request_sent *q = caller_open_request(r, c);
 
     if (!q) {
+        delegation_stop(r, c);
         retry(r, c);
         return;
     }
-    unsigned count = assign(c, first, q);
+    struct assignment a = assign(c, first, q);
     if (to && is_legacy(to))
-        legacy_ask(r, q, to, &c->command, &c->items[first].it);
+        legacy_ask(r, q, to, &c->command, &first->it);
     else if (to)
-        run_there(r, c, first, q);
+        run_there(r, c, a, q);
     else if (c->lane.number && !c->skips_tier && caller_tier_decides(r))
         run_in_tier(r, c, q);
     else
-        run_here(r, c, first, count, q);
+        run_here(r, c, a, q);
 }
 
 static void send_items(struct replication *r, struct write_call *c)
 {
-    bool waits = false;
+    bool waits = false, sends = false;
 
-    if (verb_is_atomic(c->command.verb) && !c->lane.number && !take_lane(r, c))
+    if (verb_is_atomic(c->command.verb) && !c->lane.number && !take_lane(r, c)) {
+        delegation_stop(r, c);
         return;                 /* free_call makes it due */
+    }
     for (struct call_item *one = c->items; one < c->items + c->count; one++) {
-        if (one->request == UNSENT) {
+        if (one->state == ITEM_UNSENT) {
             one->runner = find_runner(r, c, one->it.item.channel_hash);
             waits |= !one->runner.exists;
+            sends |= one->runner.exists;
         }
     }
-    for (unsigned i = 0; i < c->count; i++) {
-        if (c->items[i].request == UNSENT && c->items[i].runner.exists)
-            send_request(r, c, i);
+    for (struct call_item *one = c->items; sends && one < c->items + c->count; one++) {
+        if (one->state == ITEM_UNSENT && one->runner.exists)
+            send_request(r, c, one);
     }
     if (waits)
         retry(r, c);
+}
+
+void caller_go_on(struct replication *r, struct write_call *c)
+{
+    if (c->open)
+        delegation_go_on(r, c);
+    if (!c->open)
+        end_call(r, c, OUTCOME_VALUE);
+    else if (c->delegation.state == DELEGATION_OFF)
+        send_items(r, c);
 }
 
 static void copy_items(struct replication *r, struct write_call *c, const struct write *write)
@@ -296,7 +325,7 @@ static void copy_items(struct replication *r, struct write_call *c, const struct
         e->channel = span_copy(in->channel, &at);
         e->item.tags.mark_id = max_u64(e->item.tags.mark_id, store_marks(r->store)->last_id);
         replica_name(r, e, write->verb);
-        c->items[i].request = UNSENT;
+        c->items[i].state = ITEM_UNSENT;
     }
 }
 
@@ -326,6 +355,7 @@ void caller_begin(struct replication *r, const struct write *write, struct waite
     };
     list_init(&c->requests);
     list_init(&c->of_due);
+    list_init(&c->delegation.requests);
     copy_items(r, c, write);
     map_add(&r->calls, &c->of_waiter, (uintptr_t)w);
     if (verb_is_atomic(write->verb) &&
@@ -334,6 +364,7 @@ void caller_begin(struct replication *r, const struct write *write, struct waite
         return;
     }
     tick_by(r, deadline_ms(r, c));
+    delegation_begin(r, c, write->caller_blocks);
     send_items(r, c);
 }
 
@@ -372,10 +403,10 @@ void caller_tick(struct replication *r)
         struct write_call *c = CONTAINER_OF(due.next, struct write_call, of_due);
         list_remove(&c->of_due);
         if (r->now_ms < c->due_ms) {
-            due_at(r, c, c->due_ms);
+            caller_due_at(r, c, c->due_ms);
         } else {
             c->due_ms = NEVER_MS;
-            send_items(r, c);
+            caller_go_on(r, c);
         }
     }
 }

@@ -74,12 +74,14 @@ static const char *check_side(const struct replication *r)
 
 static const char *check_run(const struct replication *r, const struct run *w)
 {
-    bool is_idle = w->state == RUN_PAUSED || w->state == RUN_LOGGING || w->state == RUN_BEHIND_FIRST;
-    bool is_spread = w->state == RUN_SPREADING || w->state == RUN_BEHIND_FIRST;
+    bool has_timer = w->state == RUN_PAUSED || run_awaits_caller(w);
+    bool is_idle = has_timer || w->state == RUN_LOGGING || w->state == RUN_BEHIND_FIRST;
+    bool is_spread = w->state == RUN_SPREADING || w->state == RUN_BEHIND_FIRST || run_awaits_caller(w);
     bool is_atomic = verb_is_atomic(w->command.verb);
 
     REQUIRE(list_empty(&w->requests) == is_idle, "a run's requests do not fit its state");
-    REQUIRE(implies(w->state == RUN_PAUSED, *r->config.due_ms <= w->pause.due_ms), "nothing ends a run's pause");
+    REQUIRE(implies(has_timer, *r->config.due_ms <= w->pause.due_ms), "nothing ends a run's pause");
+    REQUIRE(implies(run_awaits_caller(w), !w->asker.request_id), "a run and its caller wait for each other");
     REQUIRE(implies(w->state == RUN_ASKING_TIER || w->state == RUN_BEHIND_FIRST || w->receipts, is_atomic),
             "a set or delete is run like an atomic write");
     REQUIRE(implies(is_spread, w->version && (w->receipts != NULL) == is_atomic), "a run spreads an unapplied write");

@@ -63,6 +63,7 @@ struct partner {
     struct listed_member last;  /* as the last list had it; this outlives its membership */
     struct list requests;       /* for which no write waits */
     uint64_t listed, told;      /* the last list that had it, and the last round of a write that it was in */
+    uint64_t first_listed;      /* all three are values of replication.last_id */
     struct {                    /* writes that did not reach it */
         uint64_t times, told;   /* how often that happened, and how often it knows of */
         uint64_t since_ms;      /* the first of this node's that it was not told of; or NEVER_MS */
@@ -75,13 +76,14 @@ struct partner {
         uint32_t pause_ms;
         uint64_t placement;     /* these three as it last said */
         uint8_t times_emptied;
-        bool knows_keep;        /* MESSAGE_KEEP */
+        bool knows_keep;        /* MESSAGE_KEEP, and MESSAGE_DELEGATE, which came with it */
     } sync;
     /* handoff.c. A walk moves `owed` to `paying`, and a failure moves it back. */
     struct debt owed, paying;
     struct page page;
     uint64_t lacks;             /* set values */
     uint64_t handoff_ms;        /* not before */
+    struct page finished;       /* delegation.h: the ids of its runs that this node has finished */
     struct page reads;          /* reads.c fills and sends it in one step */
 };
 

@@ -286,7 +286,7 @@ static struct partner *add_partner(struct replication *r, struct listed_member *
     if (!p)
         return NULL;
     *p = (struct partner){.state = PARTNER_BYSTANDER, .member = m, .last = *m, .missed.since_ms = NEVER_MS,
-                          .owed = NO_DEBT, .paying = NO_DEBT};
+                          .owed = NO_DEBT, .paying = NO_DEBT, .first_listed = r->last_id};
     list_init(&p->requests);
     map_add(&r->partners, &p->link, m->node_id);
     m->standing = (struct standing){.holds = false};
@@ -312,6 +312,7 @@ static void free_partner(struct replication *r, struct partner *p)
 {
     requests_cancel(r, &p->requests);
     blob_unref(page_take(&p->page));
+    blob_unref(page_take(&p->finished));
     map_remove(&r->partners, &p->link);
     mem_free(p);
 }

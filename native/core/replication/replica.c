@@ -25,12 +25,27 @@ static bool make_room(struct page *p, size_t bytes)
     return grown;
 }
 
+void page_reserve(struct page *p, size_t bytes)
+{
+    if (bytes)
+        make_room(p, bytes);
+}
+
 void page_put(struct page *p, struct span s)
 {
     if (s.bytes && make_room(p, s.bytes)) {
         memcpy(blob_fill(p->blob) + p->bytes, s.at, s.bytes);
         p->bytes += s.bytes;
     }
+}
+
+void page_put_u64(struct page *p, uint64_t number)
+{
+    uint8_t bytes[sizeof number];
+    struct writer w = writer_of(bytes, sizeof bytes);
+
+    put_u64(&w, number);
+    page_put(p, span_of(bytes, sizeof bytes));
 }
 
 struct blob *page_take(struct page *p)

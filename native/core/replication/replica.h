@@ -33,7 +33,9 @@ struct page {
     bool failed;                /* memory ran out */
 };
 
+void page_reserve(struct page *, size_t bytes);     /* for so many more */
 void page_put(struct page *, struct span);
+void page_put_u64(struct page *, uint64_t);
 void page_put_replica(struct page *, const struct replica *, uint64_t now_ms);
 /* The page is empty afterwards. NULL: it was before, or memory ran out. */
 struct blob *page_take(struct page *);

@@ -1,5 +1,5 @@
 /* The entry points (see replication.h). */
-#include "core/replication/replication_state.h"
+#include "core/replication/delegation.h"
 
 struct replication *replication_new(const struct replication_config *config, uint64_t now_ms)
 {
@@ -12,11 +12,11 @@ struct replication *replication_new(const struct replication_config *config, uin
     r->view = config->view;
     r->now_ms = now_ms;
     r->ahead_ms = r->wall_ahead_ms = config->wall_ms - now_ms;
-    r->partners_ms = NEVER_MS;
+    r->partners_ms = r->finished.due_ms = NEVER_MS;
     prng_seed(&r->prng, config->seed);
     r->hash_key = siphash_key_of(config->hash_key);
     r->caller_id = prng_next(&r->prng);
-    struct map *maps[] = {&r->requests, &r->calls, &r->lanes, &r->receipts, &r->partners};
+    struct map *maps[] = {&r->requests, &r->calls, &r->lanes, &r->delegated, &r->receipts, &r->partners};
     for (size_t i = 0; i < ARRAY_COUNT(maps); i++)
         map_init(maps[i]);
     struct list *lists[] = {&r->answered, &r->pages, &r->runs, &r->first_updates, &r->reads.requests,
@@ -43,7 +43,7 @@ void replication_free(struct replication *r)
     store_report_chores(r->store, NULL);
     receipts_clear(r);
     blob_unref(page_take(&r->journal));
-    struct map *maps[] = {&r->requests, &r->calls, &r->lanes, &r->receipts, &r->partners};
+    struct map *maps[] = {&r->requests, &r->calls, &r->lanes, &r->delegated, &r->receipts, &r->partners};
     for (size_t i = 0; i < ARRAY_COUNT(maps); i++)
         map_deinit(maps[i]);
     mem_free(r);
@@ -80,6 +80,8 @@ static frame_handler *handler_of(uint8_t kind)
         return write_frame;
     case MESSAGE_REPLICATE:
         return backup_replicate;
+    case MESSAGE_HANDBACK:
+        return delegation_frame;
     case MESSAGE_COLLECT:
         return backup_collect;
     case MESSAGE_HANDOFF:
@@ -92,9 +94,11 @@ static frame_handler *handler_of(uint8_t kind)
 }
 
 /* Its sender has given up, and the times in it are wrong. If only the sender's clock is slow, the
- * answer sets it. */
+ * answer sets it. That a write is finished stays true. */
 static bool is_late(const struct replication *r, const struct message *m)
 {
+    if (m->kind == MESSAGE_HANDBACK && m->flags & MESSAGE_DELEGATE)
+        return false;
     return keeps_rule(r, RULE_DEADLINE) && keeps_rule(r, RULE_CLOCK) &&
            (m->clock >> VERSION_TIME_SHIFT) + m->budget_ms <= versions_now(r) >> VERSION_TIME_SHIFT;
 }
@@ -192,6 +196,7 @@ void replication_tick(struct replication *r, uint64_t now_ms, uint64_t wall_ms, 
     wal_tick(r);
     write_tick(r);
     caller_tick(r);
+    delegation_tick(r);
     reads_tick(r);
     receipts_sweep(r, r->now_ms);
     leave(r);
@@ -203,8 +208,12 @@ bool replication_handed_off(const struct replication *r)
     struct store_stats held;
     bool has_heir = false;
 
-    if (!list_empty(&r->runs) || r->calls.count)
+    if (r->calls.count)
         return false;
+    LIST_FOREACH((struct list *)&r->runs, l) {
+        if (CONTAINER_OF(l, struct run, of)->state != RUN_UNCLAIMED)
+            return false;
+    }
     store_stats(r->store, &held);
     if (!list || !r->holds || !(held.entries || store_tombstones(r->store, true)->all.count))
         return true;

@@ -36,6 +36,7 @@ enum replication_rule {
     RULE_CLOCK = 4096,          /* nodes follow the fastest clock */
     RULE_ZONES = 8192,          /* the backup is in another zone */
     RULE_RESTORES = 16384,      /* a side that kept running, or a younger restore, outvotes a restore */
+    RULE_TAKE_OVER = 32768,     /* an owner spreads a delegated write whose caller has gone silent */
 };
 
 struct replication_config {
@@ -68,6 +69,7 @@ struct write {
     int64_t amount;
     const struct write_item *items;
     unsigned count;
+    bool caller_blocks;         /* a thread does nothing but wait for it (delegation.h) */
 };
 
 /* Copies the write. `waiter` (the caller's memory; set its client first) completes with OUTCOME_VALUE

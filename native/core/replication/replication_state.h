@@ -52,10 +52,15 @@ struct replication {
     struct list pages;          /* requests of the handoff */
     struct map calls, lanes;    /* caller.c */
     struct list calls_due;      /* those that have something to send, now or after a pause */
+    struct {                    /* delegated writes whose owners don't know yet that they are finished */
+        uint64_t due_ms;
+        size_t bytes;
+    } finished;
     uint64_t caller_id, last_id;
     unsigned calls_in_tier;
     bool wrote_in_tier;
     struct list runs, first_updates;        /* write.c, spread.c */
+    struct map delegated;       /* runs, by delegation.id */
     struct map receipts;
     struct map partners;
     bool holds;                 /* as standing.holds, of this node */
@@ -109,6 +114,12 @@ static inline uint32_t next_pause_ms(uint32_t pause_ms)
     return (uint32_t)min_u64(max_u64(2 * (uint64_t)pause_ms, RETRY_MS), RETRY_MS_MAX);
 }
 
+/* How long a caller waits for an owner. */
+static inline uint32_t owner_budget_ms(const struct replication *r)
+{
+    return OWNER_TIMEOUTS * r->config.timeout_ms + CALL_TRIPS * r->trip_ms_max;
+}
+
 static inline uint64_t hash_name(const struct replication *r, struct span name)
 {
     return rendezvous_channel(store_marks(r->store)->hash, name);
@@ -146,8 +157,8 @@ struct request_sent {
     struct addr addr;
     struct blob *asked;         /* the sender may leave a reference here, for `done` */
     struct {                    /* an answer of this node itself */
-        uint8_t kind;
-        uint64_t version;
+        uint8_t kind, flags;
+        uint64_t version, placement;
         struct blob *value;
     } local;
 };
@@ -202,6 +213,7 @@ void receipts_clear(struct replication *);
 
 /* caller.c */
 void caller_begin(struct replication *, const struct write *, struct waiter *);
+uint64_t caller_patience_ms(const struct replication *, enum write_verb);   /* then a call is unsure */
 bool caller_tier_decides(const struct replication *);
 void caller_tick(struct replication *);
 void caller_free_all(struct replication *);
@@ -223,6 +235,7 @@ void write_tick(struct replication *);
 void write_free_all(struct replication *);
 void spread_begin(struct replication *, struct run *);
 void spread_tell(struct replication *, struct run *);       /* its records are in the journal */
+void spread_take_over(struct replication *, struct run *);  /* from its caller */
 void spread_confirm(struct replication *, struct run *);
 /* The effect that writes the item to the second tier. Its value is the caller's to set. */
 struct effect spread_tier_effect(const struct replication *, const struct replica *);

@@ -59,7 +59,7 @@ bool report_take_nodes(struct reader *r, struct report *out)
 
 struct blob *report_encode(const struct report *r)
 {
-    struct blob *b = blob_new(9 + (r->count ? report_nodes_bytes(r) : 0));
+    struct blob *b = blob_new(REPORT_RESULT_BYTES + (r->count ? report_nodes_bytes(r) : 0));
 
     if (!b)
         return NULL;

@@ -22,6 +22,8 @@ void report_deinit(struct report *);
 /* A node that was unreached once stays so. Beyond 256 nodes only unreached ones are added, up to 512. */
 void report_note(struct report *, const struct addr *, bool confirmed);
 
+#define REPORT_RESULT_BYTES 9u
+
 /* said 1 | sum 8 | the nodes, unless there are none. NULL: out of memory. */
 struct blob *report_encode(const struct report *);
 /* Adds sum and nodes to *out. False: malformed. */

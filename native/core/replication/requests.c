@@ -72,7 +72,9 @@ void requests_answer(struct replication *r, struct asker to, struct message *m, 
         effects_answer(r->fx, to.conn_id, m, value);
     } else if (q) {
         q->local.kind = m->kind;
+        q->local.flags = m->flags;
         q->local.version = m->delete_id;
+        q->local.placement = m->placement;
         q->local.value = blob_ref(value);
         answer_locally(r, q);
     }
@@ -125,7 +127,8 @@ void requests_deliver(struct replication *r)
 {
     while (!list_empty(&r->answered)) {
         struct request_sent *q = CONTAINER_OF(r->answered.next, struct request_sent, of_answered);
-        struct message m = {.kind = q->local.kind, .delete_id = q->local.version};
+        struct message m = {.kind = q->local.kind, .flags = q->local.flags, .delete_id = q->local.version,
+                            .placement = q->local.placement};
         requests_end(r, request_call_id(q), m.kind ? &m : NULL, q->local.value);
     }
 }

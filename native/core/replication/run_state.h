@@ -12,7 +12,8 @@
  *
  * It begins in COLLECTING, which a calm key leaves at once. Instead of a pause that would outlast its
  * caller's patience, it answers BUSY. write.c has the left half, wal.c LOGGING, and spread.c the last two
- * states.
+ * states. With delegation.h, it goes from SPREADING to DELEGATED. If it has to come back from there while
+ * nobody waits, it ends in UNCLAIMED.
  */
 #ifndef PEERAGE_REPLICATION_RUN_STATE_H
 #define PEERAGE_REPLICATION_RUN_STATE_H
@@ -29,6 +30,8 @@ enum run_state {
     RUN_LOGGING,                /* its records to be in the journal */
     RUN_SPREADING,              /* the answers to REPLICATE, and the second tier's */
     RUN_BEHIND_FIRST,           /* the first atomic write of the key's series to reach all members */
+    RUN_DELEGATED,              /* its caller to tell the other candidates, until due_ms */
+    RUN_UNCLAIMED,              /* its caller to ask for the result, until due_ms */
 };
 
 /* The worst answer of a round of COLLECT or REPLICATE. */
@@ -47,7 +50,7 @@ struct run {
     struct list of, of_first, requests;
     enum run_state state;       /* only write_enter changes it */
     enum run_answers answers;
-    /* The request. Only a repetition of it changes `asker` (wal.c). */
+    /* The request. Only a repetition of it (wal.c) or a HANDBACK changes `asker`. */
     struct write_command command;
     struct asker asker;
     void *client;               /* of a caller in this process */
@@ -69,6 +72,7 @@ struct run {
     } collect;
     struct {
         bool broadcasts;        /* all members get a notice */
+        bool delegates;         /* this round leaves the candidates to the caller */
         bool backed_up;         /* a replica or its stand-in has answered */
         unsigned rounds;
         uint64_t doubts;        /* replication.doubts when the first began */
@@ -77,6 +81,11 @@ struct run {
         struct list of;
         uint64_t ticket, since_ms, answer_ms;
     } wal;
+    struct {
+        bool is_offered;        /* by a caller with the same placement and the same marks */
+        uint64_t id;            /* from replication.last_id; 0: it was never delegated */
+        struct map_link link;
+    } delegation;
     uint64_t version;
     struct report report;
     struct blob *text;          /* holds the spans of the items */
@@ -88,8 +97,17 @@ struct run {
         struct replica it;      /* with a reference to its blob */
         uint64_t source_version;
         bool existed, was_buried, is_latest;
+        struct keepers {        /* as the last round found them; valid until the members change */
+            const struct listed_member *replicas[2], *stand_in;     /* each may be NULL */
+            bool is_calm;
+        } keepers;
     } items[];
 };
+
+static inline bool run_awaits_caller(const struct run *w)
+{
+    return w->state == RUN_DELEGATED || w->state == RUN_UNCLAIMED;
+}
 
 static inline void run_note_answer(struct run *w, enum run_answers answer)
 {

@@ -8,7 +8,7 @@
  * No write waits for a guest that owns nothing, or for a node that is known to be unreachable. Whoever
  * does not acknowledge is repaired later (partners.c).
  */
-#include "core/replication/replication_state.h"
+#include "core/replication/delegation.h"
 
 #define ROUNDS_MAX 3u           /* one more follows a failure, or a change of members */
 
@@ -19,37 +19,44 @@ static bool can_stand_in(const struct listed_member *m)
     return m->candidate && !m->self && !m->standing.unreachable;
 }
 
-/* NULL: none is needed, or there is none. */
-static const struct listed_member *stand_in_for(const struct replication *r, uint64_t channel_hash)
+static struct keepers keepers_of(const struct replication *r, uint64_t channel_hash)
 {
     const struct member_list *list = r->view->list;
     unsigned at[RANKS_MAX], count = member_list_rank(list, channel_hash, RANKS_MAX, at);
+    struct keepers k = {.is_calm = view_is_calm(r->view, channel_hash)};
 
-    if (count < RANKS_MAX || can_stand_in(&list->members[at[0]]) || can_stand_in(&list->members[at[1]]))
-        return NULL;
-    for (unsigned i = 0; i < list->count; i++) {
+    for (unsigned i = 0; i < count && i < 2; i++)
+        k.replicas[i] = &list->members[at[i]];
+    if (count < RANKS_MAX || can_stand_in(k.replicas[0]) || can_stand_in(k.replicas[1]))
+        return k;
+    for (unsigned i = 0; !k.stand_in && i < list->count; i++) {
         const struct listed_member *m = &list->members[(at[2] + i) % list->count];
-        if (can_stand_in(m))
-            return m;
+        k.stand_in = can_stand_in(m) ? m : NULL;
     }
-    return NULL;
+    return k;
 }
 
-static enum share share_of(const struct replication *r, const struct run *w, const struct replica *e,
+static void find_keepers(const struct replication *r, struct run *w)
+{
+    for (struct run_item *one = w->items; one < w->items + w->count; one++)
+        one->keepers = keepers_of(r, one->it.item.channel_hash);
+}
+
+static enum share share_of(const struct replication *r, const struct run *w, const struct run_item *one,
                            const struct listed_member *m)
 {
     const struct view *v = r->view;
-    uint64_t hash = e->item.channel_hash;
+    uint64_t hash = one->it.item.channel_hash;
 
-    if (e->is_mark)
+    if (one->it.is_mark)
         return SHARE_NOTICE;
-    if (member_list_is_replica(v->list, hash, m->node_id))
+    if (m == one->keepers.replicas[0] || m == one->keepers.replicas[1])
         return SHARE_REPLICA;
-    if (m == stand_in_for(r, hash))
+    if (m == one->keepers.stand_in)
         return SHARE_STAND_IN;
     if (is_legacy(m))
         return SHARE_NOTICE;
-    if (!view_is_calm(v, hash) && view_is_source(v, hash, m))
+    if (!one->keepers.is_calm && view_is_source(v, hash, m))
         return m->draining || m->guest || view_times_kept(v, hash, m->node_id) ? SHARE_FORMER : SHARE_NOTICE;
     return w->spread.broadcasts ? SHARE_NOTICE : SHARE_NONE;
 }
@@ -87,7 +94,8 @@ void spread_confirm(struct replication *r, struct run *w)
     }
     for (unsigned i = 0; !w->receipts && i < w->count; i++)
         w->report.sum += w->items[i].existed;
-    write_end(r, w, MESSAGE_WRITTEN);
+    if (!delegation_keeps_result(r, w))
+        write_end(r, w, MESSAGE_WRITTEN);
 }
 
 static void end_round(struct replication *r, struct run *w)
@@ -104,11 +112,13 @@ static void end_round(struct replication *r, struct run *w)
     if (!list_empty(&w->of_first) && r->runs.next != r->runs.prev)
         tick_by(r, r->now_ms);
     list_remove(&w->of_first);
-    bool has_backup = r->view->list && r->view->list->candidates > 1;
-    if (superseded || (w->receipts && has_backup && !w->spread.backed_up)) {
+    bool needs_backup = w->receipts && r->view->list && r->view->list->candidates > 1 && !w->spread.delegates;
+    if (superseded || (needs_backup && !w->spread.backed_up)) {
         /* If the write is part of the state that wins, the next try finds its receipt. */
         w->collect.asks_all |= refused;
         write_again(r, w);
+    } else if (w->spread.delegates) {
+        delegation_offer(r, w);
     } else {
         spread_confirm(r, w);
     }
@@ -118,9 +128,9 @@ static void note_missed(struct replication *r, struct run *w, struct partner *p,
 {
     unsigned lacks = 0;
 
-    for (unsigned i = 0; i < w->count; i++) {
-        const struct replica *e = &w->items[i].it;
-        lacks += e->has_value && share_of(r, w, e, p->member) == SHARE_REPLICA;
+    for (const struct run_item *one = w->items; one < w->items + w->count; one++) {
+        lacks += one->it.has_value && !one->it.is_mark &&
+                 member_list_is_replica(r->view->list, one->it.item.channel_hash, p->member->node_id);
     }
     r->stats.writes_unconfirmed += share == SHARE_REPLICA;
     partners_missed(r, p, w->begun_ms, lacks);
@@ -201,16 +211,16 @@ static struct request_sent *open_request(struct replication *r, struct run *w, s
 
 static void tell_member(struct replication *r, struct run *w, const struct listed_member *to, uint64_t round)
 {
-    struct partner *p = to ? partners_find(r, to->node_id) : NULL;
+    struct partner *p = to && !to->self ? partners_find(r, to->node_id) : NULL;
     struct page page = {.blob = NULL};
     enum share most = SHARE_NONE;
     struct request_sent *q;
 
-    if (!p || p->told == round)
+    if (!p || p->told == round || (w->spread.delegates && to->candidate))
         return;
     p->told = round;
     for (struct run_item *one = w->items; one < w->items + w->count; one++) {
-        enum share share = share_of(r, w, &one->it, to);
+        enum share share = share_of(r, w, one, to);
         most = share > most ? share : most;
         if (share == SHARE_NONE || to->standing.unreachable)
             continue;
@@ -244,10 +254,9 @@ static void store_items(struct replication *r, struct run *w, bool records)
 
 static void begin_round(struct replication *r, struct run *w)
 {
-    const struct member_list *list = r->view->list;
     uint64_t round = ++r->last_id;
-    unsigned at[RANKS_MAX];
 
+    w->spread.delegates &= !w->spread.rounds;
     if (w->spread.rounds++)
         store_items(r, w, false);       /* this leaves a floor, if the value has expired meanwhile */
     w->answers = ANSWERS_GOOD;
@@ -256,11 +265,11 @@ static void begin_round(struct replication *r, struct run *w)
         if (!one->it.is_mark && !view_keeps(r->view, one->it.item.channel_hash, true))
             partners_owe_replicas(r, one->it.item.channel_hash);
     }
+    find_keepers(r, w);
     for (struct run_item *one = w->items; one < w->items + w->count; one++) {
-        unsigned count = member_list_rank(list, one->it.item.channel_hash, 2, at);
-        for (unsigned i = 0; i < count; i++)
-            tell_member(r, w, &list->members[at[i]], round);
-        tell_member(r, w, stand_in_for(r, one->it.item.channel_hash), round);
+        tell_member(r, w, one->keepers.replicas[0], round);
+        tell_member(r, w, one->keepers.replicas[1], round);
+        tell_member(r, w, one->keepers.stand_in, round);
     }
     if (w->spread.broadcasts || !r->view->settled) {
         FOREACH_PARTNER(r, p)
@@ -331,8 +340,12 @@ void spread_tell(struct replication *r, struct run *w)
     const struct member_list *list = r->view->list;
 
     write_enter(w, RUN_SPREADING);
+    /* After a stall, this node may have started again from files that did not have the record yet. */
+    if (w->spread.doubts != r->doubts && !w->receipts)
+        store_items(r, w, false);
     w->spread.rounds = 0;
     w->spread.backed_up = false;
+    w->spread.delegates = delegation_is_possible(r, w);
     w->spread.broadcasts |= has_legacy(r);
     r->stats.writes_applied += w->count;
     if (w->receipts && w->spread.broadcasts && !has_legacy(r))
@@ -341,5 +354,11 @@ void spread_tell(struct replication *r, struct run *w)
         report_note(&w->report, &list->members[list->self].addr, true);
     for (unsigned i = 0; *r->config.has_tier && i < w->count; i++)
         tell_tier(r, w, i);
+    begin_round(r, w);
+}
+
+void spread_take_over(struct replication *r, struct run *w)
+{
+    write_enter(w, RUN_SPREADING);
     begin_round(r, w);
 }

@@ -4,8 +4,6 @@
 #include "core/base/siphash.h"
 #include "core/store/manifests.h"
 
-#define COMMAND_BYTES 25u
-
 void command_put(struct page *p, const struct write_command *c)
 {
     uint8_t bytes[COMMAND_BYTES];

@@ -31,6 +31,8 @@ struct write_command {
     int64_t amount;
 };
 
+#define COMMAND_BYTES 25u
+
 void command_put(struct page *, const struct write_command *);
 bool command_take(struct reader *, struct write_command *out);        /* false: malformed */
 

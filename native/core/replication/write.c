@@ -4,7 +4,7 @@
  * source answers only once it no longer runs the key's writes itself. An atomic write needs every
  * source to answer. A set or delete goes on without those that don't.
  */
-#include "core/replication/replication_state.h"
+#include "core/replication/delegation.h"
 
 static bool is_atomic(const struct run *w) { return verb_is_atomic(w->command.verb); }
 
@@ -12,7 +12,7 @@ struct run *write_new(struct replication *r, const struct write_command *c, stru
                       struct blob *text)
 {
     struct run *w = mem_alloc(sizeof *w + room * sizeof w->items[0]);
-    uint64_t budget_ms = (uint64_t)OWNER_TIMEOUTS * r->config.timeout_ms + (uint64_t)CALL_TRIPS * r->trip_ms_max;
+    uint64_t budget_ms = owner_budget_ms(r);
 
     if (!w) {
         requests_answer_kind(r, asker, MESSAGE_BUSY);
@@ -40,8 +40,10 @@ void write_enter(struct run *w, enum run_state state)
         [RUN_LOGGING] = 1u << RUN_SPREADING,
         [RUN_ASKING_TIER] = 1u << RUN_COLLECTING | 1u << RUN_PAUSED,
         [RUN_PAUSED] = 1u << RUN_COLLECTING,
-        [RUN_SPREADING] = 1u << RUN_PAUSED | 1u << RUN_BEHIND_FIRST,
-        [RUN_BEHIND_FIRST] = 1u << RUN_BEHIND_FIRST,
+        [RUN_SPREADING] = 1u << RUN_PAUSED | 1u << RUN_BEHIND_FIRST | 1u << RUN_DELEGATED | 1u << RUN_UNCLAIMED,
+        [RUN_DELEGATED] = 1u << RUN_SPREADING,
+        [RUN_BEHIND_FIRST] = 1u << RUN_BEHIND_FIRST | 1u << RUN_UNCLAIMED,
+        [RUN_UNCLAIMED] = 0,
     };
 
     assert(may_follow[w->state] >> state & 1);
@@ -55,6 +57,8 @@ static void free_run(struct replication *r, struct run *w)
     list_remove(&w->of);
     list_remove(&w->of_first);
     list_remove(&w->wal.of);
+    if (w->delegation.id)
+        map_remove(&r->delegated, &w->delegation.link);
     for (unsigned i = 0; i < w->count; i++)
         blob_unref(w->items[i].it.item.blob);
     blob_unref(w->given.item.blob);
@@ -102,6 +106,7 @@ static void apply_sets(struct replication *r, struct run *w)
         struct replica *e = &one->it;
         e->item.version = w->version;
         e->item.stored_ms = r->now_ms;
+        w->delegation.is_offered &= !e->has_value || e->item.tags.mark_id >= last_mark;
         e->item.tags.mark_id = max_u64(e->item.tags.mark_id, last_mark);
         e->of_channel |= bundled_has(r->store, e->item.channel_hash, r->now_ms);
         w->spread.broadcasts |= e->of_channel || e->is_mark || key_has_copies(e->item.key);
@@ -364,6 +369,7 @@ void write_frame(struct replication *r, struct asker asker, const struct message
     if (!w)
         return;
     w->stands_in = m->flags & MESSAGE_STAND_IN && !is_atomic(w);
+    w->delegation.is_offered = m->flags & MESSAGE_DELEGATE && m->placement == r->placement && !w->stands_in;
     w->deadline = m->clock + ((uint64_t)m->budget_ms << VERSION_TIME_SHIFT);
     uint64_t usual = (uint64_t)OWNER_TIMEOUTS * r->config.timeout_ms << VERSION_TIME_SHIFT;
     if (versions_now(r) > m->clock + usual && keeps_rule(r, RULE_DEADLINE))
@@ -379,6 +385,8 @@ void write_tick(struct replication *r)
         struct run *w = CONTAINER_OF(l, struct run, of);
         if (w->state == RUN_BEHIND_FIRST) {
             spread_confirm(r, w);
+        } else if (run_awaits_caller(w)) {
+            delegation_tick_run(r, w);
         } else if (w->state == RUN_PAUSED && r->now_ms >= w->pause.due_ms) {
             write_enter(w, RUN_COLLECTING);
             collect(r, w);

@@ -82,9 +82,12 @@ static int ask_core(struct client_question *q, const struct write *write)
     t.appends = !q->client->is_loop;
     own_calls_take(q, &t);
     client_locked_end(q->client, &t);
-    if (t.appends && t.has_records)
-        append_here(q);
     own_calls_send(q);
+    if (t.appends && t.has_records) {
+        connections_flush(&q->client->connections);     /* the other owners work meanwhile */
+        append_here(q);
+        own_calls_send(q);
+    }
     return rc;
 }
 
@@ -97,9 +100,11 @@ static int begin(struct client *c, const struct peerage_changes *all, struct wri
         return refuse(all, 0, ERR_FORKED);
     if (!all->count || write.verb > WRITE_REPLACE)
         return refuse(all, 0, ERR_UNSUPPORTED);
+    write.caller_blocks = !c->is_loop;
     struct client_question *q = question_new(c, all->names, PEERAGE_EVENT_REPORT, token, &rc);
     if (!q)
         return refuse(all, 0, rc);
+    q->skips_addresses = all->names->flags & PEERAGE_NO_ADDRESSES;
     struct write_item *items = all->count == 1 ? &one : mem_alloc(all->count * sizeof *items);
     rc = items ? read_items(c->peerage, all, &write, items) : refuse(all, 0, ERR_NOMEM);
     if (rc == 0)
@@ -192,6 +197,7 @@ int report_read(const struct client_question *q, struct peerage_report *out)
     if (q->answer.outcome != OUTCOME_VALUE)
         return question_error(q->answer.outcome);
     report_decode(blob_span(q->answer.blob), &r);
+    r.count = q->skips_addresses ? 0 : r.count;
     if (q->gets_receipt) {
         out->changed = r.said;
         out->sum = r.sum;

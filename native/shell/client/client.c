@@ -198,7 +198,7 @@ static bool is_interrupted(const struct client *c)
     return c->interrupted && c->interrupted(c->argument);
 }
 
-/* A write goes on from its owner to the backup. */
+/* The owner of a write appends to the journal, or asks the backup. */
 static unsigned hops_of(const struct client *c)
 {
     bool writes = !list_empty(&c->questions) &&

@@ -11,7 +11,7 @@
 struct own_call {
     struct list of;             /* client_question.calls */
     struct request request;
-    struct client *client;
+    struct client_question *question;
     uint64_t due_ms;
     struct effect wanted;
 };
@@ -31,9 +31,9 @@ static void give_to_loop(struct own_call *call)
 {
     struct locked t;
 
-    locked_begin(call->client->peerage, &t);
+    locked_begin(call->question->client->peerage, &t);
     effects_move(&t.effects, &call->wanted);
-    locked_end(call->client->peerage, &t);
+    locked_end(call->question->client->peerage, &t);
     free_call(call);
 }
 
@@ -45,15 +45,22 @@ static bool send_call(struct request *r, struct stream *stream)
     return stream_queue(stream, &e->message, e->value, clock_wall_ms()) == 0;
 }
 
+static void queue_new(struct client_question *);
+
+/* The last answer of a batch's owners makes the requests to their backups. */
 static void take_answer(struct request *r, const struct message *m, struct blob *value)
 {
     struct own_call *call = call_of(r);
+    struct client_question *q = call->question;
     struct locked t;
 
-    client_locked_begin(call->client, &t);
-    node_reply(call->client->peerage->node, call->wanted.call_id, m, value, t.now_ms, &t.effects);
-    client_locked_end(call->client, &t);
+    client_locked_begin(q->client, &t);
+    node_reply(q->client->peerage->node, call->wanted.call_id, m, value, t.now_ms, &t.effects);
+    bool has_new = m && own_calls_take(q, &t);
+    client_locked_end(q->client, &t);
     free_call(call);
+    if (has_new)
+        queue_new(q);
 }
 
 static void lose_connection(struct request *r, enum connection_end how, bool reused)
@@ -66,7 +73,7 @@ static void lose_connection(struct request *r, enum connection_end how, bool reu
 
 static const struct request_kind own_calls = {send_call, take_answer, NULL, lose_connection};
 
-void own_calls_take(struct client_question *q, struct locked *t)
+bool own_calls_take(struct client_question *q, struct locked *t)
 {
     size_t kept = 0;
 
@@ -77,20 +84,24 @@ void own_calls_take(struct client_question *q, struct locked *t)
             t->effects.at[kept++] = *e;
             continue;
         }
-        *call = (struct own_call){.request.kind = &own_calls, .client = q->client, .wanted = *e,
+        *call = (struct own_call){.request.kind = &own_calls, .question = q, .wanted = *e,
                                   .due_ms = t->now_ms + e->message.budget_ms};
         list_init(&call->request.of);
         list_add_tail(&q->calls, &call->of);
     }
+    bool has_taken = kept < t->effects.count;
     t->effects.count = kept;
+    return has_taken;
 }
 
-void own_calls_send(struct client_question *q)
+static void queue_new(struct client_question *q)
 {
     struct client *c = q->client;
 
     LIST_FOREACH_SAFE(&q->calls, l) {
         struct own_call *call = CONTAINER_OF(l, struct own_call, of);
+        if (call->request.on)
+            continue;
         /* An event loop may be blocked before a new connection stands. It still dials, for next time. */
         if (!connections_send(&c->connections, &call->request, &call->wanted.addr, call->wanted.node_id) ||
             (c->is_loop && !call->request.id)) {
@@ -100,6 +111,13 @@ void own_calls_send(struct client_question *q)
         count(&c->peerage->totals.calls);
         client_due(c, call->due_ms);
     }
+}
+
+void own_calls_send(struct client_question *q)
+{
+    struct client *c = q->client;
+
+    queue_new(q);
     if (c->running)
         return;
     connections_flush(&c->connections);
@@ -112,7 +130,7 @@ static void time_out(struct own_call *call)
 {
     struct connection *k = call->request.on;
 
-    hint_membership(call->client->peerage, &call->wanted.addr, 0);
+    hint_membership(call->question->client->peerage, &call->wanted.addr, 0);
     take_answer(&call->request, NULL, NULL);
     if (k && list_empty(&k->requests) && !k->permits) {
         sockets_reset(k->stream->fd);

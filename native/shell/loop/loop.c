@@ -193,7 +193,7 @@ void loop_watch(struct loop *loop)
     mailbox_open(&loop->peerage->mailbox, loop->ev, &loop->async);
 }
 
-/* A node of this host that asks one question after the other asks the next one soon. So the thread
+/* A node of this host that reads or writes one key after the other sends the next soon. So the thread
  * polls for it before it sleeps. If many ask at once, there is always something to do. */
 static bool is_polling(struct loop *loop)
 {

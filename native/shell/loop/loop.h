@@ -36,7 +36,7 @@ struct loop {
     uint64_t due_ms;            /* what the timer is set to */
     struct busy_poll busy_poll; /* for the next question from this host */
     uint64_t poll_until_ns;     /* 0: it is not polling */
-    unsigned asked;             /* questions from this host since it last slept or polled */
+    unsigned asked;             /* requests from this host since it last slept or polled */
     struct swim_out out;
     struct log_limit limits[SWIM_LOG_COUNT];    /* of membership's log lines, by kind */
     struct udp udp;

@@ -230,7 +230,7 @@ static void take_frame(struct inbound *i, const struct message *m, struct blob *
             node_table(p->node, i->id, m, value, clock_now_ms(), &effects);
         loop_carry(loop, &effects);
     } else {
-        loop->asked += i->near && m->kind == MESSAGE_ASK;
+        loop->asked += i->near && (m->kind == MESSAGE_ASK || m->kind == MESSAGE_WRITE || m->kind == MESSAGE_REPLICATE);
         loop_locked_begin(loop, &t);
         if (m->kind == MESSAGE_COUNTER)
             node_counter_frame(p->node, i->id, m, value, clock_wall_ms(), &t.effects);

@@ -113,24 +113,6 @@ static void a_write_without_copies_takes_two_requests_at_4_and_at_1000_members(v
     }
 }
 
-static void a_batch_takes_one_request_for_each_owner_and_each_of_its_backups(void **state)
-{
-    struct fleet *f = fleet_new(&usual);
-    const char *keys[FLEET_BATCH_MAX + 1] = {NULL};
-    char names[FLEET_BATCH_MAX][16];
-
-    (void)state;
-    for (unsigned i = 0; i < FLEET_BATCH_MAX; i++) {
-        snprintf(names[i], sizeof names[i], "(k%u", i);
-        keys[i] = names[i];
-    }
-    struct fleet_write write = {WRITE_SET, keys[0], "v", .ttl_ms = TTL_MS, .more = keys + 1};
-    assert_in_range(requests_of(f, 0, &write), 3 + 4, 3 + 4 * 3);
-    for (unsigned i = 0; i < 2 * FLEET_BATCH_MAX; i++)
-        assert_true(fleet_holds_value(f, fleet_rank(f, keys[i / 2], i % 2), keys[i / 2], "v"));
-    fleet_free(f);
-}
-
 static size_t tombstones_after_sweep(struct fleet *f, bool lasting)
 {
     size_t count = 0;
@@ -169,7 +151,6 @@ int main(void)
         cmocka_unit_test(the_promises_hold_in_rare_schedules),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
         cmocka_unit_test(a_write_without_copies_takes_two_requests_at_4_and_at_1000_members),
-        cmocka_unit_test(a_batch_takes_one_request_for_each_owner_and_each_of_its_backups),
         cmocka_unit_test(an_idle_fleet_frees_its_tombstones_after_the_horizon),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

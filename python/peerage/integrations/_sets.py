@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from .._native import TooBigError
+from ..asking import change_many, write
 from ..cache import UNSET, Cache
 from ..errors import log_too_big
 
@@ -14,7 +15,7 @@ from ..errors import log_too_big
 def set_one(cache: Cache, key: str, value: Any, ttl: Any = UNSET, tags: tuple[str, ...] = ()) -> bool:
     """False: it was too big."""
     with log_too_big(key):
-        cache.set(key, value, ttl=ttl, tags=tags)
+        write(cache._node, *cache._names.place(key, None), cache._item(value, ttl, UNSET, tags))
         return True
     cache.delete(key)
     return False
@@ -23,7 +24,7 @@ def set_one(cache: Cache, key: str, value: Any, ttl: Any = UNSET, tags: tuple[st
 def set_many(cache: Cache, values: Mapping[str, Any], ttl: Any = UNSET, tags: tuple[str, ...] = ()) -> list[str]:
     """Returns the keys whose values were too big."""
     try:
-        cache.set_many(values, ttl=ttl, tags=tags)
+        change_many(cache._node, *cache._items(values, None, ttl, UNSET, tags), quiet=True)
     except TooBigError:
         return [key for key, value in values.items() if not set_one(cache, key, value, ttl, tags)]
     return []

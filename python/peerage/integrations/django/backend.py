@@ -14,7 +14,7 @@ from django.core.exceptions import SynchronousOnlyOperation
 
 from ... import default as of_process
 from ..._native import SKIP_LOADS, NumberError, TooBigError
-from ...asking import change_many
+from ...asking import change_many, write
 from ...cache import Cache
 from ...errors import log_too_big
 from .. import _sets
@@ -77,11 +77,10 @@ class PeerageCache(DjangoRedisMethods):
     # A value that is too big is not stored, but its key must not keep the old one.
 
     def _set(self, name: str, value: Any, ttl: float | None, must_exist: bool = False) -> bool:
+        if not must_exist:
+            return _sets.set_one(self._cache, name, value, ttl)
         with log_too_big(name):
-            if must_exist:
-                return _atomic.replace(self._cache, name, value, ttl)
-            self._cache.set(name, value, ttl=ttl)
-            return True
+            return _atomic.replace(self._cache, name, value, ttl)
         self._cache.delete(name)
         return False
 
@@ -155,7 +154,7 @@ class PeerageCache(DjangoRedisMethods):
         else:
             name = self.key_func(key, prefix, self.version if version is None else version)
         self._locks.release([name])
-        return self._cache.delete(name).existed
+        return write(self._cache._node, *self._cache._names.place(name, None), None)
 
     async def adelete(self, key: Any, version: int | None = None) -> bool:
         name = self.make_and_validate_key(key, version)
@@ -204,7 +203,7 @@ class PeerageCache(DjangoRedisMethods):
         names = self._names(keys, version)
         self._locks.release(names)
         places = self._cache._names.places(list(names), None)
-        return change_many(self._cache._node, places, [])[1] if names else None
+        return change_many(self._cache._node, places, [], quiet=True)[1] if names else None
 
     async def adelete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
         names = self._names(keys, version)

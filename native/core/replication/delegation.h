@@ -1,0 +1,40 @@
+/* Delegation: the caller of a write tells the backups in place of the owners.
+ *
+ *     caller -- WRITE, DELEGATE ----> each owner      gives the version, stores, journals
+ *            <- WRITTEN, DELEGATE --
+ *            -- REPLICATE ----------> each backup     (each candidate, if a key has copies)
+ *            <- DONE ---------------                  the call returns
+ *            -- HANDBACK, DELEGATE -> each owner      later, for many calls at once: they are finished
+ *
+ * So each node gets one REPLICATE of a batch, and not one from every owner. And a single write wakes its
+ * owner once, not twice, while its caller is awake anyway.
+ *
+ * The owner stays responsible, and keeps its run. If anything fails, takes long, or the members change,
+ * the caller sends a plain HANDBACK, and the owner spreads the write as usual. So it does if it hears
+ * nothing. An owner may also decline, as release 0.2.0 always does: it then answers when all are told.
+ */
+#ifndef PEERAGE_REPLICATION_DELEGATION_H
+#define PEERAGE_REPLICATION_DELEGATION_H
+
+#include "core/replication/replication_state.h"
+
+/* delegation_owner.c */
+bool delegation_is_possible(const struct replication *, const struct run *);
+void delegation_offer(struct replication *, struct run *);      /* in place of spread_confirm */
+/* The run has been taken over, and is done. False: somebody waits for that. */
+bool delegation_keeps_result(struct replication *, struct run *);
+void delegation_tick_run(struct replication *, struct run *);
+void delegation_release(struct replication *, uint64_t run_id);
+void delegation_frame(struct replication *, struct asker, const struct message *, struct blob *);
+
+/* delegation_caller.c */
+struct write_call;
+void delegation_begin(struct replication *, struct write_call *, bool caller_blocks);   /* if it pays */
+/* Read the value of a WRITTEN with DELEGATE. False: malformed. */
+bool delegation_accept(struct write_call *, struct blob *, uint64_t *run_id);
+void delegation_stop(struct replication *, struct write_call *);
+/* Tell the other nodes once all owners have answered, or hand the delegated items back. */
+void delegation_go_on(struct replication *, struct write_call *);
+void delegation_tick(struct replication *);
+
+#endif

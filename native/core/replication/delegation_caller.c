@@ -1,0 +1,304 @@
+/* Delegation at the caller (see delegation.h). */
+#include "core/replication/delegation.h"
+
+#include "core/replication/call_state.h"
+
+/* Owners keep finished writes until they are told. That happens after PEER_TIMEOUT, or sooner: */
+#define FINISHED_RUNS_MAX 64u                   /* of one owner */
+#define FINISHED_BYTES_MAX REQUEST_BYTES_MAX    /* of all */
+
+#define FOREACH_ITEM(c, one) for (struct call_item *one = (c)->items; one < (c)->items + (c)->count; one++)
+
+static bool is_atomic(const struct write_call *c) { return verb_is_atomic(c->command.verb); }
+
+/* Whether to delegate. */
+
+/* A guest may own keys without sharing the journal, and its backup must then know who has written. */
+static bool takes_part(const struct listed_member *m) { return !m->guest && !m->standing.unreachable; }
+
+static bool all_take_part(const struct member_list *list)
+{
+    for (unsigned i = 0; i < list->candidates; i++) {
+        if (!takes_part(&list->members[list->places[i]]))
+            return false;
+    }
+    return true;
+}
+
+static bool replicas_take_part(const struct replication *r, const struct write_call *c, uint64_t channel_hash)
+{
+    const struct member_list *list = r->view->list;
+    unsigned at[RANKS_MAX];
+
+    member_list_rank(list, channel_hash, 2, at);
+    const struct listed_member *owner = &list->members[at[0]], *backup = &list->members[at[1]];
+    if (c->count == 1 && owner->self)
+        return false;
+    const struct partner *p = is_atomic(c) && !backup->self ? partners_find(r, backup->node_id) : NULL;
+    return takes_part(owner) && takes_part(backup) && (!is_atomic(c) || backup->self || (p && p->sync.knows_keep));
+}
+
+void delegation_begin(struct replication *r, struct write_call *c, bool caller_blocks)
+{
+    const struct member_list *list = r->view->list;
+    bool has_copies = false;
+    size_t bytes = 0;
+
+    if (!list || list->legacy || list->candidates < 2 || list->self < 0 || !list->members[list->self].candidate ||
+        !r->view->settled || c->count > BATCH_ITEMS_MAX || c->command.verb == WRITE_DELETE_CHANNEL)
+        return;
+    FOREACH_ITEM(c, one) {
+        has_copies |= key_has_copies(one->it.item.key);
+        bytes += replica_bytes(&one->it);
+        if (!replicas_take_part(r, c, one->it.item.channel_hash))
+            return;
+    }
+    /* An event loop would have to come round once more, so there it must save requests. */
+    bool pays = has_copies ? c->count > 1 && all_take_part(list) : caller_blocks || c->count > list->candidates;
+    if (!pays || bytes > REQUEST_BYTES_MAX)
+        return;
+    c->delegation.state = DELEGATION_ASKING;
+    c->delegation.has_copies = has_copies;
+    c->delegation.changes = r->changes;
+    c->delegation.until_ms = r->now_ms + r->config.timeout_ms / 2 + 2 * (uint64_t)r->trip_ms_max;
+}
+
+bool delegation_accept(struct write_call *c, struct blob *value, uint64_t *run_id)
+{
+    struct reader in = reader_of(blob_span(value));
+    struct report result = {.nodes = NULL};
+
+    *run_id = take_u64(&in);
+    if (!is_atomic(c))
+        return report_decode(take_span(&in, reader_left(&in)), &c->report);
+    if (!report_decode(take_span(&in, REPORT_RESULT_BYTES), &result) || !reader_left(&in))
+        return false;
+    blob_unref(c->delegation.atomic.answer);
+    c->delegation.atomic = (struct delegated_atomic){blob_ref(value), take_span(&in, reader_left(&in)), result};
+    return true;
+}
+
+static void ignore_answer(struct replication *r, const struct request_sent *q, const struct message *m,
+                          struct blob *value)
+{
+    (void)r, (void)q, (void)m, (void)value;
+}
+
+/* Its requests go on, so that this node learns who is unreachable. */
+void delegation_stop(struct replication *r, struct write_call *c)
+{
+    c->delegation.state = DELEGATION_OFF;
+    LIST_FOREACH_SAFE(&c->delegation.requests, l) {
+        struct request_sent *q = CONTAINER_OF(l, struct request_sent, of_owner);
+        struct partner *p = partners_find(r, q->node_id);
+        if (!p)
+            continue;
+        q->done = ignore_answer;
+        list_remove(l);
+        list_add_tail(&p->requests, l);
+    }
+    requests_cancel(r, &c->delegation.requests);
+}
+
+/* Requests. */
+
+/* `to` NULL: this node. Takes the page. */
+static void send_page(struct replication *r, struct request_sent *q, const struct listed_member *to,
+                      struct message *m, struct page *page)
+{
+    struct asker self = {.request_id = request_call_id(q)};
+    struct blob *value = page_take(page);
+
+    if (to) {
+        requests_send(r, q, to, m, value);
+        return;
+    }
+    m->placement = r->placement;
+    if (!value)
+        requests_answer_kind(r, self, MESSAGE_BUSY);
+    else if (m->kind == MESSAGE_REPLICATE)
+        backup_replicate(r, self, m, value);
+    else
+        delegation_frame(r, self, m, value);
+    blob_unref(value);
+}
+
+/* Telling the other nodes. */
+
+static void told(struct replication *r, const struct request_sent *q, const struct message *m, struct blob *value)
+{
+    const struct member_list *list = r->view->list;
+    struct write_call *c = q->owner;
+
+    (void)value;
+    if (!m || m->kind != MESSAGE_DONE || m->placement != r->placement || c->delegation.changes != r->changes)
+        delegation_stop(r, c);
+    else if (!is_atomic(c))
+        report_note(&c->report, q->node_id ? &q->addr : &list->members[list->self].addr, true);
+    if (list_empty(&c->delegation.requests))
+        caller_go_on(r, c);
+}
+
+static void put_atomic(const struct write_call *c, struct page *page)
+{
+    page_reserve(page, sizeof(uint64_t) + c->delegation.atomic.state.bytes);
+    page_put_u64(page, c->items[0].run.node_id);
+    page_put(page, c->delegation.atomic.state);
+}
+
+static void put_sets(const struct replication *r, struct write_call *c, const struct listed_member *to,
+                     struct page *page)
+{
+    uint64_t id = to->self ? 0 : to->node_id;
+    size_t bytes = 0;
+
+    FOREACH_ITEM(c, one)
+        bytes += one->backup == to ? replica_bytes(&one->it) : 0;
+    page_reserve(page, bytes);
+    FOREACH_ITEM(c, one) {
+        if (one->backup == to) {
+            page_put_replica(page, &one->it, r->now_ms);
+            one->backup = NULL;
+        } else if (c->delegation.has_copies && one->state == ITEM_DELEGATED && one->run.node_id != id &&
+                   key_has_copies(one->it.item.key)) {
+            struct replica notice = replica_notice(&one->it);
+            page_put_replica(page, &notice, r->now_ms);
+        }
+    }
+}
+
+/* False: out of memory. */
+static bool tell(struct replication *r, struct write_call *c, const struct listed_member *to)
+{
+    struct request_sent how = {.done = told, .owner = c, .client = c->waiter->client};
+    struct message m = {.kind = MESSAGE_REPLICATE, .flags = is_atomic(c) ? MESSAGE_ATOMIC | MESSAGE_DELEGATE : 0};
+    struct page page = {.blob = NULL};
+
+    if (is_atomic(c))
+        put_atomic(c, &page);
+    else
+        put_sets(r, c, to, &page);
+    bool is_needed = page.bytes || page.failed;
+    struct request_sent *q = is_needed ? requests_open(r, &how, &c->delegation.requests) : NULL;
+    if (q)
+        send_page(r, q, to->self ? NULL : to, &m, &page);
+    blob_unref(page_take(&page));
+    return q || !is_needed;
+}
+
+static void tell_all(struct replication *r, struct write_call *c)
+{
+    const struct member_list *list = r->view->list;
+    unsigned at[RANKS_MAX];
+    bool is_sent = true;
+
+    c->delegation.state = DELEGATION_TELLING;
+    FOREACH_ITEM(c, one) {
+        member_list_rank(list, one->it.item.channel_hash, 2, at);
+        one->backup = one->state == ITEM_DELEGATED ? &list->members[at[1]] : NULL;
+    }
+    for (unsigned i = 0; c->delegation.has_copies && i < list->candidates; i++)
+        is_sent = is_sent && tell(r, c, &list->members[list->places[i]]);
+    FOREACH_ITEM(c, one)
+        is_sent = is_sent && (!one->backup || tell(r, c, one->backup));
+    if (!is_sent)
+        delegation_stop(r, c);
+}
+
+/* The end of each owner's run. */
+
+static bool shares_run(const struct call_item *one, struct owners_run run)
+{
+    return one->state == ITEM_DELEGATED && one->run.node_id == run.node_id && one->run.id == run.id;
+}
+
+/* If the owner has gone, the items are sent anew. */
+static void hand_back(struct replication *r, struct write_call *c, struct owners_run run)
+{
+    const struct partner *p = partners_find(r, run.node_id);
+    struct request_sent *q = p || !run.node_id ? caller_open_request(r, c) : NULL;
+    struct message m = {.kind = MESSAGE_HANDBACK, .budget_ms = owner_budget_ms(r)};
+    struct page page = {.blob = NULL};
+
+    FOREACH_ITEM(c, one) {
+        if (!shares_run(one, run))
+            continue;
+        one->state = q ? ITEM_SENT : ITEM_UNSENT;
+        one->request_id = q ? q->id : 0;
+    }
+    if (!q)
+        return;
+    page_put_u64(&page, run.id);
+    send_page(r, q, p ? p->member : NULL, &m, &page);
+}
+
+/* If this is lost, the owner repeats what the caller has done. */
+static void send_finished(struct replication *r, struct partner *p)
+{
+    struct request_sent how = {.done = ignore_answer};
+    struct request_sent *q = p->finished.bytes ? requests_open(r, &how, &p->requests) : NULL;
+
+    if (q)
+        send_page(r, q, p->member, &(struct message){.kind = MESSAGE_HANDBACK, .flags = MESSAGE_DELEGATE},
+                  &p->finished);
+    blob_unref(page_take(&p->finished));
+}
+
+static void finish(struct replication *r, struct write_call *c, struct owners_run run)
+{
+    struct partner *p = partners_find(r, run.node_id);
+
+    if (is_atomic(c)) {
+        c->report.said = c->delegation.atomic.result.said;
+        c->report.sum = c->delegation.atomic.result.sum;
+    }
+    FOREACH_ITEM(c, one) {
+        if (!shares_run(one, run))
+            continue;
+        r->finished.bytes += p ? replica_bytes(&one->it) : 0;
+        caller_note_written(r, c, one, one->it.item.version);
+    }
+    if (!p) {
+        delegation_release(r, run.id);
+        return;
+    }
+    page_put_u64(&p->finished, run.id);
+    if (p->finished.bytes >= FINISHED_RUNS_MAX * sizeof run.id)
+        send_finished(r, p);
+    uint32_t delay_ms = r->finished.bytes < FINISHED_BYTES_MAX ? r->config.timeout_ms : 0;
+    r->finished.due_ms = min_u64(r->finished.due_ms, r->now_ms + delay_ms);
+    tick_by(r, r->finished.due_ms);
+}
+
+void delegation_go_on(struct replication *r, struct write_call *c)
+{
+    bool is_late = r->now_ms >= c->delegation.until_ms;
+
+    if (c->delegation.state != DELEGATION_OFF && (is_late || c->delegation.changes != r->changes))
+        delegation_stop(r, c);
+    if (c->delegation.state == DELEGATION_ASKING && list_empty(&c->requests))
+        tell_all(r, c);
+    bool has_told = c->delegation.state == DELEGATION_TELLING && list_empty(&c->delegation.requests);
+    if (c->delegation.state != DELEGATION_OFF && !has_told) {
+        caller_due_at(r, c, c->delegation.until_ms);
+        return;
+    }
+    c->delegation.state = DELEGATION_OFF;
+    FOREACH_ITEM(c, one) {
+        if (one->state == ITEM_DELEGATED)
+            (has_told ? finish : hand_back)(r, c, one->run);
+    }
+}
+
+/* A change of members does not wait for the timer, because this node or an owner may be about to leave. */
+void delegation_tick(struct replication *r)
+{
+    if (r->now_ms < r->finished.due_ms && (r->view->settled || r->finished.due_ms == NEVER_MS)) {
+        tick_by(r, r->finished.due_ms);
+        return;
+    }
+    r->finished.due_ms = NEVER_MS;
+    r->finished.bytes = 0;
+    FOREACH_PARTNER(r, p)
+        send_finished(r, p);
+}

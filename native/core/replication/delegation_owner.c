@@ -1,0 +1,146 @@
+/* Delegation at the owner (see delegation.h). */
+#include "core/replication/delegation.h"
+
+#define STATE_BYTES_MAX (16u << 10)     /* of an atomic write, which travels to the backup through the caller */
+
+bool delegation_is_possible(const struct replication *r, const struct run *w)
+{
+    if (!w->delegation.is_offered || w->changes != r->changes || !r->view->settled || has_legacy(r))
+        return false;
+    if (w->receipts)
+        return !w->spread.broadcasts && replica_bytes(&w->items[0].it) <= STATE_BYTES_MAX;
+    /* The caller's items must be what this node would send. */
+    for (const struct run_item *one = w->items; one < w->items + w->count; one++) {
+        if (!one->is_latest || one->it.of_channel || one->it.is_mark || receipts_of(r, one->it.item.key).bytes)
+            return false;
+    }
+    return true;
+}
+
+/* The id of the run, and its report. Only the owner knows the new state of an atomic write, so that follows. */
+static struct blob *encode_offer(const struct replication *r, struct run *w)
+{
+    struct page page = {.blob = NULL};
+
+    for (struct run_item *one = w->items; !w->receipts && one < w->items + w->count; one++) {
+        w->report.sum += one->existed;
+        one->existed = false;
+    }
+    w->report.count = w->receipts ? 0 : w->report.count;
+    struct blob *report = report_encode(&w->report);
+    page.failed = !report;
+    page_reserve(&page, sizeof w->delegation.id + blob_span(report).bytes +
+                            (w->receipts ? replica_bytes(&w->items[0].it) : 0));
+    page_put_u64(&page, w->delegation.id);
+    page_put(&page, blob_span(report));
+    if (w->receipts)
+        page_put_replica(&page, &w->items[0].it, r->now_ms);
+    else
+        report_deinit(&w->report);      /* the caller adds reports up, so a later one must not repeat this */
+    blob_unref(report);
+    return page_take(&page);
+}
+
+static void await_caller(struct replication *r, struct run *w, enum run_state state, uint64_t until_ms)
+{
+    write_enter(w, state);
+    w->pause.due_ms = until_ms;
+    tick_by(r, until_ms);
+}
+
+void delegation_offer(struct replication *r, struct run *w)
+{
+    struct message m = {.kind = MESSAGE_WRITTEN, .flags = MESSAGE_DELEGATE, .delete_id = w->version};
+
+    w->delegation.id = ++r->last_id;
+    requests_answer(r, w->asker, &m, encode_offer(r, w));
+    w->asker = (struct asker){0, 0};
+    w->client = NULL;
+    w->delegation.is_offered = false;
+    map_add(&r->delegated, &w->delegation.link, w->delegation.id);
+    await_caller(r, w, RUN_DELEGATED, r->now_ms + owner_budget_ms(r));
+}
+
+/* A caller that is only slow must not have to send the write again: it would take effect twice. */
+bool delegation_keeps_result(struct replication *r, struct run *w)
+{
+    if (!w->delegation.id || w->asker.request_id)
+        return false;
+    await_caller(r, w, RUN_UNCLAIMED, w->begun_ms + caller_patience_ms(r, w->command.verb));
+    return true;
+}
+
+/* After a long stall, the tombstones of later deletes may be gone. Repair knows what to do then. */
+static void take_over(struct replication *r, struct run *w)
+{
+    if (r->now_ms < w->begun_ms + caller_patience_ms(r, w->command.verb)) {
+        spread_take_over(r, w);
+        return;
+    }
+    FOREACH_PARTNER(r, p)
+        partners_missed(r, p, w->begun_ms, 0);
+    write_end(r, w, MESSAGE_BUSY);
+}
+
+void delegation_tick_run(struct replication *r, struct run *w)
+{
+    if (r->now_ms < w->pause.due_ms)
+        tick_by(r, w->pause.due_ms);
+    else if (w->state == RUN_DELEGATED && keeps_rule(r, RULE_TAKE_OVER))
+        take_over(r, w);
+    else
+        write_end(r, w, MESSAGE_BUSY);
+}
+
+/* NULL: it has ended, or has its HANDBACK already. */
+static struct run *find_run(struct replication *r, uint64_t id)
+{
+    struct map_link *l = map_find(&r->delegated, id);
+    struct run *w = l ? CONTAINER_OF(l, struct run, delegation.link) : NULL;
+
+    return w && !w->asker.request_id ? w : NULL;
+}
+
+void delegation_release(struct replication *r, uint64_t id)
+{
+    struct run *w = find_run(r, id);
+
+    if (!w || !run_awaits_caller(w))
+        return;
+    /* Neither node has told those that came meanwhile. Handoff reaches new replicas, but not copies. */
+    if (w->spread.broadcasts) {
+        FOREACH_PARTNER(r, p) {
+            if (p->first_listed > w->delegation.id)
+                partners_warn(r, p);
+        }
+    }
+    write_end(r, w, MESSAGE_DONE);
+}
+
+static void resume_run(struct replication *r, struct asker asker, uint64_t id)
+{
+    struct run *w = find_run(r, id);
+
+    if (!w) {
+        requests_answer_kind(r, asker, MESSAGE_NOT_ME);
+        return;
+    }
+    w->asker = asker;
+    if (w->state == RUN_DELEGATED)
+        take_over(r, w);
+    else if (w->state == RUN_UNCLAIMED)
+        write_end(r, w, MESSAGE_WRITTEN);
+}
+
+void delegation_frame(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
+{
+    struct reader ids = reader_of(blob_span(value));
+
+    if (!(m->flags & MESSAGE_DELEGATE)) {
+        resume_run(r, asker, take_u64(&ids));
+        return;
+    }
+    for (unsigned n = 0; n < BATCH_ITEMS_MAX && reader_left(&ids) >= sizeof(uint64_t); n++)
+        delegation_release(r, take_u64(&ids));
+    requests_answer_kind(r, asker, MESSAGE_DONE);
+}
