@@ -45,6 +45,8 @@ def django_application(size: Size) -> Iterator[Row]:
         return Row("django_application" + name, unit, found.pop("ours"), found, "django-redis", note="the same run")
 
     rate = row("", "requests", "requests/s")
-    rate.goal, rate.ratio_is = 0.85, rate.others["django-redis"] / rate.ours
+    if "django-vcache" in sites:
+        rate.against, rate.goal = "django-vcache", 0.75
+    rate.ratio_is = rate.others[rate.against] / rate.ours
     rate.note = f"the ratio is of the time for a request; {django_backends.versions()}"
     yield from (rate, row("_p99", "p99", "ms"), row("_memory", "memory", "MB"))

@@ -11,18 +11,21 @@ BACKENDS = {
     "ours": "peerage.integrations.django.PeerageCache",
     "django-redis": "django_redis.cache.RedisCache",
     "django-vcache": "django_vcache.backend.ValkeyCache",
+    "diskcache": "diskcache.DjangoCache",
 }
 
 
 def installed_rivals() -> list[str]:
-    """django-redis is required. django-vcache needs Python 3.12, and takes part where it is installed."""
+    """django-redis is required. The others take part where they are installed; django-vcache needs Python 3.12."""
     if not importlib.util.find_spec("django_redis"):
         raise rivals.Missing("django-redis is not installed")
-    return ["django-redis", "django-vcache"] if importlib.util.find_spec("django_vcache") else ["django-redis"]
+    return [who for who in BACKENDS if who != "ours" and importlib.util.find_spec(who.replace("-", "_"))]
 
 
 def setting(who: str, redis: rivals.Redis | None = None) -> dict[str, str]:
-    """An entry of CACHES. Each rival has a database of its own."""
+    """An entry of CACHES. Each rival has a database of its own. That of diskcache lasts as long as the Redis."""
+    if redis and who == "diskcache":
+        return {"BACKEND": BACKENDS[who], "LOCATION": f"{redis.folder.name}/diskcache"}
     location = {"LOCATION": f"redis://127.0.0.1:{redis.port}/{list(BACKENDS).index(who)}"} if redis else {}
     return {"BACKEND": BACKENDS[who], **location}
 

@@ -20,8 +20,9 @@ UNITS = {"us": " µs", "us CPU": " µs", "us per entry": " µs", "ns": " ns", "m
 
 
 class Table(NamedTuple):
-    """`columns` maps a heading to a contender of the row, or to "ratio", "p99" or "against". With "PATTERN:" before
-    it, the cell comes from another row: the pattern with the line's name in place of {}."""
+    """`columns` maps a heading to a contender of the row, to "ratio", "p99" or "against", or to "/CONTENDER" for
+    the ratio to that one. With "PATTERN:" before it, the cell comes from another row: the pattern with the line's name
+    in place of {}."""
 
     only: str                   # the arguments of `bench.py --only` that measure it
     columns: dict[str, str]
@@ -43,7 +44,7 @@ def verb_lines(prefix: str, batches: bool) -> dict[str, str]:
 
 
 BASELINE = {"peerage": "ours", "baseline": "against"}
-DJANGO = beside("django-redis", "django-vcache")
+DJANGO = beside("django-redis", "django-vcache", "diskcache")
 FASTAPI = {"peerage": "ours", "with `early=1`, `at_owner=True`": "ours early", "redis.asyncio": "redis.asyncio",
            "cashews, with early refresh": "cashews", "a dict per worker": "dict"}
 
@@ -56,10 +57,12 @@ TABLES = {
         for what, suffix in (("requests", ""), ("p99", "_p99"), ("loads in 10 s", "_loads"), ("memory", "_memory"))}),
     "django": Table("django_application", DJANGO, {
         "requests": "django_application", "p99": "django_application_p99", "memory": "django_application_memory"}),
-    "verbs": Table("verbs_4", DJANGO | {"two hops": "two hops"}, verb_lines("verbs_4_", False)),
-    "batches": Table("verbs_4", DJANGO, verb_lines("verbs_4_", True)),
+    "verbs": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", False)),
+    "batches": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", True)),
+    "forty": Table("verbs_40", DJANGO | {"floor": "floor"}, {
+        label: name for batches in (False, True) for label, name in verb_lines("verbs_40_", batches).items()}),
     "fleet_size": Table("verbs", {
-        f"{workers}{label}": f"verbs_{workers}_{prefix}{{}}:ratio"
+        f"{workers}{label}": f"verbs_{workers}_{prefix}{{}}:/django-redis"
         for label, prefix in ((" workers", ""), (", async", "a")) for workers in WORKERS
     }, verb_lines("", False) | verb_lines("", True)),
     "soak": Table("write_soak", BASELINE, {
@@ -145,6 +148,8 @@ def cell(row: dict[str, Any], who: str) -> str:
         return UNMEASURED
     if who == "ratio":
         return f"{row['ratio']:.2f}"
+    if who.startswith("/"):
+        return f"{row['ours'] / row['others'][who[1:]]:.2f}"
     if who == "against":
         return f"{cell(row, row['against'])} ({row['against']})"
     value = {"ours": row["ours"], "p99": row["p99"].get("ours"), **row["others"]}.get(who)

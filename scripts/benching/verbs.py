@@ -12,23 +12,24 @@ from collections.abc import Iterator
 from . import django_backends, rivals
 from .measure import Row, Size, private_dirty
 from .nodes import SETTLED_S, Process, close_all, defaults, join
+from .owner import _native
 
 WORKERS = 4, 16, 40
-# The highest ratio to django-redis with so many workers.
+# The highest ratio with so many workers: to django-vcache with 4, and else to django-redis.
 LIMITS = {
     "get": (0.4, 0.75, 0.75),
     "get_miss": (None, None, None),
-    "set": (1.2, 2.0, 2.0),
-    "add": (1.5, 2.5, 2.5),
-    "incr": (1.3, 1.7, 1.7),
+    "set": (1.1, 1.2, 1.2),
+    "add": (1.1, 2.5, 2.5),
+    "incr": (1.1, 1.7, 1.7),
     "touch": (None, None, None),
-    "delete": (1.7, 3.0, 3.0),
-    "delete_miss": (1.7, 3.0, 3.0),
-    "get_many": (0.6, None, None),
-    "get_many_miss": (1.2, None, None),
-    "set_many": (1.0, 2.0, None),
-    "delete_many": (4.0, None, None),
-    "delete_many_miss": (4.0, None, None),
+    "delete": (1.1, 3.0, 3.0),
+    "delete_miss": (1.1, 3.0, 3.0),
+    "get_many": (None, None, None),
+    "get_many_miss": (None, None, None),
+    "set_many": (1.6, 1.4, 1.4),
+    "delete_many": (None, None, None),
+    "delete_many_miss": (2.6, 6.0, 6.0),
 }
 SOAK_STEPS = 30
 DISK = "/var/tmp"       # /tmp may be memory
@@ -67,15 +68,17 @@ def await_journal_state(processes: list[Process], wanted: int) -> None:
 
 def verbs(size: Size, workers: int) -> Iterator[Row]:
     names, note = django_backends.installed_rivals(), django_backends.versions()
+    floor_command = [_native("bench_hops"), str(workers), DISK]
+    rival = "django-vcache" if workers == WORKERS[0] else "django-redis"
     with (contextlib.closing(rivals.Redis()) as redis,
           fleet(size, ["verbs_node"], workers,
                 CACHES=caches({who: django_backends.setting(who, redis) for who in names})) as (caller,)):
         for prefix in "", "a":
             for verb, limits in LIMITS.items():
-                timed = caller("time_verb", verb, prefix == "a", size.calls(15, 1))
+                timed = caller("time_verb", verb, prefix == "a", size.calls(15, 1), None if prefix else floor_command)
                 medians = {who: statistics.median(means) for who, means in timed.items()}
-                yield Row(f"verbs_{workers}_{prefix}{verb}", "us", medians.pop("ours"), medians, "django-redis",
-                          limits[WORKERS.index(workers)], note=note)
+                against, goal = (rival, limits[WORKERS.index(workers)]) if rival in names else ("django-redis", None)
+                yield Row(f"verbs_{workers}_{prefix}{verb}", "us", medians.pop("ours"), medians, against, goal, note=note)
                 note = ""
 
 

@@ -4,6 +4,7 @@ JSON."""
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import itertools
 import json
 import os
@@ -21,12 +22,14 @@ from django.core.cache import BaseCache, caches
 import peerage
 
 from .nodes import owners
-from .two_hops import two_hops
+from .write_floor import write_floor
 
 VALUE = {"user": 7, "text": secrets.token_hex(480)}        # about 1 KB
 BATCH, BATCHES = 100, 4
 KEYS, ABSENT, COUNTERS = ([f"{prefix}{n}" for n in range(BATCH)] for prefix in ("key", "absent", "counter"))
-REPLICATED = "set", "add", "incr", "touch", "delete"      # these are shown beside the two hops
+# The keys and the bytes of a value in one call, for the floor.
+WRITES = {"set": (1, 1000), "set_many": (BATCH, 1000), "delete_many": (BATCH, 0), "delete_many_miss": (BATCH, 0),
+          **dict.fromkeys(("add", "incr", "touch", "delete", "delete_miss"), (1, 0))}
 unused_keys = (f"new-{os.getpid()}-{n}" for n in itertools.count())
 
 Calls = list[tuple[Any, ...]]
@@ -73,8 +76,8 @@ async def amean_us(method: Callable[..., Any], calls: Calls) -> float:
     return (time.perf_counter() - began) * 1e6 / len(calls)
 
 
-def time_verb(loop: asyncio.AbstractEventLoop, exchange: Callable[[], None], verb: str, is_async: bool,
-              rounds: int) -> dict[str, list[float]]:
+def time_verb(loop: asyncio.AbstractEventLoop, verb: str, is_async: bool, rounds: int,
+              floor_command: list[str] | None = None) -> dict[str, list[float]]:
     """For each backend, the mean microseconds of a call in each round. The backends take turns."""
     def turn(cache: BaseCache) -> float:
         method, calls = verb.removesuffix("_miss"), ROUNDS[verb](cache)
@@ -82,13 +85,16 @@ def time_verb(loop: asyncio.AbstractEventLoop, exchange: Callable[[], None], ver
             return loop.run_until_complete(amean_us(getattr(cache, "a" + method), calls))
         return mean_us(getattr(cache, method), calls)
 
-    turns = {who: partial(turn, caches[who]) for who in caches}
-    if verb in REPLICATED:
-        turns["two hops"] = partial(mean_us, exchange, [()] * BATCH)
-    for cache in caches.all():
-        cache.set_many({**dict.fromkeys(KEYS, VALUE), **dict.fromkeys(COUNTERS, 0)})
-    timed = [{who: run() for who, run in turns.items()} for _ in range(rounds)]
-    for who in caches:
+    backends = [who for who in caches if not (is_async and who == "diskcache")]     # it has no async methods
+    turns = {who: partial(turn, caches[who]) for who in backends}
+    for who in backends:
+        caches[who].set_many({**dict.fromkeys(KEYS, VALUE), **dict.fromkeys(COUNTERS, 0)})
+    with contextlib.ExitStack() as stack:
+        if floor_command and verb in WRITES:
+            floor = stack.enter_context(write_floor(floor_command))
+            turns["floor"] = partial(floor, *WRITES[verb], BATCHES if "_many" in verb else BATCH)
+        timed = [{who: run() for who, run in turns.items()} for _ in range(rounds)]
+    for who in backends:
         if caches[who].get_many(KEYS) != dict.fromkeys(KEYS, VALUE):
             raise RuntimeError(f"{who} has lost values during {verb}")
     return {who: [one[who] for one in timed] for who in turns}
@@ -110,12 +116,11 @@ def main() -> None:
     settings.configure(CACHES=json.loads(os.environ["CACHES"]))
     django.setup()
     peers = peerage.get_peers()
-    with two_hops() as exchange:
-        commands: dict[str, Callable[..., object]] = {
-            "start": lambda: peers.start().address, "ready": lambda: len(owners(peers)), "stats": peers.stats,
-            "time_verb": partial(time_verb, asyncio.new_event_loop(), exchange), "write_new_keys": write_new_keys,
-        }
-        for line in sys.stdin:
-            do, *arguments = json.loads(line)
-            print(json.dumps(commands[do](*arguments)), flush=True)
+    commands: dict[str, Callable[..., object]] = {
+        "start": lambda: peers.start().address, "ready": lambda: len(owners(peers)), "stats": peers.stats,
+        "time_verb": partial(time_verb, asyncio.new_event_loop()), "write_new_keys": write_new_keys,
+    }
+    for line in sys.stdin:
+        do, *arguments = json.loads(line)
+        print(json.dumps(commands[do](*arguments)), flush=True)
     peers.close(0)

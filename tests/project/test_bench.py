@@ -103,7 +103,8 @@ def test_the_benchmark_asks_a_django_application():
         check_row(row)
 
 
-def test_the_benchmark_times_reads_and_writes_through_django():
+def test_the_benchmark_times_reads_and_writes_through_django(native_build):
+    native_build("check")
     pytest.importorskip("django_redis")
     rows = rows_of("--only", "verbs_4", "--only", "write_soak")
     verbs = "get", "set", "add", "incr", "touch", "delete", "get_many", "set_many", "delete_many"
@@ -111,7 +112,7 @@ def test_the_benchmark_times_reads_and_writes_through_django():
     assert {"write_soak_rate", "write_soak_memory"} < set(rows)
     for row in rows.values():
         check_row(row)
-    assert {"django-redis", "two hops"} <= set(rows["verbs_4_set"]["others"])
+    assert {"django-redis", "diskcache", "floor"} <= set(rows["verbs_4_set"]["others"])
 
 
 def test_the_benchmark_asks_a_web_server_that_has_just_started():
