@@ -321,6 +321,7 @@ void fleet_journal_start(struct fleet *f, unsigned i)
                                        .stack = p->lanes[kind].stack};
     }
     p->lanes[WATCH].due_ms = journal_watch(p->journal, &p->lanes[WATCH].port);
+    p->lanes[CHORES].due_ms = min_u64(p->lanes[CHORES].due_ms, f->now_ms + JOURNAL_CHORES_MS);
     for (unsigned kind = 0; kind < LANES; kind++)
         p->lanes[kind].may_pause = true;
 }

@@ -122,7 +122,7 @@ void fleet_tier_answer(struct fleet *f, const struct event *e, struct effects *f
     if (e->frame.call_id)
         node_reply(fleet_node(f, e->node), e->frame.call_id, m->kind ? m : NULL, item.blob, f->now_ms, fx);
     else if (item.blob)
-        cache_tier_value(fleet_cache(f, e->node), e->load_id, &item, f->now_ms, f->now_ms, fx);
+        cache_tier_value(fleet_cache(f, e->node), e->load_id, &item, m->delete_id, f->now_ms, f->now_ms, fx);
     else
         cache_tier_load(fleet_cache(f, e->node), e->load_id, f->now_ms, fx);
 }

@@ -76,7 +76,7 @@ void fleet_written(struct fleet *f, struct waiter *w)
         return;
     report_decode(blob_span(w->answer.blob), &report);
     c->result.said = c->updates ? report.said : report.sum > 0;
-    c->result.sum = c->updates ? report.sum : 0;
+    c->result.sum = report.sum;
     for (unsigned k = 0; k < report.count; k++) {
         bool is_node = !addr_is_zero(&report.nodes[k].addr);
         c->result.acknowledged += is_node && report.nodes[k].confirmed;

@@ -196,7 +196,7 @@ struct inquiry {
 static bool may_be_gone(const struct inquiry *q, const struct op *write)
 {
     for (const struct op *op = write; write->value && op < q->end; op++) {
-        if (op->ttl_ms && may_leave(op, NO_VALUE, q->reader->end_ms))
+        if ((op->ttl_ms || op->verb == OP_DELETE || op->verb == OP_MARK) && may_leave(op, NO_VALUE, q->reader->end_ms))
             return true;
     }
     return !write->value;

@@ -8,6 +8,7 @@
 #define BRIEF_TTL_MS 2000u
 #define EXPIRY_SLACK_MS 1500u
 #define IN_FLIGHT_MS 100u
+#define DEADLINE_MS 750u        /* of a WRITE: its owner runs it until then, also if the caller has died */
 #define CALL_MS_MAX 30000u
 #define CLEARED 0u              /* this cache is cleared now and then */
 
@@ -72,6 +73,8 @@ static void settle(struct journal_run *r, struct model_key *k, int64_t state)
     k->state_count = 1;
     if (state && k->call.begun_ms < k->incr_until_ms)
         allow(k, state + 1);
+    if (k->call.begun_ms < k->unanswered_until_ms)
+        allow(k, k->unanswered);
 }
 
 static void check(struct journal_run *r, struct model_key *k, int64_t state)
@@ -149,6 +152,10 @@ static void end_call(struct journal_run *r, struct model_key *k, bool is_answere
         k->brief_until_ms = is_answered && r->is_strict ? now_ms(r) + BRIEF_TTL_MS + EXPIRY_SLACK_MS : NEVER_MS;
     if (!is_answered && c->verb == MODEL_INCR)
         k->incr_until_ms = now_ms(r) + IN_FLIGHT_MS;
+    if (!is_answered && (c->verb == MODEL_SET || c->verb == MODEL_DELETE)) {
+        k->unanswered = c->value;
+        k->unanswered_until_ms = c->begun_ms + DEADLINE_MS;
+    }
     if (!is_answered)
         end_unanswered(k);
     else if (c->verb == MODEL_GET && c->is_checked)

@@ -527,10 +527,10 @@ class Cache:
         checks.mapping("several values: keys and their values", values)
         tags = tuple(checks.several("tags", tags))
         keys, terms = list(values), self._terms
-        given = tuple(values.values())
+        given = tuple(map(values.__getitem__, keys))
         if not keys or terms.jitter or Key in map(type, keys) or any(
                 issubclass(kind, Loaded) for kind in set(map(type, given))):
-            items = [self._item(values[key], ttl, stale, tags_for(key, tags)) for key in keys]
+            items = [self._item(one, ttl, stale, tags_for(key, tags)) for key, one in zip(keys, given, strict=True)]
         else:       # all have the same times and tags
             items = _native.items(given, self._item(b"", ttl, stale, tags), terms.pickle, PIECES_BYTES_MAX)
         return self._names.places(keys, channel), items

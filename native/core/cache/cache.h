@@ -185,9 +185,9 @@ void cache_set_tier(struct cache *, bool there, uint64_t now_ms, struct effects 
 bool cache_has_tier(const struct cache *);
 const bool *cache_tier_flag(const struct cache *);      /* the same, for as long as the cache lives */
 /* The result of an EFFECT_TIER_ASK: the value, whose ttl counts from asked_ms, when the request was
- * sent; or permission to load. False: the flight is gone. */
-void cache_tier_value(struct cache *, uint64_t load_id, const struct loaded *, uint64_t asked_ms,
-                      uint64_t now_ms, struct effects *);
+ * sent, with the version of its set or 0; or permission to load. False: the flight is gone. */
+void cache_tier_value(struct cache *, uint64_t load_id, const struct loaded *, uint64_t version,
+                      uint64_t asked_ms, uint64_t now_ms, struct effects *);
 bool cache_tier_load(struct cache *, uint64_t load_id, uint64_t now_ms, struct effects *);
 
 /* Other nodes. */

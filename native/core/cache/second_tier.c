@@ -65,7 +65,7 @@ bool tier_first(struct cache *s, struct flight *f, enum tier_want want, uint64_t
     return true;
 }
 
-void cache_tier_value(struct cache *s, uint64_t load_id, const struct loaded *item,
+void cache_tier_value(struct cache *s, uint64_t load_id, const struct loaded *item, uint64_t version,
                       uint64_t asked_ms, uint64_t now_ms, struct effects *fx)
 {
     struct flight *f = flights_by_id(s->flights, load_id);
@@ -77,7 +77,9 @@ void cache_tier_value(struct cache *s, uint64_t load_id, const struct loaded *it
      * take the key for missing. */
     struct loaded found = *item;
     found.updated &= cache_is_alone(s) || !owns(s, f->channel_hash);
-    finish_flight(s, f, &found, 1, f->delete_id, TIER_REDIS, asked_ms, now_ms, fx);
+    /* A touch or incr of it must lose against the writes that have followed that set. */
+    version = cache_is_alone(s) || version >> 62 ? 0 : version;
+    finish_flight(s, f, &found, 1, max_u64(f->delete_id, version), TIER_REDIS, asked_ms, now_ms, fx);
 }
 
 bool cache_tier_load(struct cache *s, uint64_t load_id, uint64_t now_ms, struct effects *fx)

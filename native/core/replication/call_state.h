@@ -21,7 +21,8 @@ struct call_item {
     struct owners_run {         /* DELEGATED */
         uint64_t node_id, id;   /* node_id 0: this node */
     } run;
-    const struct listed_member *backup;     /* within tell_all: it has yet to get the item */
+    int64_t existed;            /* of that run's keys, on its first item. It does not count if they are sent anew */
+    const struct listed_member *backup;     /* within tell_next: it has yet to get the item */
     struct runner {             /* valid until the members change */
         const struct listed_member *member;     /* NULL: this node */
         bool stands_in, exists;
@@ -38,7 +39,7 @@ struct write_call {
     uint64_t begun_ms, due_ms, copies_dropped;
     uint32_t pause_ms;
     struct {                    /* delegation.h */
-        enum { DELEGATION_OFF, DELEGATION_ASKING, DELEGATION_TELLING } state;
+        enum { DELEGATION_OFF, DELEGATION_ASKING, DELEGATION_TELLING, DELEGATION_NOTIFYING } state;
         struct list requests;   /* its REPLICATEs */
         uint64_t until_ms, changes;
         bool has_copies;

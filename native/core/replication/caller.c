@@ -104,6 +104,7 @@ void caller_note_written(struct replication *r, struct write_call *c, struct cal
 {
     one->state = ITEM_WRITTEN;
     c->open--;
+    c->report.sum = (int64_t)((uint64_t)c->report.sum + (uint64_t)one->existed);
     learn_own_write(r, c, &one->it, version);
 }
 
@@ -120,7 +121,8 @@ static void answered(struct replication *r, const struct request_sent *q, const 
     struct write_call *c = q->owner;
     bool delegates = m && m->kind == MESSAGE_WRITTEN && m->flags & MESSAGE_DELEGATE;
     uint64_t run_id = 0;
-    bool written = delegates ? delegation_accept(c, value, &run_id) : m && read_report(c, m, value);
+    int64_t existed = 0;
+    bool written = delegates ? delegation_accept(c, value, &run_id, &existed) : m && read_report(c, m, value);
 
     for (struct call_item *one = c->items; one < c->items + c->count; one++) {
         if (one->state != ITEM_SENT || one->request_id != q->id)
@@ -129,6 +131,8 @@ static void answered(struct replication *r, const struct request_sent *q, const 
             one->state = ITEM_DELEGATED;
             one->run = (struct owners_run){q->node_id, run_id};
             one->it.item.version = m->delete_id;
+            one->existed = existed;
+            existed = 0;
         } else if (written) {
             caller_note_written(r, c, one, m->delete_id);
         } else {
@@ -210,6 +214,7 @@ static struct assignment assign(struct write_call *c, struct call_item *first, c
         }
         one->state = ITEM_SENT;
         one->request_id = q->id;
+        one->existed = 0;
         a = (struct assignment){first, a.count + 1, bytes};
     }
     return a;

@@ -31,7 +31,7 @@ void delegation_frame(struct replication *, struct asker, const struct message *
 struct write_call;
 void delegation_begin(struct replication *, struct write_call *, bool caller_blocks);   /* if it pays */
 /* Read the value of a WRITTEN with DELEGATE. False: malformed. */
-bool delegation_accept(struct write_call *, struct blob *, uint64_t *run_id);
+bool delegation_accept(struct write_call *, struct blob *, uint64_t *run_id, int64_t *existed);
 void delegation_stop(struct replication *, struct write_call *);
 /* Tell the other nodes once all owners have answered, or hand the delegated items back. */
 void delegation_go_on(struct replication *, struct write_call *);

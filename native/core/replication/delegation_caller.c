@@ -63,14 +63,20 @@ void delegation_begin(struct replication *r, struct write_call *c, bool caller_b
     c->delegation.until_ms = r->now_ms + r->config.timeout_ms / 2 + 2 * (uint64_t)r->trip_ms_max;
 }
 
-bool delegation_accept(struct write_call *c, struct blob *value, uint64_t *run_id)
+bool delegation_accept(struct write_call *c, struct blob *value, uint64_t *run_id, int64_t *existed)
 {
     struct reader in = reader_of(blob_span(value));
     struct report result = {.nodes = NULL};
 
     *run_id = take_u64(&in);
-    if (!is_atomic(c))
-        return report_decode(take_span(&in, reader_left(&in)), &c->report);
+    if (!is_atomic(c)) {
+        int64_t before = c->report.sum;
+        c->report.sum = 0;
+        bool is_read = report_decode(take_span(&in, reader_left(&in)), &c->report);
+        *existed = c->report.sum;
+        c->report.sum = before;
+        return is_read;
+    }
     if (!report_decode(take_span(&in, REPORT_RESULT_BYTES), &result) || !reader_left(&in))
         return false;
     blob_unref(c->delegation.atomic.answer);
@@ -159,8 +165,9 @@ static void put_sets(const struct replication *r, struct write_call *c, const st
         if (one->backup == to) {
             page_put_replica(page, &one->it, r->now_ms);
             one->backup = NULL;
-        } else if (c->delegation.has_copies && one->state == ITEM_DELEGATED && one->run.node_id != id &&
-                   key_has_copies(one->it.item.key)) {
+        } else if (c->delegation.state == DELEGATION_NOTIFYING && one->state == ITEM_DELEGATED && one->run.node_id != id &&
+                   key_has_copies(one->it.item.key) &&
+                   !member_list_is_replica(r->view->list, one->it.item.channel_hash, to->node_id)) {
             struct replica notice = replica_notice(&one->it);
             page_put_replica(page, &notice, r->now_ms);
         }
@@ -186,18 +193,28 @@ static bool tell(struct replication *r, struct write_call *c, const struct liste
     return q || !is_needed;
 }
 
-static void tell_all(struct replication *r, struct write_call *c)
+static void find_backups(const struct member_list *list, struct write_call *c)
 {
-    const struct member_list *list = r->view->list;
     unsigned at[RANKS_MAX];
-    bool is_sent = true;
 
-    c->delegation.state = DELEGATION_TELLING;
     FOREACH_ITEM(c, one) {
         member_list_rank(list, one->it.item.channel_hash, 2, at);
         one->backup = one->state == ITEM_DELEGATED ? &list->members[at[1]] : NULL;
     }
-    for (unsigned i = 0; c->delegation.has_copies && i < list->candidates; i++)
+}
+
+/* The notices go with the values, or after them (spread.c). */
+static void tell_next(struct replication *r, struct write_call *c)
+{
+    const struct member_list *list = r->view->list;
+    bool is_first = c->delegation.state == DELEGATION_ASKING, is_sent = true;
+    bool notices_wait = is_first && c->command.verb == WRITE_SET && spread_notices_wait(r);
+    bool notifies = c->delegation.has_copies && !notices_wait;
+
+    c->delegation.state = notifies ? DELEGATION_NOTIFYING : DELEGATION_TELLING;
+    if (is_first)
+        find_backups(list, c);
+    for (unsigned i = 0; notifies && i < list->candidates; i++)
         is_sent = is_sent && tell(r, c, &list->members[list->places[i]]);
     FOREACH_ITEM(c, one)
         is_sent = is_sent && (!one->backup || tell(r, c, one->backup));
@@ -277,8 +294,10 @@ void delegation_go_on(struct replication *r, struct write_call *c)
     if (c->delegation.state != DELEGATION_OFF && (is_late || c->delegation.changes != r->changes))
         delegation_stop(r, c);
     if (c->delegation.state == DELEGATION_ASKING && list_empty(&c->requests))
-        tell_all(r, c);
-    bool has_told = c->delegation.state == DELEGATION_TELLING && list_empty(&c->delegation.requests);
+        tell_next(r, c);
+    if (c->delegation.state == DELEGATION_TELLING && c->delegation.has_copies && list_empty(&c->delegation.requests))
+        tell_next(r, c);
+    bool has_told = c->delegation.state >= DELEGATION_TELLING && list_empty(&c->delegation.requests);
     if (c->delegation.state != DELEGATION_OFF && !has_told) {
         caller_due_at(r, c, c->delegation.until_ms);
         return;

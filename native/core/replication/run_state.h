@@ -67,11 +67,11 @@ struct run {
     struct {                    /* these outlast a pause */
         bool asks_all;          /* every holder, not only the key's sources */
         bool asked_tier;
-        uint64_t tier_version;  /* of the value that the tier gave, if that was set; else 0 */
         bool took_from_legacy;  /* such a node has given up its value, so this run must store it */
     } collect;
     struct {
         bool broadcasts;        /* all members get a notice */
+        enum spread_stage { TELL_ALL, TELL_KEEPERS, TELL_OTHERS } stage;
         bool delegates;         /* this round leaves the candidates to the caller */
         bool backed_up;         /* a replica or its stand-in has answered */
         unsigned rounds;

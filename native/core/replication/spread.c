@@ -5,6 +5,9 @@
  *   - other sources, and all members if the key has copies, get a notice without the value;
  *   - the second tier.
  *
+ * A notice that outlives its value acts as a delete. So it follows only when the backup has the value, unless the
+ * journal keeps that.
+ *
  * No write waits for a guest that owns nothing, or for a node that is known to be unreachable. Whoever
  * does not acknowledge is repaired later (partners.c).
  */
@@ -74,6 +77,7 @@ static struct replica with_receipts(const struct replication *r, const struct ru
 }
 
 static void begin_round(struct replication *, struct run *);
+static void tell_members(struct replication *, struct run *);
 
 /* The first atomic write of a series is told to all. Those behind it must not overtake it, or their
  * callers could still read an old copy. */
@@ -107,6 +111,11 @@ static void end_round(struct replication *r, struct run *w)
     bool superseded = w->receipts && (refused || w->spread.doubts != r->doubts) && keeps_rule(r, RULE_FENCE);
     if (!superseded && (w->answers == ANSWERS_MISSING || w->changes != r->changes) && w->spread.rounds < ROUNDS_MAX) {
         begin_round(r, w);
+        return;
+    }
+    if (w->spread.stage == TELL_KEEPERS) {
+        w->spread.stage = TELL_OTHERS;
+        tell_members(r, w);
         return;
     }
     if (!list_empty(&w->of_first) && r->runs.next != r->runs.prev)
@@ -221,6 +230,8 @@ static void tell_member(struct replication *r, struct run *w, const struct liste
     p->told = round;
     for (struct run_item *one = w->items; one < w->items + w->count; one++) {
         enum share share = share_of(r, w, one, to);
+        if (w->spread.stage == (share == SHARE_NOTICE ? TELL_KEEPERS : TELL_OTHERS))
+            continue;
         most = share > most ? share : most;
         if (share == SHARE_NONE || to->standing.unreachable)
             continue;
@@ -252,19 +263,10 @@ static void store_items(struct replication *r, struct run *w, bool records)
     }
 }
 
-static void begin_round(struct replication *r, struct run *w)
+static void tell_members(struct replication *r, struct run *w)
 {
     uint64_t round = ++r->last_id;
 
-    w->spread.delegates &= !w->spread.rounds;
-    if (w->spread.rounds++)
-        store_items(r, w, false);       /* this leaves a floor, if the value has expired meanwhile */
-    w->answers = ANSWERS_GOOD;
-    w->changes = r->changes;
-    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
-        if (!one->it.is_mark && !view_keeps(r->view, one->it.item.channel_hash, true))
-            partners_owe_replicas(r, one->it.item.channel_hash);
-    }
     find_keepers(r, w);
     for (struct run_item *one = w->items; one < w->items + w->count; one++) {
         tell_member(r, w, one->keepers.replicas[0], round);
@@ -276,6 +278,23 @@ static void begin_round(struct replication *r, struct run *w)
             tell_member(r, w, p->member, round);
     }
     end_round(r, w);
+}
+
+static void begin_round(struct replication *r, struct run *w)
+{
+    bool notices_wait = w->spread.broadcasts && w->items[0].it.has_value && spread_notices_wait(r);
+
+    w->spread.delegates &= !w->spread.rounds;
+    w->spread.stage = notices_wait && !w->spread.rounds && !w->spread.delegates ? TELL_KEEPERS : TELL_ALL;
+    if (w->spread.rounds++)
+        store_items(r, w, false);       /* this leaves a floor, if the value has expired meanwhile */
+    w->answers = ANSWERS_GOOD;
+    w->changes = r->changes;
+    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
+        if (!one->it.is_mark && !view_keeps(r->view, one->it.item.channel_hash, true))
+            partners_owe_replicas(r, one->it.item.channel_hash);
+    }
+    tell_members(r, w);
 }
 
 /* The second tier. */

@@ -240,6 +240,7 @@ static void tick_runs(struct replication *r)
         if (w->asker.conn_id && r->now_ms >= w->wal.answer_ms) {
             requests_answer_kind(r, w->asker, MESSAGE_BUSY);
             w->asker = (struct asker){0, 0};
+            w->delegation.is_offered = false;
         } else if (w->asker.conn_id) {
             tick_by(r, w->wal.answer_ms);
         }

@@ -132,7 +132,6 @@ static void tier_answered(struct replication *r, const struct request_sent *q, c
         struct loaded item = loaded_of(m, value);
         e.item = store_item_of(&item, e.item.key, e.item.channel_hash, q->sent_ms);
         e.item.version = max_u64(q->tag, m->delete_id);
-        w->collect.tier_version = m->delete_id;
         e.has_value = true;
         e.receipts = SPAN_NONE;
         replica_merge(r, &e, FROM_PEER);
@@ -188,7 +187,8 @@ static void apply_atomic(struct replication *r, struct run *w)
     }
     if (result.said == WRITE_YES || w->collect.took_from_legacy) {
         uint64_t age_ms = state.item.stored_ms - min_u64(found.item.stored_ms, state.item.stored_ms);
-        bool was_set = found.item.is_set || (found.item.version && found.item.version == w->collect.tier_version);
+        /* The second tier does not tell a set value from a loaded one, but gives only the first a version. */
+        bool was_set = found.item.is_set || (found.item.version && *r->config.has_tier);
         bool follows = result.derived && was_set;
         state.item.version = follows ? versions_successor(r, found.item.version, age_ms)
                                      : versions_next(r, found.item.version);

@@ -51,13 +51,14 @@ static_assert(TIER_TAGS_BYTES_MAX + SEAL_REST_FRONT_BYTES <= 255, "VALID_BYTES")
 
 /* ARGV: token, ms of the lease (0: none is wanted), the cache's tag, the last delete that the asking
  * node knows. If Redis has not heard of that delete yet, its value does not count.
- * It returns an enum tier_reply and what belongs to it: {0, value, ms left} | {1, last delete ids of
- * key and channel} | {2} | {3}. The last of each is the last id of the marks. A full server has no
+ * It returns an enum tier_reply and what belongs to it: {0, value, ms left, version} | {1, last delete ids
+ * of key and channel} | {2} | {3}. The last of each is the last id of the marks. A full server has no
  * lease to give. */
 static const char ask_script[] = TAKE_NAMES READ_VALUE
     "local function heard(name) return not is_later(ARGV[4], redis.call('GET', name) or '') end "
     "local last = redis.call('HGET', marks, 'last') "
-    "if v and (heard(gone) or heard(gone_channel)) then return {0, v, redis.call('PTTL', value), last} end "
+    "if v and (heard(gone) or heard(gone_channel)) then return {0, v, redis.call('PTTL', value), "
+    "redis.call('GET', version) or '', last} end "
     "if ARGV[2] == '0' then return {3, last} end "
     "local leased = redis.pcall('SET', lease, ARGV[1], 'NX', 'PX', ARGV[2]) "
     "if not leased then return {2, last} end "

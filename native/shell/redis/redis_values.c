@@ -161,13 +161,13 @@ static void load(struct redis *r, struct ask *a, uint64_t now_ms)
     }
 }
 
-static void land(struct redis *r, struct ask *a, const struct loaded *item)
+static void land(struct redis *r, struct ask *a, const struct loaded *item, uint64_t version)
 {
     struct peerage *p = r->peerage;
     struct locked t;
 
     locked_begin(p, &t);
-    cache_tier_value(node_cache(p->node), a->of_load.hash, item, a->asked_ms, t.now_ms, &t.effects);
+    cache_tier_value(node_cache(p->node), a->of_load.hash, item, version, a->asked_ms, t.now_ms, &t.effects);
     locked_end(p, &t);
     end(r, a);
 }
@@ -226,7 +226,7 @@ static enum tier_reply read_reply(struct redis *r, struct ask *a, const redisRep
     ask_marks(r, a->mark_id);
     if (reply == TIER_HELD)
         return TIER_HELD;
-    if (reply == TIER_NOTHING || got->elements != 4) {
+    if (reply == TIER_NOTHING || got->elements != (reply == TIER_LEASED ? 4 : 5)) {
         count(&r->totals->misses);
         return TIER_NOTHING;
     }
@@ -256,7 +256,7 @@ static void asked(struct redis *r, uint64_t load_id, const redisReply *got)
     if (a->ended)
         end(r, a);
     else if (step == TIER_USE_VALUE)
-        land(r, a, &item);
+        land(r, a, &item, redis_read_id(got->element[3]));
     else
         follow(r, a, step, now_ms);
     blob_unref(item.blob);

@@ -293,7 +293,7 @@ static void test_value_lands(void **state)
     ask(&d, "key");
     struct blob *b = blob_copy(span_text("there"));
     struct loaded item = {.blob = b, .ttl_ms = 4000};
-    cache_tier_value(d.cache, find(&d, EFFECT_TIER_ASK)->load_id, &item, d.now_ms - 100, d.now_ms,
+    cache_tier_value(d.cache, find(&d, EFFECT_TIER_ASK)->load_id, &item, 0, d.now_ms - 100, d.now_ms,
                      &d.fx);
     blob_unref(b);
     assert_int_equal(d.waiter.answer.outcome, OUTCOME_VALUE);

@@ -43,7 +43,7 @@ static void run_until_owner_has_it(struct fleet *f, const char *value)
         fleet_run(f, 1);
 }
 
-static void a_batch_takes_at_most_two_requests_for_each_node(void **state)
+static void a_batch_takes_two_or_three_requests_for_each_node(void **state)
 {
     const char *keys[FLEET_BATCH_MAX + 1] = {NULL};
     char names[FLEET_BATCH_MAX][16];
@@ -61,11 +61,12 @@ static void a_batch_takes_at_most_two_requests_for_each_node(void **state)
         while (!set->done)
             fleet_run(f, 1);
         assert_int_equal(set->acknowledged, NODES);
-        assert_int_equal(fleet_requests(f) - before, 2 * (NODES - 1));
+        unsigned requests = (2 + copies) * (NODES - 1);     /* without a journal, notices follow the values */
+        assert_int_equal(fleet_requests(f) - before, requests);
         for (unsigned i = 0; i < 2 * FLEET_BATCH_MAX; i++)
             assert_true(fleet_holds_value(f, fleet_rank(f, keys[i / 2], i % 2), keys[i / 2], "v"));
         fleet_run(f, SETTLED_MS);
-        assert_int_equal(fleet_requests(f) - before, 3 * (NODES - 1));      /* each owner's HANDBACK */
+        assert_int_equal(fleet_requests(f) - before, requests + NODES - 1);      /* each owner's HANDBACK */
         fleet_free(f);
     }
 }
@@ -152,15 +153,60 @@ static void a_silent_backup_gets_a_stand_in_and_an_increment_counts_once(void **
     fleet_free(f);
 }
 
+static void a_delete_that_is_sent_anew_counts_its_key_once(void **state)
+{
+    struct fleet *f = new_fleet(0);
+    unsigned caller = bystander(f), dead = owner(f);
+
+    (void)state;
+    fleet_set(f, caller, KEY, "v", TTL_MS);
+    fleet_run(f, 100);
+    const struct fleet_change *delete = by_thread(f, caller, (struct fleet_write){.verb = WRITE_DELETE});
+    while (fleet_holds(f, dead, KEY))
+        fleet_run(f, 1);
+    fleet_silence(f, caller, true);
+    fleet_run(f, 10);
+    fleet_kill(f, dead);
+    fleet_set_all_members(f, ((1u << NODES) - 1) & ~(1u << dead));
+    fleet_silence(f, caller, false);
+    fleet_run(f, SETTLED_MS);
+    assert_true(delete->done);
+    assert_int_equal(delete->sum, 1);
+    fleet_free(f);
+}
+
+/* At every moment of a set. The key has copies, so the third node gets a notice. */
+static void the_crash_of_an_owner_leaves_the_old_value_or_the_new_one(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 1; seed <= 200; seed++) {
+        struct fleet *f = fleet_new(&(struct fleet_config){.nodes = 3, .latency_ms = 1, .spread_ms = 6, .seed = seed / 10,
+                                                           .timeout_ms = 250, .load_timeout_ms = 10000});
+        unsigned dead = fleet_rank(f, "k", 0), other = fleet_rank(f, "k", 2);
+        fleet_update(f, dead, "k", WRITE_ADD, 0, 100, TTL_MS);
+        fleet_run(f, SETTLED_MS);
+        fleet_write(f, dead, &(struct fleet_write){WRITE_SET, "k", .number = 200, .ttl_ms = TTL_MS});
+        fleet_run(f, (uint32_t)(seed % 10));
+        fleet_kill(f, dead);
+        fleet_set_all_members(f, 7 & ~(1u << dead));
+        const struct fleet_change *incr = fleet_update(f, other, "k", WRITE_INCR, 1, 0, TTL_MS);
+        fleet_run(f, SETTLED_MS);
+        assert_true(incr->sum == 101 || incr->sum == 201);
+        fleet_free(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_batch_takes_at_most_two_requests_for_each_node),
+        cmocka_unit_test(a_batch_takes_two_or_three_requests_for_each_node),
         cmocka_unit_test(writes_in_a_row_share_one_handback),
         cmocka_unit_test(a_caller_that_is_the_backup_needs_one_request),
         cmocka_unit_test(the_owner_finishes_the_write_of_a_caller_that_died),
         cmocka_unit_test(the_write_of_a_stalled_caller_takes_effect_once),
         cmocka_unit_test(a_silent_backup_gets_a_stand_in_and_an_increment_counts_once),
+        cmocka_unit_test(a_delete_that_is_sent_anew_counts_its_key_once),
+        cmocka_unit_test(the_crash_of_an_owner_leaves_the_old_value_or_the_new_one),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
