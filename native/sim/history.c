@@ -211,7 +211,7 @@ static bool may_be_undone_in_tier(const struct inquiry *q, const struct op *writ
 
     for (const struct op *op = write + 1; t->has_tier && t->horizon_ms && op < q->end; op++) {
         if (op->verb == OP_TOUCH && may_write(op) && op->period == write->period &&
-            is_on(op, op->period->may_empty) && op->end_ms > known_until_ms)
+            is_on(op, op->period->may_empty) && q->reader->end_ms > known_until_ms)
             return may_be_gone(q, write);
     }
     return false;

@@ -46,6 +46,18 @@ def test_the_keys_of_several_owners_come_together(fleet, way, size, unix_sockets
     assert again["hits_owner"] == after["hits_owner"], "values of other nodes are kept, as by get"
 
 
+def test_set_many_stores_what_the_mapping_gives_for_each_key(cache):
+    class Sorted(dict):
+        def __iter__(self):
+            return iter(sorted(super().__iter__()))
+
+        def __getitem__(self, key):
+            return super().__getitem__(key) * 10
+
+    cache.set_many(Sorted(b=2, a=1))
+    assert cache.get_many(["a", "b"]) == {"a": 10, "b": 20}
+
+
 def test_more_keys_than_are_asked_for_at_once(fleet, way):
     workers = fleet(3, PEER_TIMEOUT=5)
     keys = filled(workers, 500)

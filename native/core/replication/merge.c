@@ -79,7 +79,8 @@ static bool merge_key(struct replication *r, const struct replica *e, enum merge
         return false;
     if (item->version > known)
         flights_outdate(r->config.flights, item->key, 0, item->version);
-    if (item->version > known || (e->receipts.bytes && (e->has_value || !holds)))
+    /* A set or delete keeps the key's receipts, also if a new owner has run it before it had them. */
+    if (e->receipts.bytes ? item->version > known || e->has_value || !holds : item->version > known && item->updated)
         receipts_keep(r, item->key, e->receipts, origin == FROM_WRITE && item->updated);
     bool outdates = holds && (held.version < item->version || (e->has_value && !held.is_set));
     /* A recent write may have left its owner before its record was in a file. */

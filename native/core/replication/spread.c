@@ -113,7 +113,7 @@ static void end_round(struct replication *r, struct run *w)
         begin_round(r, w);
         return;
     }
-    if (w->spread.stage == TELL_KEEPERS) {
+    if (w->spread.stage == TELL_KEEPERS && w->changes == r->changes) {
         w->spread.stage = TELL_OTHERS;
         tell_members(r, w);
         return;

@@ -33,6 +33,10 @@ static void the_promises_hold_in_rare_schedules(void **state)
         2038, 4889,             /* one side takes a value from Redis while the other replaces it */
         4080,                   /* a former replica drops a tombstone while its own set is under way */
         1844,                   /* a node empties itself, and peeks at one that is about to */
+        1249,                   /* an owner crashes while its notices are under way */
+        2594,                   /* a node empties itself between a value and its notices */
+        2998,                   /* one side touches a value that it has read from Redis, and the other deletes it */
+        3109,                   /* a new owner deletes a key before it has its receipts */
     };
 
     (void)state;
