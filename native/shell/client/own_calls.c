@@ -1,64 +1,42 @@
 /* Requests of a write that its caller sends itself (effect.client). That spares the loop thread two
  * wakeups for each write. Whatever the caller can't finish goes to the loop thread after all.
  */
-#include "core/base/memory.h"
+#include "shell/client/call.h"
 #include "shell/client/client.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
 #include "shell/system/sockets.h"
 
-struct own_call {
-    struct list of;             /* client_question.calls */
-    struct request request;
-    struct client_question *question;
-    uint64_t due_ms;
-    struct effect wanted;
-};
-
-static struct own_call *call_of(struct request *r) { return CONTAINER_OF(r, struct own_call, request); }
-
-static void free_call(struct own_call *call)
+static struct peerage *peerage_of(const struct call *call)
 {
-    request_leave(&call->request, false);
-    list_remove(&call->of);
-    blob_unref(call->wanted.value);
-    mem_free(call->wanted.text);
-    mem_free(call);
+    return ((struct client_question *)call->sender)->client->peerage;
 }
 
-static void give_to_loop(struct own_call *call)
+static void give_to_loop(struct call *call)
 {
     struct locked t;
 
-    locked_begin(call->question->client->peerage, &t);
+    locked_begin(peerage_of(call), &t);
     effects_move(&t.effects, &call->wanted);
-    locked_end(call->question->client->peerage, &t);
-    free_call(call);
-}
-
-static bool send_call(struct request *r, struct stream *stream)
-{
-    struct effect *e = &call_of(r)->wanted;
-
-    e->message.request_id = r->id;
-    return stream_queue(stream, &e->message, e->value, clock_wall_ms()) == 0;
+    locked_end(peerage_of(call), &t);
+    call_free(call);
 }
 
 static void queue_new(struct client_question *);
 
-/* The last answer of a batch's owners makes the requests to their backups. */
+/* The last answer of the owners makes the requests to their backups. */
 static void take_answer(struct request *r, const struct message *m, struct blob *value)
 {
-    struct own_call *call = call_of(r);
-    struct client_question *q = call->question;
+    struct call *call = call_of(r);
+    struct client_question *q = call->sender;
     struct locked t;
 
     client_locked_begin(q->client, &t);
     node_reply(q->client->peerage->node, call->wanted.call_id, m, value, t.now_ms, &t.effects);
     bool has_new = m && own_calls_take(q, &t);
     client_locked_end(q->client, &t);
-    free_call(call);
+    call_free(call);
     if (has_new)
         queue_new(q);
 }
@@ -71,7 +49,7 @@ static void lose_connection(struct request *r, enum connection_end how, bool reu
         take_answer(r, NULL, NULL);
 }
 
-static const struct request_kind own_calls = {send_call, take_answer, NULL, lose_connection};
+static const struct request_kind own_calls = {call_queue, take_answer, NULL, lose_connection};
 
 bool own_calls_take(struct client_question *q, struct locked *t)
 {
@@ -79,15 +57,11 @@ bool own_calls_take(struct client_question *q, struct locked *t)
 
     for (struct effect *e = t->effects.at; e && e < t->effects.at + t->effects.count; e++) {
         bool is_own = e->kind == EFFECT_CALL && e->client == &q->client->queue;
-        struct own_call *call = is_own ? mem_alloc(sizeof *call) : NULL;
-        if (!call) {
+        struct call *call = is_own ? call_new(e, &own_calls, q, &q->calls) : NULL;
+        if (call)
+            call->due_ms = t->now_ms + e->message.budget_ms;
+        else
             t->effects.at[kept++] = *e;
-            continue;
-        }
-        *call = (struct own_call){.request.kind = &own_calls, .question = q, .wanted = *e,
-                                  .due_ms = t->now_ms + e->message.budget_ms};
-        list_init(&call->request.of);
-        list_add_tail(&q->calls, &call->of);
     }
     bool has_taken = kept < t->effects.count;
     t->effects.count = kept;
@@ -99,12 +73,11 @@ static void queue_new(struct client_question *q)
     struct client *c = q->client;
 
     LIST_FOREACH_SAFE(&q->calls, l) {
-        struct own_call *call = CONTAINER_OF(l, struct own_call, of);
+        struct call *call = CONTAINER_OF(l, struct call, of);
         if (call->request.on)
             continue;
         /* An event loop may be blocked before a new connection stands. It still dials, for next time. */
-        if (!connections_send(&c->connections, &call->request, &call->wanted.addr, call->wanted.node_id) ||
-            (c->is_loop && !call->request.id)) {
+        if (!call_send(call, &c->connections) || (c->is_loop && !call->request.id)) {
             give_to_loop(call);
             continue;
         }
@@ -126,11 +99,11 @@ void own_calls_send(struct client_question *q)
 }
 
 /* After a partition, TCP may wait long before it tries again. A new connection is sooner. */
-static void time_out(struct own_call *call)
+static void time_out(struct call *call)
 {
     struct connection *k = call->request.on;
 
-    hint_membership(call->question->client->peerage, &call->wanted.addr, 0);
+    hint_membership(peerage_of(call), &call->wanted.addr, 0);
     take_answer(&call->request, NULL, NULL);
     if (k && list_empty(&k->requests) && !k->permits) {
         sockets_reset(k->stream->fd);
@@ -141,7 +114,7 @@ static void time_out(struct own_call *call)
 void own_calls_tick(struct client_question *q, uint64_t now_ms)
 {
     LIST_FOREACH_SAFE(&q->calls, l) {
-        struct own_call *call = CONTAINER_OF(l, struct own_call, of);
+        struct call *call = CONTAINER_OF(l, struct call, of);
         if (now_ms < call->due_ms)
             client_due(q->client, call->due_ms);
         else
@@ -153,9 +126,9 @@ void own_calls_tick(struct client_question *q, uint64_t now_ms)
 void own_calls_leave(struct client_question *q)
 {
     LIST_FOREACH_SAFE(&q->calls, l) {
-        struct own_call *call = CONTAINER_OF(l, struct own_call, of);
+        struct call *call = CONTAINER_OF(l, struct call, of);
         if (call->request.id && call->wanted.message.kind == MESSAGE_WRITE)
-            free_call(call);
+            call_free(call);
         else
             give_to_loop(call);
     }

@@ -2,21 +2,15 @@
 #include "shell/loop/calls.h"
 
 #include "core/base/limits.h"
-#include "core/base/memory.h"
 #include "core/node/counter_exchange.h"
+#include "shell/client/call.h"
 #include "shell/loop/loop.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
 #include "shell/system/sockets.h"
 
-struct call {
-    struct list of;             /* calls.waiting, or failed */
-    struct request request;
-    struct loop *loop;
-    uint64_t due_ms;
-    struct effect wanted;       /* node, message, value */
-};
+static struct calls *calls_of(const struct call *call) { return &((struct loop *)call->sender)->calls; }
 
 /* Core gets a frame for its call, or NULL: the call has failed. */
 static void tell(struct loop *loop, uint64_t id, const struct message *m, struct blob *value)
@@ -38,20 +32,11 @@ static void tell(struct loop *loop, uint64_t id, const struct message *m, struct
     loop_locked_end(loop, &t);
 }
 
-static void free_call(struct call *call)
-{
-    request_leave(&call->request, false);
-    list_remove(&call->of);
-    blob_unref(call->wanted.value);
-    mem_free(call->wanted.text);
-    mem_free(call);
-}
-
 /* Core is told later, because it may be running right now. */
 static void fail(struct call *call)
 {
     list_remove(&call->of);
-    list_add_tail(&call->loop->calls.failed, &call->of);
+    list_add_tail(&calls_of(call)->failed, &call->of);
 }
 
 static void tell_failed(struct loop *loop)
@@ -61,39 +46,25 @@ static void tell_failed(struct loop *loop)
     while (!list_empty(failed)) {
         struct call *call = CONTAINER_OF(failed->next, struct call, of);
         uint64_t id = call->wanted.call_id;
-        free_call(call);
+        call_free(call);
         tell(loop, id, NULL, NULL);
     }
-}
-
-static struct call *call_of(struct request *r)
-{
-    return CONTAINER_OF(r, struct call, request);
-}
-
-static bool send_call(struct request *r, struct stream *stream)
-{
-    struct effect *e = &call_of(r)->wanted;
-
-    e->message.request_id = r->id;
-    return stream_queue(stream, &e->message, e->value, clock_wall_ms()) == 0;
 }
 
 static void take_frame(struct request *r, const struct message *m, struct blob *value)
 {
     struct call *call = call_of(r);
-    struct loop *loop = call->loop;
+    struct loop *loop = call->sender;
     uint64_t id = call->wanted.call_id;
 
     if (m->kind != MESSAGE_ACCEPTED && m->kind != MESSAGE_WORKING && !(m->flags & MESSAGE_MORE))
-        free_call(call);
+        call_free(call);
     tell(loop, id, m, value);
 }
 
 static void send_or_fail(struct call *call)
 {
-    if (!connections_send(&call->loop->calls.connections, &call->request, &call->wanted.addr,
-                          call->wanted.node_id))
+    if (!call_send(call, &calls_of(call)->connections))
         fail(call);
 }
 
@@ -106,7 +77,7 @@ static void lose_connection(struct request *r, enum connection_end how, bool reu
         fail(call_of(r));
 }
 
-static const struct request_kind calls = {send_call, take_frame, NULL, lose_connection};
+static const struct request_kind calls = {call_queue, take_frame, NULL, lose_connection};
 
 /* Core's timeout is for the peer's own time. The round trips come on top. */
 static uint32_t trips_ms(struct peerage *p, const struct addr *a)
@@ -120,19 +91,12 @@ static uint32_t trips_ms(struct peerage *p, const struct addr *a)
 void call_start(struct loop *loop, struct effect *e)
 {
     struct calls *s = &loop->calls;
-    struct call *call = mem_zalloc(sizeof *call);
+    struct call *call = call_new(e, &calls, loop, &s->waiting);
 
     if (!call)
         return;         /* core gives its calls deadlines of their own */
     count(&loop->peerage->totals.calls);
-    call->loop = loop;
     call->due_ms = clock_now_ms() + e->timeout_ms + trips_ms(loop->peerage, &e->addr);
-    call->wanted = *e;
-    e->text = NULL;
-    e->value = NULL;
-    call->request.kind = &calls;
-    list_init(&call->request.of);
-    list_add_tail(&s->waiting, &call->of);
     s->due_ms = min_u64(s->due_ms, call->due_ms);
     send_or_fail(call);
 }
