@@ -1,7 +1,7 @@
-/* The floor of a write: the messages, tags and appends that its guarantees need, and nothing else. Each key
- * has an owner and a backup among some processes. The caller sends each owner its keys, and the owner
- * appends them to a file. Then it sends each backup its keys. There is no store, no Python and no
- * encryption, and values have no tag. The caller polls for a single answer, and sleeps for several.
+/* The floor of a write: only the frames and appends that its guarantees need, in their released formats.
+ * Each key has an owner and a backup among some processes. The caller sends each owner its keys. The owner
+ * encrypts them, appends them to a file, and checks that the file still counts. Then the caller sends each
+ * backup its keys. There is no store, no protocol state, no fsync and no Python.
  *
  *     bench_hops WORKERS FOLDER
  *
@@ -9,7 +9,9 @@
  * Without arguments it does nothing.
  */
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
@@ -17,153 +19,179 @@
 #include <unistd.h>
 
 #include "core/base/random.h"
-#include "core/protocol/hmac.h"
+#include "core/protocol/xchacha.h"
+#include "shell/connection/stream.h"
 #include "shell/system/clock.h"
 
+#define SECRET "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 #define WORKERS_MAX 64u
-#define HEAD_BYTES 176u         /* what the tag of a frame covers */
-#define KEY_BYTES 60u           /* with the fields of its replica */
-#define MESSAGE_BYTES_MAX (128u << 10)
+#define KEY_BYTES 45u           /* with the fields of its replica */
+#define BATCH_BYTES_MAX (128u << 10)
 
-struct head {
-    uint32_t bytes, appends;
-};
+static struct seal seal;
+static struct stream *streams[WORKERS_MAX];     /* the caller is worker 0 */
+static uint8_t buffer[BATCH_BYTES_MAX + XCHACHA_TAG_BYTES];
 
-static struct hmac_key key;
-static uint8_t buffer[MESSAGE_BYTES_MAX];
-static int sockets[WORKERS_MAX], file;     /* the caller is worker 0 */
-static off_t file_bytes;
+static struct {
+    struct xchacha cipher;
+    char path[PATH_MAX];
+    int fd;
+    uint64_t bytes;
+} journal;
 
-static void make_tag(void) { hmac_sign(&key, span_of(buffer, HEAD_BYTES), SPAN_NONE, buffer + HEAD_BYTES); }
-
-static void send_message(int fd, struct head head)
+static void require(bool condition)
 {
-    head.bytes += HEAD_BYTES;
-    memcpy(buffer, &head, sizeof head);
-    make_tag();
-    if (head.bytes > sizeof buffer || send(fd, buffer, head.bytes, MSG_NOSIGNAL) != head.bytes)
+    if (!condition)
         exit(1);
 }
 
-/* Ends the process if the other one has ended. */
-static struct head receive_message(int fd)
-{
-    struct head head = {.bytes = sizeof head};
+static void remove_journal(void) { unlink(journal.path); }
 
-    for (size_t bytes = 0; bytes < head.bytes;) {
-        ssize_t got = recv(fd, buffer + bytes, sizeof buffer - bytes, 0);
-        if (got <= 0)
+static void open_journal(const char *folder)
+{
+    snprintf(journal.path, sizeof journal.path, "%s/peerage-floor-XXXXXX", folder);
+    require((journal.fd = mkstemp(journal.path)) >= 0 && atexit(remove_journal) == 0 && xchacha_init(&journal.cipher));
+}
+
+static void append(struct span records)
+{
+    static const uint8_t random[XCHACHA_RANDOM_BYTES];
+    struct xchacha_nonce nonce = {seal.keys[0].aead, random, journal.bytes};
+    size_t bytes = records.bytes + XCHACHA_TAG_BYTES;
+
+    require(xchacha_encrypt(&journal.cipher, nonce, SPAN_NONE, SPAN_NONE, records, buffer));
+    require(pwrite(journal.fd, buffer, bytes, (off_t)journal.bytes) == (ssize_t)bytes && access(journal.path, F_OK) == 0);
+    journal.bytes += bytes;
+}
+
+static void send_frame(struct stream *s, uint8_t kind, size_t bytes)
+{
+    struct blob *value = bytes ? blob_copy(span_of(buffer, bytes)) : NULL;
+
+    require(stream_queue(s, &(struct message){.kind = kind, .clock = 1}, value, clock_wall_ms()) == 0);
+    require(stream_flush(s) == 1);
+    blob_unref(value);
+}
+
+/* The socket blocks. Ends the process if the other one has ended. */
+static uint8_t receive_frame(struct stream *s)
+{
+    struct message m = {.kind = 0};
+    struct blob *value = NULL;
+    enum stream_next next = STREAM_MORE;
+
+    while (next == STREAM_MORE) {
+        if (stream_fill(s) < 0)
             exit(0);
-        bytes += (size_t)got;
-        memcpy(&head, buffer, sizeof head);
+        next = stream_next(s, clock_wall_ms(), &m, &value);
     }
-    make_tag();
-    return head;
+    require(next != STREAM_BAD);
+    if (m.kind == MESSAGE_WRITE)
+        append(blob_span(value));
+    blob_unref(value);
+    return m.kind;
 }
 
-static void append(size_t bytes)
+/* A worker has many connections, so it needs a poll before each read. */
+static void serve(struct stream *s)
 {
-    if (pwrite(file, buffer, bytes, file_bytes) < 0)
-        exit(1);
-    file_bytes += (off_t)bytes;
-}
-
-static void open_file(const char *folder)
-{
-    if ((file = open(folder, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600)) < 0)
-        exit(1);
-}
-
-static void serve(int fd)
-{
+    require(stream_flush(s) == 1);
     for (;;) {
-        struct head head = receive_message(fd);
-        if (head.appends)
-            append(head.bytes);
-        send_message(fd, (struct head){0, false});
+        poll(&(struct pollfd){.fd = s->fd, .events = POLLIN}, 1, -1);
+        bool is_write = receive_frame(s) == MESSAGE_WRITE;
+        send_frame(s, is_write ? MESSAGE_WRITTEN : MESSAGE_DONE, is_write ? 9 : 0);
     }
 }
 
-/* One message for each worker that has bytes, and all their answers. */
-static void exchange(const uint32_t *bytes, unsigned workers, bool appends)
+/* One request for each worker that has bytes, and all their answers. It polls for a single one. */
+static void exchange(uint8_t kind, const size_t *bytes, unsigned workers)
 {
-    struct pollfd waiting[WORKERS_MAX];
+    struct pollfd fds[WORKERS_MAX];
+    struct stream *asked[WORKERS_MAX];
     unsigned count = 0;
 
     for (unsigned i = 1; i < workers; i++) {
         if (!bytes[i])
             continue;
-        send_message(sockets[i], (struct head){bytes[i], appends});
-        waiting[count++] = (struct pollfd){.fd = sockets[i], .events = POLLIN};
+        send_frame(streams[i], kind, bytes[i]);
+        fds[count] = (struct pollfd){.fd = streams[i]->fd, .events = POLLIN};
+        asked[count++] = streams[i];
     }
-    if (appends && bytes[0])
-        append(bytes[0]);
+    if (kind == MESSAGE_WRITE && bytes[0])
+        append(span_of(buffer, bytes[0]));
     for (bool spins = count == 1; count;) {
-        poll(waiting, count, spins ? 0 : -1);
+        poll(fds, count, spins ? 0 : -1);
         for (unsigned i = count; i-- > 0;) {
-            if (!waiting[i].revents)
+            if (!fds[i].revents)
                 continue;
-            receive_message(waiting[i].fd);
-            waiting[i] = waiting[--count];
+            receive_frame(asked[i]);
+            fds[i] = fds[--count];
+            asked[i] = asked[count];
         }
     }
 }
 
-static void write_keys(struct prng *prng, unsigned workers, unsigned long keys, unsigned long value_bytes)
+static void write_keys(struct prng *prng, unsigned workers, size_t keys, size_t value_bytes)
 {
-    uint32_t to_owners[WORKERS_MAX] = {0}, to_backups[WORKERS_MAX] = {0};
+    size_t to_owners[WORKERS_MAX] = {0}, to_backups[WORKERS_MAX] = {0};
 
+    require(keys * (KEY_BYTES + value_bytes) <= BATCH_BYTES_MAX);
     while (keys--) {
         uint64_t owner = prng_below(prng, workers), backup = (owner + 1 + prng_below(prng, workers - 1)) % workers;
-        to_owners[owner] += KEY_BYTES + (uint32_t)value_bytes;
-        to_backups[backup] += KEY_BYTES + (uint32_t)value_bytes;
+        to_owners[owner] += KEY_BYTES + value_bytes;
+        to_backups[backup] += KEY_BYTES + value_bytes;
     }
-    exchange(to_owners, workers, true);
-    exchange(to_backups, workers, false);
+    exchange(MESSAGE_WRITE, to_owners, workers);
+    exchange(MESSAGE_REPLICATE, to_backups, workers);
 }
 
 static void start_worker(unsigned i, const char *folder)
 {
     int ends[2];
-    pid_t child = socketpair(AF_UNIX, SOCK_STREAM, 0, ends) < 0 ? -1 : fork();
 
-    if (child < 0)
-        exit(1);
-    sockets[i] = ends[0];
-    if (child == 0) {
-        while (i)
-            close(sockets[i--]);
-        open_file(folder);
-        serve(ends[1]);
+    require(socketpair(AF_UNIX, SOCK_STREAM, 0, ends) == 0);
+    pid_t child = fork();
+    close(ends[child != 0]);
+    struct stream *s = stream_new(ends[child == 0], &(struct addr){.port = 0}, &seal, child ? 1 : 1 + i, !child);
+    require(child >= 0 && s);
+    if (!child) {
+        while (--i)
+            close(streams[i]->fd);
+        open_journal(folder);
+        serve(s);
     }
-    close(ends[1]);
+    streams[i] = s;
+    receive_frame(s);       /* the challenge */
+    send_frame(s, MESSAGE_HELLO, 0);
+    receive_frame(s);
 }
 
 int main(int count, char **arguments)
 {
     unsigned workers = count == 3 ? (unsigned)strtoul(arguments[1], NULL, 10) : 0;
     struct prng prng;
-    char line[64], *at;
+    char line[64];
 
     if (workers < 2 || workers > WORKERS_MAX) {
         puts("driven by scripts/bench.py --only verbs");
         return count > 1;
     }
-    hmac_init(&key, span_text("any"));
+    require(sodium_init() >= 0 && !seal_init(&seal, span_text(SECRET), span_text("floor"), FRAME_HMAC));
     prng_seed(&prng, 1);
     for (unsigned i = 1; i < workers; i++)
         start_worker(i, arguments[2]);
-    open_file(arguments[2]);
-    while ((at = fgets(line, sizeof line, stdin))) {
-        unsigned long keys = strtoul(at, &at, 10), value_bytes = strtoul(at, &at, 10), calls = strtoul(at, &at, 10);
+    open_journal(arguments[2]);
+    while (fgets(line, sizeof line, stdin)) {
+        char *at = line;
+        size_t keys = strtoul(at, &at, 10), value_bytes = strtoul(at, &at, 10), calls = strtoul(at, &at, 10);
         uint64_t began_ns = clock_now_ns();
-        for (unsigned long i = 0; i < calls; i++)
+        for (size_t i = 0; i < calls; i++)
             write_keys(&prng, workers, keys, value_bytes);
         printf("%.3f\n", (double)(clock_now_ns() - began_ns) / 1000 / (double)calls);
         fflush(stdout);
     }
     for (unsigned i = 1; i < workers; i++)
-        close(sockets[i]);
+        stream_free(streams[i]);
     while (wait(NULL) > 0)
         ;
     return 0;

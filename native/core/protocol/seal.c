@@ -16,7 +16,7 @@
 static_assert(FRAME_RANDOM_BYTES == XCHACHA_RANDOM_BYTES, "the random");
 static_assert(SEAL_TAG_AEAD_BYTES == XCHACHA_TAG_BYTES, "the tag");
 
-#define PLAIN_HASH_BYTES_MAX 1024u      /* up to this, OpenSSL's layers cost more than its speed gains */
+#define PLAIN_HASH_BYTES_MAX 1536u      /* up to this, OpenSSL's layers cost more than its speed gains */
 
 struct seal_session {
     const struct seal *seal;
