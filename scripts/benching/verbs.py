@@ -78,7 +78,8 @@ def verbs(size: Size, workers: int) -> Iterator[Row]:
                 timed = caller("time_verb", verb, prefix == "a", size.calls(15, 1), None if prefix else floor_command)
                 medians = {who: statistics.median(means) for who, means in timed.items()}
                 against, goal = (rival, limits[WORKERS.index(workers)]) if rival in names else ("django-redis", None)
-                yield Row(f"verbs_{workers}_{prefix}{verb}", "us", medians.pop("ours"), medians, against, goal, note=note)
+                ours = medians.pop("ours")
+                yield Row(f"verbs_{workers}_{prefix}{verb}", "us", ours, medians, against, goal, note=note)
                 note = ""
 
 

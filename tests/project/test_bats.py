@@ -13,7 +13,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 BATS = [
     pytest.param(path, name, id=f"{path.stem}: {name}")
-    for path in sorted((ROOT / "tests").glob("*/*.bats"))
+    for path in sorted((ROOT / "tests").glob("*/*.bats"), reverse=True)     # the longest must not be the last
     for name in re.findall(r'^@test "(.*)" \{$', path.read_text(), re.MULTILINE)
 ]
 
