@@ -24,7 +24,8 @@ int chunks_create(struct chunk_writer *c, struct port *port, const char *path, c
                   uint64_t boot_id)
 {
     *c = (struct chunk_writer){.handle = PORT_FAILED, .bytes = FILE_HEAD_BYTES};
-    if (snapshot_cipher_init(&c->cipher, seal) && port->call->random(port, c->cipher.random, XCHACHA_RANDOM_BYTES))
+    if (snapshot_cipher_init(&c->cipher, seal) && xchacha_init_short(&c->short_cipher) &&
+        port->call->random(port, c->cipher.random, XCHACHA_RANDOM_BYTES))
         c->handle = port->call->open(port, path, PORT_CREATE);
     struct writer w = writer_of(c->head, sizeof c->head);
     put_span(&w, span_text(MAGIC));
@@ -55,7 +56,8 @@ int chunks_append(struct chunk_writer *c, struct port *port, const struct chunk 
     put_u64(&w, chunk->at.boot_ms);
     put_u64(&w, chunk->clock);
     put_u64(&w, chunk->away_ms);
-    if (!xchacha_encrypt(&c->cipher.xchacha, (struct xchacha_nonce){c->cipher.keys[0], c->cipher.random, c->bytes},
+    struct xchacha *cipher = chunk->page.bytes <= XCHACHA_SHORT_BYTES_MAX ? &c->short_cipher : &c->cipher.xchacha;
+    if (!xchacha_encrypt(cipher, (struct xchacha_nonce){c->cipher.keys[0], c->cipher.random, c->bytes},
                          span_of(c->head, FILE_SEALED_BYTES), span_of(c->buffer, CHUNK_HEAD_BYTES), chunk->page,
                          c->buffer + CHUNK_HEAD_BYTES))
         return PORT_FAILED;
@@ -73,6 +75,7 @@ void chunks_close(struct chunk_writer *c, struct port *port)
     if (c->handle >= 0 && port)
         port->call->close(port, c->handle);
     snapshot_cipher_deinit(&c->cipher);
+    xchacha_deinit(&c->short_cipher);
     mem_free(c->buffer);
     *c = (struct chunk_writer){.handle = PORT_FAILED};
 }

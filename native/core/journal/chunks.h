@@ -36,6 +36,7 @@ struct chunk {
 
 struct chunk_writer {
     struct snapshot_cipher cipher;
+    struct xchacha short_cipher;
     uint8_t head[FILE_HEAD_BYTES];
     int handle;
     uint64_t bytes;

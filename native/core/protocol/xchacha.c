@@ -9,6 +9,8 @@
 #include "core/base/memory.h"
 #include "core/protocol/chacha_sodium.h"
 
+#define NARROW_BYTES 256u       /* libsodium takes AVX2 from twice as many on */
+
 bool xchacha_init(struct xchacha *x)
 {
     memset(x, 0, sizeof *x);
@@ -21,6 +23,12 @@ bool xchacha_init(struct xchacha *x)
     }
     ERR_pop_to_mark();
     return x->cipher || x->fallback;
+}
+
+bool xchacha_init_short(struct xchacha *x)
+{
+    *x = (struct xchacha){.fallback = chacha_sodium_new(), .part_bytes = NARROW_BYTES};
+    return x->fallback;
 }
 
 void xchacha_deinit(struct xchacha *x)
@@ -83,7 +91,10 @@ bool xchacha_run(struct xchacha *x, struct span in, uint8_t *out)
 
     if (x->cipher)
         return in.bytes == 0 || EVP_CipherUpdate(x->cipher, out, &n, in.at, (int)in.bytes);
-    chacha_sodium_run(x->fallback, in, out);
+    for (size_t at = 0, bytes; at < in.bytes; at += bytes) {
+        bytes = x->part_bytes ? min_size(x->part_bytes, in.bytes - at) : in.bytes;
+        chacha_sodium_run(x->fallback, span_of(in.at + at, bytes), out + at);
+    }
     return true;
 }
 

@@ -18,6 +18,7 @@
 struct xchacha {
     struct evp_cipher_ctx_st *cipher;
     struct chacha_sodium *fallback;         /* instead of `cipher` */
+    size_t part_bytes;                      /* `fallback` gets so many at once; 0: all */
     const uint8_t *key;                     /* `cipher` has the subkey of these; NULL: none */
     uint8_t random[XCHACHA_RANDOM_BYTES];
 };
@@ -31,6 +32,10 @@ struct xchacha_nonce {
 
 /* False: out of memory. */
 bool xchacha_init(struct xchacha *);
+/* For short texts that come one at a time. It avoids wide vectors, which some CPUs take over 10 us to power up.
+ * The benchmark's row `journal_set` depends on this. */
+#define XCHACHA_SHORT_BYTES_MAX 4096u
+bool xchacha_init_short(struct xchacha *);
 void xchacha_deinit(struct xchacha *);      /* wipes; fine after a failed init */
 
 /* In parts: begin, run for each part, then tag or verify. `out` takes in.bytes and may be in.at.
