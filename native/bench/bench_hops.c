@@ -5,8 +5,8 @@
  *
  *     bench_hops WORKERS FOLDER
  *
- * reads lines of `KEYS VALUE_BYTES CALLS`, and prints the mean microseconds of a call for each.
- * Without arguments it does nothing.
+ * reads lines of `KEYS VALUE_BYTES CALLS APPENDS`, and prints the mean microseconds of a call for each.
+ * APPENDS 0 leaves the file out. Without arguments it does nothing.
  */
 #include <fcntl.h>
 #include <limits.h>
@@ -24,6 +24,7 @@
 #include "shell/system/clock.h"
 
 #define SECRET "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
+#define WRITE_WITHOUT_APPEND MESSAGE_UPDATE
 #define WORKERS_MAX 64u
 #define KEY_BYTES 45u           /* with the fields of its replica */
 #define BATCH_BYTES_MAX (128u << 10)
@@ -98,7 +99,8 @@ static void serve(struct stream *s)
     require(stream_flush(s) == 1);
     for (;;) {
         poll(&(struct pollfd){.fd = s->fd, .events = POLLIN}, 1, -1);
-        bool is_write = receive_frame(s) == MESSAGE_WRITE;
+        uint8_t kind = receive_frame(s);
+        bool is_write = kind == MESSAGE_WRITE || kind == WRITE_WITHOUT_APPEND;
         send_frame(s, is_write ? MESSAGE_WRITTEN : MESSAGE_DONE, is_write ? 9 : 0);
     }
 }
@@ -131,7 +133,7 @@ static void exchange(uint8_t kind, const size_t *bytes, unsigned workers)
     }
 }
 
-static void write_keys(struct prng *prng, unsigned workers, size_t keys, size_t value_bytes)
+static void write_keys(struct prng *prng, unsigned workers, size_t keys, size_t value_bytes, bool appends)
 {
     size_t to_owners[WORKERS_MAX] = {0}, to_backups[WORKERS_MAX] = {0};
 
@@ -141,7 +143,7 @@ static void write_keys(struct prng *prng, unsigned workers, size_t keys, size_t 
         to_owners[owner] += KEY_BYTES + value_bytes;
         to_backups[backup] += KEY_BYTES + value_bytes;
     }
-    exchange(MESSAGE_WRITE, to_owners, workers);
+    exchange(appends ? MESSAGE_WRITE : WRITE_WITHOUT_APPEND, to_owners, workers);
     exchange(MESSAGE_REPLICATE, to_backups, workers);
 }
 
@@ -184,9 +186,10 @@ int main(int count, char **arguments)
     while (fgets(line, sizeof line, stdin)) {
         char *at = line;
         size_t keys = strtoul(at, &at, 10), value_bytes = strtoul(at, &at, 10), calls = strtoul(at, &at, 10);
+        bool appends = strtoul(at, &at, 10);
         uint64_t began_ns = clock_now_ns();
         for (size_t i = 0; i < calls; i++)
-            write_keys(&prng, workers, keys, value_bytes);
+            write_keys(&prng, workers, keys, value_bytes, appends);
         printf("%.3f\n", (double)(clock_now_ns() - began_ns) / 1000 / (double)calls);
         fflush(stdout);
     }

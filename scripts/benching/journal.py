@@ -14,25 +14,32 @@ import peerage
 from .journal_node import READ_KEYS, VALUE_BYTES, sessions
 from .measure import Row, Size
 from .nodes import Process, defaults
-from .verbs import fleet, state_dir
+from .verbs import fleet, floor_command, state_dir
+from .write_floor import WRITES, write_floor
 
 LIMITS = {"set": 1.15, "set_many": 1.15, "get": 1.0}
 READ_MS_MAX = 50.0
 
 
 def journal_set(size: Size) -> Iterator[Row]:
-    """Two fleets of four take turns, in random order."""
+    """Two fleets of four take turns, in random order. The floor is the time without the journal, and what the bare
+    appends add to bench_hops."""
     import django  # noqa: F401 (if it is missing, nothing starts)
 
-    with fleet(size, ["verbs_node"], 4) as on, fleet(size, ["verbs_node"], 4, PEER_JOURNAL="false") as off:
+    with (fleet(size, ["verbs_node"], 4) as on, fleet(size, ["verbs_node"], 4, PEER_JOURNAL="false") as off,
+          write_floor(floor_command(4)) as bare_us):
         callers, rounds = {"ours": on[0], "no journal": off[0]}, size.calls(3, 1)
         for verb, limit in LIMITS.items():
             timed: dict[str, list[float]] = {who: [] for who in callers}
+            appends_us, calls = [], 4 if "_many" in verb else 100
             for _ in range(size.calls(61, 1)):
+                if verb in WRITES:
+                    appends_us.append(bare_us(*WRITES[verb], calls) - bare_us(*WRITES[verb], calls, appends=False))
                 for who in random.sample(list(callers), len(callers)):
                     timed[who].append(statistics.median(callers[who]("time_verb", verb, False, rounds)["ours"]))
             ours, plain = map(statistics.median, timed.values())
-            yield Row(f"journal_{verb}", "us", ours, {"no journal": plain}, "no journal", limit)
+            floor = {"floor": plain + max(statistics.median(appends_us), 0)} if appends_us else {}
+            yield Row(f"journal_{verb}", "us", ours, {"no journal": plain, **floor}, "no journal", limit)
 
 
 def _recover(mebibytes: int) -> tuple[float, float]:

@@ -107,7 +107,7 @@ TABLES = {
     }, {name: name.lower() for name in ("gunicorn", "uWSGI", "hypercorn")}),
     "snapshot": Table("snapshot", {"64 MiB": "ours", "640 MiB": "{}_tenfold:ours"}, {
         "save": "snapshot_save", "restore": "snapshot_restore"}),
-    "journal_set": Table("journal_set", beside("no journal") | {"ratio": "ratio"}, {
+    "journal_set": Table("journal_set", beside("no journal", "floor") | {"ratio": "ratio"}, {
         "`set`": "journal_set", "`set_many`, 100 keys": "journal_set_many", "`get`": "journal_get"}),
     "journal_recovery": Table("journal_recovery", {
         "64 MiB": "ours", "640 MiB": "{}_tenfold:ours", "64 MiB, with discovery": "with discovery"

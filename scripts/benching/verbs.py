@@ -66,16 +66,20 @@ def await_journal_state(processes: list[Process], wanted: int) -> None:
         time.sleep(0.1)
 
 
+def floor_command(workers: int) -> list[str]:
+    return [_native("bench_hops"), str(workers), DISK]
+
+
 def verbs(size: Size, workers: int) -> Iterator[Row]:
     names, note = django_backends.installed_rivals(), django_backends.versions()
-    floor_command = [_native("bench_hops"), str(workers), DISK]
+    floor = floor_command(workers)
     rival = "django-vcache" if workers == WORKERS[0] else "django-redis"
     with (contextlib.closing(rivals.Redis()) as redis,
           fleet(size, ["verbs_node"], workers,
                 CACHES=caches({who: django_backends.setting(who, redis) for who in names})) as (caller,)):
         for prefix in "", "a":
             for verb, limits in LIMITS.items():
-                timed = caller("time_verb", verb, prefix == "a", size.calls(15, 1), None if prefix else floor_command)
+                timed = caller("time_verb", verb, prefix == "a", size.calls(15, 1), None if prefix else floor)
                 medians = {who: statistics.median(means) for who, means in timed.items()}
                 against, goal = (rival, limits[WORKERS.index(workers)]) if rival in names else ("django-redis", None)
                 ours = medians.pop("ours")

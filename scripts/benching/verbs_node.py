@@ -22,14 +22,11 @@ from django.core.cache import BaseCache, caches
 import peerage
 
 from .nodes import owners
-from .write_floor import write_floor
+from .write_floor import WRITES, write_floor
 
 VALUE = {"user": 7, "text": secrets.token_hex(480)}        # about 1 KB
 BATCH, BATCHES = 100, 4
 KEYS, ABSENT, COUNTERS = ([f"{prefix}{n}" for n in range(BATCH)] for prefix in ("key", "absent", "counter"))
-# The keys and the bytes of a value in one call, for the floor.
-WRITES = {"set": (1, 1000), "set_many": (BATCH, 1000), "delete_many": (BATCH, 0), "delete_many_miss": (BATCH, 0),
-          **dict.fromkeys(("add", "incr", "touch", "delete", "delete_miss"), (1, 0))}
 unused_keys = (f"new-{os.getpid()}-{n}" for n in itertools.count())
 
 Calls = list[tuple[Any, ...]]

@@ -155,7 +155,8 @@ def test_the_benchmark_measures_snapshots():
         check_row(row)
 
 
-def test_the_benchmark_measures_the_journal():
+def test_the_benchmark_measures_the_journal(native_build):
+    native_build("check")
     pytest.importorskip("django")
     rows = rows_of("--only", "journal_")
     assert set(rows) == {"journal_" + what for what in (
