@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib.metadata
 import importlib.util
+from typing import Any
 
 from . import rivals
 
@@ -22,10 +23,11 @@ def installed_rivals() -> list[str]:
     return [who for who in BACKENDS if who != "ours" and importlib.util.find_spec(who.replace("-", "_"))]
 
 
-def setting(who: str, redis: rivals.Redis | None = None) -> dict[str, str]:
+def setting(who: str, redis: rivals.Redis | None = None) -> dict[str, Any]:
     """An entry of CACHES. Each rival has a database of its own. That of diskcache lasts as long as the Redis."""
     if redis and who == "diskcache":
-        return {"BACKEND": BACKENDS[who], "LOCATION": f"{redis.folder.name}/diskcache"}
+        # With its default of 10 ms, a read misses while others write.
+        return {"BACKEND": BACKENDS[who], "LOCATION": f"{redis.folder.name}/diskcache", "DATABASE_TIMEOUT": 5}
     location = {"LOCATION": f"redis://127.0.0.1:{redis.port}/{list(BACKENDS).index(who)}"} if redis else {}
     return {"BACKEND": BACKENDS[who], **location}
 

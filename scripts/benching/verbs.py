@@ -8,6 +8,7 @@ import statistics
 import tempfile
 import time
 from collections.abc import Iterator
+from typing import Any
 
 from . import django_backends, rivals
 from .measure import Row, Size, private_dirty
@@ -54,7 +55,7 @@ def fleet(size: Size, callers: list[str], workers: int, **settings: str) -> Iter
             close_all(processes)
 
 
-def caches(others: dict[str, dict[str, str]]) -> str:
+def caches(others: dict[str, dict[str, Any]]) -> str:
     return json.dumps({"ours": django_backends.setting("ours"), **others})
 
 

@@ -72,7 +72,7 @@ static void equals_libsodium(void **state)
     static uint8_t in[60000], ours[60016], theirs[60016];
     uint8_t keys[2][32], randoms[2][16], bound[100], nonce[24];
     struct prng random;
-    struct xchacha x;
+    struct xchacha x, for_short;
 
     (void)state;
     prng_seed(&random, 2);
@@ -80,7 +80,7 @@ static void equals_libsodium(void **state)
     fill(&random, randoms[0], sizeof randoms);
     fill(&random, bound, sizeof bound);
     fill(&random, in, sizeof in);
-    assert_true(xchacha_init(&x));
+    assert_true(xchacha_init(&x) && xchacha_init_short(&for_short));
     for (unsigned i = 0; i < 400; i++) {
         const uint8_t *key = keys[prng_below(&random, 2)], *r = randoms[prng_below(&random, 2)];
         size_t bytes = i < 200 ? i : prng_below(&random, sizeof in + 1);
@@ -99,7 +99,10 @@ static void equals_libsodium(void **state)
         assert_memory_equal(ours, theirs, bytes + XCHACHA_TAG_BYTES);
         assert_true(xchacha_decrypt(&x, at, a, SPAN_NONE, span_of(ours, n), ours));
         assert_memory_equal(ours, in, bytes);
+        assert_true(xchacha_encrypt(&for_short, at, a, SPAN_NONE, span_of(in, bytes), ours));
+        assert_memory_equal(ours, theirs, bytes + XCHACHA_TAG_BYTES);
     }
+    xchacha_deinit(&for_short);
     xchacha_deinit(&x);
 }
 
