@@ -181,8 +181,13 @@ def log_unreadable(key: bytes, error: Exception) -> None:
         checks.line(cache), type(error).__name__, checks.line(text_of(error)))
 
 
-class log_too_big:      # a generator would add a microsecond to each write
+def warn_too_big(key: str, error: TooBigError) -> None:
     """For caches of frameworks, which leave out a value that is too big, and raise no exception."""
+    log.warning("No worker keeps %s: %s", checks.shown(key), error)
+
+
+class log_too_big:
+    """The same as a block. It takes a microsecond, so the most frequent writes catch the error themselves."""
 
     __slots__ = ("key",)
 
@@ -195,7 +200,7 @@ class log_too_big:      # a generator would add a microsecond to each write
     def __exit__(self, kind: object, error: object, traceback: object) -> bool:
         if not isinstance(error, TooBigError):
             return False
-        log.warning("No worker keeps %s: %s", checks.shown(self.key), error)
+        warn_too_big(self.key, error)
         return True
 
 

@@ -9,16 +9,18 @@ from typing import Any
 from .._native import TooBigError
 from ..asking import change_many, write
 from ..cache import UNSET, Cache
-from ..errors import log_too_big
+from ..errors import warn_too_big
 
 
 def set_one(cache: Cache, key: str, value: Any, ttl: Any = UNSET, tags: tuple[str, ...] = ()) -> bool:
     """False: it was too big."""
-    with log_too_big(key):
+    try:
         write(cache._node, *cache._names.place(key, None), cache._item(value, ttl, UNSET, tags))
-        return True
-    cache.delete(key)
-    return False
+    except TooBigError as error:
+        warn_too_big(key, error)
+        cache.delete(key)
+        return False
+    return True
 
 
 def set_many(cache: Cache, values: Mapping[str, Any], ttl: Any = UNSET, tags: tuple[str, ...] = ()) -> list[str]:

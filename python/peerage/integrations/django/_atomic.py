@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import numbers
 import random
 import time
@@ -29,8 +28,10 @@ def is_native(delta: Any) -> bool:
 def increment(cache: Cache, name: str, delta: Any, initial: int | None) -> Any:
     """KeyError: there is neither a value nor an initial one."""
     if is_native(delta):
-        with contextlib.suppress(_native.NumberError):
+        try:
             return cache.incr(name, delta, initial=initial)
+        except _native.NumberError:
+            pass        # it may be a float
     _check_number("delta", delta)
     deadline = time.monotonic() + PATIENCE_S
     while (total := _compare_and_add(cache, name, delta, initial)) is None:

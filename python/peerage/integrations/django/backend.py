@@ -16,7 +16,7 @@ from ... import default as of_process
 from ..._native import SKIP_LOADS, NumberError, TooBigError
 from ...asking import change_many, write
 from ...cache import Cache
-from ...errors import log_too_big
+from ...errors import log_too_big, warn_too_big
 from .. import _sets
 from . import _atomic, sessions
 from ._django_redis import DjangoRedisMethods
@@ -69,20 +69,11 @@ class PeerageCache(DjangoRedisMethods):
             raise ValueError("nx and xx exclude each other")
         if nx:
             return self.add(key, value, timeout, version)
-        return self._set(self.make_and_validate_key(key, version), value, self._ttl(timeout), xx)
+        store = _replace if xx else _sets.set_one
+        return store(self._cache, self.make_and_validate_key(key, version), value, self._ttl(timeout))
 
     async def aset(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> None:
         await self._aset(self.make_and_validate_key(key, version), value, self._ttl(timeout))
-
-    # A value that is too big is not stored, but its key must not keep the old one.
-
-    def _set(self, name: str, value: Any, ttl: float | None, must_exist: bool = False) -> bool:
-        if not must_exist:
-            return _sets.set_one(self._cache, name, value, ttl)
-        with log_too_big(name):
-            return _atomic.replace(self._cache, name, value, ttl)
-        self._cache.delete(name)
-        return False
 
     async def _aset(self, name: str, value: Any, ttl: float | None) -> bool:
         try:
@@ -90,15 +81,17 @@ class PeerageCache(DjangoRedisMethods):
                 await self._cache.aset(name, value, ttl=ttl)
                 return True
         except SynchronousOnlyOperation:        # a lazy queryset asks the database when it is pickled
-            return await sync_to_async(self._set)(name, value, ttl)
+            return await sync_to_async(_sets.set_one)(self._cache, name, value, ttl)
         await self._cache.adelete(name)
         return False
 
     def add(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
         name = self.make_and_validate_key(key, version)
-        with log_too_big(name):
+        try:
             return self._cache.add(name, value, ttl=self._ttl(timeout))
-        return False
+        except TooBigError as error:
+            warn_too_big(name, error)
+            return False
 
     async def aadd(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
         name = self.make_and_validate_key(key, version)
@@ -234,6 +227,14 @@ def _open(name: str) -> Cache:
     cache = of_process.cache(name, copies=False, pickle=True)
     cache._terms.lookup_flags = SKIP_LOADS      # in Django, `get` never waits for a `get_or_set`
     return cache
+
+
+def _replace(cache: Cache, name: str, value: Any, ttl: float | None) -> bool:
+    """A value that is too big is not stored, but its key must not keep the old one."""
+    with log_too_big(name):
+        return _atomic.replace(cache, name, value, ttl)
+    cache.delete(name)
+    return False
 
 
 def _suits_memcached(text: str, longest: int) -> bool:
