@@ -197,6 +197,13 @@ static void slow_disk(struct journal_run *r)
     else
         model_finish(r);
     r->journal->slow_ms = 0;
+    /* A single survivor has nobody to hand unconfirmed writes to. What it serves must last all the same. */
+    if (__builtin_popcount(workers(r)) == 1) {
+        r->busy_keys = 0;
+        model_work(r, 15000);
+        model_audit(r);
+        crash(r, workers(r));
+    }
 }
 
 /* No call may fail. A crash before the journal is whole again may lose values, but bring none back. */

@@ -130,5 +130,6 @@ void journal_chores(struct journal *j, struct port *port)
         return;
     remove_litter(j, port, s);
     compact_if_due(j, port, s);
+    seed_unfiled(j, port, s);
     seed_round(j, port, s);
 }

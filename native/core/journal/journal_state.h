@@ -13,6 +13,7 @@
 #define SYNC_EVERY_MS 1000u
 #define TOMBSTONE_MS_MIN 30000u     /* a compaction keeps younger ones, whatever room they take */
 #define PASSED_BY_MS (TOMBSTONE_MS_MIN / 2)     /* so after a longer stall, the files may have forgotten a delete */
+static_assert(WAL_FRESH_MS + PASSED_BY_MS < TOMBSTONE_MS_MIN, "a late record must meet the tombstones of later deletes");
 #define GUESTS_ORPHAN 0u            /* a holder marker that only workers remove, because a guest may evict */
 
 /* Numbers in no order. All zero is an empty set. */
@@ -158,6 +159,7 @@ enum recovery { RECOVERY_DONE, RECOVERY_AGAIN, RECOVERY_REFUSED };
 enum recovery recover_share(struct journal *, struct port *, const struct sight *);
 
 /* seed.c, compact.c, chores.c */
+void seed_unfiled(struct journal *, struct port *, struct sight *);
 void seed_round(struct journal *, struct port *, struct sight *);
 void compact_if_due(struct journal *, struct port *, struct sight *);
 /* Sync this node's logs, and those of the dead. */

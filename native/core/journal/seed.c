@@ -1,11 +1,14 @@
 /* Seeding: a new lineage has only the writes since it began. So each owner records the entries that it
  * has, a page at a time, as soon as its view has settled. When all have done so for the same placement,
  * the lineage is whole.
+ *
+ * Recent entries are seeded again when a member has vanished. As a caller it may have told a replica of a
+ * write, and died before its append. Readers have seen that write, so it must last.
  */
 #include "core/journal/journal_state.h"
 
 /* False: the members have changed, or there is no room yet. */
-static bool seed(struct journal *j, struct port *port, struct sight *s)
+static bool seed(struct journal *j, struct port *port, struct sight *s, uint64_t since_ms)
 {
     struct export_cursor cursor = {0};
     uint64_t lineage = s->files.lineage, changes = s->wal.changes;
@@ -13,7 +16,7 @@ static bool seed(struct journal *j, struct port *port, struct sight *s)
     for (bool goes_on = keeps_rule(j, JOURNAL_RULE_SEED); goes_on;) {
         lock(port);
         bool is_same = wal_status(j->replication)->changes == changes && !j->is_interrupted && !j->fault;
-        goes_on = is_same && wal_seed(j->replication, &cursor, port->now_ms);
+        goes_on = is_same && wal_seed(j->replication, &cursor, since_ms, port->now_ms);
         unlock(port);
         if (!is_same || !append_all(j, port))
             return false;
@@ -23,13 +26,30 @@ static bool seed(struct journal *j, struct port *port, struct sight *s)
     return sight_take(j, port, s) && s->files.lineage == lineage && s->wal.changes == changes;
 }
 
+static bool may_seed(const struct journal *j, const struct sight *s)
+{
+    return s->files.has_live && s->is_candidate && s->is_settled && !sight_has_dead(j, s) && !sight_outsiders(s) &&
+           s->wal.trouble == WAL_FINE;
+}
+
+void seed_unfiled(struct journal *j, struct port *port, struct sight *s)
+{
+    if (s->wal.unfiled_ms == NEVER_MS || !keeps_rule(j, JOURNAL_RULE_UNFILED))
+        return;
+    if (s->files.has_live && !(may_seed(j, s) && seed(j, port, s, s->wal.unfiled_ms)))
+        return;
+    lock(port);
+    if (wal_status(j->replication)->changes == s->wal.changes)
+        wal_seeded(j->replication);
+    unlock(port);
+}
+
 void seed_round(struct journal *j, struct port *port, struct sight *s)
 {
-    if (!s->files.has_live || s->files.is_whole || !s->is_candidate || !s->is_settled || sight_has_dead(j, s) ||
-        sight_outsiders(s) || s->wal.trouble != WAL_FINE)
+    if (s->files.is_whole || !may_seed(j, s))
         return;
     uint64_t digest = lineage_round(s, 0);
-    if (j->chores.seeded != digest && !seed(j, port, s))
+    if (j->chores.seeded != digest && !seed(j, port, s, 0))
         return;
     j->chores.seeded = digest;
     if (!lineage_finish_round(j, port, s, FILE_SEEDED, digest))

@@ -285,7 +285,7 @@ static void publish(struct journal *j, struct port *port, const struct sight *s,
         wal_set_mode(j->replication, WAL_OFF);
     else if (wal_status(j->replication)->trouble != WAL_HANGS && !(j->fault && j->is_appending))
         wal_set_mode(j->replication, mode);
-    j->has_chores |= !j->is_excluded && (sight_leads(s) || !l->is_whole || s->is_guest);
+    j->has_chores |= !j->is_excluded && (sight_leads(s) || !l->is_whole || s->is_guest || s->wal.unfiled_ms != NEVER_MS);
     j->lanes |= j->has_chores ? LANE_CHORES : 0;
     unlock(port);
     j->watch.had_outsiders = state == JOURNAL_OTHER_HOSTS || state == JOURNAL_OUTSIDER;

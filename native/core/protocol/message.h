@@ -81,6 +81,7 @@ enum message_flags {
     MESSAGE_NO_COPY = 2,        /* VALUE: it is being updated atomically, so keep no copy */
     MESSAGE_MISSES = 2,         /* FETCH: also say which keys are surely missing */
     MESSAGE_ATOMIC = 2,         /* COLLECT, REPLICATE: for an atomic write */
+    MESSAGE_APPEND = 2,         /* with DELEGATE. WRITE: I can append it to the journal. WRITTEN: do so */
     MESSAGE_STAND_IN = 4,       /* WRITE, REPLICATE, HANDOFF: you stand in for a silent replica */
     MESSAGE_OWNER_SILENT = 4,   /* ASK: a higher rank did not answer */
     MESSAGE_BY_CHANNEL = 8,     /* DELETE, DROP: all keys of the channel */

@@ -21,6 +21,7 @@ struct call_item {
     struct owners_run {         /* DELEGATED */
         uint64_t node_id, id;   /* node_id 0: this node */
     } run;
+    bool needs_record;          /* DELEGATED: its owner has made none */
     int64_t existed;            /* of that run's keys, on its first item. It does not count if they are sent anew */
     const struct listed_member *backup;     /* within tell_next: it has yet to get the item */
     struct runner {             /* valid until the members change */
@@ -41,6 +42,7 @@ struct write_call {
     struct {                    /* delegation.h */
         enum { DELEGATION_OFF, DELEGATION_ASKING, DELEGATION_TELLING, DELEGATION_NOTIFYING } state;
         struct list requests;   /* its REPLICATEs */
+        struct wal_waiter records;
         uint64_t until_ms, changes;
         bool has_copies;
         struct delegated_atomic {

@@ -131,6 +131,7 @@ static void answered(struct replication *r, const struct request_sent *q, const 
             one->state = ITEM_DELEGATED;
             one->run = (struct owners_run){q->node_id, run_id};
             one->it.item.version = m->delete_id;
+            one->needs_record = m->flags & MESSAGE_APPEND;
             one->existed = existed;
             existed = 0;
         } else if (written) {
@@ -220,6 +221,11 @@ static struct assignment assign(struct write_call *c, struct call_item *first, c
     return a;
 }
 
+static uint8_t offer_of(const struct replication *r, const struct write_call *c)
+{
+    return c->delegation.state != DELEGATION_ASKING ? 0 : MESSAGE_DELEGATE | (r->wal.mode ? MESSAGE_APPEND : 0);
+}
+
 static void run_here(struct replication *r, struct write_call *c, struct assignment a, const struct request_sent *q)
 {
     struct asker asker = {.request_id = request_call_id(q)};
@@ -228,7 +234,8 @@ static void run_here(struct replication *r, struct write_call *c, struct assignm
     if (!w)
         return;
     w->stands_in = a.first->runner.stands_in;
-    w->delegation.is_offered = c->delegation.state == DELEGATION_ASKING;
+    w->delegation.is_offered = offer_of(r, c) & MESSAGE_DELEGATE;
+    w->delegation.caller_appends = offer_of(r, c) & MESSAGE_APPEND;
     w->client = q->client;
     FOREACH_ASSIGNED(c, q, a, one)
         write_add(w, &one->it);
@@ -253,8 +260,7 @@ static void run_there(struct replication *r, struct write_call *c, struct assign
 {
     struct runner to = a.first->runner;
     struct message m = {.kind = MESSAGE_WRITE, .budget_ms = owner_budget_ms(r),
-                        .flags = (to.stands_in ? MESSAGE_STAND_IN : 0) |
-                                 (c->delegation.state == DELEGATION_ASKING ? MESSAGE_DELEGATE : 0)};
+                        .flags = (to.stands_in ? MESSAGE_STAND_IN : 0) | offer_of(r, c)};
     struct page page = {.blob = NULL};
 
     page_reserve(&page, COMMAND_BYTES + a.bytes);
@@ -361,6 +367,7 @@ void caller_begin(struct replication *r, const struct write *write, struct waite
     list_init(&c->requests);
     list_init(&c->of_due);
     list_init(&c->delegation.requests);
+    list_init(&c->delegation.records.of);
     copy_items(r, c, write);
     map_add(&r->calls, &c->of_waiter, (uintptr_t)w);
     if (verb_is_atomic(write->verb) &&

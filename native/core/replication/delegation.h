@@ -1,13 +1,14 @@
 /* Delegation: the caller of a write tells the backups in place of the owners.
  *
- *     caller -- WRITE, DELEGATE ----> each owner      gives the version, stores, journals
+ *     caller -- WRITE, DELEGATE ----> each owner      gives the version, stores
  *            <- WRITTEN, DELEGATE --
  *            -- REPLICATE ----------> each backup     (each candidate, if a key has copies)
+ *            appends to the journal                   unless the owner has (MESSAGE_APPEND)
  *            <- DONE ---------------                  the call returns
  *            -- HANDBACK, DELEGATE -> each owner      later, for many calls at once: they are finished
  *
  * So each node gets one REPLICATE of a batch, and not one from every owner. And a single write wakes its
- * owner once, not twice, while its caller is awake anyway.
+ * owner once, not twice, while its caller is awake anyway. A batch takes one append, while the backups work.
  *
  * The owner stays responsible, and keeps its run. If anything fails, takes long, or the members change,
  * the caller sends a plain HANDBACK, and the owner spreads the write as usual. So it does if it hears
@@ -32,6 +33,8 @@ struct write_call;
 void delegation_begin(struct replication *, struct write_call *, bool caller_blocks);   /* if it pays */
 /* Read the value of a WRITTEN with DELEGATE. False: malformed. */
 bool delegation_accept(struct write_call *, struct blob *, uint64_t *run_id, int64_t *existed);
+/* `counts`: as in wal_done. */
+void delegation_recorded(struct replication *, struct wal_waiter *, bool counts);
 void delegation_stop(struct replication *, struct write_call *);
 /* Tell the other nodes once all owners have answered, or hand the delegated items back. */
 void delegation_go_on(struct replication *, struct write_call *);

@@ -38,6 +38,13 @@ static bool replicas_take_part(const struct replication *r, const struct write_c
     return takes_part(owner) && takes_part(backup) && (!is_atomic(c) || backup->self || (p && p->sync.knows_keep));
 }
 
+static void set_deadline(const struct replication *r, struct write_call *c)
+{
+    uint64_t ms = r->config.timeout_ms / 2 + 2 * (uint64_t)r->trip_ms_max;
+
+    c->delegation.until_ms = r->now_ms + min_u64(ms, WAL_FRESH_MS);
+}
+
 void delegation_begin(struct replication *r, struct write_call *c, bool caller_blocks)
 {
     const struct member_list *list = r->view->list;
@@ -60,7 +67,7 @@ void delegation_begin(struct replication *r, struct write_call *c, bool caller_b
     c->delegation.state = DELEGATION_ASKING;
     c->delegation.has_copies = has_copies;
     c->delegation.changes = r->changes;
-    c->delegation.until_ms = r->now_ms + r->config.timeout_ms / 2 + 2 * (uint64_t)r->trip_ms_max;
+    set_deadline(r, c);
 }
 
 bool delegation_accept(struct write_call *c, struct blob *value, uint64_t *run_id, int64_t *existed)
@@ -94,6 +101,7 @@ static void ignore_answer(struct replication *r, const struct request_sent *q, c
 void delegation_stop(struct replication *r, struct write_call *c)
 {
     c->delegation.state = DELEGATION_OFF;
+    list_remove(&c->delegation.records.of);
     LIST_FOREACH_SAFE(&c->delegation.requests, l) {
         struct request_sent *q = CONTAINER_OF(l, struct request_sent, of_owner);
         struct partner *p = partners_find(r, q->node_id);
@@ -222,6 +230,37 @@ static void tell_next(struct replication *r, struct write_call *c)
         delegation_stop(r, c);
 }
 
+/* Appending in place of the owners. */
+
+static void record_items(struct replication *r, struct write_call *c)
+{
+    struct reader state = reader_of(c->delegation.atomic.state);
+    bool has_records = false;
+    struct replica e;
+
+    FOREACH_ITEM(c, one) {
+        if (one->state != ITEM_DELEGATED || !one->needs_record)
+            continue;
+        if (!is_atomic(c) || replica_decode(&state, r->now_ms, 0, &e))
+            wal_record(r, is_atomic(c) ? &e : &one->it);
+        has_records = true;
+    }
+    if (has_records && wal_is_awaited(r))
+        wal_await_for_call(r, &c->delegation.records);
+}
+
+/* The thread that has waited for a slow disk has not read the backups' answers yet. */
+void delegation_recorded(struct replication *r, struct wal_waiter *records, bool counts)
+{
+    struct write_call *c = CONTAINER_OF(records, struct write_call, delegation.records);
+
+    if (!counts)
+        delegation_stop(r, c);
+    else if (r->now_ms >= c->delegation.until_ms)
+        set_deadline(r, c);
+    caller_go_on(r, c);
+}
+
 /* The end of each owner's run. */
 
 static bool shares_run(const struct call_item *one, struct owners_run run)
@@ -287,19 +326,25 @@ static void finish(struct replication *r, struct write_call *c, struct owners_ru
     tick_by(r, r->finished.due_ms);
 }
 
+static bool awaits_disk(const struct write_call *c) { return !list_empty(&c->delegation.records.of); }
+static bool awaits_nothing(const struct write_call *c) { return list_empty(&c->delegation.requests) && !awaits_disk(c); }
+
 void delegation_go_on(struct replication *r, struct write_call *c)
 {
     bool is_late = r->now_ms >= c->delegation.until_ms;
 
-    if (c->delegation.state != DELEGATION_OFF && (is_late || c->delegation.changes != r->changes))
+    if (c->delegation.state != DELEGATION_OFF && ((is_late && !awaits_disk(c)) || c->delegation.changes != r->changes))
         delegation_stop(r, c);
-    if (c->delegation.state == DELEGATION_ASKING && list_empty(&c->requests))
+    if (c->delegation.state == DELEGATION_ASKING && list_empty(&c->requests)) {
+        record_items(r, c);
         tell_next(r, c);
-    if (c->delegation.state == DELEGATION_TELLING && c->delegation.has_copies && list_empty(&c->delegation.requests))
+    }
+    if (c->delegation.state == DELEGATION_TELLING && c->delegation.has_copies && awaits_nothing(c))
         tell_next(r, c);
-    bool has_told = c->delegation.state >= DELEGATION_TELLING && list_empty(&c->delegation.requests);
+    bool has_told = c->delegation.state >= DELEGATION_TELLING && awaits_nothing(c);
     if (c->delegation.state != DELEGATION_OFF && !has_told) {
-        caller_due_at(r, c, c->delegation.until_ms);
+        if (!is_late)
+            caller_due_at(r, c, c->delegation.until_ms);
         return;
     }
     c->delegation.state = DELEGATION_OFF;

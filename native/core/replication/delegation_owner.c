@@ -8,10 +8,11 @@ bool delegation_is_possible(const struct replication *r, const struct run *w)
     if (!w->delegation.is_offered || w->changes != r->changes || !r->view->settled || has_legacy(r))
         return false;
     if (w->receipts)
-        return !w->spread.broadcasts && replica_bytes(&w->items[0].it) <= STATE_BYTES_MAX;
+        return !w->spread.broadcasts && !w->items[0].is_unstored && replica_bytes(&w->items[0].it) <= STATE_BYTES_MAX;
     /* The caller's items must be what this node would send. */
     for (const struct run_item *one = w->items; one < w->items + w->count; one++) {
-        if (!one->is_latest || one->it.of_channel || one->it.is_mark || receipts_of(r, one->it.item.key).bytes)
+        if (!one->is_latest || one->is_unstored || one->it.of_channel || one->it.is_mark ||
+            receipts_of(r, one->it.item.key).bytes)
             return false;
     }
     return true;
@@ -50,7 +51,8 @@ static void await_caller(struct replication *r, struct run *w, enum run_state st
 
 void delegation_offer(struct replication *r, struct run *w)
 {
-    struct message m = {.kind = MESSAGE_WRITTEN, .flags = MESSAGE_DELEGATE, .delete_id = w->version};
+    struct message m = {.kind = MESSAGE_WRITTEN, .delete_id = w->version,
+                        .flags = MESSAGE_DELEGATE | (w->delegation.caller_appends ? MESSAGE_APPEND : 0)};
 
     w->delegation.id = ++r->last_id;
     requests_answer(r, w->asker, &m, encode_offer(r, w));
@@ -73,7 +75,9 @@ bool delegation_keeps_result(struct replication *r, struct run *w)
 /* After a long stall, the tombstones of later deletes may be gone. Repair knows what to do then. */
 static void take_over(struct replication *r, struct run *w)
 {
-    if (r->now_ms < w->begun_ms + caller_patience_ms(r, w->command.verb)) {
+    uint64_t patience_ms = caller_patience_ms(r, w->command.verb);
+
+    if (r->now_ms < w->begun_ms + (w->delegation.caller_appends ? min_u64(patience_ms, WAL_FRESH_MS) : patience_ms)) {
         spread_take_over(r, w);
         return;
     }
@@ -128,6 +132,8 @@ static void resume_run(struct replication *r, struct asker asker, uint64_t id)
     w->asker = asker;
     if (w->state == RUN_DELEGATED)
         take_over(r, w);
+    else if (w->state == RUN_LOGGING)
+        wal_answer_in_time(r, w);
     else if (w->state == RUN_UNCLAIMED)
         write_end(r, w, MESSAGE_WRITTEN);
 }

@@ -64,6 +64,7 @@ struct partner {
     struct list requests;       /* for which no write waits */
     uint64_t listed, told;      /* the last list that had it, and the last round of a write that it was in */
     uint64_t first_listed;      /* all three are values of replication.last_id */
+    uint64_t wrote_ms;          /* its last WRITE or REPLICATE came then; 0: none has */
     struct {                    /* writes that did not reach it */
         uint64_t times, told;   /* how often that happened, and how often it knows of */
         uint64_t since_ms;      /* the first of this node's that it was not told of; or NEVER_MS */

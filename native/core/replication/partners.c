@@ -324,6 +324,8 @@ static void remove_partner(struct replication *r, struct partner *p)
 
     if (!p->last.draining)
         sides_lose(r, p);
+    if (p->last.candidate && !p->last.draining && p->wrote_ms)
+        wal_lose_caller(r, p->wrote_ms);
     if (vanished && p->last.candidate && r->holds) {
         bool is_second = r->lost.node_id && !(r->lost_among_zones && member_shares_zone(&r->lost, &p->last));
         /* After a stall, it may have been alone with the writes that this node missed. */

@@ -12,8 +12,8 @@
  *
  * It begins in COLLECTING, which a calm key leaves at once. Instead of a pause that would outlast its
  * caller's patience, it answers BUSY. write.c has the left half, wal.c LOGGING, and spread.c the last two
- * states. With delegation.h, it goes from SPREADING to DELEGATED. If it has to come back from there while
- * nobody waits, it ends in UNCLAIMED.
+ * states. With delegation.h, it goes from SPREADING to DELEGATED. It may have to come back from there, through
+ * LOGGING if it has left that to its caller. If nobody waits then, it ends in UNCLAIMED.
  */
 #ifndef PEERAGE_REPLICATION_RUN_STATE_H
 #define PEERAGE_REPLICATION_RUN_STATE_H
@@ -83,6 +83,7 @@ struct run {
     } wal;
     struct {
         bool is_offered;        /* by a caller with the same placement and the same marks */
+        bool caller_appends;    /* it offers that too. Once the write is applied: this node has made no record */
         uint64_t id;            /* from replication.last_id; 0: it was never delegated */
         struct map_link link;
     } delegation;
@@ -97,6 +98,7 @@ struct run {
         struct replica it;      /* with a reference to its blob */
         uint64_t source_version;
         bool existed, was_buried, is_latest;
+        bool is_unstored;       /* it has only removed the old value */
         struct keepers {        /* as the last round found them; valid until the members change */
             const struct listed_member *replicas[2], *stand_in;     /* each may be NULL */
             bool is_calm;

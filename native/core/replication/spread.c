@@ -64,12 +64,13 @@ static enum share share_of(const struct replication *r, const struct run *w, con
     return w->spread.broadcasts ? SHARE_NOTICE : SHARE_NONE;
 }
 
-/* A set or delete keeps the key's receipts: a caller may yet retry an atomic write from before it. */
+/* A set or delete keeps the key's receipts: a caller may yet retry an atomic write from before it.
+ * A delegated one has found none, and must not carry those of later writes. */
 static struct replica with_receipts(const struct replication *r, const struct run *w, const struct replica *e)
 {
     struct replica whole = *e;
 
-    if (!w->receipts)
+    if (!w->receipts && !w->delegation.id)
         whole.receipts = receipts_of(r, e->item.key);
     if (whole.receipts.bytes + e->item.bytes.bytes > VALUE_BYTES_MAX / w->count)
         whole.receipts = span_of(whole.receipts.at, min_size(whole.receipts.bytes, RECEIPT_BYTES));
@@ -251,15 +252,13 @@ static void tell_member(struct replication *r, struct run *w, const struct liste
     blob_unref(page_take(&page));
 }
 
-static void store_items(struct replication *r, struct run *w, bool records)
+static void store_items(struct replication *r, struct run *w)
 {
     for (struct run_item *one = w->items; one < w->items + w->count; one++) {
         struct replica e = with_receipts(r, w, &one->it);
         uint64_t unstored = r->stats.sets_unstored;
         one->is_latest = replica_merge(r, &e, FROM_WRITE);
-        e.has_value &= r->stats.sets_unstored == unstored;      /* else it has only removed the old value */
-        if (records && one->is_latest)
-            wal_record(r, &e);
+        one->is_unstored = r->stats.sets_unstored != unstored;
     }
 }
 
@@ -287,7 +286,7 @@ static void begin_round(struct replication *r, struct run *w)
     w->spread.delegates &= !w->spread.rounds;
     w->spread.stage = notices_wait && !w->spread.rounds && !w->spread.delegates ? TELL_KEEPERS : TELL_ALL;
     if (w->spread.rounds++)
-        store_items(r, w, false);       /* this leaves a floor, if the value has expired meanwhile */
+        store_items(r, w);      /* this leaves a floor, if the value has expired meanwhile */
     w->answers = ANSWERS_GOOD;
     w->changes = r->changes;
     for (struct run_item *one = w->items; one < w->items + w->count; one++) {
@@ -344,33 +343,67 @@ static void tell_tier(struct replication *r, struct run *w, unsigned index)
     blob_unref(effect.value);
 }
 
-void spread_begin(struct replication *r, struct run *w)
+static void record_and_tell(struct replication *r, struct run *w)
 {
-    w->spread.doubts = r->doubts;
-    store_items(r, w, true);
+    for (const struct run_item *one = w->items; r->wal.mode && one < w->items + w->count; one++) {
+        struct replica e = with_receipts(r, w, &one->it);
+        e.has_value &= !one->is_unstored;
+        if (one->is_latest)
+            wal_record(r, &e);
+    }
     if (wal_is_awaited(r))
         wal_await(r, w);
     else
         spread_tell(r, w);
 }
 
-void spread_tell(struct replication *r, struct run *w)
+static void enter_spreading(struct replication *r, struct run *w)
 {
     const struct member_list *list = r->view->list;
 
     write_enter(w, RUN_SPREADING);
-    /* After a stall, this node may have started again from files that did not have the record yet. */
-    if (w->spread.doubts != r->doubts && !w->receipts)
-        store_items(r, w, false);
     w->spread.rounds = 0;
     w->spread.backed_up = false;
-    w->spread.delegates = delegation_is_possible(r, w);
-    w->spread.broadcasts |= has_legacy(r);
     r->stats.writes_applied += w->count;
-    if (w->receipts && w->spread.broadcasts && !has_legacy(r))
-        list_add_tail(&r->first_updates, &w->of_first);
     if (list && list->self >= 0)
         report_note(&w->report, &list->members[list->self].addr, true);
+}
+
+void spread_begin(struct replication *r, struct run *w)
+{
+    w->spread.doubts = r->doubts;
+    store_items(r, w);
+    /* Guests and the second tier must not hear of a write that no file has. */
+    w->delegation.caller_appends &= !w->spread.broadcasts && !*r->config.has_tier && delegation_is_possible(r, w);
+    if (!w->delegation.caller_appends) {
+        record_and_tell(r, w);
+        return;
+    }
+    enter_spreading(r, w);
+    w->spread.rounds++;         /* the caller's */
+    delegation_offer(r, w);
+}
+
+static void resume_spreading(struct replication *r, struct run *w)
+{
+    write_enter(w, RUN_SPREADING);
+    begin_round(r, w);
+}
+
+void spread_tell(struct replication *r, struct run *w)
+{
+    if (w->delegation.caller_appends) {
+        resume_spreading(r, w);
+        return;
+    }
+    enter_spreading(r, w);
+    /* After a stall, this node may have started again from files that did not have the record yet. */
+    if (w->spread.doubts != r->doubts && !w->receipts)
+        store_items(r, w);
+    w->spread.delegates = delegation_is_possible(r, w);
+    w->spread.broadcasts |= has_legacy(r);
+    if (w->receipts && w->spread.broadcasts && !has_legacy(r))
+        list_add_tail(&r->first_updates, &w->of_first);
     for (unsigned i = 0; *r->config.has_tier && i < w->count; i++)
         tell_tier(r, w, i);
     begin_round(r, w);
@@ -378,6 +411,8 @@ void spread_tell(struct replication *r, struct run *w)
 
 void spread_take_over(struct replication *r, struct run *w)
 {
-    write_enter(w, RUN_SPREADING);
-    begin_round(r, w);
+    if (w->delegation.caller_appends)
+        record_and_tell(r, w);
+    else
+        resume_spreading(r, w);
 }

@@ -3,11 +3,12 @@
  * A slow disk must not make this node look unreachable. So a write that still waits when its caller is
  * about to give up answers BUSY, and the caller's next request takes the place of the first.
  */
-#include "core/replication/replication_state.h"
+#include "core/replication/delegation.h"
 
 #define HANGS_PART 2u           /* of PEER_LOAD_TIMEOUT: then the disk has failed, and writes go on */
 
 #define run_at(l) CONTAINER_OF(l, struct run, wal.of)
+#define call_at(l) CONTAINER_OF(l, struct wal_waiter, of)
 #define page_at(l) CONTAINER_OF(l, struct wal_page, of)
 
 /* Evictions are not replicated, but the files would keep the value for ever. A guest owns more than it can
@@ -26,6 +27,8 @@ void wal_init(struct replication *r)
 {
     list_init(&r->wal.pages);
     list_init(&r->wal.runs);
+    list_init(&r->wal.calls);
+    r->wal.status.unfiled_ms = NEVER_MS;
     r->wal.restored_ms = INT64_MAX;
     store_watch_evictions(r->store, record_eviction, r);
 }
@@ -144,10 +147,8 @@ void wal_take(struct replication *r, struct wal_batch *out)
 
 /* Writes that wait. */
 
-static uint64_t answer_by_ms(const struct replication *r)
-{
-    return r->now_ms + (uint64_t)PEER_TIMEOUTS * r->config.timeout_ms;
-}
+static uint64_t answer_within_ms(const struct replication *r) { return (uint64_t)PEER_TIMEOUTS * r->config.timeout_ms; }
+static uint64_t hangs_after_ms(const struct replication *r) { return r->config.patience_ms / HANGS_PART; }
 
 bool wal_is_awaited(const struct replication *r) { return r->wal.mode == WAL_ON; }
 
@@ -156,10 +157,25 @@ void wal_await(struct replication *r, struct run *w)
     write_enter(w, RUN_LOGGING);
     w->wal.ticket = r->wal.status.ticket;
     w->wal.since_ms = r->now_ms;
-    w->wal.answer_ms = answer_by_ms(r) - (r->now_ms - w->begun_ms);
+    w->wal.answer_ms = (w->delegation.id ? r->now_ms : w->begun_ms) + answer_within_ms(r);
     list_add_tail(&r->wal.runs, &w->wal.of);
     r->wal.status.is_awaited = true;
-    tick_by(r, w->asker.conn_id ? w->wal.answer_ms : r->now_ms + r->config.patience_ms / HANGS_PART);
+    tick_by(r, w->asker.conn_id ? w->wal.answer_ms : r->now_ms + hangs_after_ms(r));
+}
+
+void wal_await_for_call(struct replication *r, struct wal_waiter *call)
+{
+    call->ticket = r->wal.status.ticket;
+    call->since_ms = r->now_ms;
+    list_add_tail(&r->wal.calls, &call->of);
+    r->wal.status.is_awaited = true;
+    tick_by(r, r->now_ms + hangs_after_ms(r));
+}
+
+void wal_answer_in_time(struct replication *r, struct run *w)
+{
+    w->wal.answer_ms = r->now_ms + answer_within_ms(r);
+    tick_by(r, w->wal.answer_ms);
 }
 
 static void release(struct replication *r, uint64_t ticket, bool counts)
@@ -172,6 +188,11 @@ static void release(struct replication *r, uint64_t ticket, bool counts)
             spread_tell(r, w);
         else
             write_end(r, w, MESSAGE_BUSY);
+    }
+    while (!list_empty(&r->wal.calls) && call_at(r->wal.calls.next)->ticket <= ticket) {
+        struct wal_waiter *call = call_at(r->wal.calls.next);
+        list_remove(&call->of);
+        delegation_recorded(r, call, counts);
     }
 }
 
@@ -188,6 +209,8 @@ void wal_woke(struct replication *r, uint64_t now_ms)
 {
     LIST_FOREACH(&r->wal.runs, l)
         run_at(l)->wal.since_ms = now_ms;
+    LIST_FOREACH(&r->wal.calls, l)
+        call_at(l)->since_ms = now_ms;
 }
 
 static bool has_items(const struct replication *r, const struct run *w, struct reader items)
@@ -213,18 +236,20 @@ bool wal_resumes(struct replication *r, struct asker asker, const struct write_c
             !has_items(r, w, items))
             continue;
         w->asker = asker;
-        w->wal.answer_ms = answer_by_ms(r);
-        tick_by(r, w->wal.answer_ms);
+        wal_answer_in_time(r, w);
         return true;
     }
     return false;
 }
 
-static void tick_runs(struct replication *r)
+static void tick_waiters(struct replication *r)
 {
-    if (list_empty(&r->wal.runs))
+    uint64_t since_ms = min_u64(list_empty(&r->wal.runs) ? NEVER_MS : run_at(r->wal.runs.next)->wal.since_ms,
+                                list_empty(&r->wal.calls) ? NEVER_MS : call_at(r->wal.calls.next)->since_ms);
+
+    if (since_ms == NEVER_MS)
         return;
-    uint64_t hangs_ms = run_at(r->wal.runs.next)->wal.since_ms + r->config.patience_ms / HANGS_PART;
+    uint64_t hangs_ms = since_ms + hangs_after_ms(r);
     if (r->now_ms >= hangs_ms) {
         r->wal.status.trouble = WAL_HANGS;
         r->wal.mode = WAL_OFF;
@@ -249,7 +274,7 @@ static void tick_runs(struct replication *r)
 
 void wal_tick(struct replication *r)
 {
-    tick_runs(r);
+    tick_waiters(r);
     if (r->view->waits == VIEW_ALL_WAIT && r->now_ms >= r->view->waits_until_ms)
         r->view->waits = VIEW_SOME_WAIT;
     else if (r->view->waits == VIEW_ALL_WAIT)

@@ -1,9 +1,10 @@
 /* The write-ahead log: what replication gives the journal (core/journal), and takes from it.
  *
- * While it is on, a write that this node runs becomes a record, and waits until that is in a file. Only
- * then do its backup and its caller hear of it. So a backup needs no record of its own. Three more things
- * are recorded, and nothing waits for them: repairs and handoffs of recent writes, what guests bring, and an
- * owner's evictions.
+ * While it is on, each write becomes a record, and is confirmed only when that is in a file. The node that
+ * runs the write makes it before anybody hears of the write, or leaves it to the caller (delegation.h). So a
+ * backup needs no record of its own. Four more things are recorded, and nothing waits for them: repairs and
+ * handoffs of recent writes, what guests bring, an owner's evictions, and recent writes if their caller may
+ * have died before its append.
  *
  * Call these functions under the node's lock.
  */
@@ -12,6 +13,8 @@
 
 #include "core/replication/replica.h"
 #include "core/replication/replication.h"
+
+#define WAL_FRESH_MS 7500u      /* an older write gets no first record: the files may have forgotten a later delete */
 
 enum wal_mode {
     WAL_OFF,
@@ -44,6 +47,7 @@ struct wal_status {
     uint64_t bytes;             /* that wait to be taken */
     uint64_t ticket, done;      /* of the last record, and of the last that is in a file */
     uint64_t changes;           /* rises whenever this node's entries may be incomplete again */
+    uint64_t unfiled_ms;        /* this node may hold writes since then that no file has; or NEVER_MS */
     enum wal_trouble trouble;
     bool is_awaited;            /* a write waits for a record that has not been taken */
     bool holds;                 /* this node may hold entries */
@@ -78,8 +82,11 @@ void wal_share(struct replication *, uint64_t now_ms);
 /* Drop all entries, because the files are better. */
 void wal_forget(struct replication *, uint64_t now_ms);
 
-/* Record the next few of the set values that this node owns. False: there were none left. */
-bool wal_seed(struct replication *, struct export_cursor *, uint64_t now_ms);
+/* Record the next few set values and deletes: those that this node owns, or with a since_ms, those since then of
+ * which it is a replica. False: there were none left. */
+bool wal_seed(struct replication *, struct export_cursor *, uint64_t since_ms, uint64_t now_ms);
+/* They are in the files now. Call it only if `changes` is the same. */
+void wal_seeded(struct replication *);
 /* The next page of function results; NULL: `done`, or out of memory. `out` gets its clock and age. */
 struct blob *wal_export_results(struct replication *, struct export_cursor *, uint64_t now_ms, struct wal_batch *out);
 

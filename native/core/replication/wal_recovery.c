@@ -91,7 +91,18 @@ static bool is_overruled(struct replication *r, const struct tombstone *t)
            held.version >= t->version;
 }
 
-bool wal_seed(struct replication *r, struct export_cursor *cursor, uint64_t now_ms)
+/* No append takes as long as patience_ms. */
+void wal_lose_caller(struct replication *r, uint64_t wrote_ms)
+{
+    uint64_t since_ms = wrote_ms > r->config.patience_ms ? wrote_ms - r->config.patience_ms : 1;
+
+    if (r->wal.mode)
+        r->wal.status.unfiled_ms = min_u64(r->wal.status.unfiled_ms, since_ms);
+}
+
+void wal_seeded(struct replication *r) { r->wal.status.unfiled_ms = NEVER_MS; }
+
+bool wal_seed(struct replication *r, struct export_cursor *cursor, uint64_t since_ms, uint64_t now_ms)
 {
     struct tombstones *tombstones = store_tombstones(r->store, true);
     uint64_t until_bytes = r->wal.status.bytes + PAGE_BYTES;
@@ -109,7 +120,8 @@ bool wal_seed(struct replication *r, struct export_cursor *cursor, uint64_t now_
             continue;
         if (t)
             e = replica_of_tombstone(r, t);
-        if ((t || (next_entry(r, cursor, &e) && e.item.is_set)) && view_keeps(r->view, e.item.channel_hash, false)) {
+        if ((t || (next_entry(r, cursor, &e) && e.item.is_set)) && e.item.stored_ms >= since_ms &&
+            view_keeps(r->view, e.item.channel_hash, since_ms > 0)) {
             e.item.is_copy = false;
             wal_record(r, &e);
         }

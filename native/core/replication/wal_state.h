@@ -5,12 +5,18 @@
 #include "core/replication/run_state.h"
 #include "core/replication/wal.h"
 
+/* A call that has made records in place of the owners (delegation.h). */
+struct wal_waiter {
+    struct list of;
+    uint64_t ticket, since_ms;
+};
+
 struct wal {
     enum wal_mode mode;
     bool is_whole;
     struct wal_status status;
     struct list pages;          /* struct wal_page, not taken yet */
-    struct list runs;           /* that wait, in the order of their tickets */
+    struct list runs, calls;    /* that wait, in the order of their tickets */
     int64_t restored_ms;        /* the entries from a file were current then; INT64_MAX: there are none */
 };
 
@@ -24,6 +30,11 @@ void wal_describe(const struct replication *, struct wal_batch *out);
 /* Does a write wait for its record? If so, call wal_await after wal_record. */
 bool wal_is_awaited(const struct replication *);
 void wal_await(struct replication *, struct run *);
+void wal_await_for_call(struct replication *, struct wal_waiter *);
+/* The run that waits has a new asker. */
+void wal_answer_in_time(struct replication *, struct run *);
+/* A member has vanished, whose last write to this node was then. */
+void wal_lose_caller(struct replication *, uint64_t wrote_ms);
 /* Is this WRITE a repetition of one that still waits? Then that one will answer it. */
 bool wal_resumes(struct replication *, struct asker, const struct write_command *, struct reader items);
 void wal_tick(struct replication *);

@@ -41,7 +41,7 @@ void write_enter(struct run *w, enum run_state state)
         [RUN_ASKING_TIER] = 1u << RUN_COLLECTING | 1u << RUN_PAUSED,
         [RUN_PAUSED] = 1u << RUN_COLLECTING,
         [RUN_SPREADING] = 1u << RUN_PAUSED | 1u << RUN_BEHIND_FIRST | 1u << RUN_DELEGATED | 1u << RUN_UNCLAIMED,
-        [RUN_DELEGATED] = 1u << RUN_SPREADING,
+        [RUN_DELEGATED] = 1u << RUN_LOGGING | 1u << RUN_SPREADING,
         [RUN_BEHIND_FIRST] = 1u << RUN_BEHIND_FIRST | 1u << RUN_UNCLAIMED,
         [RUN_UNCLAIMED] = 0,
     };
@@ -370,6 +370,7 @@ void write_frame(struct replication *r, struct asker asker, const struct message
         return;
     w->stands_in = m->flags & MESSAGE_STAND_IN && !is_atomic(w);
     w->delegation.is_offered = m->flags & MESSAGE_DELEGATE && m->placement == r->placement && !w->stands_in;
+    w->delegation.caller_appends = m->flags & MESSAGE_APPEND;
     w->deadline = m->clock + ((uint64_t)m->budget_ms << VERSION_TIME_SHIFT);
     uint64_t usual = (uint64_t)OWNER_TIMEOUTS * r->config.timeout_ms << VERSION_TIME_SHIFT;
     if (versions_now(r) > m->clock + usual && keeps_rule(r, RULE_DEADLINE))

@@ -4,7 +4,6 @@
 #include "core/base/errors.h"
 #include "core/base/memory.h"
 #include "shell/client/client.h"
-#include "shell/journal/files.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
 
@@ -44,31 +43,6 @@ static int read_items(struct peerage *p, const struct peerage_changes *all, stru
     return refuse(all, write->count, rc);
 }
 
-static void begin_section(struct file_port *f)
-{
-    client_locked_begin(((struct client_question *)f->context)->client, &f->section);
-}
-
-static void end_section(struct file_port *f)
-{
-    struct client_question *q = f->context;
-
-    own_calls_take(q, &f->section);
-    client_locked_end(q->client, &f->section);
-}
-
-/* A thread that would block anyway spares the loop thread's wakeups. An event loop must not wait for a disk. */
-static void append_here(struct client_question *q)
-{
-    struct file_port port;
-
-    files_port_init(&port, q->client->peerage);
-    port.begin = begin_section;
-    port.end = end_section;
-    port.context = q;
-    journal_append(q->client->peerage->journaling.core, &port.port);
-}
-
 static int ask_core(struct client_question *q, const struct write *write)
 {
     struct peerage *p = q->client->peerage;
@@ -82,12 +56,8 @@ static int ask_core(struct client_question *q, const struct write *write)
     t.appends = !q->client->is_loop;
     own_calls_take(q, &t);
     client_locked_end(q->client, &t);
+    q->has_records = t.appends && t.has_records;
     own_calls_send(q);
-    if (t.appends && t.has_records) {
-        connections_flush(&q->client->connections);     /* the other owners work meanwhile */
-        append_here(q);
-        own_calls_send(q);
-    }
     return rc;
 }
 

@@ -143,6 +143,10 @@ void client_run(struct client *c)
 {
     uint64_t now_ms = clock_now_ms();
 
+    if (!c->is_loop) {
+        LIST_FOREACH(&c->questions, l)
+            own_calls_append(CONTAINER_OF(l, struct client_question, of));
+    }
     while (take_queue(c))
         ;
     if (now_ms >= c->due_ms)

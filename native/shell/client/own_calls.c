@@ -3,6 +3,7 @@
  */
 #include "shell/client/call.h"
 #include "shell/client/client.h"
+#include "shell/journal/files.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
@@ -35,8 +36,10 @@ static void take_answer(struct request *r, const struct message *m, struct blob 
     client_locked_begin(q->client, &t);
     node_reply(q->client->peerage->node, call->wanted.call_id, m, value, t.now_ms, &t.effects);
     bool has_new = m && own_calls_take(q, &t);
+    t.appends = m && !q->client->is_loop;
     client_locked_end(q->client, &t);
     call_free(call);
+    q->has_records |= t.appends && t.has_records;
     if (has_new)
         queue_new(q);
 }
@@ -96,6 +99,36 @@ void own_calls_send(struct client_question *q)
     connections_flush(&c->connections);
     if (!list_empty(&c->ready))
         wakeup_set(&c->queue.wakeup);
+}
+
+static void begin_section(struct file_port *f)
+{
+    client_locked_begin(((struct client_question *)f->context)->client, &f->section);
+}
+
+static void end_section(struct file_port *f)
+{
+    struct client_question *q = f->context;
+
+    own_calls_take(q, &f->section);
+    client_locked_end(q->client, &f->section);
+}
+
+/* A thread that would block anyway spares the loop thread's wakeups. An event loop must not wait for a disk. */
+void own_calls_append(struct client_question *q)
+{
+    struct file_port port;
+
+    if (!q->has_records)
+        return;
+    q->has_records = false;
+    connections_flush(&q->client->connections);     /* the other nodes work meanwhile */
+    files_port_init(&port, q->client->peerage);
+    port.begin = begin_section;
+    port.end = end_section;
+    port.context = q;
+    journal_append(q->client->peerage->journaling.core, &port.port);
+    queue_new(q);
 }
 
 /* After a partition, TCP may wait long before it tries again. A new connection is sooner. */

@@ -43,7 +43,7 @@ static void without_any_one_rule_a_promise_breaks(void **state)
         {JOURNAL_RULE_ORPHANS, "kill-some"}, {JOURNAL_RULE_WAIT, "kill-some"}, {JOURNAL_RULE_OUTSIDERS, "second-host"},
         {JOURNAL_RULE_SENTINEL, "rollback"}, {JOURNAL_RULE_FAILURE, "full-disk"}, {JOURNAL_RULE_SEED, "second-host"},
         {JOURNAL_RULE_SYNC, "power-loss"}, {JOURNAL_RULE_CODES, "power-loss"}, {JOURNAL_RULE_PASSED_BY, "long-stall"},
-        {JOURNAL_RULE_TOMBSTONES, "stall"},
+        {JOURNAL_RULE_TOMBSTONES, "stall"}, {JOURNAL_RULE_UNFILED, "slow-disk"},
     };
     FILE *nowhere = fopen("/dev/null", "w");
 
