@@ -1,7 +1,7 @@
 /* The floor of a write: only the frames and appends that its guarantees need, in their released formats.
- * Each key has an owner and a backup among some processes. The caller sends each owner its keys. The owner
- * encrypts them, appends them to a file, and checks that the file still counts. Then the caller sends each
- * backup its keys. There is no store, no protocol state, no fsync and no Python.
+ * Each key has an owner and a backup among some processes. The caller sends each owner its keys, and then
+ * each backup. While those work, it encrypts the keys, appends them to a file, and checks that the file still
+ * counts. There is no store, no protocol state, no fsync and no Python.
  *
  *     bench_hops WORKERS FOLDER
  *
@@ -24,7 +24,6 @@
 #include "shell/system/clock.h"
 
 #define SECRET "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
-#define WRITE_WITHOUT_APPEND MESSAGE_UPDATE
 #define WORKERS_MAX 64u
 #define KEY_BYTES 45u           /* with the fields of its replica */
 #define BATCH_BYTES_MAX (128u << 10)
@@ -87,8 +86,6 @@ static uint8_t receive_frame(struct stream *s)
         next = stream_next(s, clock_wall_ms(), &m, &value);
     }
     require(next != STREAM_BAD);
-    if (m.kind == MESSAGE_WRITE)
-        append(blob_span(value));
     blob_unref(value);
     return m.kind;
 }
@@ -99,14 +96,13 @@ static void serve(struct stream *s)
     require(stream_flush(s) == 1);
     for (;;) {
         poll(&(struct pollfd){.fd = s->fd, .events = POLLIN}, 1, -1);
-        uint8_t kind = receive_frame(s);
-        bool is_write = kind == MESSAGE_WRITE || kind == WRITE_WITHOUT_APPEND;
+        bool is_write = receive_frame(s) == MESSAGE_WRITE;
         send_frame(s, is_write ? MESSAGE_WRITTEN : MESSAGE_DONE, is_write ? 9 : 0);
     }
 }
 
 /* One request for each worker that has bytes, and all their answers. It polls for a single one. */
-static void exchange(uint8_t kind, const size_t *bytes, unsigned workers)
+static void exchange(uint8_t kind, const size_t *bytes, unsigned workers, size_t appended_bytes)
 {
     struct pollfd fds[WORKERS_MAX];
     struct stream *asked[WORKERS_MAX];
@@ -119,8 +115,8 @@ static void exchange(uint8_t kind, const size_t *bytes, unsigned workers)
         fds[count] = (struct pollfd){.fd = streams[i]->fd, .events = POLLIN};
         asked[count++] = streams[i];
     }
-    if (kind == MESSAGE_WRITE && bytes[0])
-        append(span_of(buffer, bytes[0]));
+    if (appended_bytes)
+        append(span_of(buffer, appended_bytes));
     for (bool spins = count == 1; count;) {
         poll(fds, count, spins ? 0 : -1);
         for (unsigned i = count; i-- > 0;) {
@@ -135,19 +131,19 @@ static void exchange(uint8_t kind, const size_t *bytes, unsigned workers)
 
 static void write_keys(struct prng *prng, unsigned workers, size_t keys, size_t value_bytes, bool appends)
 {
-    size_t to_owners[WORKERS_MAX] = {0}, to_backups[WORKERS_MAX] = {0};
+    size_t to_owners[WORKERS_MAX] = {0}, to_backups[WORKERS_MAX] = {0}, bytes = keys * (KEY_BYTES + value_bytes);
 
-    require(keys * (KEY_BYTES + value_bytes) <= BATCH_BYTES_MAX);
+    require(bytes <= BATCH_BYTES_MAX);
     while (keys--) {
         uint64_t owner = prng_below(prng, workers), backup = (owner + 1 + prng_below(prng, workers - 1)) % workers;
         to_owners[owner] += KEY_BYTES + value_bytes;
         to_backups[backup] += KEY_BYTES + value_bytes;
     }
-    exchange(appends ? MESSAGE_WRITE : WRITE_WITHOUT_APPEND, to_owners, workers);
-    exchange(MESSAGE_REPLICATE, to_backups, workers);
+    exchange(MESSAGE_WRITE, to_owners, workers, 0);
+    exchange(MESSAGE_REPLICATE, to_backups, workers, appends ? bytes : 0);
 }
 
-static void start_worker(unsigned i, const char *folder)
+static void start_worker(unsigned i)
 {
     int ends[2];
 
@@ -159,7 +155,6 @@ static void start_worker(unsigned i, const char *folder)
     if (!child) {
         while (--i)
             close(streams[i]->fd);
-        open_journal(folder);
         serve(s);
     }
     streams[i] = s;
@@ -181,7 +176,7 @@ int main(int count, char **arguments)
     require(sodium_init() >= 0 && !seal_init(&seal, span_text(SECRET), span_text("floor"), FRAME_HMAC));
     prng_seed(&prng, 1);
     for (unsigned i = 1; i < workers; i++)
-        start_worker(i, arguments[2]);
+        start_worker(i);
     open_journal(arguments[2]);
     while (fgets(line, sizeof line, stdin)) {
         char *at = line;

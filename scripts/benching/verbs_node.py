@@ -26,7 +26,9 @@ from .write_floor import WRITES, write_floor
 
 VALUE = {"user": 7, "text": secrets.token_hex(480)}        # about 1 KB
 BATCH, BATCHES = 100, 4
-KEYS, ABSENT, COUNTERS = ([f"{prefix}{n}" for n in range(BATCH)] for prefix in ("key", "absent", "counter"))
+# `touch` has its own keys, because their receipts would send the sets of later rows the longer way.
+KEYS, ABSENT, COUNTERS, TOUCHED = (
+    [f"{prefix}{n}" for n in range(BATCH)] for prefix in ("key", "absent", "counter", "touched"))
 unused_keys = (f"new-{os.getpid()}-{n}" for n in itertools.count())
 
 Calls = list[tuple[Any, ...]]
@@ -48,7 +50,7 @@ ROUNDS: dict[str, Callable[[BaseCache], Calls]] = {
     "set": lambda _: [(key, VALUE) for key in KEYS],
     "add": lambda _: [(key, 0) for key in new_keys()],
     "incr": lambda _: [(key,) for key in COUNTERS],
-    "touch": lambda _: [(key,) for key in KEYS],
+    "touch": lambda _: [(key,) for key in TOUCHED],
     "delete": lambda cache: [(key,) for key in stored(cache, new_keys())],
     "delete_miss": lambda _: [(key,) for key in ABSENT],
     "get_many": lambda _: [(KEYS,)] * BATCHES,
@@ -85,7 +87,7 @@ def time_verb(loop: asyncio.AbstractEventLoop, verb: str, is_async: bool, rounds
     backends = [who for who in caches if not (is_async and who == "diskcache")]     # it has no async methods
     turns = {who: partial(turn, caches[who]) for who in backends}
     for who in backends:
-        caches[who].set_many({**dict.fromkeys(KEYS, VALUE), **dict.fromkeys(COUNTERS, 0)})
+        caches[who].set_many({**dict.fromkeys(KEYS + TOUCHED, VALUE), **dict.fromkeys(COUNTERS, 0)})
     with contextlib.ExitStack() as stack:
         if floor_command and verb in WRITES:
             floor = stack.enter_context(write_floor(floor_command))
