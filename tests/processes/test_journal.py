@@ -288,6 +288,31 @@ def test_a_disk_that_hangs_costs_no_request(start, command, bad_disk):
     assert worker(STATE) == FAILING
 
 
+@pytest.mark.parametrize("caller_dies", [False, True])
+def test_a_write_that_others_have_read_lasts_although_the_disk_blocks_its_caller(start, bad_disk, state, caller_dies):
+    caller, *others = start(3, PEER_LOAD_TIMEOUT=3600, **bad_disk)
+    gate, value_bytes = bad_disk["SLOW_DISK"], 100_000
+    for one in others:
+        one("del os.environ['SLOW_DISK']; 0")
+    key = caller(f"next(key for key in {KEYS} if not peers.owner(sessions.key(key)).self)")
+    gate.touch()
+    caller("import concurrent.futures; pool = concurrent.futures.ThreadPoolExecutor(); 0")
+    caller(f"job = pool.submit(sessions.set, {key!r}, bytes({value_bytes})); 0")
+    until(gate.with_suffix(".blocks").exists)
+    length = f"len(sessions.get({key!r}, b''))"
+    until(lambda: {one(length) for one in others} == {value_bytes})
+    assert not caller("job.done()")
+    if caller_dies:
+        kill(caller)
+        until(lambda: sum(log.stat().st_size for log in logs(state)) > value_bytes)
+    else:
+        gate.unlink()
+        assert caller("len(job.result().acknowledged)") == 2
+        kill(caller)
+    kill(*others)
+    assert start()[0](length) == value_bytes
+
+
 def test_a_small_disk_takes_any_number_of_writes_but_not_too_many_values(start, bad_disk, state):
     (worker,) = start(SMALL_DISK=4 << 20, PEER_LOAD_TIMEOUT=3600, **bad_disk)
     assert worker(f"{{(cache.set('a', bytes(50_000)), {STATE})[1] for n in range(400)}}") == {WHOLE}

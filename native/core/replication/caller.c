@@ -221,11 +221,7 @@ static struct assignment assign(struct write_call *c, struct call_item *first, c
     return a;
 }
 
-static uint8_t offer_of(const struct replication *r, const struct write_call *c)
-{
-    return c->delegation.state != DELEGATION_ASKING ? 0 : MESSAGE_DELEGATE | (r->wal.mode ? MESSAGE_APPEND : 0);
-}
-
+/* The run appends by itself, while the other owners work. */
 static void run_here(struct replication *r, struct write_call *c, struct assignment a, const struct request_sent *q)
 {
     struct asker asker = {.request_id = request_call_id(q)};
@@ -234,8 +230,7 @@ static void run_here(struct replication *r, struct write_call *c, struct assignm
     if (!w)
         return;
     w->stands_in = a.first->runner.stands_in;
-    w->delegation.is_offered = offer_of(r, c) & MESSAGE_DELEGATE;
-    w->delegation.caller_appends = offer_of(r, c) & MESSAGE_APPEND;
+    w->delegation.is_offered = c->delegation.state == DELEGATION_ASKING;
     w->client = q->client;
     FOREACH_ASSIGNED(c, q, a, one)
         write_add(w, &one->it);
@@ -259,8 +254,9 @@ static void run_in_tier(struct replication *r, struct write_call *c, const struc
 static void run_there(struct replication *r, struct write_call *c, struct assignment a, struct request_sent *q)
 {
     struct runner to = a.first->runner;
+    uint8_t offer = c->delegation.state != DELEGATION_ASKING ? 0 : MESSAGE_DELEGATE | (r->wal.mode ? MESSAGE_APPEND : 0);
     struct message m = {.kind = MESSAGE_WRITE, .budget_ms = owner_budget_ms(r),
-                        .flags = (to.stands_in ? MESSAGE_STAND_IN : 0) | offer_of(r, c)};
+                        .flags = (to.stands_in ? MESSAGE_STAND_IN : 0) | offer};
     struct page page = {.blob = NULL};
 
     page_reserve(&page, COMMAND_BYTES + a.bytes);

@@ -8,7 +8,8 @@
  *            -- HANDBACK, DELEGATE -> each owner      later, for many calls at once: they are finished
  *
  * So each node gets one REPLICATE of a batch, and not one from every owner. And a single write wakes its
- * owner once, not twice, while its caller is awake anyway. A batch takes one append, while the backups work.
+ * owner once, not twice, while its caller is awake anyway. The caller's one append replaces those of all other
+ * owners, and runs while the backups work.
  *
  * The owner stays responsible, and keeps its run. If anything fails, takes long, or the members change,
  * the caller sends a plain HANDBACK, and the owner spreads the write as usual. So it does if it hears

@@ -84,6 +84,9 @@ static void queue_new(struct client_question *q)
             give_to_loop(call);
             continue;
         }
+        /* So this node works while the next request is sealed. The next flush reports an error. */
+        if (!c->is_loop && call->request.id)
+            (void)stream_flush(call->request.on->stream);
         count(&c->peerage->totals.calls);
         client_due(c, call->due_ms);
     }
