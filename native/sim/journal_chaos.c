@@ -15,7 +15,8 @@ static void make_fleet(struct journal_run *r, uint64_t seed)
 {
     struct fleet_config c = {.seed = seed, .latency_ms = 1, .timeout_ms = 250, .load_timeout_ms = 10000,
                              .horizon_ms = MODEL_HORIZON_MS, .backup = true};
-    unsigned hosts[FLEET_NODES_MAX] = {0}, workers = 1 + model_below(r, 4);
+    static const unsigned sizes[] = {1, 2, 3, 4, 6};    /* of six, two can recover a key for which three others have acted */
+    unsigned hosts[FLEET_NODES_MAX] = {0}, workers = sizes[model_below(r, ARRAY_COUNT(sizes))];
     FILE *trace = r->options->traces ? r->options->out : NULL;
 
     c.spread_ms = model_below(r, 3);

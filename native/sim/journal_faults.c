@@ -206,6 +206,24 @@ static void slow_disk(struct journal_run *r)
     }
 }
 
+/* The replicas answer a caller, and die while it appends. Others hear of that before it does. */
+static void late_append(struct journal_run *r)
+{
+    uint32_t callers = 0;
+
+    r->is_strict = false;
+    r->journal->slow_ms = 1u << (4 + model_below(r, 4));
+    model_work(r, 200);
+    for (const struct model_key *k = r->keys; k < r->keys + MODEL_KEYS; k++)
+        callers |= k->call.write ? 1u << k->call.node : 0;
+    unsigned deaf = model_pick(r, callers ? callers : workers(r));
+    fleet_stall_gossip(r->fleet, deaf, 300);
+    r->busy_keys = 0;
+    crash(r, some_of(r, workers(r) & ~(1u << deaf)));
+    model_work(r, 3000);
+    r->journal->slow_ms = 0;
+}
+
 /* No call may fail. A crash before the journal is whole again may lose values, but bring none back. */
 static void full_disk(struct journal_run *r)
 {
@@ -268,6 +286,6 @@ const struct journal_fault journal_faults[] = {
     {"kill-all", kill_all}, {"kill-some", kill_some}, {"slow-stop", slow_stop}, {"recycle-kill", recycle_and_kill},
     {"kill-stopping", kill_while_stopping}, {"guest", guest_between}, {"stall", short_stall}, {"long-stall", long_stall},
     {"power-loss", power_loss}, {"slow-disk", slow_disk}, {"full-disk", full_disk}, {"second-host", second_host},
-    {"rollback", rollback},
+    {"rollback", rollback}, {"late-append", late_append},
 };
 const unsigned journal_fault_count = ARRAY_COUNT(journal_faults);

@@ -96,6 +96,18 @@ def test_a_survivor_misses_nothing_when_both_replicas_die(start):
     assert survivor.exit() == []
 
 
+def test_reads_of_keys_with_copies_miss_nothing_while_both_replicas_die(start):
+    """Nobody keeps a copy of a number that was just incremented, so each read travels."""
+    survivor, *others = start(3)
+    survivor(f"[cache.incr(key, initial=0) for key in {KEYS}]; import concurrent.futures, itertools; 0")
+    reads = f"(cache.get(key) for key in itertools.takewhile(lambda _: goes_on, itertools.cycle({KEYS})))"
+    survivor("goes_on, pool = True, concurrent.futures.ThreadPoolExecutor(4); 0")
+    survivor(f"jobs = [pool.submit(set, {reads}) for _ in range(4)]; 0")
+    kill(*others)
+    until(lambda: survivor("len(peers.members())") == 1)
+    assert survivor("goes_on = False; set().union(*(job.result() for job in jobs))") == {1}
+
+
 def test_a_batch_of_any_size_counts_between_stop_and_start(start, command):
     (worker,) = start(PEER_CACHE_BYTES="256MiB")
     fill(worker)

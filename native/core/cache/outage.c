@@ -6,6 +6,9 @@
  * The same holds for a new replica that has not reached the former ones yet, as when firewalls open to a
  * new host one by one. It sends the callers of other nodes on to the next rank.
  *
+ * With a journal, a key with copies outlives both replicas too. Its read asks again if they have failed in less
+ * than PEER_TIMEOUT, as workers do that have just crashed.
+ *
  * Waiting reads hold the application's threads. So they all wait only for PEER_LOAD_TIMEOUT from the
  * first of them, and miss from then on. The outage is over when a silent peer answers again, or when no
  * read has met it for a while.
@@ -15,9 +18,11 @@
 #define ATTEMPT_TIMEOUTS 12u    /* one attempt to read takes less than this x PEER_TIMEOUT */
 #define PAUSE_MS 50u            /* between two attempts, which may fail at once */
 
-static bool may_wait(const struct cache *s, const struct flight *f)
+static bool may_wait(const struct cache *s, const struct flight *f, uint64_t now_ms)
 {
-    return !key_has_copies(f->key) && !f->fresh && !can_load(s, f);
+    bool may_recover = s->view.has_journal && now_ms < f->started_ms + s->config.timeout_ms;
+
+    return (!key_has_copies(f->key) || may_recover) && !f->fresh && !can_load(s, f);
 }
 
 bool outage_lacks_source(const struct cache *s, uint64_t channel_hash, uint64_t asked_ms, uint64_t now_ms)
@@ -36,9 +41,9 @@ bool outage_lacks_source(const struct cache *s, uint64_t channel_hash, uint64_t 
     return false;
 }
 
-bool outage_concerns(const struct cache *s, const struct flight *f)
+bool outage_concerns(const struct cache *s, const struct flight *f, uint64_t now_ms)
 {
-    if (!may_wait(s, f))
+    if (!may_wait(s, f, now_ms))
         return false;
     unsigned at[RANKS_MAX], count = member_list_rank(s->view.list, f->channel_hash, 2, at);
     bool has_asked_others = f->started_ms <= s->view.moved_ms;      /* the replicas have changed meanwhile */
@@ -78,8 +83,8 @@ void outage_hold(struct cache *s, struct flight *f, uint64_t now_ms, struct effe
     struct outage *o = &s->outage;
     uint64_t limit_ms = s->config.load_timeout_ms;
 
-    if (!outage_concerns(s, f) &&
-        !(may_wait(s, f) && outage_lacks_source(s, f->channel_hash, f->started_ms, now_ms)))
+    if (!outage_concerns(s, f, now_ms) &&
+        !(may_wait(s, f, now_ms) && outage_lacks_source(s, f->channel_hash, f->started_ms, now_ms)))
         return;
     if (has_ended(s, now_ms))
         o->since_ms = f->started_ms;

@@ -52,7 +52,7 @@ void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t n
                       (now_ms < s->view.moved_ms + FORMER_MS || !owns(s, f->channel_hash));
     bool calm = !list || view_is_calm(&s->view, f->channel_hash);
     bool hurries = can_hurry(s, f);
-    bool skips_silent = hurries || (owner_silent && outage_concerns(s, f));     /* which asks them again */
+    bool skips_silent = hurries || (owner_silent && outage_concerns(s, f, now_ms));     /* which asks them again */
     uint32_t timeout_ms = s->config.timeout_ms;
     struct message ask = {.kind = MESSAGE_PEEK, .key = f->key, .channel = f->channel,
                           .budget_ms = timeout_ms / LOAD_PART, .chain_count = f->chain_count};

@@ -38,7 +38,8 @@ enum journal_rule {
     JOURNAL_RULE_CODES = 512,       /* a power loss drops the one-time codes */
     JOURNAL_RULE_PASSED_BY = 1024,  /* a node that has slept through a compaction trusts only the files */
     JOURNAL_RULE_TOMBSTONES = 2048, /* a compaction keeps recent tombstones */
-    JOURNAL_RULE_UNFILED = 4096,    /* replicas record the recent writes when a caller vanishes */
+    JOURNAL_RULE_UNFILED = 4096,    /* owners record the recent writes when a caller vanishes */
+    JOURNAL_RULE_CALLERS = 8192,    /* a recovery waits for the appends of callers */
 };
 
 struct journal_config {

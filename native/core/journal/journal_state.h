@@ -83,6 +83,7 @@ struct journal {
         uint64_t lineage, current;  /* at the last look */
         bool had_older, had_outsiders;
         uint64_t ended_round;
+        uint64_t seen_orphans, seen_ms;     /* their digest, and since when it is the same */
         struct ids orphans, readers;    /* it has recovered these, its share among those candidates */
         struct ids results;         /* the files of results that it has read */
         uint64_t outsider_since_ms; /* 0: every worker of this host shares the files */

@@ -153,18 +153,34 @@ static bool has_recovered(struct journal *j, const struct sight *s)
     return true;
 }
 
-static uint64_t note_orphans(struct journal *j, const struct sight *s)
+static uint64_t digest_orphans(const struct journal *j, const struct sight *s)
 {
     uint64_t digest = 0;
 
+    FOREACH_FILE(&s->files, f)
+        digest += sight_is_orphan(j, s, f) ? names_mix(f->id, 2) : 0;
+    return digest;
+}
+
+static void note_orphans(struct journal *j, const struct sight *s)
+{
     j->watch.orphans.count = 0;
     FOREACH_FILE(&s->files, f) {
-        if (sight_is_orphan(j, s, f)) {
+        if (sight_is_orphan(j, s, f))
             ids_add(&j->watch.orphans, f->id);
-            digest += names_mix(f->id, 2);
-        }
     }
-    return digest;
+}
+
+/* May a caller still append a write that only the dead have, and confirm it? */
+static bool awaits_callers(struct journal *j, struct port *port, const struct sight *s)
+{
+    uint64_t digest = digest_orphans(j, s);
+
+    if (digest != j->watch.seen_orphans) {
+        j->watch.seen_orphans = digest;
+        j->watch.seen_ms = port->call->now(port).boot_ms;
+    }
+    return sight_has_dead(j, s) && s->now_ms < j->watch.seen_ms + WAL_PROMPT_MS && keeps_rule(j, JOURNAL_RULE_CALLERS);
 }
 
 /* Results may be restored only once: a later crash must not undo a refresh. */
@@ -210,6 +226,8 @@ static enum look follow_orphans(struct journal *j, struct port *port, struct sig
     bool is_spared = !keeps_rule(j, JOURNAL_RULE_ORPHANS) && (j->stats.recoveries || s->count > 1);
     if (!has_recovered(j, s) && !is_spared) {
         set_waits(j, port, s, true);
+        if (awaits_callers(j, port, s))
+            return LOOK_SOON;
         if (recover_share(j, port, s) != RECOVERY_DONE)
             return LOOK_AGAIN;
         j->watch.readers.count = j->watch.results.count = 0;
@@ -222,7 +240,8 @@ static enum look follow_orphans(struct journal *j, struct port *port, struct sig
                 ids_add(&j->watch.readers, p->node_id);
         }
     }
-    uint64_t digest = lineage_round(s, note_orphans(j, s));
+    note_orphans(j, s);
+    uint64_t digest = lineage_round(s, digest_orphans(j, s));
     set_waits(j, port, s, false);
     if (s->is_guest && !sight_has_dead(j, s))
         return LOOK_DONE;

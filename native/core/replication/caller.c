@@ -316,6 +316,8 @@ void caller_go_on(struct replication *r, struct write_call *c)
         delegation_go_on(r, c);
     if (!c->open)
         end_call(r, c, OUTCOME_VALUE);
+    else if (r->now_ms >= deadline_ms(r, c))        /* sent now, it could overtake the caller's next write */
+        end_call(r, c, OUTCOME_UNSURE);
     else if (c->delegation.state == DELEGATION_OFF)
         send_items(r, c);
 }

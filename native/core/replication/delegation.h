@@ -34,7 +34,7 @@ struct write_call;
 void delegation_begin(struct replication *, struct write_call *, bool caller_blocks);   /* if it pays */
 /* Read the value of a WRITTEN with DELEGATE. False: malformed. */
 bool delegation_accept(struct write_call *, struct blob *, uint64_t *run_id, int64_t *existed);
-/* `counts`: as in wal_done. */
+/* `counts` false: the owners must append after all. */
 void delegation_recorded(struct replication *, struct wal_waiter *, bool counts);
 void delegation_stop(struct replication *, struct write_call *);
 /* Tell the other nodes once all owners have answered, or hand the delegated items back. */

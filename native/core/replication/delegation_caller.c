@@ -38,13 +38,6 @@ static bool replicas_take_part(const struct replication *r, const struct write_c
     return takes_part(owner) && takes_part(backup) && (!is_atomic(c) || backup->self || (p && p->sync.knows_keep));
 }
 
-static void set_deadline(const struct replication *r, struct write_call *c)
-{
-    uint64_t ms = r->config.timeout_ms / 2 + 2 * (uint64_t)r->trip_ms_max;
-
-    c->delegation.until_ms = r->now_ms + min_u64(ms, WAL_FRESH_MS);
-}
-
 void delegation_begin(struct replication *r, struct write_call *c, bool caller_blocks)
 {
     const struct member_list *list = r->view->list;
@@ -67,7 +60,7 @@ void delegation_begin(struct replication *r, struct write_call *c, bool caller_b
     c->delegation.state = DELEGATION_ASKING;
     c->delegation.has_copies = has_copies;
     c->delegation.changes = r->changes;
-    set_deadline(r, c);
+    c->delegation.until_ms = r->now_ms + min_u64(r->config.timeout_ms / 2 + 2 * (uint64_t)r->trip_ms_max, WAL_FRESH_MS);
 }
 
 bool delegation_accept(struct write_call *c, struct blob *value, uint64_t *run_id, int64_t *existed)
@@ -249,15 +242,12 @@ static void record_items(struct replication *r, struct write_call *c)
         wal_await_for_call(r, &c->delegation.records);
 }
 
-/* The thread that has waited for a slow disk has not read the backups' answers yet. */
 void delegation_recorded(struct replication *r, struct wal_waiter *records, bool counts)
 {
     struct write_call *c = CONTAINER_OF(records, struct write_call, delegation.records);
 
     if (!counts)
         delegation_stop(r, c);
-    else if (r->now_ms >= c->delegation.until_ms)
-        set_deadline(r, c);
     caller_go_on(r, c);
 }
 
@@ -326,14 +316,16 @@ static void finish(struct replication *r, struct write_call *c, struct owners_ru
     tick_by(r, r->finished.due_ms);
 }
 
-static bool awaits_disk(const struct write_call *c) { return !list_empty(&c->delegation.records.of); }
-static bool awaits_nothing(const struct write_call *c) { return list_empty(&c->delegation.requests) && !awaits_disk(c); }
+static bool awaits_nothing(const struct write_call *c)
+{
+    return list_empty(&c->delegation.requests) && list_empty(&c->delegation.records.of);
+}
 
 void delegation_go_on(struct replication *r, struct write_call *c)
 {
     bool is_late = r->now_ms >= c->delegation.until_ms;
 
-    if (c->delegation.state != DELEGATION_OFF && ((is_late && !awaits_disk(c)) || c->delegation.changes != r->changes))
+    if (c->delegation.state != DELEGATION_OFF && (is_late || c->delegation.changes != r->changes))
         delegation_stop(r, c);
     if (c->delegation.state == DELEGATION_ASKING && list_empty(&c->requests)) {
         record_items(r, c);
@@ -343,8 +335,7 @@ void delegation_go_on(struct replication *r, struct write_call *c)
         tell_next(r, c);
     bool has_told = c->delegation.state >= DELEGATION_TELLING && awaits_nothing(c);
     if (c->delegation.state != DELEGATION_OFF && !has_told) {
-        if (!is_late)
-            caller_due_at(r, c, c->delegation.until_ms);
+        caller_due_at(r, c, c->delegation.until_ms);
         return;
     }
     c->delegation.state = DELEGATION_OFF;

@@ -329,7 +329,7 @@ static void remove_partner(struct replication *r, struct partner *p)
     if (vanished && p->last.candidate && r->holds) {
         bool is_second = r->lost.node_id && !(r->lost_among_zones && member_shares_zone(&r->lost, &p->last));
         /* After a stall, it may have been alone with the writes that this node missed. */
-        r->stats.replica_pairs_lost += r->has_writes && !r->wal.is_whole &&
+        r->stats.replica_pairs_lost += r->has_writes && !r->view->has_journal &&
                                        (is_second || r->side.state == SIDE_STALLED);
         r->lost_among_zones = r->lost.node_id ? r->lost_among_zones : r->spans_zones;
         r->lost = p->last;

@@ -237,7 +237,7 @@ void spread_begin(struct replication *, struct run *);
 void spread_tell(struct replication *, struct run *);       /* its records are in the journal */
 void spread_take_over(struct replication *, struct run *);  /* from its caller */
 void spread_confirm(struct replication *, struct run *);
-static inline bool spread_notices_wait(const struct replication *r) { return !r->wal.is_whole && !has_legacy(r); }
+static inline bool spread_notices_wait(const struct replication *r) { return !r->view->has_journal && !has_legacy(r); }
 /* The effect that writes the item to the second tier. Its value is the caller's to set. */
 struct effect spread_tier_effect(const struct replication *, const struct replica *);
 

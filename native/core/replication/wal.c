@@ -58,7 +58,7 @@ const struct wal_status *wal_status(struct replication *r)
 }
 
 void wal_set_mode(struct replication *r, enum wal_mode mode) { r->wal.mode = mode; }
-void wal_set_whole(struct replication *r, bool is_whole) { r->wal.is_whole = is_whole; }
+void wal_set_whole(struct replication *r, bool is_whole) { r->view->has_journal = is_whole; }
 
 void wal_note_trouble(struct replication *r, enum wal_trouble trouble)
 {
@@ -169,7 +169,6 @@ void wal_await_for_call(struct replication *r, struct wal_waiter *call)
     call->since_ms = r->now_ms;
     list_add_tail(&r->wal.calls, &call->of);
     r->wal.status.is_awaited = true;
-    tick_by(r, r->now_ms + hangs_after_ms(r));
 }
 
 void wal_answer_in_time(struct replication *r, struct run *w)
@@ -192,7 +191,7 @@ static void release(struct replication *r, uint64_t ticket, bool counts)
     while (!list_empty(&r->wal.calls) && call_at(r->wal.calls.next)->ticket <= ticket) {
         struct wal_waiter *call = call_at(r->wal.calls.next);
         list_remove(&call->of);
-        delegation_recorded(r, call, counts);
+        delegation_recorded(r, call, counts && r->now_ms < call->since_ms + WAL_PROMPT_MS);
     }
 }
 
@@ -209,8 +208,6 @@ void wal_woke(struct replication *r, uint64_t now_ms)
 {
     LIST_FOREACH(&r->wal.runs, l)
         run_at(l)->wal.since_ms = now_ms;
-    LIST_FOREACH(&r->wal.calls, l)
-        call_at(l)->since_ms = now_ms;
 }
 
 static bool has_items(const struct replication *r, const struct run *w, struct reader items)
@@ -242,14 +239,11 @@ bool wal_resumes(struct replication *r, struct asker asker, const struct write_c
     return false;
 }
 
-static void tick_waiters(struct replication *r)
+static void tick_runs(struct replication *r)
 {
-    uint64_t since_ms = min_u64(list_empty(&r->wal.runs) ? NEVER_MS : run_at(r->wal.runs.next)->wal.since_ms,
-                                list_empty(&r->wal.calls) ? NEVER_MS : call_at(r->wal.calls.next)->since_ms);
-
-    if (since_ms == NEVER_MS)
+    if (list_empty(&r->wal.runs))
         return;
-    uint64_t hangs_ms = since_ms + hangs_after_ms(r);
+    uint64_t hangs_ms = run_at(r->wal.runs.next)->wal.since_ms + hangs_after_ms(r);
     if (r->now_ms >= hangs_ms) {
         r->wal.status.trouble = WAL_HANGS;
         r->wal.mode = WAL_OFF;
@@ -274,7 +268,7 @@ static void tick_waiters(struct replication *r)
 
 void wal_tick(struct replication *r)
 {
-    tick_waiters(r);
+    tick_runs(r);
     if (r->view->waits == VIEW_ALL_WAIT && r->now_ms >= r->view->waits_until_ms)
         r->view->waits = VIEW_SOME_WAIT;
     else if (r->view->waits == VIEW_ALL_WAIT)

@@ -15,6 +15,9 @@
 #include "core/replication/replication.h"
 
 #define WAL_FRESH_MS 7500u      /* an older write gets no first record: the files may have forgotten a later delete */
+/* A caller's append counts only if it takes less. Its replicas may answer and die meanwhile, so a recovery waits so
+ * long before it reads. */
+#define WAL_PROMPT_MS 40u
 
 enum wal_mode {
     WAL_OFF,
@@ -82,8 +85,7 @@ void wal_share(struct replication *, uint64_t now_ms);
 /* Drop all entries, because the files are better. */
 void wal_forget(struct replication *, uint64_t now_ms);
 
-/* Record the next few set values and deletes: those that this node owns, or with a since_ms, those since then of
- * which it is a replica. False: there were none left. */
+/* Record the next few of the set values and deletes since then that this node owns. False: there were none left. */
 bool wal_seed(struct replication *, struct export_cursor *, uint64_t since_ms, uint64_t now_ms);
 /* They are in the files now. Call it only if `changes` is the same. */
 void wal_seeded(struct replication *);

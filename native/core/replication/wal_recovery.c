@@ -31,6 +31,7 @@ void wal_recover(struct replication *r, struct span page, uint64_t elapsed_ms, b
 {
     struct reader in = reader_of(page);
     uint8_t kind = take_u8(&in);
+    bool may_be_untold = false;     /* the owner of a recent write may have died before it told those with copies */
     struct replica e;
 
     r->now_ms = max_u64(r->now_ms, now_ms);
@@ -47,8 +48,15 @@ void wal_recover(struct replication *r, struct span page, uint64_t elapsed_ms, b
                             (!e.has_value || store_peek(r->store, e.item.key, r->now_ms, &held)))
             continue;
         e.item.is_copy = is_result && !view_keeps(r->view, e.item.channel_hash, false);
-        if (replica_merge(r, &e, FROM_SNAPSHOT) && !view_keeps(r->view, e.item.channel_hash, true))
+        if (!replica_merge(r, &e, FROM_SNAPSHOT))
+            continue;
+        if (!view_keeps(r->view, e.item.channel_hash, true))
             partners_owe_replicas(r, e.item.channel_hash);
+        may_be_untold |= !is_result && key_has_copies(e.item.key) && e.item.stored_ms + r->config.patience_ms > r->now_ms;
+    }
+    FOREACH_PARTNER(r, p) {
+        if (may_be_untold)
+            partners_warn(r, p);
     }
 }
 
@@ -94,7 +102,7 @@ static bool is_overruled(struct replication *r, const struct tombstone *t)
 /* No append takes as long as patience_ms. */
 void wal_lose_caller(struct replication *r, uint64_t wrote_ms)
 {
-    uint64_t since_ms = wrote_ms > r->config.patience_ms ? wrote_ms - r->config.patience_ms : 1;
+    uint64_t since_ms = wrote_ms - min_u64(r->config.patience_ms, wrote_ms);
 
     if (r->wal.mode)
         r->wal.status.unfiled_ms = min_u64(r->wal.status.unfiled_ms, since_ms);
@@ -121,7 +129,7 @@ bool wal_seed(struct replication *r, struct export_cursor *cursor, uint64_t sinc
         if (t)
             e = replica_of_tombstone(r, t);
         if ((t || (next_entry(r, cursor, &e) && e.item.is_set)) && e.item.stored_ms >= since_ms &&
-            view_keeps(r->view, e.item.channel_hash, since_ms > 0)) {
+            view_keeps(r->view, e.item.channel_hash, false)) {
             e.item.is_copy = false;
             wal_record(r, &e);
         }

@@ -13,7 +13,6 @@ struct wal_waiter {
 
 struct wal {
     enum wal_mode mode;
-    bool is_whole;
     struct wal_status status;
     struct list pages;          /* struct wal_page, not taken yet */
     struct list runs, calls;    /* that wait, in the order of their tickets */

@@ -10,7 +10,8 @@
 #include "sim/journal_chaos.h"
 
 #define SEEDS 40u
-#define TRIES_MAX 400u
+#define TRIES_MAX 1000u
+#define LATE_APPEND_SEED 233u   /* few seeds need that rule, so the search begins at one */
 
 static void the_promises_hold_under_every_fault(void **state)
 {
@@ -18,19 +19,14 @@ static void the_promises_hold_under_every_fault(void **state)
     assert_true(journal_chaos(1, SEEDS, &(struct journal_options){.out = stdout}));
 }
 
-/* A change to the list of faults gives these seeds other schedules. */
+/* A change to the faults or to the protocol gives these seeds other schedules. */
 static void the_promises_hold_in_rare_schedules(void **state)
 {
-    static const uint64_t seeds[] = {
-        218,                    /* seeding meets a value beside a tombstone of its version */
-        499,                    /* a second batch of old records follows a long stall */
-        752,                    /* the increment of a caller that has died arrives after a later set */
-        4622,                   /* a recovery reads a record that the compaction has missed */
-    };
-
     (void)state;
-    for (size_t i = 0; i < ARRAY_COUNT(seeds); i++)
-        assert_true(journal_chaos(seeds[i], 1, &(struct journal_options){.out = stdout}));
+    /* A caller wakes from a long stall, and its time is over. */
+    assert_true(journal_chaos(4056, 1, &(struct journal_options){.out = stdout}));
+    /* Only a file has a delete, and a survivor still has a copy. */
+    assert_true(journal_chaos(903, 1, &(struct journal_options){.fault = "late-append", .out = stdout}));
 }
 
 static void without_any_one_rule_a_promise_breaks(void **state)
@@ -43,7 +39,7 @@ static void without_any_one_rule_a_promise_breaks(void **state)
         {JOURNAL_RULE_ORPHANS, "kill-some"}, {JOURNAL_RULE_WAIT, "kill-some"}, {JOURNAL_RULE_OUTSIDERS, "second-host"},
         {JOURNAL_RULE_SENTINEL, "rollback"}, {JOURNAL_RULE_FAILURE, "full-disk"}, {JOURNAL_RULE_SEED, "second-host"},
         {JOURNAL_RULE_SYNC, "power-loss"}, {JOURNAL_RULE_CODES, "power-loss"}, {JOURNAL_RULE_PASSED_BY, "long-stall"},
-        {JOURNAL_RULE_TOMBSTONES, "stall"}, {JOURNAL_RULE_UNFILED, "slow-disk"},
+        {JOURNAL_RULE_TOMBSTONES, "stall"}, {JOURNAL_RULE_UNFILED, "slow-disk"}, {JOURNAL_RULE_CALLERS, "late-append"},
     };
     FILE *nowhere = fopen("/dev/null", "w");
 
@@ -51,7 +47,7 @@ static void without_any_one_rule_a_promise_breaks(void **state)
     assert_non_null(nowhere);
     for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
         struct journal_options options = {.fault = needs[i].fault, .broken_rules = needs[i].rule, .out = nowhere};
-        uint64_t seed = 1;
+        uint64_t seed = needs[i].rule == JOURNAL_RULE_CALLERS ? LATE_APPEND_SEED : 1;
         while (journal_chaos(seed, 1, &options)) {
             if (++seed > TRIES_MAX)
                 fail_msg("no seed needs rule %u", needs[i].rule);
