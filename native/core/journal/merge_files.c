@@ -71,7 +71,7 @@ static bool goes_on(struct file_merge *m, const struct chunk *c)
 
 static bool index_record(struct file_merge *m, const struct replica *e, uint32_t record)
 {
-    struct winner w = {.version = e->item.version, .chunk = m->chunk_count, .record = record & INT32_MAX};
+    struct winner w = {.version = e->item.version, .chunk = m->chunk_count, .record = record & (INT32_MAX >> 1)};
 
     if (e->is_mark) {
         marks_add(&m->marks, marks_of_tag(&m->marks, e->item.key, e->item.version));
@@ -81,7 +81,7 @@ static bool index_record(struct file_merge *m, const struct replica *e, uint32_t
     if (e->of_channel && !winners_offer(&m->winners, &w))
         return false;
     w.hash = hash_key(m, e->item.key);
-    w.is_tombstone = !e->has_value;
+    w.kind = e->has_value ? WINNER_VALUE : e->item.is_copy ? WINNER_NOTICE : WINNER_TOMBSTONE;
     return (e->of_channel && !e->has_value) || winners_offer(&m->winners, &w);
 }
 

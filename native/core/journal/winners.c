@@ -36,7 +36,7 @@ bool winners_offer(struct winners *w, const struct winner *offered)
         return false;
     struct winner *held = slot_of(w, offered->hash);
     w->count += !held->hash;
-    if (held->version == offered->version ? offered->is_tombstone >= held->is_tombstone
+    if (held->version == offered->version ? offered->kind >= held->kind
                                           : offered->version > held->version)
         *held = *offered;
     return true;

@@ -4,12 +4,19 @@
 
 #include "core/base/base.h"
 
+/* Of equal versions the greatest wins. */
+enum winner_kind {
+    WINNER_NOTICE,              /* a tombstone that may only stand for the value of its version */
+    WINNER_VALUE,
+    WINNER_TOMBSTONE,           /* this is how an eviction is noted */
+};
+
 struct winner {
     uint64_t hash;              /* keyed, and not 0. It stands for the name, as in store/tombstones.h */
     uint64_t version;
     uint32_t chunk;             /* counted through all files */
-    uint32_t record : 31;       /* within the chunk */
-    bool is_tombstone : 1;
+    uint32_t record : 30;       /* within the chunk */
+    uint32_t kind : 2;
 };
 
 /* All zero is an empty one. */
@@ -18,8 +25,7 @@ struct winners {
     size_t count, room;
 };
 
-/* Of equal versions a tombstone wins, which is how an eviction is noted; then the later record. False:
- * out of memory. */
+/* Of equal versions and kinds the later record wins. False: out of memory. */
 bool winners_offer(struct winners *, const struct winner *);
 /* NULL: none. */
 const struct winner *winners_find(const struct winners *, uint64_t hash);

@@ -45,7 +45,7 @@ static void record_if_of_guest(struct replication *r, const struct replica *e, u
     const struct partner *p = r->wal.mode ? partners_find(r, sender_id) : NULL;
 
     if (p && p->member->guest && (e->is_mark || (!e->item.is_copy && (e->item.is_set || !e->has_value))))
-        wal_record(r, e);
+        wal_record_state(r, e);
 }
 
 void backup_replicate(struct replication *r, struct asker asker, const struct message *m, struct blob *value)

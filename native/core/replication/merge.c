@@ -84,9 +84,9 @@ static bool merge_key(struct replication *r, const struct replica *e, enum merge
         receipts_keep(r, item->key, e->receipts, origin == FROM_WRITE && item->updated);
     bool outdates = holds && (held.version < item->version || (e->has_value && !held.is_set));
     /* A recent write may have left its owner before its record was in a file. */
-    bool is_recent = item->version > known && item->stored_ms + r->config.patience_ms > r->now_ms;
+    bool is_recent = (item->version > known || (e->has_value && !holds)) && item->stored_ms + r->config.patience_ms > r->now_ms;
     if (origin == FROM_PEER && (is_recent || (outdates && held.is_set)) && (item->is_set || !e->has_value))
-        wal_record(r, e);
+        wal_record_state(r, e);
     if (outdates && origin != FROM_WRITE && (item->is_set || !e->has_value))
         note_repair(r, key_has_copies(item->key) && !(held.updated && item->updated && !r->view->doubts));
     if (!e->has_value || item->stale_until_ms <= r->now_ms) {

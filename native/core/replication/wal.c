@@ -112,6 +112,14 @@ void wal_record(struct replication *r, const struct replica *e)
     count_record(r, p, replica_bytes(e));
 }
 
+void wal_record_state(struct replication *r, const struct replica *e)
+{
+    struct replica state = *e;
+
+    state.item.is_copy = !e->has_value;
+    wal_record(r, &state);
+}
+
 void wal_record_marks(struct replication *r)
 {
     if (!r->wal.mode || !store_marks(r->store)->changes)

@@ -90,15 +90,6 @@ static bool next_entry(struct replication *r, struct export_cursor *cursor, stru
     return true;
 }
 
-/* In the store a value wins against a tombstone of its version. In the files that would be its eviction. */
-static bool is_overruled(struct replication *r, const struct tombstone *t)
-{
-    struct store_hit held;
-
-    return !t->of_channel && store_peek(r->store, t->name, r->now_ms, &held) && !held.gone && held.is_set &&
-           held.version >= t->version;
-}
-
 /* No append takes as long as patience_ms. */
 void wal_lose_caller(struct replication *r, uint64_t wrote_ms)
 {
@@ -124,15 +115,11 @@ bool wal_seed(struct replication *r, struct export_cursor *cursor, uint64_t sinc
     }
     for (unsigned i = 0; i < WALK_STEPS && !cursor->done && r->wal.status.bytes < until_bytes; i++) {
         const struct tombstone *t = cursor->entries ? NULL : tombstones_next(tombstones, TOMBSTONES_EXPORT);
-        if (t && is_overruled(r, t))
-            continue;
         if (t)
             e = replica_of_tombstone(r, t);
         if ((t || (next_entry(r, cursor, &e) && e.item.is_set)) && e.item.stored_ms >= since_ms &&
-            view_keeps(r->view, e.item.channel_hash, false)) {
-            e.item.is_copy = false;
-            wal_record(r, &e);
-        }
+            view_keeps(r->view, e.item.channel_hash, false))
+            wal_record_state(r, &e);
     }
     return !cursor->done;
 }

@@ -23,6 +23,8 @@ struct wal {
 void wal_init(struct replication *);
 void wal_deinit(struct replication *);
 void wal_record(struct replication *, const struct replica *);
+/* For an entry from a peer or from the store, where a notice looks like a delete. */
+void wal_record_state(struct replication *, const struct replica *);
 void wal_record_marks(struct replication *);
 void wal_note_trouble(struct replication *, enum wal_trouble);
 void wal_describe(const struct replication *, struct wal_batch *out);

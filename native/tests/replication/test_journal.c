@@ -25,6 +25,8 @@ static void the_promises_hold_in_rare_schedules(void **state)
     (void)state;
     /* A caller wakes from a long stall, and its time is over. */
     assert_true(journal_chaos(4056, 1, &(struct journal_options){.out = stdout}));
+    /* A notice of a value becomes a tombstone of its version, and gets into a file. */
+    assert_true(journal_chaos(1024, 1, &(struct journal_options){.out = stdout}));
     /* Only a file has a delete, and a survivor still has a copy. */
     assert_true(journal_chaos(903, 1, &(struct journal_options){.fault = "late-append", .out = stdout}));
 }
