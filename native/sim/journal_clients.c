@@ -75,6 +75,8 @@ static void settle(struct journal_run *r, struct model_key *k, int64_t state)
         allow(k, state + 1);
     if (k->call.begun_ms < k->unanswered_until_ms)
         allow(k, k->unanswered);
+    if (k->call.begun_ms < k->unanswered_until_ms && k->unanswered == k->brief && k->brief)
+        allow(k, 0);
 }
 
 static void check(struct journal_run *r, struct model_key *k, int64_t state)
@@ -152,7 +154,7 @@ static void end_call(struct journal_run *r, struct model_key *k, bool is_answere
         k->brief_until_ms = is_answered && r->is_strict ? now_ms(r) + BRIEF_TTL_MS + EXPIRY_SLACK_MS : NEVER_MS;
     if (!is_answered && c->verb == MODEL_INCR)
         k->incr_until_ms = now_ms(r) + IN_FLIGHT_MS;
-    if (!is_answered && (c->verb == MODEL_SET || c->verb == MODEL_DELETE)) {
+    if (!is_answered && (c->verb == MODEL_SET || c->verb == MODEL_BRIEF || c->verb == MODEL_DELETE)) {
         k->unanswered = c->value;
         k->unanswered_until_ms = c->begun_ms + DEADLINE_MS;
     }
