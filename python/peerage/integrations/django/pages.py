@@ -58,7 +58,7 @@ def cache_page(
         def article(request, pk): ...
 
     While one request renders the page, all others that want it wait. If the view reads the user, the session or a
-    cookie, makes a CSRF token or a CSP nonce, shows a message or sets a cookie, the page is for this visitor alone.
+    cookie, makes a CSRF token or a CSP nonce, shows a message or sets a cookie, the page is not stored.
 
     - `tags` are filled with the arguments from the URL: `invalidate_tag("article:7")` deletes all pages with this tag.
     - `vary`: a function of the request, or several. It returns what the page depends on beside what the view reads from
