@@ -75,7 +75,7 @@ struct flight *begin_flight(struct cache *, enum flight_role, const struct messa
 void stop_if_deserted(struct cache *, struct flight *, struct effects *);
 
 /* outage.c */
-/* Is this a read of a key without copies, whose replicas were all silent during it? */
+/* Is this a read that may wait, and whose replicas were all silent during it? */
 bool outage_concerns(const struct cache *, const struct flight *, uint64_t now_ms);
 /* May the value be at a member that this node has not reached yet? */
 bool outage_lacks_source(const struct cache *, uint64_t channel_hash, uint64_t asked_ms, uint64_t now_ms);
