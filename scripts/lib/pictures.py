@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import time
 import urllib.request
 from contextlib import ExitStack
@@ -40,6 +41,7 @@ def start(stack: ExitStack, visits: float, *more: str) -> tuple[list[subprocess.
     env = os.environ | {
         "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_LABEL": secrets.token_hex(4),
         "PEER_LISTEN": "127.0.0.1", "PEER_ADVERTISE_ADDR": "127.0.0.1", "PEER_PORT": str(base + WORKERS),
+        "PEER_STATE_DIR": stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)),
     }  # fmt: skip
     workers = []
     for i in range(WORKERS):
