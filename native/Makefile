@@ -151,8 +151,8 @@ ASAN = -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-po
 THREADED = $(shell grep -lE '"(shell/|tests/support/shell_|peerage\.h)' $(TESTS) /dev/null)
 how_check = WERROR=-Werror
 how_small = WERROR=-Werror VARIANT=-DPEERAGE_SMALL_LIMITS
-how_asan = CFLAGS='-O1 -g' VARIANT='$(ASAN) -DPEERAGE_SMALL_LIMITS'
-how_tsan = CFLAGS='-O1 -g' VARIANT=-fsanitize=thread TESTS='$(THREADED)'
+how_asan = CFLAGS='-O1 -g1' VARIANT='$(ASAN) -DPEERAGE_SMALL_LIMITS'
+how_tsan = CFLAGS='-O1 -g1' VARIANT=-fsanitize=thread TESTS='$(THREADED)'
 how_fuzzing = WERROR=-Werror CFLAGS='-O1 -g' CC='$(FUZZ_CC)' LIBFUZZER=-fsanitize=fuzzer \
     VARIANT='-fsanitize=fuzzer-no-link,address,undefined -fno-sanitize-recover=all'
 in = +@$(MAKE) --no-print-directory BUILD=$(BUILD)/$(1) $(how_$(1))

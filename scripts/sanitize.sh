@@ -49,7 +49,7 @@ esac
 flags+=" -fno-omit-frame-pointer"
 say "Building the extension with $flags"
 build=$ROOT/build/sanitized-$SANITIZER
-CFLAGS="-O1 -g $flags" LDFLAGS="$flags" PEERAGE_BUILD=$build/native quietly sanitize-build.log \
+CFLAGS="-O1 -g1 $flags" LDFLAGS="$flags" PEERAGE_BUILD=$build/native quietly sanitize-build.log \
     "$VENV/bin/python" setup.py -q build --build-base "$build" --build-lib "$build/lib" ||
     die "the sanitized extension could not be built, see above"
 unlock_setup

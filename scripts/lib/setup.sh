@@ -9,6 +9,7 @@ ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 PYTHON=${PYTHON:-python3}
 VENV=$ROOT/.venv
 LOGS=$ROOT/build/logs
+CEILINGS=$ROOT/scripts/lib/ceilings.txt
 JOBS=$(getconf _NPROCESSORS_ONLN 2>/dev/null || echo 1)
 [ "$JOBS" -le 8 ] || JOBS=8
 
@@ -283,7 +284,7 @@ sources_hash()
 install_peerage()
 {
     local extras=$1 wanted hash
-    wanted="$extras $(sha256sum <"$ROOT/pyproject.toml")"
+    wanted="$extras $(cat "$ROOT/pyproject.toml" "$CEILINGS" | sha256sum)"
     hash=$(sources_hash)
     if [ "$(cat "$VENV/peerage-extras-$extras" 2>/dev/null)" != "$wanted" ]; then
         say "Installing Python packages into .venv (extras: $extras)"
@@ -321,5 +322,6 @@ pip_install()
     [ -z "${PEERAGE_WERROR:-}" ] || build=check
     PEERAGE_BUILD=$ROOT/native/build/$build PEERAGE_WERROR=${PEERAGE_WERROR:-} \
         quietly pip-peerage.log "$VENV/bin/python" -m pip install --disable-pip-version-check \
-        --no-build-isolation "${options[@]}" -e "$ROOT$1" || die "peerage could not be built, see above"
+        --no-build-isolation -c "$CEILINGS" "${options[@]}" -e "$ROOT$1" ||
+        die "peerage could not be built, see above"
 }

@@ -12,7 +12,7 @@ setup()
     mkdir -p "$STUBS" "$BATS_TEST_TMPDIR/tree/scripts/lib" "$BATS_TEST_TMPDIR/tree/native/core"
     # a tree of its own, so that nothing of the real one is touched
     TREE=$BATS_TEST_TMPDIR/tree
-    cp "$ROOT/scripts/lib/setup.sh" "$TREE/scripts/lib/"
+    cp "$ROOT/scripts/lib/setup.sh" "$ROOT/scripts/lib/ceilings.txt" "$TREE/scripts/lib/"
     printf '[project]\nname = "x"\n' >"$TREE/pyproject.toml"
     echo "# nothing" >"$TREE/setup.py"
     echo "int x;" >"$TREE/native/core/x.c"
@@ -138,6 +138,11 @@ for word do [ "$last" != -o ] || : >"$word"; last=$word; done'
     echo "# more" >>"$TREE/pyproject.toml"
     script 'install_peerage demo'
     [ "$(wc -l <"$PIP_LOG")" -eq $((first + 3)) ]
+    # their versions
+    echo "more<=1" >>"$TREE/scripts/lib/ceilings.txt"
+    script 'install_peerage demo'
+    [ "$(wc -l <"$PIP_LOG")" -eq $((first + 5)) ]
+    tail -n 1 "$PIP_LOG" | grep -qF -- "-c $TREE/scripts/lib/ceilings.txt"
 }
 
 ended()
