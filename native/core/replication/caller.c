@@ -221,7 +221,7 @@ static struct assignment assign(struct write_call *c, struct call_item *first, c
     return a;
 }
 
-/* The run appends by itself, while the other owners work. */
+/* The run of a batch appends by itself, while the other owners work. */
 static void run_here(struct replication *r, struct write_call *c, struct assignment a, const struct request_sent *q)
 {
     struct asker asker = {.request_id = request_call_id(q)};
@@ -231,6 +231,7 @@ static void run_here(struct replication *r, struct write_call *c, struct assignm
         return;
     w->stands_in = a.first->runner.stands_in;
     w->delegation.is_offered = c->delegation.state == DELEGATION_ASKING;
+    w->delegation.caller_appends = w->delegation.is_offered && c->count == 1;
     w->client = q->client;
     FOREACH_ASSIGNED(c, q, a, one)
         write_add(w, &one->it);

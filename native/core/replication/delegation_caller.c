@@ -32,7 +32,8 @@ static bool replicas_take_part(const struct replication *r, const struct write_c
 
     member_list_rank(list, channel_hash, 2, at);
     const struct listed_member *owner = &list->members[at[0]], *backup = &list->members[at[1]];
-    if (c->count == 1 && owner->self)
+    /* With one key of its own, the caller gains only that it appends while the backup works. */
+    if (c->count == 1 && owner->self && (!wal_is_awaited(r) || *r->config.has_tier))
         return false;
     const struct partner *p = is_atomic(c) && !backup->self ? partners_find(r, backup->node_id) : NULL;
     return takes_part(owner) && takes_part(backup) && (!is_atomic(c) || backup->self || (p && p->sync.knows_keep));
@@ -146,10 +147,12 @@ static void told(struct replication *r, const struct request_sent *q, const stru
         caller_go_on(r, c);
 }
 
-static void put_atomic(const struct write_call *c, struct page *page)
+static void put_atomic(const struct member_list *list, const struct write_call *c, struct page *page)
 {
+    uint64_t owner_id = c->items[0].run.node_id;
+
     page_reserve(page, sizeof(uint64_t) + c->delegation.atomic.state.bytes);
-    page_put_u64(page, c->items[0].run.node_id);
+    page_put_u64(page, owner_id ? owner_id : list->members[list->self].node_id);
     page_put(page, c->delegation.atomic.state);
 }
 
@@ -183,7 +186,7 @@ static bool tell(struct replication *r, struct write_call *c, const struct liste
     struct page page = {.blob = NULL};
 
     if (is_atomic(c))
-        put_atomic(c, &page);
+        put_atomic(r->view->list, c, &page);
     else
         put_sets(r, c, to, &page);
     bool is_needed = page.bytes || page.failed;
