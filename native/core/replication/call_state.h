@@ -45,6 +45,7 @@ struct write_call {
         struct wal_waiter records;
         uint64_t until_ms, changes;
         bool has_copies;
+        bool may_defer, has_deferred;   /* this node's own share of a step, until the other requests have left */
         struct delegated_atomic {
             struct blob *answer;        /* the owner's, or NULL */
             struct span state;          /* within it, as a replica */
@@ -62,6 +63,7 @@ struct request_sent *caller_open_request(struct replication *, struct write_call
 void caller_note_written(struct replication *, struct write_call *, struct call_item *, uint64_t version);
 /* End the call, or send what is left. It may be freed afterwards. */
 void caller_go_on(struct replication *, struct write_call *);
+void caller_send_items(struct replication *, struct write_call *);
 void caller_due_at(struct replication *, struct write_call *, uint64_t at_ms);
 
 #endif

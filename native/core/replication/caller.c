@@ -288,9 +288,9 @@ static void send_request(struct replication *r, struct write_call *c, struct cal
         run_here(r, c, a, q);
 }
 
-static void send_items(struct replication *r, struct write_call *c)
+void caller_send_items(struct replication *r, struct write_call *c)
 {
-    bool waits = false, sends = false;
+    bool waits = false, sends = false, asks_others = false;
 
     if (verb_is_atomic(c->command.verb) && !c->lane.number && !take_lane(r, c)) {
         delegation_stop(r, c);
@@ -301,10 +301,12 @@ static void send_items(struct replication *r, struct write_call *c)
             one->runner = find_runner(r, c, one->it.item.channel_hash);
             waits |= !one->runner.exists;
             sends |= one->runner.exists;
+            asks_others |= one->runner.exists && one->runner.member;
         }
     }
+    bool defers = asks_others && delegation_defers(c);
     for (struct call_item *one = c->items; sends && one < c->items + c->count; one++) {
-        if (one->state == ITEM_UNSENT && one->runner.exists)
+        if (one->state == ITEM_UNSENT && one->runner.exists && (one->runner.member || !defers))
             send_request(r, c, one);
     }
     if (waits)
@@ -320,7 +322,7 @@ void caller_go_on(struct replication *r, struct write_call *c)
     else if (r->now_ms >= deadline_ms(r, c))        /* sent now, it could overtake the caller's next write */
         end_call(r, c, OUTCOME_UNSURE);
     else if (c->delegation.state == DELEGATION_OFF)
-        send_items(r, c);
+        caller_send_items(r, c);
 }
 
 static void copy_items(struct replication *r, struct write_call *c, const struct write *write)
@@ -376,7 +378,7 @@ void caller_begin(struct replication *r, const struct write *write, struct waite
     }
     tick_by(r, deadline_ms(r, c));
     delegation_begin(r, c, write->caller_blocks);
-    send_items(r, c);
+    caller_send_items(r, c);
 }
 
 void replication_leave(struct replication *r, const struct waiter *w)
@@ -385,6 +387,15 @@ void replication_leave(struct replication *r, const struct waiter *w)
 
     if (l)
         free_call(r, CONTAINER_OF(l, struct write_call, of_waiter));
+}
+
+void caller_resume(struct replication *r, const struct waiter *w)
+{
+    struct map_link *l = map_find(&r->calls, (uintptr_t)w);
+    struct write_call *c = l ? CONTAINER_OF(l, struct write_call, of_waiter) : NULL;
+
+    if (c && c->delegation.has_deferred)
+        caller_go_on(r, c);
 }
 
 /* The calls are in the order of their start, and none ends before patience_ms. */

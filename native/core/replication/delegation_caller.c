@@ -60,8 +60,14 @@ void delegation_begin(struct replication *r, struct write_call *c, bool caller_b
         return;
     c->delegation.state = DELEGATION_ASKING;
     c->delegation.has_copies = has_copies;
+    c->delegation.may_defer = caller_blocks && c->count > 1 && !has_copies;
     c->delegation.changes = r->changes;
     c->delegation.until_ms = r->now_ms + min_u64(r->config.timeout_ms / 2 + 2 * (uint64_t)r->trip_ms_max, WAL_FRESH_MS);
+}
+
+bool delegation_defers(struct write_call *c)
+{
+    return c->delegation.has_deferred = c->delegation.may_defer && c->delegation.state != DELEGATION_OFF;
 }
 
 bool delegation_accept(struct write_call *c, struct blob *value, uint64_t *run_id, int64_t *existed)
@@ -95,6 +101,7 @@ static void ignore_answer(struct replication *r, const struct request_sent *q, c
 void delegation_stop(struct replication *r, struct write_call *c)
 {
     c->delegation.state = DELEGATION_OFF;
+    c->delegation.has_deferred = false;
     list_remove(&c->delegation.records.of);
     LIST_FOREACH_SAFE(&c->delegation.requests, l) {
         struct request_sent *q = CONTAINER_OF(l, struct request_sent, of_owner);
@@ -221,8 +228,26 @@ static void tell_next(struct replication *r, struct write_call *c)
     for (unsigned i = 0; notifies && i < list->candidates; i++)
         is_sent = is_sent && tell(r, c, &list->members[list->places[i]]);
     FOREACH_ITEM(c, one)
-        is_sent = is_sent && (!one->backup || tell(r, c, one->backup));
+        is_sent = is_sent && (!one->backup || one->backup->self || tell(r, c, one->backup));
+    if (list_empty(&c->delegation.requests) || !delegation_defers(c)) {
+        FOREACH_ITEM(c, one)
+            is_sent = is_sent && (!one->backup || !one->backup->self || tell(r, c, one->backup));
+    }
     if (!is_sent)
+        delegation_stop(r, c);
+}
+
+static void do_own_share(struct replication *r, struct write_call *c)
+{
+    const struct member_list *list = r->view->list;
+
+    c->delegation.has_deferred = false;
+    if (c->delegation.state == DELEGATION_ASKING) {
+        caller_send_items(r, c);
+        return;
+    }
+    find_backups(list, c);
+    if (!tell(r, c, &list->members[list->self]))
         delegation_stop(r, c);
 }
 
@@ -330,6 +355,8 @@ void delegation_go_on(struct replication *r, struct write_call *c)
 
     if (c->delegation.state != DELEGATION_OFF && (is_late || c->delegation.changes != r->changes))
         delegation_stop(r, c);
+    if (c->delegation.has_deferred)
+        do_own_share(r, c);
     if (c->delegation.state == DELEGATION_ASKING && list_empty(&c->requests)) {
         record_items(r, c);
         tell_next(r, c);

@@ -71,6 +71,13 @@ void replication_write(struct replication *r, const struct write *write, struct 
     leave(r);
 }
 
+void replication_resume(struct replication *r, const struct waiter *w, uint64_t now_ms, struct effects *fx)
+{
+    enter(r, now_ms, fx);
+    caller_resume(r, w);
+    leave(r);
+}
+
 typedef void frame_handler(struct replication *, struct asker, const struct message *, struct blob *);
 
 static frame_handler *handler_of(uint8_t kind)

@@ -76,6 +76,9 @@ struct write {
  * and a blob for report_decode, or with OUTCOME_UNSURE after patience_ms. */
 void replication_write(struct replication *, const struct write *, struct waiter *, uint64_t now_ms,
                        struct effects *);
+/* The requests of a batch have left, so this node does its own share while the others work. Without this
+ * call, it does so when they have answered. */
+void replication_resume(struct replication *, const struct waiter *, uint64_t now_ms, struct effects *);
 /* The caller gives up. What was sent takes effect, and is not sent again. */
 void replication_leave(struct replication *, const struct waiter *);
 

@@ -145,7 +145,7 @@ void client_run(struct client *c)
 
     if (!c->is_loop) {
         LIST_FOREACH(&c->questions, l)
-            own_calls_append(CONTAINER_OF(l, struct client_question, of));
+            own_calls_work(CONTAINER_OF(l, struct client_question, of));
     }
     while (take_queue(c))
         ;

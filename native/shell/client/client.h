@@ -59,6 +59,7 @@ struct client_question {
     int kind;                   /* of its last event: ANSWER, or REPORT of a change */
     bool gets_receipt;          /* REPORT: of an atomic change or a counter */
     bool has_records;           /* REPORT: its thread is to append them to the journal */
+    bool is_batch, resumes;     /* REPORT: its thread is to call replication_resume */
     bool skips_addresses;       /* REPORT: PEERAGE_NO_ADDRESSES */
     struct list calls;          /* REPORT: own_calls.c */
     struct ready last;          /* its end, with this answer: a value, or a load for its caller */
@@ -145,7 +146,7 @@ int report_read(const struct client_question *, struct peerage_report *);
 /* own_calls.c: take the client's requests out of a section's effects, and send them after its end. */
 bool own_calls_take(struct client_question *, struct locked *);     /* false: there were none */
 void own_calls_send(struct client_question *);
-void own_calls_append(struct client_question *);     /* if it has records */
+void own_calls_work(struct client_question *);       /* what a blocked thread does while the others work */
 void own_calls_tick(struct client_question *, uint64_t now_ms);
 void own_calls_leave(struct client_question *);
 

@@ -40,6 +40,7 @@ static void take_answer(struct request *r, const struct message *m, struct blob 
     client_locked_end(q->client, &t);
     call_free(call);
     q->has_records |= t.appends && t.has_records;
+    q->resumes |= has_new && q->is_batch;
     if (has_new)
         queue_new(q);
 }
@@ -117,13 +118,25 @@ static void end_section(struct file_port *f)
     client_locked_end(q->client, &f->section);
 }
 
+static void resume(struct client_question *q)
+{
+    struct locked t;
+
+    q->resumes = false;
+    client_locked_begin(q->client, &t);
+    replication_resume(node_replication(q->client->peerage->node), &q->waiter, t.now_ms, &t.effects);
+    own_calls_take(q, &t);
+    t.appends = true;
+    client_locked_end(q->client, &t);
+    q->has_records |= t.has_records;
+    queue_new(q);
+}
+
 /* A thread that would block anyway spares the loop thread's wakeups. An event loop must not wait for a disk. */
-void own_calls_append(struct client_question *q)
+static void append(struct client_question *q)
 {
     struct file_port port;
 
-    if (!q->has_records)
-        return;
     q->has_records = false;
     connections_flush(&q->client->connections);     /* the other nodes work meanwhile */
     files_port_init(&port, q->client->peerage);
@@ -132,6 +145,14 @@ void own_calls_append(struct client_question *q)
     port.context = q;
     journal_append(q->client->peerage->journaling.core, &port.port);
     queue_new(q);
+}
+
+void own_calls_work(struct client_question *q)
+{
+    if (q->resumes)
+        resume(q);
+    if (q->has_records)
+        append(q);
 }
 
 /* After a partition, TCP may wait long before it tries again. A new connection is sooner. */

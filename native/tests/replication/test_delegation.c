@@ -71,6 +71,33 @@ static void a_batch_takes_two_or_three_requests_for_each_node(void **state)
     }
 }
 
+/* The simulator resumes a thread's batch in every other millisecond. */
+static void the_callers_own_share_of_a_batch_is_stored_with_and_without_resuming(void **state)
+{
+    const char *keys[FLEET_BATCH_MAX + 1] = {NULL};
+    char names[FLEET_BATCH_MAX][16];
+
+    (void)state;
+    for (unsigned i = 0; i < FLEET_BATCH_MAX; i++) {
+        snprintf(names[i], sizeof names[i], "(k%u", i);
+        keys[i] = names[i];
+    }
+    for (unsigned later_ms = 0; later_ms < 2; later_ms++) {
+        struct fleet *f = new_fleet(0);
+        fleet_run(f, later_ms);
+        size_t before = fleet_requests(f);
+        const struct fleet_change *set = fleet_write(f, 0, &(struct fleet_write){
+            WRITE_SET, keys[0], "v", .ttl_ms = TTL_MS, .more = keys + 1, .by_thread = true});
+        while (!set->done)
+            fleet_run(f, 1);
+        assert_int_equal(set->acknowledged, NODES);
+        assert_int_equal(fleet_requests(f) - before, 2 * (NODES - 1));
+        for (unsigned i = 0; i < 2 * FLEET_BATCH_MAX; i++)
+            assert_true(fleet_holds_value(f, fleet_rank(f, keys[i / 2], i % 2), keys[i / 2], "v"));
+        fleet_free(f);
+    }
+}
+
 static void writes_in_a_row_share_one_handback(void **state)
 {
     const unsigned writes = 20;
@@ -200,6 +227,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_batch_takes_two_or_three_requests_for_each_node),
+        cmocka_unit_test(the_callers_own_share_of_a_batch_is_stored_with_and_without_resuming),
         cmocka_unit_test(writes_in_a_row_share_one_handback),
         cmocka_unit_test(a_caller_that_is_the_backup_needs_one_request),
         cmocka_unit_test(the_owner_finishes_the_write_of_a_caller_that_died),
