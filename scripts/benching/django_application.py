@@ -37,8 +37,7 @@ def django_application(size: Size) -> Iterator[Row]:
         time.sleep(SETTLED_S)
         for site in sites.values():
             site.get("/fill")
-        turns = [{who: site.turn(size.calls(3, 1), COOKIE) for who, site in sites.items()}
-                 for _ in range(size.calls(7, 1))]
+        turns = [{who: site.turn(1, COOKIE) for who, site in sites.items()} for _ in range(size.calls(21, 1))]
 
     def row(name: str, what: str, unit: str) -> Row:
         found = {who: statistics.median(turn[who][what] for turn in turns) for who in sites}

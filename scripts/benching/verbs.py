@@ -80,7 +80,7 @@ def verbs(size: Size, workers: int) -> Iterator[Row]:
                 CACHES=caches({who: django_backends.setting(who, redis) for who in names})) as (caller,)):
         for prefix in "", "a":
             for verb, limits in LIMITS.items():
-                timed = caller("time_verb", verb, prefix == "a", size.calls(15, 1), None if prefix else floor)
+                timed = caller("time_verb", verb, prefix == "a", size.calls(31, 1), None if prefix else floor)
                 medians = {who: statistics.median(means) for who, means in timed.items()}
                 against, goal = (rival, limits[WORKERS.index(workers)]) if rival in names else ("django-redis", None)
                 ours = medians.pop("ours")
