@@ -16,6 +16,13 @@ from .web_server import WebServer
 COOKIE = "sessionid=visitor-%d"
 
 
+def whole_turn(site: WebServer) -> dict[str, float]:
+    """wrk leaves requests in the server's queue. They must not run in the turn of the next backend."""
+    figures = site.turn(1, COOKIE)
+    site.get("/empty")
+    return figures
+
+
 def django_application(size: Size) -> Iterator[Row]:
     import gunicorn  # noqa: F401 (if it is missing, nothing starts)
 
@@ -37,7 +44,7 @@ def django_application(size: Size) -> Iterator[Row]:
         time.sleep(SETTLED_S)
         for site in sites.values():
             site.get("/fill")
-        turns = [{who: site.turn(1, COOKIE) for who, site in sites.items()} for _ in range(size.calls(21, 1))]
+        turns = [{who: whole_turn(site) for who, site in sites.items()} for _ in range(size.calls(21, 1))]
 
     def row(name: str, what: str, unit: str) -> Row:
         found = {who: statistics.median(turn[who][what] for turn in turns) for who in sites}

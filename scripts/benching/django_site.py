@@ -52,6 +52,6 @@ def page(request: HttpRequest, number: int) -> HttpResponse:
     return HttpResponse(body, headers={"RateLimit-Used": str(count)})
 
 
-urlpatterns = [path("fill", fill), path("<int:number>", page)]
+urlpatterns = [path("fill", fill), path("empty", lambda _: HttpResponse()), path("<int:number>", page)]
 app = get_wsgi_application()
 print("startup complete", flush=True)
