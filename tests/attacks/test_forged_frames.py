@@ -598,6 +598,7 @@ def keys_of(fleet, rogue, what, count):
         rogue.version += 1
         for worker in fleet.workers:
             rogue.join(fleet.port_of(worker))
+        time.sleep(0.5)     # its answers to pings and challenges must not queue behind those to more joins
 
     until(is_trusted, what="the rogue is no member")
     return fleet.honest("owned", address, prefix, count)
