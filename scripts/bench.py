@@ -2,7 +2,7 @@
 """Compares the speed and the memory of peerage with its alternatives. Each row prints medians, the p99, and
 the ratio of peerage to one alternative. Below 1, peerage is better.
 
-    scripts/bench.py                          all rows, in about fifty minutes
+    scripts/bench.py                          all rows, in one to two hours
     scripts/bench.py --only local_hit         the rows whose names begin like this; may be repeated
     scripts/bench.py --runs 3                 of three runs of each row, the one with the median ratio
     scripts/bench.py --json                   one JSON object per row
