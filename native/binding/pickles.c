@@ -93,7 +93,8 @@ static void free_pickler(struct pickler *p)
     Py_XDECREF(p->sink);
 }
 
-/* A value's own code may pickle too, or let another thread run. So a pickler that is in use is not the spare one. */
+/* Take the spare pickler, or make one. A value's own code may pickle too, or let another thread run, so nobody
+ * else may find this one meanwhile. */
 static bool take_pickler(struct pickler *p)
 {
     *p = spare;

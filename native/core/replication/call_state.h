@@ -45,7 +45,7 @@ struct write_call {
         struct wal_waiter records;
         uint64_t until_ms, changes;
         bool has_copies;
-        bool may_defer, has_deferred;   /* this node's own share of a step, until the other requests have left */
+        bool may_defer, has_deferred;   /* this node's share waits until the other requests have left */
         struct delegated_atomic {
             struct blob *answer;        /* the owner's, or NULL */
             struct span state;          /* within it, as a replica */

@@ -32,7 +32,7 @@ static bool replicas_take_part(const struct replication *r, const struct write_c
 
     member_list_rank(list, channel_hash, 2, at);
     const struct listed_member *owner = &list->members[at[0]], *backup = &list->members[at[1]];
-    /* With one key of its own, the caller gains only that it appends while the backup works. */
+    /* A caller that owns the key delegates only so that it can append while the backup works. */
     if (c->count == 1 && owner->self && (!wal_is_awaited(r) || *r->config.has_tier))
         return false;
     const struct partner *p = is_atomic(c) && !backup->self ? partners_find(r, backup->node_id) : NULL;

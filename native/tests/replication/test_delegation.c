@@ -88,6 +88,10 @@ static void the_callers_own_share_of_a_batch_is_stored_with_and_without_resuming
         size_t before = fleet_requests(f);
         const struct fleet_change *set = fleet_write(f, 0, &(struct fleet_write){
             WRITE_SET, keys[0], "v", .ttl_ms = TTL_MS, .more = keys + 1, .by_thread = true});
+        bool has_stored = false;
+        for (unsigned i = 0; i < FLEET_BATCH_MAX; i++)
+            has_stored |= fleet_holds_value(f, 0, keys[i], "v");
+        assert_int_equal(has_stored, fleet_now_ms(f) % 2);      /* at once only if it was resumed */
         while (!set->done)
             fleet_run(f, 1);
         assert_int_equal(set->acknowledged, NODES);
