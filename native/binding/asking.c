@@ -185,6 +185,29 @@ static PyObject *load_to_run(const struct peerage_answer *a)
     return answer_load(&load);
 }
 
+/* Takes the value. */
+static PyObject *hit_new(PyObject *value, const struct peerage_answer *a)
+{
+    PyObject *age_ms = PyLong_FromUnsignedLongLong(a->age_ms);
+    PyObject *left_ms = a->ttl_ms == UINT64_MAX ? Py_NewRef(Py_None) : PyLong_FromUnsignedLongLong(a->ttl_ms);
+    PyObject *hit = age_ms && left_ms ? PyStructSequence_New(state.hit) : NULL;
+
+    if (!hit) {
+        Py_DECREF(value);
+        Py_XDECREF(age_ms);
+        Py_XDECREF(left_ms);
+        return NULL;
+    }
+    PyStructSequence_SetItem(hit, 0, value);
+    PyStructSequence_SetItem(hit, 1, Py_NewRef(state.tiers[a->tier]));
+    PyStructSequence_SetItem(hit, 2, age_ms);
+    PyStructSequence_SetItem(hit, 3, PyBool_FromLong(a->stale));
+    PyStructSequence_SetItem(hit, 4, left_ms);
+    if (!PyObject_GC_IsTracked(hit))    /* a value may come to hold its Hit */
+        PyObject_GC_Track(hit);
+    return hit;
+}
+
 PyObject *answer_read(struct native_node *native, const void *key, size_t key_bytes,
                       struct peerage_answer *a, bool pickle)
 {
@@ -195,13 +218,7 @@ PyObject *answer_read(struct native_node *native, const void *key, size_t key_by
             return Py_NewRef(state.pass);
         }
         PyObject *value = take(native, key, key_bytes, a, pickle);
-        if (!value)
-            return missed(native, key, key_bytes);
-        PyObject *left_ms = a->ttl_ms == UINT64_MAX ? Py_NewRef(Py_None)
-                                                    : PyLong_FromUnsignedLongLong(a->ttl_ms);
-        return sequence(state.hit, Py_BuildValue(
-            "NOKON", value, state.tiers[a->tier], (unsigned long long)a->age_ms,
-            a->stale ? Py_True : Py_False, left_ms));
+        return value ? hit_new(value, a) : missed(native, key, key_bytes);
     }
     case PEERAGE_FAILED: {
         PyObject *fields = Py_BuildValue(

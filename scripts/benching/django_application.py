@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import random
 import statistics
 import time
 from collections.abc import Iterator
@@ -44,7 +45,9 @@ def django_application(size: Size) -> Iterator[Row]:
         time.sleep(SETTLED_S)
         for site in sites.values():
             site.get("/fill")
-        turns = [{who: whole_turn(site) for who, site in sites.items()} for _ in range(size.calls(21, 1))]
+        order = random.Random(0)        # so none always follows diskcache, whose pages the kernel is still writing
+        turns = [{who: whole_turn(sites[who]) for who in order.sample(list(sites), len(sites))}
+                 for _ in range(size.calls(21, 1))]
 
     def row(name: str, what: str, unit: str) -> Row:
         found = {who: statistics.median(turn[who][what] for turn in turns) for who in sites}
