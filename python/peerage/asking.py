@@ -55,26 +55,22 @@ def _pieces() -> Any:
 # -- values -----------------------------------------------------------------------------------
 
 
-def lookup(node: Node, terms: Terms, key: bytes, channel: bytes, flags: int = 0) -> Any:
+def lookup(node: Node, terms: Terms, key: bytes, channel: bytes, flags: int = 0, in_span: bool = False) -> Any:
     """A Hit, or MISS if nobody has the key."""
-    if in_loop():
+    if asyncio._get_running_loop() is not None:
         flags |= NO_WAIT        # a load may need the loop that this call blocks
     try:
-        if tracing.tracer is not None:
+        if tracing.tracer is not None and not in_span:
             with tracing.trace_question(terms.usage) as answered:
-                return answered(_lookup(node, terms, key, channel, flags))
-        return _lookup(node, terms, key, channel, flags)
+                return answered(lookup(node, terms, key, channel, flags, in_span=True))
+        answer = node.ready().ask(*_question(terms, key, channel, flags))
+        if type(answer) is not Hit:
+            return MISS
+        if type(answer[0]) is not Manifest:
+            return answer
+        return greenlets.run_blocking(_pieces().read, node.native, terms, (key, channel), flags, answer) or MISS
     except ClosedError:
         return MISS
-
-
-def _lookup(node: Node, terms: Terms, key: bytes, channel: bytes, flags: int) -> Any:
-    answer = node.ready().ask(*_question(terms, key, channel, flags))
-    if type(answer) is not Hit:
-        return MISS
-    if type(answer[0]) is not Manifest:
-        return answer
-    return greenlets.run_blocking(_pieces().read, node.native, terms, (key, channel), flags, answer) or MISS
 
 
 async def alookup(node: Node, terms: Terms, key: bytes, channel: bytes, flags: int = 0) -> Any:
@@ -407,7 +403,7 @@ def _sum_up(results: list[Any]) -> tuple[Report, int]:
 
 
 def update(node: Node, change: Change) -> tuple[bool, int]:
-    """An atomic change. Was it applied, and the sum of an INCR."""
+    """An atomic change. Was it applied, and the 64 bits of an INCR's sum."""
     try:
         done, number = node.ready().change(*change)
     except TooBigError:
@@ -416,8 +412,9 @@ def update(node: Node, change: Change) -> tuple[bool, int]:
     else:
         if number and change[2] is Verb.TOUCH:
             greenlets.run_blocking(_pieces().touch, node.native, change)
-        return _signed(done, number)
-    return _signed(*greenlets.run_blocking(_pieces().write, node.native, change))
+        return done, number
+    done, number = greenlets.run_blocking(_pieces().write, node.native, change)
+    return done, number
 
 
 async def aupdate(node: Node, change: Change) -> tuple[bool, int]:
@@ -425,7 +422,7 @@ async def aupdate(node: Node, change: Change) -> tuple[bool, int]:
     done, number = await _change_from_loop(node, change)
     if number and change[2] is Verb.TOUCH:
         await asyncio.to_thread(_pieces().touch, node.native, change)
-    return _signed(done, number)
+    return done, number
 
 
 async def _change_from_loop(node: Node, change: Change) -> Any:
@@ -438,10 +435,6 @@ async def _change_from_loop(node: Node, change: Change) -> Any:
         if not _is_large(change[4]):
             raise
     return await asyncio.to_thread(_pieces().write, node.native, change)
-
-
-def _signed(done: bool, number: int) -> tuple[bool, int]:
-    return done, number - (number >> 63 << 64)
 
 
 # Of a counter: name, key, window_ms, amount, limit or None.
