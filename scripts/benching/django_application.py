@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from . import django_backends, rivals
 from .measure import Row, Size
 from .nodes import SETTLED_S, defaults
+from .owner import _bare
 from .web_server import WebServer
 
 COOKIE = "sessionid=visitor-%d"
@@ -39,7 +40,13 @@ def django_application(size: Size) -> Iterator[Row]:
             environment["CACHE"] = json.dumps(django_backends.setting(who, redis))
             return stack.enter_context(contextlib.closing(WebServer(command + hooks, environment, redis)))
 
-        sites = {who: start(who) for who in ("ours", *django_backends.installed_rivals())}
+        def start_floor() -> WebServer:
+            ports = [stack.enter_context(_bare(1, 1, "proofs"))[1] for _ in range(workers)]
+            cache = json.dumps({"BACKEND": "benching.floor_cache.FloorCache", "LOCATION": ports})
+            environment = {"CACHE": cache, "FILL_EACH_WORKER": "1"}
+            return stack.enter_context(contextlib.closing(WebServer(command, environment, None)))
+
+        sites = {who: start(who) for who in ("ours", *django_backends.installed_rivals())} | {"floor": start_floor()}
         for site in sites.values():
             site.await_start(workers)
         time.sleep(SETTLED_S)

@@ -54,4 +54,6 @@ def page(request: HttpRequest, number: int) -> HttpResponse:
 
 urlpatterns = [path("fill", fill), path("empty", lambda _: HttpResponse()), path("<int:number>", page)]
 app = get_wsgi_application()
+if os.environ.get("FILL_EACH_WORKER"):
+    fill(HttpRequest())
 print("startup complete", flush=True)
