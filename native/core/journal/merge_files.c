@@ -228,8 +228,8 @@ enum chunk_verdict merge_files_give(struct file_merge *m)
     bool *has_winner = mem_zalloc((size_t)m->chunk_count + 1);
     enum chunk_verdict verdict = has_winner ? CHUNKS_OK : CHUNKS_NO_MEMORY;
 
-    for (size_t i = 0; has_winner && i < m->winners.room; i++)
-        has_winner[m->winners.slots[i].chunk] |= m->winners.slots[i].hash != 0;
+    if (has_winner)
+        winners_mark_chunks(&m->winners, has_winner);
     /* Results come last, so that they can't push set values out. */
     for (int results = 0; results < 2; results++) {
         FOREACH_SOURCE(m, s) {

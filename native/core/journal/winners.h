@@ -19,16 +19,25 @@ struct winner {
     uint32_t kind : 2;
 };
 
-/* All zero is an empty one. */
-struct winners {
+#define WINNERS_PARTS 64u
+
+struct winners_part {
     struct winner *slots;
     size_t count, room;
+};
+
+/* All zero is an empty one. The parts grow one by one and by a quarter, so a key takes under 40 bytes
+ * at any moment. */
+struct winners {
+    struct winners_part parts[WINNERS_PARTS];
 };
 
 /* Of equal versions and kinds the later record wins. False: out of memory. */
 bool winners_offer(struct winners *, const struct winner *);
 /* NULL: none. */
 const struct winner *winners_find(const struct winners *, uint64_t hash);
+/* Sets has_winner[chunk] for each winner. */
+void winners_mark_chunks(const struct winners *, bool *has_winner);
 void winners_deinit(struct winners *);
 
 #endif
