@@ -3,13 +3,14 @@
 import asyncio
 import contextlib
 import contextvars
+import tracemalloc
 
 import pytest
 from redis_server import RedisServer
 
 import peerage
 from peerage import testing
-from peerage._listing import pages
+from peerage._listing import pages, search
 from peerage._listing.glob import Glob
 
 KEYS = {f"user:{number}": number for number in range(3000)}
@@ -29,6 +30,20 @@ def test_patterns(peers, cache, pattern, wanted):
 
 def test_many_stars_do_not_backtrack():
     assert not Glob(b"a*" * 50 + b"b").matches(b"a" * 1000)
+
+
+def test_the_memory_of_a_delete_does_not_grow_with_its_keys(cache, monkeypatch):
+    def peak_bytes(count):
+        cache.set_many({f"user:{number}": 0 for number in range(count)})
+        tracemalloc.start()
+        try:
+            assert cache.delete_pattern("user:*") == count
+            return tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    monkeypatch.setattr(search, "COUNTED_MAX", 1000)
+    assert peak_bytes(50_000) < 2 * peak_bytes(5000)
 
 
 def test_each_key_is_listed_once_while_the_table_grows_and_shrinks(cache):

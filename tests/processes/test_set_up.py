@@ -137,12 +137,14 @@ def test_one_worker_of_a_host_logs_a_change_of_members(base_port, caplog, monkey
         assert caplog.messages == [f"{leaves} left", f"Peers: {stays}"]
 
 
-def test_delete_pattern_counts_the_keys_of_a_delete_that_was_sent_again(fleet, peer_env, monkeypatch):
+@pytest.mark.parametrize("counted_max", [search.COUNTED_MAX, 0])
+def test_delete_pattern_counts_the_keys_of_a_delete_that_was_sent_again(fleet, peer_env, monkeypatch, counted_max):
+    monkeypatch.setattr(search, "COUNTED_MAX", counted_max)
     (stalling,) = fleet(1, PEER_TIMEOUT="0.1")
     delete = search.change_many
 
     def delete_during_a_stall(*arguments):
-        monkeypatch.undo()
+        monkeypatch.setattr(search, "change_many", delete)
         os.kill(stalling.pid, signal.SIGSTOP)
         threading.Timer(1, os.kill, (stalling.pid, signal.SIGCONT)).start()
         delete(*arguments)

@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Iterator
 from typing import TYPE_CHECKING, TypeVar
 
 from .._native import UnreachableError
-from ..asking import change_many
+from ..asking import Report, change_many
 from ..keys import KEY_BYTES_MAX, READABLE_BYTES, Key, channel_name
 from . import pages
 from .glob import Glob
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("peerage")
 
 PASSES_MAX = 3      # in a fleet that keeps recycling workers, a long search would otherwise never end
+COUNTED_MAX = 20_000        # beyond these, a delete remembers only keys that some worker has not confirmed
 SETTLE_S = 5.0      # the longest wait for handoffs in one pass
 _HASHED = re.compile(rb".{%d}/=[0-9a-f]{64}" % READABLE_BYTES, re.DOTALL)
 T = TypeVar("T")
@@ -65,23 +66,24 @@ class Search:
         self._node.ready()
         if self._node.private_cache:
             self._node.private_cache.check(has_deleted=True)
-        counted: set[int] = set()       # hashes of the keys; a stalled backup lists them once more
+        uses_redis = pages.uses_redis(self._node)       # it confirms nothing
+        counted: set[int] = set()       # hashes of the keys: whoever has missed a delete lists them once more
         for source in self._members():
             for page in self._pages(source, is_listing=False):
-                self._delete(page)
-                before = len(counted)
-                counted.update(map(hash, page))
-                yield len(counted) - before
-        for page in self._pages(pages.REDIS, is_listing=False) if pages.uses_redis(self._node) else ():
+                report, _ = self._delete(page)
+                new = set(map(hash, page)) - counted
+                if report.unreached or uses_redis or len(counted) < COUNTED_MAX:
+                    counted |= new
+                yield len(new)
+        for page in self._pages(pages.REDIS, is_listing=False) if uses_redis else ():
             # Only the delete tells whether a value there had been cleared.
             self._delete([key for key in page if hash(key) in counted])
-            yield self._delete([key for key in page if hash(key) not in counted])
+            yield self._delete([key for key in page if hash(key) not in counted])[1]
 
-    def _delete(self, keys: list[str | bytes]) -> int:
+    def _delete(self, keys: list[str | bytes]) -> tuple[Report, int]:
         if not self._variant:
-            return change_many(self._node, self._names.places(keys, self._channel), [])[1]
-        self._cache.delete_many(keys, channel=self._channel)        # nobody counts variants
-        return len(keys)
+            return change_many(self._node, self._names.places(keys, self._channel), [])
+        return self._cache.delete_many(keys, channel=self._channel), len(keys)      # nobody counts variants
 
     def _members(self) -> Iterator[pages.Source]:
         """Each member, and each again if owners have changed meanwhile: keys may have moved behind the cursor."""
