@@ -304,7 +304,7 @@ void caller_send_items(struct replication *r, struct write_call *c)
             asks_others |= one->runner.exists && one->runner.member;
         }
     }
-    bool defers = asks_others && delegation_defers(c);
+    bool defers = asks_others && delegation_try_defer(c);
     for (struct call_item *one = c->items; sends && one < c->items + c->count; one++) {
         if (one->state == ITEM_UNSENT && one->runner.exists && (one->runner.member || !defers))
             send_request(r, c, one);

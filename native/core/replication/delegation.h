@@ -33,7 +33,7 @@ void delegation_frame(struct replication *, struct asker, const struct message *
 struct write_call;
 void delegation_begin(struct replication *, struct write_call *, bool caller_blocks);   /* if it pays */
 /* Other nodes are about to be asked. True: this node's own share waits for delegation_go_on. */
-bool delegation_defers(struct write_call *);
+bool delegation_try_defer(struct write_call *);
 /* Read the value of a WRITTEN with DELEGATE. False: malformed. */
 bool delegation_accept(struct write_call *, struct blob *, uint64_t *run_id, int64_t *existed);
 /* `counts` false: the owners must append after all. */

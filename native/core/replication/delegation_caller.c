@@ -65,7 +65,7 @@ void delegation_begin(struct replication *r, struct write_call *c, bool caller_b
     c->delegation.until_ms = r->now_ms + min_u64(r->config.timeout_ms / 2 + 2 * (uint64_t)r->trip_ms_max, WAL_FRESH_MS);
 }
 
-bool delegation_defers(struct write_call *c)
+bool delegation_try_defer(struct write_call *c)
 {
     return c->delegation.has_deferred = c->delegation.may_defer && c->delegation.state != DELEGATION_OFF;
 }
@@ -229,7 +229,7 @@ static void tell_next(struct replication *r, struct write_call *c)
         is_sent = is_sent && tell(r, c, &list->members[list->places[i]]);
     FOREACH_ITEM(c, one)
         is_sent = is_sent && (!one->backup || one->backup->self || tell(r, c, one->backup));
-    if (list_empty(&c->delegation.requests) || !delegation_defers(c)) {
+    if (list_empty(&c->delegation.requests) || !delegation_try_defer(c)) {
         FOREACH_ITEM(c, one)
             is_sent = is_sent && (!one->backup || !one->backup->self || tell(r, c, one->backup));
     }
