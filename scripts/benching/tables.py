@@ -55,7 +55,7 @@ TABLES = {
     "fastapi": Table("application", FASTAPI | {"a third of the memory": "ours third", "no cache": "nothing"}, {
         f"{size}: {what}": f"application_{label}{suffix}" for size, label in (("56 KB", "56k"), ("1 KB", "1k"))
         for what, suffix in (("requests", ""), ("p99", "_p99"), ("loads in 10 s", "_loads"), ("memory", "_memory"))}),
-    "django": Table("django_application", DJANGO, {
+    "django": Table("django_application", DJANGO | {"floor": "floor"}, {
         "requests": "django_application", "p99": "django_application_p99", "memory": "django_application_memory"}),
     "verbs": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", False)),
     "batches": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", True)),

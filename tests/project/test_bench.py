@@ -95,12 +95,14 @@ def test_the_benchmark_asks_an_application_with_each_cache():
 
 
 @pytest.mark.alone       # as above
-def test_the_benchmark_asks_a_django_application():
+def test_the_benchmark_asks_a_django_application(native_build):
+    native_build("check")
     pytest.importorskip("django_redis")
     rows = rows_of("--only", "django_application")
     assert set(rows) == {"django_application" + what for what in ("", "_p99", "_memory")}
     for row in rows.values():
         check_row(row)
+    assert rows["django_application"]["others"]["floor"] > 0
 
 
 def test_the_benchmark_times_reads_and_writes_through_django(native_build):
