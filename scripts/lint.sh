@@ -50,14 +50,15 @@ check_types()
         --no-warn-return-any --no-warn-unused-ignores "$@"
 }
 
-# The analyzer spends most of its time in the few functions whose paths have no end, so their budget is smaller.
+# max-nodes limits the paths that the analyzer follows in each function. Its default takes four times as long.
 check_c()
 {
     local include flags
     include=$("$VENV/bin/python" -c 'import sysconfig; print(sysconfig.get_path("include"))')
     read -ra flags < <(make -s --no-print-directory -C native print-cflags)
     printf '%s\n' "$@" | xargs -P "$JOBS" -I{} clang-tidy --quiet {} -- -x c -std=c11 -D_GNU_SOURCE \
-        -Xclang -analyzer-config -Xclang max-nodes=50000 -fno-caret-diagnostics -Inative -Inative/include -isystem "$include" "${flags[@]}"
+        -Xclang -analyzer-config -Xclang max-nodes=50000 \
+        -fno-caret-diagnostics -Inative -Inative/include -isystem "$include" "${flags[@]}"
 }
 
 { has_command clang-tidy && "$VENV/bin/python" -c 'import mypy, ruff'; } >/dev/null 2>&1 || install_tools

@@ -313,8 +313,7 @@ class Cache:
         return (await aupdate(self._node, self._add(key, value, channel, ttl, stale, tags)))[0]
 
     def _add(self, key: Any, value: Any, channel: Any, ttl: Any, stale: Any, tags: Any) -> Change:
-        full, where = self._names.place(key, channel)
-        return full, where, Verb.ADD, 0, self._item(value, ttl, stale, tags if type(key) is str else tags_for(key, tags))
+        return *self._names.place(key, channel), Verb.ADD, 0, self._item(value, ttl, stale, tags_for(key, tags))
 
     def incr(
         self, key: str | bytes, amount: int = 1, *, initial: int | None = None,
@@ -338,8 +337,7 @@ class Cache:
 
     def _incr(self, key: Any, amount: Any, initial: Any, channel: Any, ttl: Any) -> Change:
         first = None
-        if type(amount) is not int or abs(amount) > NUMBER_MAX:
-            checks.whole("amount", amount, NUMBER_MAX, -NUMBER_MAX)
+        checks.whole("amount", amount, NUMBER_MAX, -NUMBER_MAX)
         if initial is not None:
             sum = checks.whole("initial", initial, NUMBER_MAX, -NUMBER_MAX) + amount
             first = self._item(checks.whole("initial + amount", sum, NUMBER_MAX, -NUMBER_MAX), ttl, None, tags_for(key))
@@ -564,7 +562,7 @@ class Cache:
 def _sum(key: Any, done: bool, sum: int) -> int:
     if not done:
         raise KeyError(key)
-    return sum - (sum >> 63 << 64)
+    return sum - (sum >> 63 << 64)      # the node gives the 64 bits without a sign
 
 
 if not TYPE_CHECKING:

@@ -26,8 +26,8 @@ struct winners_part {
     size_t count, room;
 };
 
-/* All zero is an empty one. The parts grow one by one and by a quarter, so a key takes under 40 bytes
- * at any moment. */
+/* All zero is an empty one. Each part grows alone, by a quarter. So a large index never takes more
+ * than 40 bytes for a key. */
 struct winners {
     struct winners_part parts[WINNERS_PARTS];
 };

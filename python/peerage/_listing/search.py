@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 log = logging.getLogger("peerage")
 
 PASSES_MAX = 3      # in a fleet that keeps recycling workers, a long search would otherwise never end
-COUNTED_MAX = 20_000        # beyond these, a delete remembers only keys that some worker has not confirmed
+COUNTED_MAX = 20_000        # a delete remembers this many keys, and after that only unconfirmed ones
 SETTLE_S = 5.0      # the longest wait for handoffs in one pass
 _HASHED = re.compile(rb".{%d}/=[0-9a-f]{64}" % READABLE_BYTES, re.DOTALL)
 T = TypeVar("T")
@@ -66,7 +66,7 @@ class Search:
         self._node.ready()
         if self._node.private_cache:
             self._node.private_cache.check(has_deleted=True)
-        uses_redis = pages.uses_redis(self._node)       # it confirms nothing
+        uses_redis = pages.uses_redis(self._node)       # Redis confirms no delete
         counted: set[int] = set()       # hashes of the keys: whoever has missed a delete lists them once more
         for source in self._members():
             for page in self._pages(source, is_listing=False):

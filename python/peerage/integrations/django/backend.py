@@ -47,16 +47,8 @@ class PeerageCache(DjangoRedisMethods):
             for name in ("make_key", "validate_key", "make_and_validate_key"))
 
     def validate_key(self, key: Any) -> None:
-        if self._warns_of_keys:
+        if self._warns_of_keys and (type(key) is not str or not _suits_memcached(key, len(key))):
             super().validate_key(key)
-
-    def make_and_validate_key(self, key: Any, version: int | None = None) -> Any:
-        """Every call comes this way, so `_suits_memcached` is written out."""
-        name = self.make_key(key, version=version)
-        if not (self._has_usual_keys and type(name) is str
-                and len(name) <= MEMCACHE_MAX_KEY_LENGTH and name.isprintable() and " " not in name):
-            self.validate_key(name)
-        return name
 
     def _ttl(self, timeout: float | None) -> float | None:
         return self.default_timeout if timeout is DEFAULT_TIMEOUT else timeout
