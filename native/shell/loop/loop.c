@@ -8,7 +8,6 @@
 #include "shell/runtime/relays.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
-#include "shell/system/thread.h"
 
 #define LATE_MS_MAX 20u             /* so long timers wait for full sockets */
 #define SWEEP_EVERY_MS 1000u
@@ -219,7 +218,6 @@ void *loop_run(void *argument)
 {
     struct loop *loop = argument;
 
-    thread_shorten_slice();
     while (!loop->stopped) {
         bool appends = atomic_load_explicit(&loop->peerage->journaling.append_due, memory_order_relaxed);
         ev_run(loop->ev, is_polling(loop) || appends ? EVRUN_NOWAIT : EVRUN_ONCE);

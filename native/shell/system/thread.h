@@ -9,11 +9,6 @@
  * signal reaches the thread, so the application's handlers run in the application's threads. */
 int thread_start(pthread_t *thread, void *(*run)(void *), void *argument);
 
-/* For a thread that others wait for. Linux 6.12 and later run a thread with a short time slice as
- * soon as it wakes, before one that computes. Its priority and its share of the processor stay.
- * Under a seccomp filter this does nothing, because a filter may kill the process for asking. */
-void thread_shorten_slice(void);
-
 /* Of the calling thread, from 1 on. Never used again by another one, as pthread_self() would be. */
 uint64_t thread_id(void);
 
