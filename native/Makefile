@@ -56,8 +56,8 @@ WITHOUT_REDIS := shell/redis/redis_absent.c
 WITH_REDIS := $(filter-out $(WITHOUT_REDIS),$(wildcard shell/redis/*.c))
 SHELL_SOURCES := $(filter-out $(if $(REDIS),$(WITHOUT_REDIS),$(WITH_REDIS)),$(wildcard shell/*/*.c))
 
-# WERROR and VARIANT are set by our own check targets only: a stranger's newer
-# compiler with a new warning must not stop an installation.
+# WERROR is set by our own checks only: a stranger's newer compiler with a new
+# warning must not stop an installation. VARIANT comes from them or from setup.py.
 WARNINGS := -Wall -Wextra -Wconversion -Wshadow
 FOUND_CPPFLAGS = $(strip $(DEPS_CFLAGS))
 # PEERAGE_SHARED: the functions of the public header, and only those, are visible.

@@ -318,8 +318,7 @@ pip_install()
 {
     local options=() build=python
     [ -n "$1" ] || options=(--no-deps)
-    # the same compiler and flags as for the native tests, so that the compiler cache can be used
-    [ -z "${PEERAGE_WERROR:-}" ] || build=check
+    [ -z "${PEERAGE_WERROR:-}" ] || build=python-strict     # other flags would rebuild every object
     PEERAGE_BUILD=$ROOT/native/build/$build PEERAGE_WERROR=${PEERAGE_WERROR:-} \
         quietly pip-peerage.log "$VENV/bin/python" -m pip install --disable-pip-version-check \
         --no-build-isolation -c "$CEILINGS" "${options[@]}" -e "$ROOT$1" ||

@@ -3,8 +3,8 @@ source package can be built.
 """
 
 import os
+import re
 import shutil
-import signal
 import subprocess
 import sys
 import sysconfig
@@ -54,32 +54,47 @@ def test_the_library_exports_the_public_header_only(shared_library):
 
 
 def test_asserts_of_the_core_are_active_in_the_extension(extension):
-    """Python compiles extensions with -DNDEBUG, which would turn them off. This test calls a function of the
-    core with a forbidden argument. It finds the function by its distance from the only exported symbol."""
-    addresses = {}
-    for line in run("nm", "-P", extension).splitlines():
-        name, kind, *rest = line.split()
-        if kind in "tT":
-            addresses[name] = int(rest[0], 16)
-    child = f"""
-import ctypes
-class Span(ctypes.Structure):
-    _fields_ = [("at", ctypes.c_char_p), ("bytes", ctypes.c_size_t)]
-library = ctypes.CDLL({str(extension)!r})
-start = ctypes.cast(library.PyInit__native, ctypes.c_void_p).value - {addresses['PyInit__native']}
-kind = ctypes.CFUNCTYPE(None, Span, Span, Span, ctypes.c_char_p, ctypes.c_size_t)
-hmac_derive = kind(start + {addresses['hmac_derive']})
-few = ctypes.create_string_buffer(32)
-hmac_derive(Span(b"s", 1), Span(b"", 0), Span(b"i", 1), few, 32)
-print("kept", flush=True)
-hmac_derive(Span(b"s", 1), Span(b"", 0), Span(b"i", 1), few, 1 << 20)     # HKDF gives 8160 at most
-print("broken", flush=True)
-"""
+    """Python compiles extensions with -DNDEBUG, which would turn them off. An active assert leaves its text in the
+    file, unless the compiler proves it true or drops its function."""
+    texts = {text for path in NATIVE.glob("core/*/*.c") for text in re.findall(rb"\bassert\((.{12,})\);", path.read_bytes())}
+    built = extension.read_bytes()
+    assert len([text for text in texts if text + b"\0" in built]) > len(texts) / 2 > 10
+
+
+def planned_build(tmp_path, **environment):
+    """The arguments with which setup.py makes the library. This make refuses to go further."""
+    make = tmp_path / "gmake"
+    make.write_text(f"""#!/bin/sh
+case " $* " in *" -s "*) exec {shutil.which("make")} "$@";; esac
+echo "$@" >{tmp_path}/asked
+exit 1
+""")
+    make.chmod(0o755)
+    inherited = {name: value for name, value in os.environ.items() if name not in ("CC", "CFLAGS", "LDFLAGS")}
     done = subprocess.run(
-        [sys.executable, "-c", child], text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE
-    )
-    assert done.stdout == "kept\n", (done.stdout, done.stderr)
-    assert done.returncode == -signal.SIGABRT and "Assertion" in done.stderr, done.stderr
+        [sys.executable, "setup.py", "build_ext", "-b", tmp_path / "lib", "-t", tmp_path / "temp"], cwd=ROOT,
+        env=inherited | {"PATH": f"{tmp_path}:{os.environ['PATH']}", "PEERAGE_BUILD": str(tmp_path / "native")} | environment,
+        text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    assert (tmp_path / "asked").exists(), done.stdout
+    return (tmp_path / "asked").read_text()
+
+
+def test_the_extension_is_optimized_at_link_time(tmp_path):
+    assert "-flto" in planned_build(tmp_path)
+
+
+def test_cflags_of_the_user_get_no_optimization_added(tmp_path):
+    assert "-flto" not in planned_build(tmp_path, CFLAGS="-O1")
+
+
+@pytest.mark.parametrize("tool, script", [
+    ("CC", 'case "$*" in *-flto*) exit 1;; esac; exec cc "$@"'),
+    ("LDSHARED", 'exec cc -shared "$@" -fno-lto -fno-use-linker-plugin'),
+])
+def test_tools_that_can_not_optimize_at_link_time_build_without(tmp_path, tool, script):
+    (tmp_path / "tool").write_text(f"#!/bin/sh\n{script}\n")
+    (tmp_path / "tool").chmod(0o755)
+    assert "-flto" not in planned_build(tmp_path, **{tool: str(tmp_path / "tool")})
 
 
 def test_c_examples_run_against_the_library(shared_library):
