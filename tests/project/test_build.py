@@ -74,7 +74,7 @@ exit 1
     done = subprocess.run(
         [sys.executable, "setup.py", "build_ext", "-b", tmp_path / "lib", "-t", tmp_path / "temp"], cwd=ROOT,
         env=inherited | {"PATH": f"{tmp_path}:{os.environ['PATH']}", "PEERAGE_BUILD": str(tmp_path / "native")} | environment,
-        text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        check=False, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     assert (tmp_path / "asked").exists(), done.stdout
     return (tmp_path / "asked").read_text()
 
