@@ -24,7 +24,7 @@ from setuptools.errors import CompileError, LinkError, PlatformError
 
 ROOT = Path(__file__).resolve().parent
 STRICT = os.environ.get("PEERAGE_WERROR", "") not in ("", "0")
-# A worker that wakes for one request then runs less cold code: writes at 40 workers take about 5% less time.
+# These flags inline calls across files. The benchmark's rows `verbs_40` gain from that.
 LINK_TIME = ["-flto=auto", "-fno-plt"]
 
 
@@ -53,7 +53,7 @@ class BuildNative(build_ext):
         super().build_extension(extension)
 
     def can_optimize_at_link_time(self, folder: Path) -> bool:
-        """make's compiler and Python's linker may differ in brand or version, so one file goes through both."""
+        """Tries it with one file, because make's compiler and Python's linker may not fit together."""
         try:
             self.make("-s", "BUILD=" + os.path.relpath(folder, ROOT / "native"), "VARIANT=" + " ".join(LINK_TIME),
                       "LIB_OBJECTS=$(BUILD)/core/base/errors.o", "libpeerage.a")

@@ -62,7 +62,7 @@ def test_asserts_of_the_core_are_active_in_the_extension(extension):
 
 
 def planned_build(tmp_path, **environment):
-    """The arguments with which setup.py makes the library. This make refuses to go further."""
+    """Returns the arguments that setup.py gives make for the library. Only quiet calls (-s) reach the real make."""
     make = tmp_path / "gmake"
     make.write_text(f"""#!/bin/sh
 case " $* " in *" -s "*) exec {shutil.which("make")} "$@";; esac
