@@ -394,7 +394,7 @@ static void leave(struct world *w, struct caller *a)
     if (!a->waits)
         return;
     if (a->changes)
-        node_change_leave(w->node, &a->waiter);
+        node_change_leave(w->node, &a->waiter, w->now_ms, &w->fx);
     else
         cache_leave(node_cache(w->node), &a->waiter, &w->fx);
     answer_deinit(&a->waiter.answer);

@@ -102,6 +102,7 @@ void fleet_make_node(struct fleet *f, unsigned i, const struct swim_config *swim
         .node_id = swim ? swim->node_id : ++f->last_node_id,
         .wall_ms = fleet_wall_ms(f) + at->skew_ms,
         .horizon_ms = f->config.horizon_ms,
+        .held_owners_min = f->config.held_owners_min,
         .broken_rules = f->config.broken_rules,
     };
 
@@ -211,8 +212,8 @@ struct fleet *fleet_new(const struct fleet_config *config)
     for (unsigned i = 0; i < config->nodes; i++) {
         struct station *at = &f->stations[i];
         addr_parse("10.0.0.1", &at->addr);
-        at->addr.ip[15] = (uint8_t)(1 + i);
-        at->addr.port = 7946;
+        at->addr.ip[15] = (uint8_t)(config->on_one_host ? 1 : 1 + i);
+        at->addr.port = (uint16_t)(config->on_one_host ? 7946 + i : 7946);
         at->skew_ms = i * config->skew_ms;
         fleet_make_node(f, i, NULL);
     }

@@ -23,9 +23,10 @@ struct fleet_config {
     uint32_t skew_ms;           /* node i's wall clock is ahead by i times this */
     uint32_t timeout_ms, load_timeout_ms;
     bool backup, tier;
+    bool on_one_host;           /* else fleet_new gives each node its own */
     unsigned extras;            /* further members, without a node. They answer a request with its
                                    echo, which is enough for a view to settle */
-    uint32_t horizon_ms, broken_rules;      /* as in node_config */
+    uint32_t horizon_ms, held_owners_min, broken_rules;     /* as in node_config */
     uint64_t seed;
 };
 
@@ -115,6 +116,8 @@ struct fleet_change {
 
 /* Node i writes; the result lives as long as the fleet. The functions below are short for it. */
 const struct fleet_change *fleet_write(struct fleet *, unsigned i, const struct fleet_write *);
+/* Its caller gives up, as an interrupted thread does. */
+void fleet_leave_write(struct fleet *, unsigned i, const struct fleet_change *);
 const struct fleet_change *fleet_delete(struct fleet *, unsigned i, const char *key);
 const struct fleet_change *fleet_delete_channel(struct fleet *, unsigned i, const char *channel);
 /* Mark a tag. The key up to `=` is one, too. The values of "pages=a+t" have the tag "t". */

@@ -68,6 +68,16 @@ const struct fleet_change *fleet_write(struct fleet *f, unsigned i, const struct
     return &c->result;
 }
 
+void fleet_leave_write(struct fleet *f, unsigned i, const struct fleet_change *change)
+{
+    struct effects fx;
+
+    effects_init(&fx);
+    node_change_leave(fleet_node(f, i), &CONTAINER_OF(change, struct changer, result)->waiter, f->now_ms, &fx);
+    fleet_apply(f, i, &fx);
+    effects_deinit(&fx);
+}
+
 void fleet_written(struct fleet *f, struct waiter *w)
 {
     struct changer *c = CONTAINER_OF(w, struct changer, waiter);

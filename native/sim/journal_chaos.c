@@ -19,6 +19,8 @@ static void make_fleet(struct journal_run *r, uint64_t seed)
     unsigned hosts[FLEET_NODES_MAX] = {0}, workers = sizes[model_below(r, ARRAY_COUNT(sizes))];
     FILE *trace = r->options->traces ? r->options->out : NULL;
 
+    workers += r->options->batches ? 3 : 0;
+    c.held_owners_min = r->options->batches;
     c.spread_ms = model_below(r, 3);
     c.nodes = workers + 2;
     hosts[workers + 1] = 1;

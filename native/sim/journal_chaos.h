@@ -15,6 +15,7 @@ struct journal_options {
     uint32_t broken_rules;      /* enum journal_rule */
     bool traces;                /* print membership's log, the calls, and each change of a name */
     FILE *out;
+    bool batches;               /* more workers, whose batches hold owners back */
 };
 
 /* True if every seed kept the promises. Prints a line for each that did not, and a summary. */

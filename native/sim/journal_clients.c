@@ -58,7 +58,7 @@ static bool may_have(const struct model_key *k, int64_t state)
 
 static void allow(struct model_key *k, int64_t state)
 {
-    assert(k->state_count < MODEL_STATES_MAX || may_have(k, state));
+    assert(k->state_count < ARRAY_COUNT(k->states) || may_have(k, state));
     if (!may_have(k, state))
         k->states[k->state_count++] = state;
 }
@@ -220,6 +220,29 @@ static void clear_cache(struct journal_run *r, unsigned node)
     }
 }
 
+/* Let other keys without copies take part in the call. Returns their names. */
+static const char **widen(struct journal_run *r, const struct model_key *first, const char **names)
+{
+    const char **next = names;
+
+    FOREACH_KEY(r, k) {
+        if (k != first && r->busy_keys >> (k - r->keys) & 1 && !is_calling(k) && !key_has_copies(span_text(k->name)) &&
+            k->state_count < MODEL_STATES_MAX / 3 && model_below(r, 2))
+            *next++ = k->name;
+    }
+    return names;
+}
+
+static void share_call(struct journal_run *r, const struct model_call *call, const char **names)
+{
+    FOREACH_KEY(r, k) {
+        if (k->name == *names) {
+            k->call = *call;
+            names++;
+        }
+    }
+}
+
 static void begin_call(struct journal_run *r, struct model_key *k, unsigned node, enum model_verb verb)
 {
     static const enum write_verb verbs[] = {[MODEL_SET] = WRITE_SET, [MODEL_BRIEF] = WRITE_SET,
@@ -232,12 +255,15 @@ static void begin_call(struct journal_run *r, struct model_key *k, unsigned node
         k->brief = k->call.value;
         k->brief_until_ms = NEVER_MS;
     }
+    const char *more[MODEL_KEYS] = {NULL};
+    bool is_batch = r->options->batches && (verb == MODEL_SET || verb == MODEL_DELETE);
     if (verb == MODEL_GET)
         k->call.read = fleet_ask(r->fleet, node, k->name, 0, 0, 0);
     else
         k->call.write = fleet_write(r->fleet, node, &(struct fleet_write){
             verbs[verb], k->name, .number = k->call.value, .amount = 1, .by_thread = r->calls % 4,
-            .ttl_ms = verb == MODEL_BRIEF ? BRIEF_TTL_MS : LONG_TTL_MS});
+            .ttl_ms = verb == MODEL_BRIEF ? BRIEF_TTL_MS : LONG_TTL_MS, .more = is_batch ? widen(r, k, more) : NULL});
+    share_call(r, &k->call, more);
 }
 
 static void call_at_random(struct journal_run *r, unsigned node)

@@ -16,7 +16,7 @@ enum model_verb { MODEL_GET, MODEL_SET, MODEL_BRIEF, MODEL_DELETE, MODEL_ADD, MO
 /* A key has one call at a time, so its state is known but for the calls that had no answer. 0 is no value. */
 struct model_key {
     char name[32];
-    int64_t states[MODEL_STATES_MAX];       /* that it may have now */
+    int64_t states[MODEL_STATES_MAX + MODEL_PAST_MAX];      /* that it may have now */
     unsigned state_count;
     int64_t brief;                          /* this value expires, so it may be gone already, */
     uint64_t brief_until_ms;                /* and must be by then */

@@ -18,7 +18,8 @@ static const char usage[] =
     "peerage-sim --writes --seed S [--trace]            one seed, with the offending key's history\n"
     "            [--fault NAME]      only this kind of fault\n"
     "            [--broken BITS]     without these rules of replication\n"
-    "peerage-sim --journal [--seeds M] [--seed S]       one host with its files; takes --trace, --fault, --broken\n"
+    "            [--batches]         many workers on one host, which write batches in three rounds\n"
+    "peerage-sim --journal [--seeds M] [--seed S]       one host with its files; takes the options of --writes\n"
     "peerage-sim --history < FILE                       the same checks of a recorded history\n"
     "peerage-sim --nodes N [--hosts H] [--crash K] [--loss P] [--seconds S] [--seeds M] [--json]\n"
     "            [--latency MS]      one way between hosts, and a tenth of it as jitter\n"
@@ -144,7 +145,7 @@ int main(int argc, char **argv)
 {
     enum { NODES = 256, HOSTS, CRASH, LOSS, SECONDS, SEED, SEEDS, JSON, JOIN, STALL, RUN, DEAF,
            LATENCY, PARTITION, CHAOS, CALM, MUTATIONS, TRACE, HOST_DOWN, VANISH, BUS, HOST_CHAOS,
-           WRITES, FAULT, BROKEN, HISTORY, JOURNAL };
+           WRITES, FAULT, BROKEN, HISTORY, JOURNAL, BATCHES };
     static const struct option options[] = {
         {"nodes", 1, NULL, NODES}, {"hosts", 1, NULL, HOSTS}, {"crash", 1, NULL, CRASH},
         {"loss", 1, NULL, LOSS}, {"seconds", 1, NULL, SECONDS}, {"seed", 1, NULL, SEED},
@@ -154,7 +155,7 @@ int main(int argc, char **argv)
         {"chaos", 0, NULL, CHAOS}, {"host-chaos", 0, NULL, HOST_CHAOS}, {"calm", 0, NULL, CALM},
         {"mutations", 0, NULL, MUTATIONS}, {"trace", 0, NULL, TRACE},
         {"writes", 0, NULL, WRITES}, {"fault", 1, NULL, FAULT}, {"broken", 1, NULL, BROKEN},
-        {"history", 0, NULL, HISTORY}, {"journal", 0, NULL, JOURNAL},
+        {"history", 0, NULL, HISTORY}, {"journal", 0, NULL, JOURNAL}, {"batches", 0, NULL, BATCHES},
         {"bus", 0, NULL, BUS}, {"host-down", 0, NULL, HOST_DOWN}, {"vanish", 0, NULL, VANISH}, {NULL, 0, NULL, 0},
     };
     struct scenario c = {.hosts = 1, .seconds = 60, .seed = 1};
@@ -191,12 +192,13 @@ int main(int argc, char **argv)
             break;
         case FAULT: writes.fault = optarg; break;
         case BROKEN: writes.broken_rules = (uint32_t)number; break;
+        case BATCHES: writes.batches = true; break;
         case HISTORY: return history_check_file(stdin, stdout) ? 0 : 1;
         default: fputs(usage, stderr); return 2;
         }
     }
     if (what == JOURNAL) {
-        struct journal_options journal = {writes.fault, writes.broken_rules, trace != NULL, stdout};
+        struct journal_options journal = {writes.fault, writes.broken_rules, trace != NULL, stdout, writes.batches};
         return journal_chaos(c.seed, max_u64(c.seeds, 1), &journal) ? 0 : 1;
     }
     if (what == WRITES) {

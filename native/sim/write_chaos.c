@@ -130,9 +130,11 @@ static void choose_fleet(struct write_run *r, uint64_t seed, const struct write_
     c->tier = r->timeline.has_tier = run_below(r, 4) == 0;
     c->skew_ms = r->timeline.skew_ms = skews_ms[run_below(r, ARRAY_COUNT(skews_ms))];
     r->timeline.horizon_ms = RUN_HORIZON_MS;
-    r->host_count = 1 + run_below(r, 4);
+    r->batches = options->batches;
+    c->held_owners_min = r->batches;
+    r->host_count = r->batches ? 1 : 1 + run_below(r, 4);
     for (unsigned host = 0; host < r->host_count; host++) {
-        for (unsigned left = 1 + run_below(r, 3); left > 0; left--)
+        for (unsigned left = (r->batches ? 5 : 1) + run_below(r, 3); left > 0; left--)
             r->hosts[c->nodes++] = host;
     }
     while (c->nodes < 3)

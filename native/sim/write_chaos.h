@@ -13,6 +13,7 @@ struct write_options {
     bool explains;              /* print the history of an offending key */
     bool traces;                /* print membership's log, and each change of that key in a store */
     FILE *out;
+    bool batches;               /* many workers on one host, whose batches hold owners back */
 };
 
 /* True if every seed kept the promises. Prints a line for each that did not, and a summary. */

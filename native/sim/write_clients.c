@@ -38,8 +38,12 @@ static void mark(struct write_run *r, struct client_call *call, unsigned key)
 /* Make it a batch. Like a mark, that of deletes does not tell whether a key had a value. */
 static const char **widen(struct write_run *r, struct client_call *call, const char **names)
 {
-    for (unsigned k = 0; k < 3 && r->busy_keys & ~call->keys; k++) {
-        unsigned key = run_pick(r, r->busy_keys & ~call->keys);
+    uint32_t keys = r->busy_keys;
+
+    for (unsigned key = 0; r->batches && key < RUN_KEYS; key++)
+        keys &= ~((uint32_t)key_has_copies(span_text(r->keys[key].key)) << key);
+    for (unsigned k = 0; k < (r->batches ? 7 : 3) && keys & ~call->keys; k++) {
+        unsigned key = run_pick(r, keys & ~call->keys);
         call->keys |= 1u << key;
         names[k] = r->keys[key].key;
     }
@@ -64,7 +68,7 @@ static void write_key(struct write_run *r, struct client_call *call, unsigned ke
                             .amount = 1, .ttl_ms = op->ttl_ms ? op->ttl_ms : RUN_LONG_TTL_MS,
                             .by_thread = r->calls_made % 4};
     const char *more[RUN_KEYS] = {NULL};
-    if (op->verb <= OP_DELETE && !op->ttl_ms && run_below(r, 12) < 2)
+    if (op->verb <= OP_DELETE && !op->ttl_ms && run_below(r, 12) < (r->batches ? 8 : 2))
         w.more = widen(r, call, more);
     call->write = fleet_write(r->fleet, op->node, &w);
 }

@@ -36,6 +36,7 @@ struct write_run {
     uint32_t busy_keys;         /* the others rest, so that no new write hides a lost one */
     uint64_t calls_made;
     uint64_t aged_ms;           /* by steps of the clock between two starts */
+    bool batches;               /* as in write_options */
     bool may_have_lost;         /* values that no promise covered */
     struct violation violation;
     unsigned offending_key;

@@ -119,6 +119,18 @@ def test_a_batch_of_any_size_counts_between_stop_and_start(start, command):
     assert worker(f"len(cache.get_many({KEYS})), sessions.get_many({KEYS})") == (40, FILLED)
 
 
+@pytest.mark.slow
+def test_batches_among_many_workers_reach_both_replicas_and_the_files(start):
+    """With so many, some owners get their keys a round later."""
+    workers = start(20, PEER_PORT_RANGE=20)
+    for first in range(0, 200, 40):
+        workers[0](f"sessions.set_many({{str(n): n for n in range({first}, {first + 40})}}); 0")
+    workers[1]("sessions.delete_many(['7', *map(str, range(200, 240))]); 0")
+    assert sum(one("peers.stats()['writes_applied']") for one in workers) >= 2 * 241
+    kill(*workers)
+    assert start()[0](f"sessions.get_many({KEYS})") == FILLED
+
+
 def test_a_write_that_was_cut_short_costs_only_itself(start, command, state):
     (worker,) = start()
     fill(worker)

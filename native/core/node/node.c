@@ -38,6 +38,7 @@ static struct replication *make_replication(struct node *n, const struct node_co
         .patience_ms = config->cache.load_timeout_ms,
         .horizon_ms = config->horizon_ms ? config->horizon_ms : HORIZON_MS,
         .backs_up_loads = config->cache.backup,
+        .held_owners_min = config->held_owners_min ? config->held_owners_min : HELD_OWNERS_MIN,
         .broken_rules = config->broken_rules,
     };
 
@@ -277,9 +278,9 @@ void node_frame(struct node *n, uint64_t conn_id, const struct message *m, struc
         cache_pushed(n->cache, m, now_ms);
 }
 
-void node_change_leave(struct node *n, struct waiter *w)
+void node_change_leave(struct node *n, struct waiter *w, uint64_t now_ms, struct effects *fx)
 {
-    replication_leave(n->replication, w);
+    replication_leave(n->replication, w, now_ms, fx);
     counter_exchange_leave(n, w);
     list_remove(&w->link);
     answer_deinit(&w->answer);      /* it may have been completed a moment ago */

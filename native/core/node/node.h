@@ -24,6 +24,7 @@ struct node_config {
     uint64_t node_id;               /* swim's; 0: make one from `seed`, without membership */
     uint64_t wall_ms;               /* the wall clock now, for versions */
     uint32_t horizon_ms;            /* 0: HORIZON_MS */
+    unsigned held_owners_min;       /* 0: HELD_OWNERS_MIN */
     unsigned broken_rules;          /* enum replication_rule, for the simulator */
 };
 
@@ -78,7 +79,7 @@ void node_reply(struct node *, uint64_t call_id, const struct message *, struct 
 void node_closed(struct node *, uint64_t conn_id, uint64_t now_ms, struct effects *);
 
 /* A waiter of replication_write or node_counter_take gives up. */
-void node_change_leave(struct node *, struct waiter *);
+void node_change_leave(struct node *, struct waiter *, uint64_t now_ms, struct effects *);
 
 /* Statistics. Workers share a web port, so a scrape or a look at the dashboard meets any of them.
  * That worker asks the others and answers for all. A round belongs to the thread that waits for

@@ -116,6 +116,12 @@ const struct listed_member *member_list_owner(const struct member_list *, uint64
 bool member_list_is_replica(const struct member_list *, uint64_t channel_hash, uint64_t node_id);
 bool member_shares_zone(const struct listed_member *, const struct listed_member *);
 
+/* Has this node never seen another? One that a partition has left alone has. */
+static inline bool member_list_is_solitary(const struct member_list *list)
+{
+    return !list || (!list->had_peers && list->count <= 1);
+}
+
 /* Is there a worker that has finished joining? If not, guests own the keys. */
 bool member_list_has_worker(const struct member_list *);
 

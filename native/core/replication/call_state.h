@@ -1,4 +1,4 @@
-/* A call: one write at its caller. Only caller.c and delegation_caller.c include this. */
+/* A call: one write at its caller. Only caller.c, delegation_caller.c and holding.c include this. */
 #ifndef PEERAGE_REPLICATION_CALL_STATE_H
 #define PEERAGE_REPLICATION_CALL_STATE_H
 
@@ -9,6 +9,7 @@
 
 enum item_state {
     ITEM_UNSENT,
+    ITEM_HELD,                  /* until its owner can get its REPLICATE too */
     ITEM_SENT,
     ITEM_DELEGATED,             /* its owner has stored it, and leaves the other nodes to this call */
     ITEM_WRITTEN,
@@ -21,7 +22,8 @@ struct call_item {
     struct owners_run {         /* DELEGATED */
         uint64_t node_id, id;   /* node_id 0: this node */
     } run;
-    bool needs_record;          /* DELEGATED: its owner has made none */
+    bool needs_record;          /* DELEGATED: nobody has made one */
+    bool is_told;               /* DELEGATED: it was sent to its backup */
     int64_t existed;            /* of that run's keys, on its first item. It does not count if they are sent anew */
     const struct listed_member *backup;     /* within tell_next: it has yet to get the item */
     struct runner {             /* valid until the members change */
@@ -44,7 +46,7 @@ struct write_call {
         struct list requests;   /* its REPLICATEs */
         struct wal_waiter records;
         uint64_t until_ms, changes;
-        bool has_copies;
+        bool has_copies, holds_items;
         bool may_defer, has_deferred;   /* this node's share waits until the other requests have left */
         struct delegated_atomic {
             struct blob *answer;        /* the owner's, or NULL */
@@ -64,6 +66,11 @@ void caller_note_written(struct replication *, struct write_call *, struct call_
 /* End the call, or send what is left. It may be freed afterwards. */
 void caller_go_on(struct replication *, struct write_call *);
 void caller_send_items(struct replication *, struct write_call *);
+/* Send the item's runner all that is unsent for it. */
+void caller_send_request(struct replication *, struct write_call *, struct call_item *first);
 void caller_due_at(struct replication *, struct write_call *, uint64_t at_ms);
+
+/* holding.c: make items HELD, if that spares at least so many owners a second wakeup. False: none is. */
+bool holding_plan(const struct member_list *, struct write_call *, unsigned owners_min);
 
 #endif

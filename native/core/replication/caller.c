@@ -38,9 +38,7 @@ static uint64_t deadline_ms(const struct replication *r, const struct write_call
 /* Processes that have never had a peer count together in the second tier. */
 bool caller_tier_decides(const struct replication *r)
 {
-    const struct member_list *list = r->view->list;
-
-    return *r->config.has_tier && (!list || (!list->had_peers && list->count <= 1));
+    return *r->config.has_tier && member_list_is_solitary(r->view->list);
 }
 
 /* The second tier gets one write of a key at a time: more would get in each other's way. */
@@ -132,6 +130,7 @@ static void answered(struct replication *r, const struct request_sent *q, const 
             one->run = (struct owners_run){q->node_id, run_id};
             one->it.item.version = m->delete_id;
             one->needs_record = m->flags & MESSAGE_APPEND;
+            one->is_told = false;
             one->existed = existed;
             existed = 0;
         } else if (written) {
@@ -267,7 +266,7 @@ static void run_there(struct replication *r, struct write_call *c, struct assign
     requests_send(r, q, to.member, &m, page_take(&page));
 }
 
-static void send_request(struct replication *r, struct write_call *c, struct call_item *first)
+void caller_send_request(struct replication *r, struct write_call *c, struct call_item *first)
 {
     const struct listed_member *to = first->runner.member;
     struct request_sent *q = caller_open_request(r, c);
@@ -307,7 +306,7 @@ void caller_send_items(struct replication *r, struct write_call *c)
     bool defers = asks_others && delegation_try_defer(c);
     for (struct call_item *one = c->items; sends && one < c->items + c->count; one++) {
         if (one->state == ITEM_UNSENT && one->runner.exists && (one->runner.member || !defers))
-            send_request(r, c, one);
+            caller_send_request(r, c, one);
     }
     if (waits)
         retry(r, c);
@@ -381,18 +380,29 @@ void caller_begin(struct replication *r, const struct write *write, struct waite
     caller_send_items(r, c);
 }
 
-void replication_leave(struct replication *r, const struct waiter *w)
+/* NULL: it has ended. */
+static struct write_call *find_call(struct replication *r, const struct waiter *w)
 {
     struct map_link *l = map_find(&r->calls, (uintptr_t)w);
 
-    if (l)
-        free_call(r, CONTAINER_OF(l, struct write_call, of_waiter));
+    return l ? CONTAINER_OF(l, struct write_call, of_waiter) : NULL;
+}
+
+void caller_leave(struct replication *r, const struct waiter *w)
+{
+    struct write_call *c = find_call(r, w);
+
+    if (c && c->delegation.holds_items) {
+        delegation_stop(r, c);
+        caller_send_items(r, c);
+    }
+    if (c)
+        free_call(r, c);
 }
 
 void caller_resume(struct replication *r, const struct waiter *w)
 {
-    struct map_link *l = map_find(&r->calls, (uintptr_t)w);
-    struct write_call *c = l ? CONTAINER_OF(l, struct write_call, of_waiter) : NULL;
+    struct write_call *c = find_call(r, w);
 
     if (c && c->delegation.has_deferred)
         caller_go_on(r, c);

@@ -11,6 +11,9 @@
  * owner once, not twice, while its caller is awake anyway. The caller's one append replaces those of all other
  * owners, and runs while the backups work.
  *
+ * On one host, a thread's batch may take a third round, because a wakeup costs more than a round trip there. Some
+ * owners are held back until the others have answered, and then get their REPLICATE and their WRITE at once (holding.c).
+ *
  * The owner stays responsible, and keeps its run. If anything fails, takes long, or the members change,
  * the caller sends a plain HANDBACK, and the owner spreads the write as usual. So it does if it hears
  * nothing. An owner may also decline, as release 0.2.0 always does: it then answers when all are told.

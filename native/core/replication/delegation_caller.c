@@ -61,6 +61,7 @@ void delegation_begin(struct replication *r, struct write_call *c, bool caller_b
     c->delegation.state = DELEGATION_ASKING;
     c->delegation.has_copies = has_copies;
     c->delegation.may_defer = caller_blocks && c->count > 1 && !has_copies;
+    c->delegation.holds_items = c->delegation.may_defer && holding_plan(list, c, r->config.held_owners_min);
     c->delegation.changes = r->changes;
     c->delegation.until_ms = r->now_ms + min_u64(r->config.timeout_ms / 2 + 2 * (uint64_t)r->trip_ms_max, WAL_FRESH_MS);
 }
@@ -102,6 +103,9 @@ void delegation_stop(struct replication *r, struct write_call *c)
 {
     c->delegation.state = DELEGATION_OFF;
     c->delegation.has_deferred = false;
+    for (struct call_item *one = c->items; c->delegation.holds_items && one < c->items + c->count; one++)
+        one->state = one->state == ITEM_HELD ? ITEM_UNSENT : one->state;
+    c->delegation.holds_items = false;
     list_remove(&c->delegation.records.of);
     LIST_FOREACH_SAFE(&c->delegation.requests, l) {
         struct request_sent *q = CONTAINER_OF(l, struct request_sent, of_owner);
@@ -176,6 +180,7 @@ static void put_sets(const struct replication *r, struct write_call *c, const st
         if (one->backup == to) {
             page_put_replica(page, &one->it, r->now_ms);
             one->backup = NULL;
+            one->is_told = true;
         } else if (c->delegation.state == DELEGATION_NOTIFYING && one->state == ITEM_DELEGATED && one->run.node_id != id &&
                    key_has_copies(one->it.item.key) &&
                    !member_list_is_replica(r->view->list, one->it.item.channel_hash, to->node_id)) {
@@ -210,8 +215,31 @@ static void find_backups(const struct member_list *list, struct write_call *c)
 
     FOREACH_ITEM(c, one) {
         member_list_rank(list, one->it.item.channel_hash, 2, at);
-        one->backup = one->state == ITEM_DELEGATED ? &list->members[at[1]] : NULL;
+        one->backup = one->state == ITEM_DELEGATED && !one->is_told ? &list->members[at[1]] : NULL;
     }
+}
+
+/* The other owners have answered. A node's two requests follow each other, so they leave together. */
+static void send_held(struct replication *r, struct write_call *c)
+{
+    const struct member_list *list = r->view->list;
+
+    find_backups(list, c);
+    FOREACH_ITEM(c, one)
+        one->runner = (struct runner){.member = member_list_owner(list, one->it.item.channel_hash), .exists = true};
+    FOREACH_ITEM(c, first) {
+        if (first->state != ITEM_HELD)
+            continue;
+        for (struct call_item *one = first; one < c->items + c->count; one++) {
+            if (one->state == ITEM_HELD && one->runner.member == first->runner.member)
+                one->state = ITEM_UNSENT;
+        }
+        if (tell(r, c, first->runner.member))
+            caller_send_request(r, c, first);
+        else
+            delegation_stop(r, c);
+    }
+    c->delegation.holds_items = false;
 }
 
 /* The notices go with the values, or after them (spread.c). */
@@ -253,20 +281,27 @@ static void do_own_share(struct replication *r, struct write_call *c)
 
 /* Appending in place of the owners. */
 
+static bool lacks_record(const struct call_item *one) { return one->state == ITEM_DELEGATED && one->needs_record; }
+
 static void record_items(struct replication *r, struct write_call *c)
 {
     struct reader state = reader_of(c->delegation.atomic.state);
-    bool has_records = false;
+    size_t bytes = 0;
     struct replica e;
 
+    FOREACH_ITEM(c, one)
+        bytes += lacks_record(one) ? replica_bytes(&one->it) : 0;
+    if (!bytes)
+        return;
+    wal_reserve(r, bytes);
     FOREACH_ITEM(c, one) {
-        if (one->state != ITEM_DELEGATED || !one->needs_record)
+        if (!lacks_record(one))
             continue;
         if (!is_atomic(c) || replica_decode(&state, r->now_ms, 0, &e))
             wal_record(r, is_atomic(c) ? &e : &one->it);
-        has_records = true;
+        one->needs_record = false;
     }
-    if (has_records && wal_is_awaited(r))
+    if (wal_is_awaited(r))
         wal_await_for_call(r, &c->delegation.records);
 }
 
@@ -357,9 +392,9 @@ void delegation_go_on(struct replication *r, struct write_call *c)
         delegation_stop(r, c);
     if (c->delegation.has_deferred)
         do_own_share(r, c);
-    if (c->delegation.state == DELEGATION_ASKING && list_empty(&c->requests)) {
+    if (c->delegation.state == DELEGATION_ASKING && list_empty(&c->requests) && list_empty(&c->delegation.records.of)) {
         record_items(r, c);
-        tell_next(r, c);
+        (c->delegation.holds_items ? send_held : tell_next)(r, c);
     }
     if (c->delegation.state == DELEGATION_TELLING && c->delegation.has_copies && awaits_nothing(c))
         tell_next(r, c);

@@ -78,6 +78,13 @@ void replication_resume(struct replication *r, const struct waiter *w, uint64_t 
     leave(r);
 }
 
+void replication_leave(struct replication *r, const struct waiter *w, uint64_t now_ms, struct effects *fx)
+{
+    enter(r, now_ms, fx);
+    caller_leave(r, w);
+    leave(r);
+}
+
 typedef void frame_handler(struct replication *, struct asker, const struct message *, struct blob *);
 
 static frame_handler *handler_of(uint8_t kind)

@@ -19,6 +19,8 @@
 
 #define CALL_REPLICATION (UINT64_C(4) << 61)    /* the top three bits of its calls' ids */
 
+#define HELD_OWNERS_MIN 6u      /* a batch takes a third round if that spares so many owners a wakeup (delegation.h) */
+
 /* The simulator takes these out, one at a time, to show that each is needed. */
 enum replication_rule {
     RULE_ORDER = 1,             /* an older version never replaces a later one */
@@ -48,6 +50,7 @@ struct replication_config {
     const uint8_t *hash_key;    /* 16 random bytes */
     uint64_t seed, wall_ms;
     uint32_t timeout_ms, patience_ms, horizon_ms;
+    unsigned held_owners_min;   /* delegation.h */
     bool backs_up_loads;        /* PEER_BACKUP */
     unsigned broken_rules;
 };
@@ -79,8 +82,8 @@ void replication_write(struct replication *, const struct write *, struct waiter
 /* The requests of a batch have left, so this node does its own share while the others work. Without this
  * call, it does so when they have answered. */
 void replication_resume(struct replication *, const struct waiter *, uint64_t now_ms, struct effects *);
-/* The caller gives up. What was sent takes effect, and is not sent again. */
-void replication_leave(struct replication *, const struct waiter *);
+/* The caller gives up. What was sent takes effect, and is not sent again. What was held back leaves now. */
+void replication_leave(struct replication *, const struct waiter *, uint64_t now_ms, struct effects *);
 
 /* False: its kind belongs to others. */
 bool replication_frame(struct replication *, uint64_t conn_id, const struct message *, struct blob *,

@@ -102,6 +102,14 @@ static void count_record(struct replication *r, const struct wal_page *p, size_t
         wal_note_trouble(r, WAL_NO_MEMORY);
 }
 
+void wal_reserve(struct replication *r, size_t bytes)
+{
+    struct wal_page *p = r->wal.mode ? page_for(r, PAGE_OF_REPLICAS) : NULL;
+
+    if (p)
+        page_reserve(&p->page, min_size(bytes, PAGE_BYTES));
+}
+
 void wal_record(struct replication *r, const struct replica *e)
 {
     if (!r->wal.mode)

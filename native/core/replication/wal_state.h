@@ -22,6 +22,7 @@ struct wal {
 /* wal.c */
 void wal_init(struct replication *);
 void wal_deinit(struct replication *);
+void wal_reserve(struct replication *, size_t bytes);      /* for the records that follow at once */
 void wal_record(struct replication *, const struct replica *);
 /* For an entry from a peer or from the store, where a notice looks like a delete. */
 void wal_record_state(struct replication *, const struct replica *);

@@ -15,6 +15,7 @@
 #define IDLE_CLIENTS_MAX 64u
 #define SWEEP_EVERY_MS 5000u
 #define POLLED_MAX 64u         /* connections at once; the others have their turn later */
+#define BUSY_POLLED_MAX 4u     /* a thread that waits for more nodes leaves its processor to them */
 
 /* Take what other threads left in the queue. */
 
@@ -226,7 +227,7 @@ static bool wait_until_ready(struct client *c, uint64_t until_ms)
         fds[i + 1].fd = busy[i]->stream->fd;
         fds[i + 1].events = (short)(POLLIN | (stream_wants_write(busy[i]->stream) ? POLLOUT : 0));
     }
-    if (count_busy)
+    if (count_busy && count_busy <= BUSY_POLLED_MAX)
         rc = busy_poll_run(&busy[0]->stream->busy_poll, hops_of(c), fds, count_busy + 1, &polled);
     if (polled != BUSY_POLL_SKIPPED)
         count(&totals->busy_polls);
@@ -456,7 +457,7 @@ void peerage_client_free(struct client *c)
     LIST_FOREACH(&c->questions, l) {
         struct client_question *q = CONTAINER_OF(l, struct client_question, of);
         if (q->kind == PEERAGE_EVENT_REPORT && list_empty(&q->last.of))
-            node_change_leave(p->node, &q->waiter);
+            node_change_leave(p->node, &q->waiter, t.now_ms, &t.effects);
         list_remove(&q->waiter.link);
     }
     list_remove(&c->queue.of_node);

@@ -72,6 +72,13 @@ bool own_calls_take(struct client_question *q, struct locked *t)
     return has_taken;
 }
 
+static bool is_last_for_its_node(const struct client_question *q, const struct call *call)
+{
+    const struct call *next = call->of.next == &q->calls ? NULL : CONTAINER_OF(call->of.next, struct call, of);
+
+    return !next || next->wanted.node_id != call->wanted.node_id;
+}
+
 static void queue_new(struct client_question *q)
 {
     struct client *c = q->client;
@@ -86,7 +93,7 @@ static void queue_new(struct client_question *q)
             continue;
         }
         /* So this node works while the next request is sealed. The next flush reports an error. */
-        if (!c->is_loop && call->request.id)
+        if (!c->is_loop && call->request.id && is_last_for_its_node(q, call))
             (void)stream_flush(call->request.on->stream);
         count(&c->peerage->totals.calls);
         client_due(c, call->due_ms);

@@ -560,7 +560,7 @@ static bool stop_waiting(struct client_question *q, bool may_go_on)
 
     client_locked_begin(q->client, &t);
     if (q->kind != PEERAGE_EVENT_ANSWER)
-        node_change_leave(p->node, &q->waiter);
+        node_change_leave(p->node, &q->waiter, t.now_ms, &t.effects);
     else
         load_id |= cache_leave(s, &q->waiter, &t.effects);      /* one of them is 0 */
     bool goes_on = q->leads && may_go_on && cache_waiters(s, q->load_id) > 0;

@@ -66,7 +66,7 @@ static void test_a_delayed_set_loses_against_later_ones_also_before_its_deadline
         effects_init(&fx);
         replication_write(node_replication(fleet_node(f, caller)), &(struct write){WRITE_SET, 0, &item, 1, false},
                           &waiter, fleet_now_ms(f), &sent);
-        node_change_leave(fleet_node(f, caller), &waiter);
+        node_change_leave(fleet_node(f, caller), &waiter, fleet_now_ms(f), &fx);
         struct message newer = {.kind = MESSAGE_DROP, .key = item.key, .flags = MESSAGE_SET, .ttl_ms = TTL,
                                 .delete_id = sent.at[0].message.clock + (UINT64_C(1000) << 20)};
         fleet_run(f, 3000);
@@ -426,7 +426,7 @@ static void test_a_caller_that_leaves_too_late_frees_the_answer(void **state)
     effects_init(&fx);
     replication_write(node_replication(fleet_node(f, 0)), &write, &w, fleet_now_ms(f), &fx);
     assert_non_null(w.answer.blob);
-    node_change_leave(fleet_node(f, 0), &w);
+    node_change_leave(fleet_node(f, 0), &w, fleet_now_ms(f), &fx);
     assert_null(w.answer.blob);
     assert_true(list_empty(&fx.completed));
     effects_deinit(&fx);

@@ -430,7 +430,7 @@ static void a_caller_may_stop_waiting_for_the_second_tier(void **state)
     (void)state;
     tier_begin(&s);
     assert_int_equal(tier_take(&s, 1, 100), COUNTER_WAITS);
-    node_change_leave(fleet_node(s.f, 0), &s.waiter);
+    node_change_leave(fleet_node(s.f, 0), &s.waiter, fleet_now_ms(s.f), &s.fx);
     tier_says(&s, true, 1, true);
     assert_true(list_empty(&s.fx.completed));
     assert_int_equal(total(s.f, 0, "one client"), 1);   /* the tier has counted it */
