@@ -8,6 +8,7 @@
 #define LOG_BYTES_MAX (16u << 20)
 #define FILES_MAX 128u              /* a recovery opens them all */
 #define ALLOWANCE_BYTES_MAX (2u << 20)
+#define LOG_SHARES_MAX 8u
 
 uint64_t room_cap(struct journal *j, struct port *port, const struct listing *l)
 {
@@ -33,14 +34,16 @@ static uint64_t log_bytes_max(const struct journal *j)
     return j->config.log_bytes_max ? j->config.log_bytes_max : LOG_BYTES_MAX;
 }
 
-/* Each holder may use its allowance before it sees what the others have written. */
+/* Each holder may use its allowance before it sees what the others have written. To see that, it lists all files, which
+ * many holders must not make more frequent. The first member notices large logs too. */
 uint64_t room_allowance(const struct journal *j, uint64_t cap_bytes, const struct listing *l, uint64_t bytes)
 {
     uint64_t holders = 1, left = cap_bytes / 2 - min_u64(records_bytes(l) + bytes, cap_bytes / 2);
 
     FOREACH_FILE(l, f)
         holders += f->kind == FILE_HOLDER;
-    return min_u64(min_u64(left / 2, log_bytes_max(j) / 2) / holders, ALLOWANCE_BYTES_MAX);
+    uint64_t of_logs = log_bytes_max(j) / 2 / min_u64(holders, LOG_SHARES_MAX);
+    return min_u64(min_u64(left / 2 / holders, of_logs), ALLOWANCE_BYTES_MAX);
 }
 
 /* A base is written again once the logs are as large, so a byte is copied about once. */
