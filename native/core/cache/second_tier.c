@@ -78,7 +78,7 @@ void cache_tier_value(struct cache *s, uint64_t load_id, const struct loaded *it
     struct loaded found = *item;
     found.updated &= cache_is_alone(s) || !owns(s, f->channel_hash);
     /* A touch or incr of it must lose against the writes that have followed that set. */
-    version = cache_is_alone(s) || version >> 62 ? 0 : version;
+    version = member_list_is_solitary(s->view.list) || version >> 62 ? 0 : version;
     finish_flight(s, f, &found, 1, max_u64(f->delete_id, version), TIER_REDIS, asked_ms, now_ms, fx);
 }
 

@@ -42,6 +42,8 @@ static void the_promises_hold_in_rare_schedules(void **state)
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(seeds); i++)
         assert_true(write_chaos(seeds[i], 1, &(struct write_options){.explains = true, .out = stdout}));
+    /* A worker that is cut off from all others touches a value that it has read from Redis, and they delete it. */
+    assert_true(write_chaos(542, 1, &(struct write_options){.explains = true, .out = stdout, .batches = true}));
 }
 
 static void without_any_one_rule_a_promise_breaks(void **state)
