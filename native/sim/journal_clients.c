@@ -139,6 +139,8 @@ static void end_atomic(struct journal_run *r, struct model_key *k)
         settle(r, k, state);
     else
         allow(k, state);
+    if (k->call.begun_ms < k->incr_until_ms)
+        allow(k, state + 1);
 }
 
 static void end_call(struct journal_run *r, struct model_key *k, bool is_answered)

@@ -347,6 +347,30 @@ static void log_heard(struct sim *sim, uint32_t node, const struct swim_effect *
         sim->watch(sim, node, e, sim->watch_ctx);
 }
 
+static void tell_closed(struct sim *sim, uint32_t watcher, uint32_t node)
+{
+    struct sim_tcp *t = need(calloc(1, sizeof *t));
+    t->addr = sim->nodes[node].addr;
+    t->id = sim->nodes[node].id;
+    t->peer = node;
+    push(sim, sim->now_us + round_trip_us(sim, watcher, node) * 3 / 2, SIM_CLOSED, watcher, t);
+}
+
+/* It dials its new neighbours. On its own host, a refusal shows that one has ended. */
+static void watch_anew(struct sim *sim, uint32_t node)
+{
+    const struct member *watched[SWIM_WATCHED_MAX];
+    size_t count = swim_watched(sim->nodes[node].swim, watched);
+    for (size_t k = 0; k < count; k++) {
+        if (!addr_same_host(&watched[k]->addr, &sim->nodes[node].addr))
+            continue;
+        for (uint32_t other = 0; other < sim->count; other++) {
+            if (sim->nodes[other].id == watched[k]->node_id && !sim_is_up(sim, other))
+                tell_closed(sim, node, other);
+        }
+    }
+}
+
 static void carry_out(struct sim *sim, uint32_t node, const struct swim_from *from,
                       size_t received)
 {
@@ -377,6 +401,8 @@ static void carry_out(struct sim *sim, uint32_t node, const struct swim_from *fr
     }
     uint32_t news = sim->out.news;
     swim_out_reset(&sim->out);
+    if (news & SWIM_NEWS_MEMBERS)
+        watch_anew(sim, node);
     if (sim->embedder.ctx)
         sim->embedder.stepped(sim->embedder.ctx, node, news);
     arm(sim, node);
@@ -455,13 +481,8 @@ void sim_crash(struct sim *sim, uint32_t node)
         return;
     stop(sim, node);
     for (uint32_t k = 0; k < sim->count; k++) {
-        if (!watches(sim, k, node))
-            continue;
-        struct sim_tcp *t = need(calloc(1, sizeof *t));
-        t->addr = sim->nodes[node].addr;
-        t->id = sim->nodes[node].id;
-        t->peer = node;
-        push(sim, sim->now_us + round_trip_us(sim, k, node) * 3 / 2, SIM_CLOSED, k, t);
+        if (watches(sim, k, node))
+            tell_closed(sim, k, node);
     }
 }
 

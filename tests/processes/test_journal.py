@@ -3,6 +3,7 @@
 import functools
 import os
 import secrets
+import signal
 import subprocess
 import sys
 import time
@@ -96,6 +97,17 @@ def test_a_survivor_misses_nothing_when_both_replicas_die(start):
     assert survivor.exit() == []
 
 
+@pytest.mark.both_ways
+def test_a_survivor_misses_nothing_when_workers_die_with_all_who_watched_them(start):
+    survivor, *others = start(8)
+    fill(survivor)
+    for one in others:
+        one.process.send_signal(signal.SIGSTOP)     # so that none tells of another's end
+    kill(*others)
+    assert survivor(f"sessions.get_many({KEYS})") == FILLED
+    assert survivor("len(peers.members()), peers.stats()['reads_unanswered']") == (1, 0)
+
+
 def test_reads_of_keys_with_copies_miss_nothing_while_both_replicas_die(start):
     """Nobody keeps a copy of a number that was just incremented, so each read travels."""
     survivor, *others = start(3)
@@ -126,7 +138,7 @@ def test_batches_among_many_workers_reach_both_replicas_and_the_files(start):
     for first in range(0, 200, 40):
         workers[0](f"sessions.set_many({{str(n): n for n in range({first}, {first + 40})}}); 0")
     workers[1]("sessions.delete_many(['7', *map(str, range(200, 240))]); 0")
-    assert sum(one("peers.stats()['writes_applied']") for one in workers) >= 2 * 241
+    assert sum(one("peers.stats()['entries']") for one in workers) == 2 * len(FILLED)
     kill(*workers)
     assert start()[0](f"sessions.get_many({KEYS})") == FILLED
 

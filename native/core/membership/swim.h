@@ -249,7 +249,8 @@ void swim_proven(struct swim *, uint64_t now_ms, uint64_t wall_ms, const struct 
 size_t swim_watched(const struct swim *, const struct member *out[SWIM_WATCHED_MAX]);
 
 /* Nobody listens at this member's address (ECONNREFUSED). If a connection to it has closed as well,
- * or if it answers no probe, it is dead. Otherwise a firewall may have refused. */
+ * or its Unix socket on this host (both `closed`), or if it answers no probe, it is dead. Otherwise a
+ * firewall may have refused. */
 void swim_refused(struct swim *, uint64_t now_ms, const struct addr *, uint64_t node_id,
                   bool closed, struct swim_out *);
 

@@ -10,6 +10,7 @@
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
+#include "shell/system/sockets.h"
 
 #define CATCH_UP_MS_MAX 2000u
 
@@ -127,9 +128,11 @@ static void log_effect(struct loop *loop, const struct swim_effect *e)
 void loop_refused(struct loop *loop, const struct addr *a, uint64_t node_id, bool closed)
 {
     struct swim *swim = node_swim(loop->peerage->node);
+    /* Its watchers may have ended with it. On this host, no firewall explains why both ways to it are shut. */
+    bool has_ended = closed || (addr_same_host(a, &loop->peerage->self) && sockets_lacks_unix(a));
 
     if (swim)
-        swim_refused(swim, clock_now_ms(), a, node_id, closed, &loop->out);
+        swim_refused(swim, clock_now_ms(), a, node_id, has_ended, &loop->out);
     loop_carry_membership(loop);
 }
 

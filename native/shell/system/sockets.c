@@ -362,6 +362,18 @@ void sockets_unlink_unix(const struct addr *known_as)
         unlink(at.sun_path);
 }
 
+bool sockets_lacks_unix(const struct addr *known_as)
+{
+    struct sockaddr_un at;
+
+    if (!unix_address(known_as, &at))
+        return true;
+    int fd = open_socket(AF_UNIX, SOCK_DGRAM);
+    bool lacks = fd >= 0 && (is_dead(fd, &at) || errno == ENOENT);
+    fork_close(fd);
+    return lacks;
+}
+
 int sockets_connect_unix(const struct addr *known_as)
 {
     struct sockaddr_un to;

@@ -38,6 +38,8 @@ int sockets_accept(int listener, struct addr *peer);
 int sockets_listen_unix(const struct addr *known_as);
 /* Call this before the listener is closed. */
 void sockets_unlink_unix(const struct addr *known_as);
+/* Is it certain that nobody listens at the node's Unix socket? */
+bool sockets_lacks_unix(const struct addr *known_as);
 /* Connect to the node's Unix socket. -1: there is none; use TCP. */
 int sockets_connect_unix(const struct addr *known_as);
 
