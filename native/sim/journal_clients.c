@@ -156,7 +156,7 @@ static void end_call(struct journal_run *r, struct model_key *k, bool is_answere
         k->brief_until_ms = is_answered && r->is_strict ? now_ms(r) + BRIEF_TTL_MS + EXPIRY_SLACK_MS : NEVER_MS;
     if (!is_answered && c->verb == MODEL_INCR)
         k->incr_until_ms = now_ms(r) + IN_FLIGHT_MS;
-    if (!is_answered && (c->verb == MODEL_SET || c->verb == MODEL_BRIEF || c->verb == MODEL_DELETE)) {
+    if (!is_answered && c->verb != MODEL_GET && c->verb != MODEL_INCR && c->verb != MODEL_CLEAR) {
         k->unanswered = c->value;
         k->unanswered_until_ms = c->begun_ms + DEADLINE_MS;
     }

@@ -21,7 +21,7 @@ struct model_key {
     int64_t brief;                          /* this value expires, so it may be gone already, */
     uint64_t brief_until_ms;                /* and must be by then */
     uint64_t incr_until_ms;     /* an increment without an answer may still be on its way */
-    int64_t unanswered;         /* so may a set or delete, which leaves this state, */
+    int64_t unanswered;         /* so may a set, add or delete, which leaves this state, */
     uint64_t unanswered_until_ms;       /* for so long */
     struct {
         int64_t state;

@@ -77,13 +77,10 @@ static void take_over(struct replication *r, struct run *w)
 {
     uint64_t patience_ms = caller_patience_ms(r, w->command.verb);
 
-    if (r->now_ms < w->begun_ms + (w->delegation.caller_appends ? min_u64(patience_ms, WAL_FRESH_MS) : patience_ms)) {
+    if (r->now_ms < w->begun_ms + (w->delegation.caller_appends ? min_u64(patience_ms, WAL_FRESH_MS) : patience_ms))
         spread_take_over(r, w);
-        return;
-    }
-    FOREACH_PARTNER(r, p)
-        partners_missed(r, p, w->begun_ms, 0);
-    write_end(r, w, MESSAGE_BUSY);
+    else
+        spread_leave_to_repair(r, w);
 }
 
 void delegation_tick_run(struct replication *r, struct run *w)

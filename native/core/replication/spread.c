@@ -103,11 +103,28 @@ void spread_confirm(struct replication *r, struct run *w)
         write_end(r, w, MESSAGE_WRITTEN);
 }
 
+void spread_leave_to_repair(struct replication *r, struct run *w)
+{
+    FOREACH_PARTNER(r, p)
+        partners_missed(r, p, w->begun_ms, 0);
+    write_end(r, w, MESSAGE_BUSY);
+}
+
+/* This node has stalled for so long that later deletes may be forgotten. So the write must not be stored again. */
+static bool has_overslept(const struct replication *r, const struct run *w)
+{
+    return !w->receipts && w->spread.doubts != r->doubts && r->now_ms >= w->begun_ms + WAL_FRESH_MS;
+}
+
 static void end_round(struct replication *r, struct run *w)
 {
     assert(w->state == RUN_SPREADING);
     if (!list_empty(&w->requests))
         return;
+    if (has_overslept(r, w)) {
+        spread_leave_to_repair(r, w);
+        return;
+    }
     bool refused = w->answers == ANSWERS_REFUSED;
     bool superseded = w->receipts && (refused || w->spread.doubts != r->doubts) && keeps_rule(r, RULE_FENCE);
     if (!superseded && (w->answers == ANSWERS_MISSING || w->changes != r->changes) && w->spread.rounds < ROUNDS_MAX) {
@@ -392,6 +409,10 @@ static void resume_spreading(struct replication *r, struct run *w)
 
 void spread_tell(struct replication *r, struct run *w)
 {
+    if (has_overslept(r, w)) {
+        spread_leave_to_repair(r, w);
+        return;
+    }
     if (w->delegation.caller_appends) {
         resume_spreading(r, w);
         return;
@@ -411,7 +432,9 @@ void spread_tell(struct replication *r, struct run *w)
 
 void spread_take_over(struct replication *r, struct run *w)
 {
-    if (w->delegation.caller_appends)
+    if (has_overslept(r, w))
+        spread_leave_to_repair(r, w);
+    else if (w->delegation.caller_appends)
         record_and_tell(r, w);
     else
         resume_spreading(r, w);

@@ -43,9 +43,10 @@ void wal_recover(struct replication *r, struct span page, uint64_t elapsed_ms, b
         struct store_hit held;
         if (records)
             wal_record(r, &e);
+        /* A copy is no replica: it may be dropped at any time. */
         if (is_result ? store_peek(r->store, e.item.key, r->now_ms, &held)
                       : e.item.version <= (e.of_channel ? last.of_channel : last.of_key) &&
-                            (!e.has_value || store_peek(r->store, e.item.key, r->now_ms, &held)))
+                            (!e.has_value || (store_peek(r->store, e.item.key, r->now_ms, &held) && !held.is_copy)))
             continue;
         e.item.is_copy = is_result && !view_keeps(r->view, e.item.channel_hash, false);
         if (!replica_merge(r, &e, FROM_SNAPSHOT))

@@ -29,6 +29,10 @@ static void the_promises_hold_in_rare_schedules(void **state)
     assert_true(journal_chaos(1024, 1, &(struct journal_options){.out = stdout}));
     /* Only a file has a delete, and a survivor still has a copy. */
     assert_true(journal_chaos(903, 1, &(struct journal_options){.fault = "late-append", .out = stdout}));
+    /* Both replicas die, and the node that recovers the key has a copy of it. */
+    assert_true(journal_chaos(580, 1, &(struct journal_options){.out = stdout, .batches = true}));
+    /* An owner stalls while it waits for the backup, until a later delete has been compacted away. */
+    assert_true(journal_chaos(281, 1, &(struct journal_options){.out = stdout, .batches = true}));
 }
 
 static void without_any_one_rule_a_promise_breaks(void **state)
