@@ -39,6 +39,14 @@ static bool is_fenced(const struct replication *r, const struct replica *e, uint
            (!e->item.is_copy || view_keeps(r->view, e->item.channel_hash, true)) && keeps_rule(r, RULE_FENCE);
 }
 
+/* The value stems from its owner's entries, and that side may be about to empty itself (sides.c). */
+static bool comes_too_early(const struct replication *r, const struct replica *e, uint64_t owner_id)
+{
+    const struct partner *p = e->item.updated && e->has_value ? partners_find(r, owner_id) : NULL;
+
+    return p && p->state == PARTNER_STRANGER && r->holds && r->view->list->phase == PHASE_READY;
+}
+
 /* A guest may own keys without sharing the journal. */
 static void record_if_of_guest(struct replication *r, const struct replica *e, uint64_t sender_id)
 {
@@ -58,6 +66,10 @@ void backup_replicate(struct replication *r, struct asker asker, const struct me
     while (replica_decode(&in, r->now_ms, 0, &e)) {
         if (is_fenced(r, &e, owner_id)) {
             requests_answer_kind(r, asker, MESSAGE_LOST);
+            return;
+        }
+        if (comes_too_early(r, &e, owner_id)) {
+            requests_answer_kind(r, asker, MESSAGE_BUSY);
             return;
         }
         if (replica_merge(r, &e, FROM_WRITE))
