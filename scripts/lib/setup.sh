@@ -291,7 +291,8 @@ install_peerage()
         # A build without isolation keeps its objects for the next one. It needs setuptools in .venv.
         quietly pip-tools.log "$VENV/bin/python" -m pip install --disable-pip-version-check -U \
             "setuptools>=77" wheel || die "pip could not install setuptools, see above"
-        pip_install "[$extras]"
+        # With several threads, the build of uWSGI fails now and then with "Bad address".
+        CPUCOUNT=1 pip_install "[$extras]"
         printf '%s\n' "$wanted" >"$VENV/peerage-extras-$extras"
         printf '%s\n' "$hash" >"$VENV/peerage-sources"
     elif [ "$(cat "$VENV/peerage-sources" 2>/dev/null)" != "$hash" ] ||
