@@ -47,6 +47,10 @@ def tell(fleet, liar, updates, worker=None):
     liar.say(NEWS, fleet.port_of(worker), fleet.id_of(worker), updates=updates)
 
 
+def other_host(n):
+    return f"127.1.{n // 250}.{n % 250 + 1}"
+
+
 def keeps_serving(fleet, seconds):
     """For so many seconds, the victim is a member, and the honest node gets its values."""
     end = time.monotonic() + seconds
@@ -115,7 +119,7 @@ def test_invented_members_are_found_out_and_dropped(fleet, liar):
         now, began = int(time.time() * 1000) - 1000, time.monotonic()
         for first in range(0, ghosts, 20):
             tell(fleet, liar, b"".join(
-                update("127.0.0.1", 2000 + n, random_id(), now)
+                update(other_host(n), 2000, random_id(), now)
                 for n in range(first, min(first + 20, ghosts))))  # fmt: skip
         until(lambda: fleet.live(fleet.honest) > 3 + ghosts // 2, what="nobody believed in them")
         for n in range(20):
@@ -124,6 +128,16 @@ def test_invented_members_are_found_out_and_dropped(fleet, liar):
         until(lambda: fleet.live(fleet.honest) == 3 and fleet.live(fleet.victim) == 3,
               60 + 10 * ghosts, "they are still members")  # fmt: skip
         print(f"{ghosts} invented members were gone after {time.monotonic() - began:.1f} s")
+
+
+def test_invented_members_on_this_host_are_dropped(fleet, liar):
+    """That takes milliseconds, so only the log shows that they were members."""
+    fleet.honest("log_from", "INFO")
+    with fleet.unharmed(dead=-1):
+        ports, now = range(2000, 2003), int(time.time() * 1000) - 1000
+        tell(fleet, liar, b"".join(update("127.0.0.1", port, random_id(), now) for port in ports))
+        until(lambda: all(f"127.0.0.1:{port} is down" in fleet.honest.log.read_text() for port in ports))
+        until(lambda: fleet.live(fleet.honest) == fleet.live(fleet.victim) == 3)
 
 
 def test_many_counters_and_invented_members_do_not_delay_answers(tmp_path):
@@ -137,7 +151,7 @@ def test_many_counters_and_invented_members_do_not_delay_answers(tmp_path):
         now = int(time.time() * 1000) - 1000
         for n in range(0, 1000, 20):
             liar.say(NEWS, fleet.port, fleet.node_id, updates=b"".join(
-                update(f"127.1.{i // 250}.{i % 250 + 1}", 2000, random_id(), now) for i in range(n, n + 20)))
+                update(other_host(i), 2000, random_id(), now) for i in range(n, n + 20)))
             time.sleep(0.02)
         until(lambda: fleet.live(fleet.victim) > 500, what="the node did not accept the invented members")
         with fleet.client() as c:

@@ -1,5 +1,6 @@
 """More commands for a worker process, for the tests of attacks. The others are in peer_worker.py."""
 
+import logging
 import os
 import resource
 import threading
@@ -99,6 +100,10 @@ def count_clients(clients):
         visits.add(f"client {n}")
 
 
+def log_from(level):
+    logging.basicConfig(level=level, format="%(message)s")
+
+
 def tell_to_stop():
     stop.set()
 
@@ -120,6 +125,6 @@ def key_of(key, size=0):
 
 ASKED = (
     measure, owned, load_all, sized, ask_until_told, tell_to_stop, raw_key, key_of, forget,
-    few_descriptors, requests, count_clients,
+    few_descriptors, requests, count_clients, log_from,
 )  # fmt: skip
 vars(peer_worker).update({f.__name__: f for f in ASKED})

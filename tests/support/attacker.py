@@ -381,12 +381,12 @@ class Rogue:
         with contextlib.suppress(OSError):
             self.listener.shutdown(socket.SHUT_RDWR)
         self.listener.close()
-        self.udp.close()
         for link in self.links:
             with contextlib.suppress(OSError):
                 link.sock.shutdown(socket.SHUT_RDWR)
         for thread in self.threads:
             thread.join(5)
+        self.udp.close()        # `listen` may answer a ping until it ends
 
     def __enter__(self):
         return self
