@@ -356,7 +356,7 @@ static void tell_closed(struct sim *sim, uint32_t watcher, uint32_t node)
     push(sim, sim->now_us + round_trip_us(sim, watcher, node) * 3 / 2, SIM_CLOSED, watcher, t);
 }
 
-/* It dials its new neighbours. On its own host, a refusal shows that one has ended. */
+/* The node dials the members that it now watches, and so finds those of its host that have ended. */
 static void watch_anew(struct sim *sim, uint32_t node)
 {
     const struct member *watched[SWIM_WATCHED_MAX];

@@ -34,8 +34,9 @@ static uint64_t log_bytes_max(const struct journal *j)
     return j->config.log_bytes_max ? j->config.log_bytes_max : LOG_BYTES_MAX;
 }
 
-/* Each holder may use its allowance before it sees what the others have written. To see that, it lists all files, which
- * many holders must not make more frequent. The first member notices large logs too. */
+/* Each holder may use its allowance before it sees what the others have written. It then lists all files. A log
+ * is split into LOG_SHARES_MAX allowances at most, so that a large fleet does not list more often. The first member
+ * notices a log that grows too large meanwhile. */
 uint64_t room_allowance(const struct journal *j, uint64_t cap_bytes, const struct listing *l, uint64_t bytes)
 {
     uint64_t holders = 1, left = cap_bytes / 2 - min_u64(records_bytes(l) + bytes, cap_bytes / 2);

@@ -586,7 +586,7 @@ size_t swim_watched(const struct swim *s, const struct member *out[SWIM_WATCHED_
 }
 
 void swim_refused(struct swim *s, uint64_t now_ms, const struct addr *addr, uint64_t node_id,
-                  bool closed, struct swim_out *out)
+                  bool has_ended, struct swim_out *out)
 {
     uint32_t i = members_find(&s->members, addr);
     if (!swim_begin(s, now_ms, out) || i == MEMBER_NONE || i == MEMBER_SELF)
@@ -594,7 +594,7 @@ void swim_refused(struct swim *s, uint64_t now_ms, const struct addr *addr, uint
     const struct member *m = members_at(&s->members, i);
     if (m->node_id != node_id || !member_is_live(m))
         return;
-    if (closed || m->state == SWIM_SUSPECT) {
+    if (has_ended || m->state == SWIM_SUSPECT) {
         swim_declare_dead(s, i);
         swim_tell_at_once(s, i);
     } else {

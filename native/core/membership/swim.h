@@ -248,11 +248,10 @@ void swim_proven(struct swim *, uint64_t now_ms, uint64_t wall_ms, const struct 
 #define SWIM_WATCHED_MAX 3u
 size_t swim_watched(const struct swim *, const struct member *out[SWIM_WATCHED_MAX]);
 
-/* Nobody listens at this member's address (ECONNREFUSED). If a connection to it has closed as well,
- * or its Unix socket on this host (both `closed`), or if it answers no probe, it is dead. Otherwise a
- * firewall may have refused. */
+/* Nobody listens at this member's address (ECONNREFUSED). A firewall may have refused, so the member
+ * is dead only if it answers no probe either, or if the caller has a second sign that it `has_ended`. */
 void swim_refused(struct swim *, uint64_t now_ms, const struct addr *, uint64_t node_id,
-                  bool closed, struct swim_out *);
+                  bool has_ended, struct swim_out *);
 
 /* Tell others that this node leaves. Nothing is due afterwards. Idempotent. */
 void swim_leave(struct swim *, uint64_t now_ms, struct swim_out *);

@@ -1,4 +1,4 @@
-/* A call: one write at its caller. Only caller.c, delegation_caller.c and holding.c include this. */
+/* A call: one write at its caller. Only caller.c, delegation_caller.c and held_owners.c include this. */
 #ifndef PEERAGE_REPLICATION_CALL_STATE_H
 #define PEERAGE_REPLICATION_CALL_STATE_H
 
@@ -46,7 +46,7 @@ struct write_call {
         struct list requests;   /* its REPLICATEs */
         struct wal_waiter records;
         uint64_t until_ms, changes;
-        bool has_copies, holds_items;
+        bool has_copies, has_held;
         bool may_defer, has_deferred;   /* this node's share waits until the other requests have left */
         struct delegated_atomic {
             struct blob *answer;        /* the owner's, or NULL */
@@ -70,7 +70,7 @@ void caller_send_items(struct replication *, struct write_call *);
 void caller_send_request(struct replication *, struct write_call *, struct call_item *first);
 void caller_due_at(struct replication *, struct write_call *, uint64_t at_ms);
 
-/* holding.c: make items HELD, if that spares at least so many owners a second wakeup. False: none is. */
-bool holding_plan(const struct member_list *, struct write_call *, unsigned owners_min);
+/* held_owners.c: make items HELD, if that spares at least so many owners a second wakeup. False: none is. */
+bool held_owners_plan(const struct member_list *, struct write_call *, unsigned owners_min);
 
 #endif

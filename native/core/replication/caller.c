@@ -392,7 +392,7 @@ void caller_leave(struct replication *r, const struct waiter *w)
 {
     struct write_call *c = find_call(r, w);
 
-    if (c && c->delegation.holds_items) {
+    if (c && c->delegation.has_held) {
         delegation_stop(r, c);
         caller_send_items(r, c);
     }

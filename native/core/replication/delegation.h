@@ -12,7 +12,8 @@
  * owners, and runs while the backups work.
  *
  * On one host, a thread's batch may take a third round, because a wakeup costs more than a round trip there. Some
- * owners are held back until the others have answered, and then get their REPLICATE and their WRITE at once (holding.c).
+ * owners are held back until the others have answered, and then get their REPLICATE and their WRITE at once
+ * (held_owners.c).
  *
  * The owner stays responsible, and keeps its run. If anything fails, takes long, or the members change,
  * the caller sends a plain HANDBACK, and the owner spreads the write as usual. So it does if it hears

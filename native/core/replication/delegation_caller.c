@@ -61,7 +61,7 @@ void delegation_begin(struct replication *r, struct write_call *c, bool caller_b
     c->delegation.state = DELEGATION_ASKING;
     c->delegation.has_copies = has_copies;
     c->delegation.may_defer = caller_blocks && c->count > 1 && !has_copies;
-    c->delegation.holds_items = c->delegation.may_defer && holding_plan(list, c, r->config.held_owners_min);
+    c->delegation.has_held = c->delegation.may_defer && held_owners_plan(list, c, r->config.held_owners_min);
     c->delegation.changes = r->changes;
     c->delegation.until_ms = r->now_ms + min_u64(r->config.timeout_ms / 2 + 2 * (uint64_t)r->trip_ms_max, WAL_FRESH_MS);
 }
@@ -103,9 +103,9 @@ void delegation_stop(struct replication *r, struct write_call *c)
 {
     c->delegation.state = DELEGATION_OFF;
     c->delegation.has_deferred = false;
-    for (struct call_item *one = c->items; c->delegation.holds_items && one < c->items + c->count; one++)
+    for (struct call_item *one = c->items; c->delegation.has_held && one < c->items + c->count; one++)
         one->state = one->state == ITEM_HELD ? ITEM_UNSENT : one->state;
-    c->delegation.holds_items = false;
+    c->delegation.has_held = false;
     list_remove(&c->delegation.records.of);
     LIST_FOREACH_SAFE(&c->delegation.requests, l) {
         struct request_sent *q = CONTAINER_OF(l, struct request_sent, of_owner);
@@ -239,7 +239,7 @@ static void send_held(struct replication *r, struct write_call *c)
         else
             delegation_stop(r, c);
     }
-    c->delegation.holds_items = false;
+    c->delegation.has_held = false;
 }
 
 /* The notices go with the values, or after them (spread.c). */
@@ -394,7 +394,7 @@ void delegation_go_on(struct replication *r, struct write_call *c)
         do_own_share(r, c);
     if (c->delegation.state == DELEGATION_ASKING && list_empty(&c->requests) && list_empty(&c->delegation.records.of)) {
         record_items(r, c);
-        (c->delegation.holds_items ? send_held : tell_next)(r, c);
+        (c->delegation.has_held ? send_held : tell_next)(r, c);
     }
     if (c->delegation.state == DELEGATION_TELLING && c->delegation.has_copies && awaits_nothing(c))
         tell_next(r, c);

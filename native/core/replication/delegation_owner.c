@@ -72,15 +72,11 @@ bool delegation_keeps_result(struct replication *r, struct run *w)
     return true;
 }
 
-/* After a long stall, the tombstones of later deletes may be gone. Repair knows what to do then. */
 static void take_over(struct replication *r, struct run *w)
 {
     uint64_t patience_ms = caller_patience_ms(r, w->command.verb);
 
-    if (r->now_ms < w->begun_ms + (w->delegation.caller_appends ? min_u64(patience_ms, WAL_FRESH_MS) : patience_ms))
-        spread_take_over(r, w);
-    else
-        spread_leave_to_repair(r, w);
+    spread_take_over(r, w, w->delegation.caller_appends ? min_u64(patience_ms, WAL_FRESH_MS) : patience_ms);
 }
 
 void delegation_tick_run(struct replication *r, struct run *w)

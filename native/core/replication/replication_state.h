@@ -237,8 +237,7 @@ void write_tick(struct replication *);
 void write_free_all(struct replication *);
 void spread_begin(struct replication *, struct run *);
 void spread_tell(struct replication *, struct run *);       /* its records are in the journal */
-void spread_take_over(struct replication *, struct run *);  /* from its caller */
-void spread_leave_to_repair(struct replication *, struct run *);    /* and end it, unconfirmed */
+void spread_take_over(struct replication *, struct run *, uint64_t age_ms_max);     /* from its caller */
 void spread_confirm(struct replication *, struct run *);
 static inline bool spread_notices_wait(const struct replication *r) { return !r->view->has_journal && !has_legacy(r); }
 /* The effect that writes the item to the second tier. Its value is the caller's to set. */

@@ -103,7 +103,8 @@ void spread_confirm(struct replication *r, struct run *w)
         write_end(r, w, MESSAGE_WRITTEN);
 }
 
-void spread_leave_to_repair(struct replication *r, struct run *w)
+/* The write ends unconfirmed. */
+static void leave_to_repair(struct replication *r, struct run *w)
 {
     FOREACH_PARTNER(r, p)
         partners_missed(r, p, w->begun_ms, 0);
@@ -122,7 +123,7 @@ static void end_round(struct replication *r, struct run *w)
     if (!list_empty(&w->requests))
         return;
     if (has_overslept(r, w)) {
-        spread_leave_to_repair(r, w);
+        leave_to_repair(r, w);
         return;
     }
     bool refused = w->answers == ANSWERS_REFUSED;
@@ -410,7 +411,7 @@ static void resume_spreading(struct replication *r, struct run *w)
 void spread_tell(struct replication *r, struct run *w)
 {
     if (has_overslept(r, w)) {
-        spread_leave_to_repair(r, w);
+        leave_to_repair(r, w);
         return;
     }
     if (w->delegation.caller_appends) {
@@ -430,10 +431,11 @@ void spread_tell(struct replication *r, struct run *w)
     begin_round(r, w);
 }
 
-void spread_take_over(struct replication *r, struct run *w)
+/* After a long stall, the tombstones of later deletes may be gone. Repair knows what to do then. */
+void spread_take_over(struct replication *r, struct run *w, uint64_t age_ms_max)
 {
-    if (has_overslept(r, w))
-        spread_leave_to_repair(r, w);
+    if (r->now_ms >= w->begun_ms + age_ms_max || has_overslept(r, w))
+        leave_to_repair(r, w);
     else if (w->delegation.caller_appends)
         record_and_tell(r, w);
     else

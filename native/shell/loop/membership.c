@@ -128,7 +128,7 @@ static void log_effect(struct loop *loop, const struct swim_effect *e)
 void loop_refused(struct loop *loop, const struct addr *a, uint64_t node_id, bool closed)
 {
     struct swim *swim = node_swim(loop->peerage->node);
-    /* Its watchers may have ended with it. On this host, no firewall explains why both ways to it are shut. */
+    /* A firewall can refuse TCP, but not a Unix socket. This finds a worker whose watchers have ended with it. */
     bool has_ended = closed || (addr_same_host(a, &loop->peerage->self) && sockets_lacks_unix(a));
 
     if (swim)

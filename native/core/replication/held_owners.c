@@ -61,7 +61,7 @@ static unsigned choose(const struct member_list *list, const struct replicas *of
     return chosen;
 }
 
-bool holding_plan(const struct member_list *list, struct write_call *c, unsigned owners_min)
+bool held_owners_plan(const struct member_list *list, struct write_call *c, unsigned owners_min)
 {
     if (list->candidates <= owners_min || c->count <= owners_min)
         return false;

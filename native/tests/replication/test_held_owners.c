@@ -1,5 +1,5 @@
 /* A batch on one host, of which some owners get their WRITE together with their REPLICATE
- * (core/replication/holding.c). */
+ * (core/replication/held_owners.c). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
