@@ -72,13 +72,17 @@ void cache_tier_value(struct cache *s, uint64_t load_id, const struct loaded *it
 
     if (!f || f->state != FLIGHT_TIER)
         return;
+    /* A touch or incr of it must lose against the writes that have followed that set. */
+    version = member_list_is_solitary(s->view.list) || version >> 62 ? 0 : version;
+    if (tier_is_outdated(version, f->delete_id)) {
+        choose_loader(s, f, now_ms, fx);
+        return;
+    }
     s->stats.hits_redis++;
     /* Among peers, atomic writes run at the owner. So it keeps such a value too, or its next load would
      * take the key for missing. */
     struct loaded found = *item;
     found.updated &= cache_is_alone(s) || !owns(s, f->channel_hash);
-    /* A touch or incr of it must lose against the writes that have followed that set. */
-    version = member_list_is_solitary(s->view.list) || version >> 62 ? 0 : version;
     finish_flight(s, f, &found, 1, max_u64(f->delete_id, version), TIER_REDIS, asked_ms, now_ms, fx);
 }
 

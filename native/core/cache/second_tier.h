@@ -62,6 +62,9 @@ enum tier_step tier_due(struct tier_ask *, uint64_t now_ms);
  * value. */
 #define TIER_HEAD_BYTES 16u
 
+/* Is the value older than a write of its key that the reader knows? `version` is that of its set, or 0. */
+static inline bool tier_is_outdated(uint64_t version, uint64_t known) { return version && version < known; }
+
 /* How long the server keeps such an entry. */
 static inline uint32_t tier_kept_ms(uint32_t ttl_ms)
 {

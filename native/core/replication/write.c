@@ -4,6 +4,7 @@
  * source answers only once it no longer runs the key's writes itself. An atomic write needs every
  * source to answer. A set or delete goes on without those that don't.
  */
+#include "core/cache/second_tier.h"
 #include "core/replication/delegation.h"
 
 static bool is_atomic(const struct run *w) { return verb_is_atomic(w->command.verb); }
@@ -128,7 +129,8 @@ static void tier_answered(struct replication *r, const struct request_sent *q, c
         write_again(r, w);
         return;
     }
-    if (m && m->kind == MESSAGE_VALUE && value && !e.has_value && e.item.version == q->tag) {
+    if (m && m->kind == MESSAGE_VALUE && value && !e.has_value && e.item.version == q->tag &&
+        !tier_is_outdated(m->delete_id, q->tag)) {
         struct loaded item = loaded_of(m, value);
         e.item = store_item_of(&item, e.item.key, e.item.channel_hash, q->sent_ms);
         e.item.version = max_u64(q->tag, m->delete_id);

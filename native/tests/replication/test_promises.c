@@ -44,6 +44,8 @@ static void the_promises_hold_in_rare_schedules(void **state)
         assert_true(write_chaos(seeds[i], 1, &(struct write_options){.explains = true, .out = stdout}));
     /* A worker that is cut off from all others touches a value that it has read from Redis, and they delete it. */
     assert_true(write_chaos(542, 1, &(struct write_options){.explains = true, .out = stdout, .batches = true}));
+    /* Such a worker increments a value in Redis, and hears from a peek that they have deleted it. */
+    assert_true(write_chaos(30, 1, &(struct write_options){.explains = true, .out = stdout, .batches = true}));
     /* A side touches an outdated value just before it empties itself, and the other side is its backup by then. */
     assert_true(write_chaos(25, 1, &(struct write_options){.fault = "two-restores", .explains = true, .out = stdout}));
 }
