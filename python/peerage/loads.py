@@ -16,11 +16,12 @@ import contextvars
 import inspect
 import signal
 import traceback
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from typing import Any, Protocol
 
 from . import checks, errors, greenlets
 from ._native import PASS_TYPE, WHOLE_BYTES_MAX, Hit, Load, Node, chain
+from .processes._connections import async_job_connections, job_connections
 from .terms import Item, Loaded, Terms
 from .tracing import trace_here, within_trace
 
@@ -160,6 +161,16 @@ class Running:
         if not self._begun:
             self._node.lose(self._load.load_id)
 
+    @contextlib.contextmanager
+    def preparing(self) -> Iterator[None]:
+        """An error before the function fails the load, or its callers would wait in vain."""
+        try:
+            yield
+        except Exception as error:
+            self._begun = True
+            self._fail(self._load.load_id, error)
+            raise
+
     def hit(self) -> Hit:
         """Its own caller gets the very object that the function returned."""
         return loaded(self.result)
@@ -202,6 +213,14 @@ def run_apart(node: Node, work: Work, load: Load) -> Hit:
     return contextvars.Context().run(_run_at, _trace_of(load), node, work, load)
 
 
+def run_for_others(node: Node, work: Work, load: Load) -> None:
+    """`run_apart`, on a loader thread. What it raises has been told to those who wait."""
+    with contextlib.suppress(BaseException), contextlib.ExitStack() as stack:
+        with Running(node, work, load).preparing():
+            stack.enter_context(job_connections(keeps=True))
+        run_apart(node, work, load)
+
+
 def _run_at(trace: bytes, node: Node, work: Work, load: Load) -> Hit:
     with within_trace(trace):
         return run(node, work, load)
@@ -225,10 +244,10 @@ def task_apart(
 
 
 async def _arun_at(trace: bytes, run_it: Callable[[Running], Awaitable[Any]], running: Running) -> Any:
-    from .processes._connections import async_job_connections
-
     with within_trace(trace):
-        async with async_job_connections():
+        async with contextlib.AsyncExitStack() as stack:
+            with running.preparing():
+                await stack.enter_async_context(async_job_connections())
             return await run_it(running)
 
 

@@ -8,7 +8,6 @@ to its parent; it forgets that one, and becomes a node of its own when it asks.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import contextvars
 import logging
 import os
@@ -22,7 +21,7 @@ from . import _native, greenlets, settings, tracing
 from ._native import ClosedError, Load
 from .figures import Figures
 from .inboxes import Inboxes
-from .loads import Registry, run_apart
+from .loads import Registry, run_for_others
 from .loops import Loops, in_loop, weakly
 from .processes import _exits, _uwsgi
 from .processes._autostart import Autostart
@@ -410,12 +409,9 @@ class Node:
 
     def _run_load(self, load: Load) -> None:
         """A plain function that runs at the owner, on a thread of its own."""
-        from .processes._connections import job_connections
-
         work = self.registry.work_of(load)
         if work is not None:
-            with contextlib.suppress(BaseException), job_connections(keeps=True):   # it has been told to those who wait
-                run_apart(self.native, work, load)
+            run_for_others(self.native, work, load)
 
 
 def has_nodes() -> bool:
