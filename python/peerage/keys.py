@@ -19,6 +19,7 @@ CHANNEL_BYTES_MAX = 255
 NAME_BYTES_MAX = 255
 TAGS_MAX = 7
 MARKS = b"\0marks"          # a delete of this channel drops a tag, or a cache (peerage.h)
+MANY_END = "[]"             # of the name of a `cached_many` function, in keys
 READABLE_BYTES = 320        # of a key that is hashed: both names, and some of the values
 
 # If a function of `vary` returns this, the call runs its function, and neither reads nor stores a result.

@@ -220,6 +220,24 @@ def test_the_command_line_clears_a_function_or_a_cache(site):
     assert worker("each(same), posts(None, 2), posts(None, 3)") == [["third"], "third", "first"]
 
 
+@pytest.mark.parametrize("options", ["", "version=2", "name='shop.users'"])
+def test_the_command_line_clears_a_function_of_lists_with_and_without_workers(site, options):
+    site.keep_state()
+    source = f"@cache.cached_many({options})\ndef users(ids): return dict.fromkeys(ids, row())"
+    (worker,) = site.start(source)
+    assert worker("users([1, 2])[2]") == "first"
+    site.write("second")
+    assert site.command("clear", "shop.users").returncode == 0
+    assert worker("users([1, 2])[2]") == "second"
+
+    site.stop()
+    site.write("third")
+    assert site.command("clear", "shop.g").stderr.endswith("shop.users\n")
+    assert "from this host's files" in site.command("clear", "shop.users").stdout
+    (worker,) = site.start(source)
+    assert worker("users([1, 2])[2]") == "third"
+
+
 @pytest.mark.usefixtures("redis")
 def test_redis_learns_invalidate_all_and_the_last_four_versions(site):
     site.env["ENABLE_PEERS"] = "false"

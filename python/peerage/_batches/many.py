@@ -16,7 +16,7 @@ from .._values.signatures import POSITIONAL
 from ..asking import Report, achange, change
 from ..call_keys import VARIABLE, Arguments
 from ..functions import BoundFunction, Definition
-from ..keys import Names, is_readable, named
+from ..keys import MANY_END, Names, is_readable, named
 from ..loads import Work
 from .batch import Batch, entries_of
 
@@ -124,7 +124,7 @@ class ManyDefinition(Definition):
 
     def _prefix(self, names: Names, version: int | str | None) -> bytes:
         """Its entries are no results of a `cached` function with the same name."""
-        return names.prefix + b":" + named("a function", self.name + "[]", version)
+        return names.prefix + b":" + named("a function", self.name + MANY_END, version)
 
     def _make_callable(self) -> Any:
         self.list_parameter = _find_list(self.function, self.signature.parameters)

@@ -13,7 +13,7 @@ from .._functions.invalidation import drop_all
 from .._functions.versions import LISTS, Versions
 from .._listing import known, pages
 from ..asking import Report, change
-from ..keys import Names, without_versions
+from ..keys import MANY_END, Names, without_versions
 from ..node import Node
 from ..typed_keys import Unknown
 
@@ -68,10 +68,11 @@ def _add_stored(node: Node, name: str, meant: Meanings) -> None:
     starts = {start.groups() for source in pages.members(node) for page in pages.read(node, source, request)
               for start in map(_START.match, page) if start}
     for cache, function in starts:
-        meant.names.update(map(_name_of, filter(None, (cache, function))))
-        if _name_of(cache) == name:
+        cache_name, function_name = _name_of(cache), _name_of(function or b"").removesuffix(MANY_END)
+        meant.names.update(filter(None, (cache_name, function_name)))
+        if cache_name == name:
             meant.caches.add(cache)
-        if function and _name_of(function) == name:
+        if function and function_name == name:
             meant.functions.add(cache + b":" + function)
 
 
