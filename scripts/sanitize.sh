@@ -7,7 +7,7 @@
 #   SANITIZER=thread scripts/sanitize.sh        with TSan, and fewer tests, because TSan does not
 #                                               support threads after a fork
 #
-# It takes about two minutes. The library of the sanitizer must be loaded first in every process, so tests
+# It takes a few minutes. The library of the sanitizer must be loaded first in every process, so tests
 # that start a Python with an environment of its own can't run here.
 #
 # An old ASan may hold the lock of its heap during a fork, and the child then hangs in malloc. So the tests
@@ -19,6 +19,7 @@ set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=lib/setup.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 cd "$ROOT"
+unset PYTHONDONTWRITEBYTECODE       # each process would compile the package anew
 
 lock_setup
 say "Checking what is installed"

@@ -56,6 +56,12 @@ build_native()
     quietly "make-$1.log" make -C native -j"$JOBS" "build-$1" || die "the native tests could not be built, see above"
 }
 
+# Once, or each process of pytest would do it at the same time. The run itself reports a test that can't be imported.
+compile_tests()
+{
+    [ -d tests/__pycache__ ] || quietly collect.log "$VENV/bin/python" -m pytest --collect-only -q "${selection[@]}" || true
+}
+
 prepare_plain()
 {
     needs_plain_tests
@@ -66,6 +72,7 @@ prepare_plain()
     install_peerage $extras
     say "Building the native tests"
     build_native check
+    compile_tests
 }
 
 prepare_all()
@@ -73,22 +80,23 @@ prepare_all()
     needs_test
     install_packages
     make_venv
-    say "Building the native tests with sanitizers, in the background"
+    say "Building the native tests, in the background"
     # pip uses one processor, and often waits for the network.
     (
         trap end_started EXIT
         trap 'exit 143' TERM
         build_native asan
         build_native tsan
+        build_native check
     ) &
     local builder=$!
     # shellcheck disable=SC2064      # with the value of now
     trap "kill $builder 2>/dev/null; end_started" EXIT
-    install_peerage test
-    say "Building the native tests and the earlier releases"
-    build_native check
+    PIP_COMPILE=0 install_peerage test      # the tests import a small part of what is installed
+    say "Building the earlier releases"
     quietly releases.log "$VENV/bin/python" tests/support/releases.py ||
         die "an earlier release could not be built, see above"
+    compile_tests
     wait $builder
     trap end_started EXIT
 }
