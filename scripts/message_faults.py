@@ -89,10 +89,10 @@ class Worker:
 FAULTS = [Worker.kill, Worker.leave, Worker.stop, Worker.cut_off]
 
 
-def run(hosts: Hosts, folder: Path, minutes: float, longest: float) -> tuple[Result, dict[str, int]]:
+def run(hosts: Hosts, folder: Path, minutes: float, longest: float, role: str) -> tuple[Result, dict[str, int]]:
     env = clean_environment() | {
         "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32),
-        "PEERS": hosts.peers}
+        "PEERS": hosts.peers, "PEER_ROLE": role}
     workers = [Worker(hosts, i, folder, env, longest) for i in range(len(hosts.names))]
     faults: collections.Counter[str] = collections.Counter()
     try:
@@ -121,6 +121,7 @@ def main() -> None:
     parser.add_argument("--minutes", type=float, default=1.0, help="(%(default)s)")
     parser.add_argument("--longest", type=float, default=30.0, metavar="S", help="the longest fault (%(default)s)")
     parser.add_argument("--hosts", type=int, default=4, help="(%(default)s)")
+    parser.add_argument("--role", choices=["worker", "guest"], default="worker", help="of all nodes (%(default)s)")
     parser.add_argument("--seed", type=int, help="for the order of faults")
     parser.add_argument("--json", action="store_true", help="print one JSON object")
     args = parser.parse_args()
@@ -130,7 +131,7 @@ def main() -> None:
     hosts = Hosts(args.hosts)
     try:
         with tempfile.TemporaryDirectory(prefix="messages-") as folder:
-            result, faults = run(hosts, Path(folder), args.minutes, args.longest)
+            result, faults = run(hosts, Path(folder), args.minutes, args.longest, args.role)
     finally:
         hosts.close()
     report = result._asdict() | {"wrong": len(result.wrong), "faults": faults}

@@ -2,7 +2,7 @@
 here. After the line "quiet" on its standard input it publishes no more, and the slow ones catch up. At the end of the
 input it leaves in order. Its log has one line for each thing that happens:
 
-    ["publish", "a", 0, 81.20]                      the first message of this topic from here, before it is published
+    ["publish", "a", 0, 81.20]                      the first message of this topic from here, and when its call began
     ["begin", "a", "slow", 81.21]                   this reader has subscribed
     ["get", "a", "slow", 3, 17, 81.25]              message 17 of worker 3
     ["lost", "a", "slow", "link", 81.26]
@@ -32,10 +32,11 @@ class Worker:
     def __init__(self, folder: Path, number: int) -> None:
         self.number, self.published = number, collections.Counter[str]()
         self.log = os.open(folder / f"{number}.log", os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
+        self.is_guest = os.environ["PEER_ROLE"] == "guest"
         self.bus = peerage.bus("faults")
 
-    def write(self, *what: Any) -> None:
-        os.write(self.log, json.dumps([*what, time.monotonic()]).encode() + b"\n")
+    def write(self, *what: Any, at: float | None = None) -> None:
+        os.write(self.log, json.dumps([*what, at or time.monotonic()]).encode() + b"\n")
 
     async def read(self, topic: str, reader: str) -> None:
         async def hear(message: tuple[int, int, bytes]) -> None:
@@ -46,14 +47,23 @@ class Worker:
         await self.bus.subscribe(topic, hear, lost=lambda reason: self.write("lost", topic, reader, reason))
         self.write("begin", topic, reader)
 
+    def publish_one(self, topic: str, padding: bytes) -> None:
+        """A worker's message counts once its call has begun. A guest's counts once the call has returned (see "What a
+        guest does" in docs/PROCESSES.md)."""
+        number, began = self.published[topic], time.monotonic()
+        if not self.is_guest:
+            self.write("publish", topic, number, at=began)
+        self.bus.publish(topic, (self.number, number, padding))
+        if self.is_guest:
+            self.write("publish", topic, number, at=began)
+        self.published[topic] += 1
+
     async def publish(self) -> None:
         while True:
             topic = random.choice(TOPICS)
             bursts = random.randrange(BURST_EVERY) == 0
             for _ in range(BURST if bursts else 1):
-                self.write("publish", topic, self.published[topic])
-                self.bus.publish(topic, (self.number, self.published[topic], bytes(BURST_BYTES if bursts else 0)))
-                self.published[topic] += 1
+                self.publish_one(topic, bytes(BURST_BYTES if bursts else 0))
             await asyncio.sleep(PAUSE_S)
 
     async def run(self) -> None:

@@ -45,12 +45,16 @@ def test_a_reader_can_miss_what_was_published_before_it_began():
 
 
 @pytest.mark.skipif(bool(why_not()), reason=why_not())
-def test_nothing_is_lost_without_a_word_while_workers_and_links_fail():
+@pytest.mark.parametrize("role", ["worker", "guest"])
+def test_nothing_is_lost_without_a_word_while_workers_and_links_fail(role):
     for minutes in "0.2", "0.6":        # a busy machine may not reach a fault that loses anything in the short run
         done = subprocess.run([sys.executable, SCRIPTS / "message_faults.py", "--minutes", minutes, "--longest", "4",
-                               "--json", "--seed", "6"], text=True, capture_output=True, timeout=140)  # fmt: skip
+                               "--role", role, "--json", "--seed", "6"],
+                              text=True, capture_output=True, timeout=140)  # fmt: skip
         assert done.returncode == 0, done.stderr
         report = json.loads(done.stdout)
         if report["missing"]:
             break
     assert report["missing"] > 0 and report["told"], report     # or the run has proven nothing
+    if role == "worker" and "kill" in report["faults"]:
+        assert "worker" in report["told"], report
