@@ -121,7 +121,7 @@ def main() -> None:
     parser.add_argument("--minutes", type=float, default=1.0, help="(%(default)s)")
     parser.add_argument("--longest", type=float, default=30.0, metavar="S", help="the longest fault (%(default)s)")
     parser.add_argument("--hosts", type=int, default=4, help="(%(default)s)")
-    parser.add_argument("--role", choices=["worker", "guest"], default="worker", help="of all nodes (%(default)s)")
+    parser.add_argument("--role", choices=["worker", "guest"], default="worker", help="every node's role (%(default)s)")
     parser.add_argument("--seed", type=int, help="for the order of faults")
     parser.add_argument("--json", action="store_true", help="print one JSON object")
     args = parser.parse_args()

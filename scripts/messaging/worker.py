@@ -48,8 +48,8 @@ class Worker:
         self.write("begin", topic, reader)
 
     def publish_one(self, topic: str, padding: bytes) -> None:
-        """A worker's message counts once its call has begun. A guest's counts once the call has returned (see "What a
-        guest does" in docs/PROCESSES.md)."""
+        """The checker expects every logged message to arrive or be reported as lost. A guest promises that only when
+        `publish` has returned (docs/PROCESSES.md), so it logs after the call."""
         number, began = self.published[topic], time.monotonic()
         if not self.is_guest:
             self.write("publish", topic, number, at=began)
