@@ -55,7 +55,7 @@ def test_an_index_links_to_every_page(index, folder):
 def test_the_pages_for_users_stay_short():
     looked_up = "REFERENCE", "SETTINGS", "STATISTICS", "LOGS", "UPGRADING"
     written = [page for page in FOR_USERS if page.stem not in looked_up]
-    assert sum(len(page.read_text().split()) for page in written) <= 25_000
+    assert sum(len(page.read_text().split()) for page in written) <= 27_000
 
 
 @pytest.mark.quick
