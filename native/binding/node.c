@@ -372,7 +372,7 @@ static PyMethodDef methods[] = {
     {"open_journal", METHOD_CAST(snapshots_open_journal), METH_VARARGS, NULL},
     {"restore", METHOD_CAST(snapshots_restore), METH_VARARGS, NULL},
     {"remove_at_write", METHOD_CAST(snapshots_remove_at_write), METH_VARARGS, NULL},
-    {"heir_epoch", METHOD_CAST(snapshots_heir_epoch), METH_NOARGS, NULL},
+    {"custody", METHOD_CAST(snapshots_custody), METH_NOARGS, NULL},
     {"caught_up", METHOD_CAST(snapshots_caught_up), METH_VARARGS, NULL},
     {"here", METHOD_CAST(presence_here), METH_VARARGS, NULL},
     {"gone", METHOD_CAST(presence_gone), METH_O, NULL},

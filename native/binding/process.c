@@ -4,8 +4,6 @@
 #include <pthread.h>
 #include <unistd.h>
 
-#include "shell/runtime/stats.h"
-
 /* set_guest(is_guest) */
 PyObject *process_set_guest(struct node_object *self, PyObject *is_guest)
 {

@@ -3,6 +3,7 @@
 #define PEERAGE_BINDING_PROCESS_H
 
 #include "binding.h"
+#include "shell/runtime/stats.h"
 
 /* process.c */
 PyObject *process_count_uncached(struct node_object *self, PyObject *unused);
@@ -19,7 +20,7 @@ PyObject *snapshots_save(struct node_object *self, PyObject *args);
 PyObject *snapshots_open_roster(struct node_object *self, PyObject *args);
 PyObject *snapshots_open_journal(struct node_object *self, PyObject *args);
 PyObject *snapshots_restore(struct node_object *self, PyObject *args);
-PyObject *snapshots_heir_epoch(struct node_object *self, PyObject *unused);
+PyObject *snapshots_custody(struct node_object *self, PyObject *unused);
 PyObject *snapshots_remove_at_write(struct node_object *self, PyObject *args);
 PyObject *snapshots_log_writes(struct node_object *self, PyObject *args);
 PyObject *snapshots_caught_up(struct node_object *self, PyObject *args);

@@ -119,13 +119,17 @@ PyObject *snapshots_remove_at_write(struct node_object *self, PyObject *args)
     return native ? make_result(peerage_remove_at_write(native->p, path), 0) : NULL;
 }
 
-/* heir_epoch() */
-PyObject *snapshots_heir_epoch(struct node_object *self, PyObject *unused)
+/* custody() */
+PyObject *snapshots_custody(struct node_object *self, PyObject *unused)
 {
     struct native_node *native = node_native(self);
 
     (void)unused;
-    return native ? PyLong_FromUnsignedLongLong(peerage_heir_epoch(native->p)) : NULL;
+    if (!native)
+        return NULL;
+    struct custody c = stats_custody(native->p);
+    return Py_BuildValue("KKKiNN", peerage_heir_epoch(native->p), c.writes, c.pushes_taken, c.journal,
+                         PyBool_FromLong(c.has_recovered), PyBool_FromLong(c.has_access));
 }
 
 /* caught_up(epoch) */

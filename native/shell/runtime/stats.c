@@ -165,6 +165,16 @@ void peerage_unreadable(peerage *p) { count(&p->totals.unreadable); }
 
 void stats_count_uncached(struct peerage *p) { count(&p->totals.uncached_functions); }
 
+struct custody stats_custody(struct peerage *p)
+{
+    pthread_mutex_lock(&p->lock);
+    struct replication_stats r = replication_stats(node_replication(p->node), clock_now_ms());
+    struct journal_stats j = p->journaling.core ? journal_stats(p->journaling.core) : (struct journal_stats){0};
+    bool has_access = cache_view(node_cache(p->node))->directory.access == ACCESS_GRANTED;
+    pthread_mutex_unlock(&p->lock);
+    return (struct custody){r.writes_applied, r.taken, (int)j.state, j.recoveries > 0, has_access};
+}
+
 int peerage_stats(peerage *p, struct peerage_stat *out, int room)
 {
     struct sink k = {out, room, 0};

@@ -18,4 +18,12 @@ struct stats_round;
 /* Ask other nodes, and wait for at most timeout_ms. The round's values belong to the caller. */
 void stats_ask(struct peerage *, const struct stats_question *, struct stats_round *);
 
+/* What decides whether a node restores, removes or writes a snapshot. */
+struct custody {
+    uint64_t writes, pushes_taken;      /* applied here; entries that others have handed over */
+    int journal;                        /* enum journal_state */
+    bool has_recovered, has_access;     /* from the journal; to PEER_STATE_DIR, if there is one */
+};
+struct custody stats_custody(struct peerage *);
+
 #endif

@@ -16,14 +16,14 @@ from typing import Any
 
 from .. import _native
 from ..keys import Names
-from ._snapshot_files import SnapshotFiles, digest, places
+from ._snapshot_files import SnapshotFiles, digest, places_of
 
 CODES = Names("peerage once", copies=False).prefix + b"=left "      # as leases/once_stores.py names them
 
 
 def has_stored_entries(settings: Mapping[str, Any]) -> bool:
     """Is there a journal, or a snapshot?"""
-    found = places(settings, 0)
+    found = places_of(settings, 0)
     return any(files.pending() for files in found) or JournalFolder(found[0], settings).has_files
 
 
@@ -68,18 +68,14 @@ class JournalFolder:
         if not master:
             return self._files.is_private() and self.path.is_dir()
         try:
-            self.make(master)
+            self._files.make_folder()
+            if not self.path.is_dir():
+                self._files.touch(self.sentinel(master))
+                self._files.make_inside(self.path)
         except OSError:
             if not self._files.is_durable:      # else the engine reports it, and begins once there is a folder
                 raise
         return True
-
-    def make(self, master: str) -> None:
-        self._files.make_folder()
-        if not self.path.is_dir():
-            self._files.touch(self.sentinel(master))
-            self.path.mkdir(0o700, exist_ok=True)
-            self._files.give_to_owner(self.path)
 
     def open(self, native: _native.Node, master: str) -> None:
         sentinel = os.fsencode(self.sentinel(master).absolute()) if master else None

@@ -17,11 +17,6 @@ GRANTED, APART = 1, 3       # of the statistic `state_dir`
 NAMED_MAX = 8
 
 
-def lacks_access(stats: Mapping[str, Any]) -> bool:
-    """Do others use the directory, whom this node has not joined?"""
-    return bool(stats["state_dir"] > GRANTED)
-
-
 def is_apart(native: _native.Node) -> bool:
     return bool(native.stats()["state_dir"] == APART)
 
@@ -60,8 +55,7 @@ class Roster:
         if self._files and self._path and not os.path.exists(self._path):
             with contextlib.suppress(OSError):
                 self._files.make_folder()
-                self._path.mkdir(0o700)
-                self._files.give_to_owner(self._path)
+                self._files.make_inside(self._path)
 
     def open(self, native: _native.Node) -> None:
         if self._path:

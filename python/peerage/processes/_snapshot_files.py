@@ -38,7 +38,7 @@ REVOKED_S = 2           # the modification time of a file that could not be set 
 Opened = dict[Path, int]
 
 
-def places(settings: Mapping[str, Any], master_pid: int) -> list[SnapshotFiles]:
+def places_of(settings: Mapping[str, Any], master_pid: int) -> list[SnapshotFiles]:
     """PEER_STATE_DIR if it is set, then the default directory."""
     default = SnapshotFiles({name: value for name, value in settings.items() if name != "state_dir"}, master_pid)
     return [SnapshotFiles(settings, master_pid), default] if "state_dir" in settings else [default]
@@ -72,10 +72,7 @@ class SnapshotFiles:
             # All of a user's applications share this folder, and may have the same label.
             self.folder, self.master = Path(f"/tmp/peerage-{os.geteuid()}/snapshots"), _identity(master_pid)
             self._fleets = [digest(f"{label}\0{secret.lower()}") for secret in show(settings["secret"]).split(",")]
-
-    @property
-    def fleet(self) -> str:
-        return self._fleets[0]
+        self.fleet = self._fleets[0]
 
     def next_master(self) -> str:
         return ANY_MASTER if self.is_durable else _identity(new_master(self._master_pid)) or self.master
@@ -204,8 +201,9 @@ class SnapshotFiles:
                 os.fchown(fd, self.folder.stat().st_uid, -1)
         return fd
 
-    def give_to_owner(self, folder: Path) -> None:
-        """For root's command beside another user's service."""
+    def make_inside(self, folder: Path) -> None:
+        """Root's command beside another user's service gives the new folder to that user."""
+        folder.mkdir(0o700, exist_ok=True)
         if os.geteuid() == 0:
             fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
             with contextlib.suppress(OSError):
@@ -214,11 +212,9 @@ class SnapshotFiles:
 
     def remove(self, paths: list[Path]) -> None:
         """Journals go last, and for good: a snapshot without them, or after a power failure, undoes deletes."""
-        if not paths:
-            return
         for path in sorted(paths, key=is_journal):
             path.unlink(missing_ok=True)
-        if self.is_durable:
+        if paths and self.is_durable:
             _sync_folder(self.folder)
 
     def reject(self) -> None:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
+from collections.abc import Callable
 from pathlib import Path
 
 from .. import _native
@@ -25,26 +26,24 @@ class StepBack:
         self._native, self._places = native, [files for files in places if files.master]
         self._is_guest = False
         self._snapshot: Path | None = None
-        self._taken = -1.0      # entries that others had handed to it, at the last snapshot
+        self._taken = -1        # entries that others had handed to it, at the last snapshot
         self._log_fd = -1
         log.warning("gunicorn is about to time this worker out: it hands its entries off")
 
-    def go_on(self) -> None:
+    def go_on(self, taken: int) -> None:
         """Call it often: the others may be stepping back too."""
         if any(member.owns and not member.guest and not member.self for member in self._native.members()):
             if not self._is_guest:
                 self._native.set_guest(True)
                 self._is_guest = True
-        elif self._places and (taken := self._native.stats()["pushes_taken"]) != self._taken:
+        elif self._places and taken != self._taken:
             try:
                 self._save(self._places[0])
                 self._taken = taken
             except (OSError, MemoryError) as error:
                 failed = self._places.pop(0)
                 if not self._places:
-                    log.warning(
-                        "No snapshot was written, so this worker's entries are lost: %s: %s", failed.folder, error
-                    )
+                    log.warning("No snapshot was written, so this worker's entries are lost: %s: %s", failed.folder, error)
 
     def _save(self, files: SnapshotFiles) -> None:
         with files.created() as partial:
@@ -65,10 +64,9 @@ class StepBack:
             with contextlib.suppress(OSError):      # then a claim removes or rejects it
                 self._snapshot.unlink()
 
-    def undo(self) -> None:
-        """The worker has resumed. Claim the host's snapshots next, and then call `close`."""
+    def undo(self, claim_snapshots: Callable[[], None]) -> None:
+        """The worker has resumed. It logs its writes until the host's snapshots are gone."""
         self._drop_snapshot()
         self._native.set_guest(False)
-
-    def close(self) -> None:
+        claim_snapshots()
         self._log_to(-1)
