@@ -79,6 +79,8 @@ TABLES = {
     }, {**{f"argument: {name}": name.lower() for name in ("int", "UUID", "date", "enum", "dataclass", "model")},
         "result: text of 56 KB": "text", **{f"result: 50 {name}": name for name in ("dicts", "dataclasses", "models")},
         "Django's `cached`": "django"}),
+    "unlocalized": Table("ordinary_hit", {"`localized=False`": "ours", "default": "localized", "ratio": "ratio"}, {
+        "Django's `cached`": "ordinary_hit_unlocalized"}),
     "invalidate_all": Table("invalidate_all", {"a million results": "ours", "1,000 results": "against"}, {
         "one call": "invalidate_all"}),
     "cached_many": Table("cached_many", BASELINE, {

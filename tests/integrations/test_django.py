@@ -357,6 +357,52 @@ def test_each_language_has_results_of_its_own():
         assert greeting() == "cs" and len(site.runs) == 3
 
 
+def in_each_locale(function):
+    with translation.override("cs"), timezone.override("Europe/Prague"):
+        czech = function()
+    return function(), czech
+
+
+@pytest.mark.parametrize("localized, after_refresh", [(False, (2, 2)), (True, (2, 1))])
+def test_a_refresh_renews_all_languages_only_if_they_share_the_result(table, localized, after_refresh):
+    amount = cached(name=f"amount {localized}", localized=localized)(price.__wrapped__)
+    assert in_each_locale(amount) == (1, 1) and len(site.runs) == 1 + localized
+    change(2)
+    amount.refresh()
+    assert in_each_locale(amount) == after_refresh
+
+
+@pytest.mark.parametrize("drop", [
+    lambda f: f.invalidate(), lambda f: f.invalidate_all(), lambda f: invalidate_tag("prices"), lambda f: cache.clear()])
+def test_every_invalidation_reaches_a_result_for_all_languages(table, drop):
+    amount = cached(price.__wrapped__, name="for all", localized=False, tags=["prices"])
+    assert in_each_locale(amount) == (1, 1) and len(site.runs) == 1
+    change(2)
+    drop(amount)
+    assert in_each_locale(amount) == (2, 2)
+
+
+def test_a_result_for_all_languages_follows_transactions_and_tenants(table):
+    amounts = cached_many(name="amounts", localized=False)(lambda ids: dict.fromkeys(ids, price.__wrapped__()))
+    with contextlib.suppress(KeyError), transaction.atomic():
+        change(2)
+        assert amounts([1]) == {1: 2}
+        raise KeyError
+    assert in_each_locale(lambda: amounts([1])) == ({1: 1}, {1: 1}) and len(site.runs) == 2
+    tenant = ["a"]
+    backend = {"BACKEND": "peerage.integrations.django.PeerageCache", "KEY_FUNCTION": lambda *_: tenant[0]}
+    with override_settings(CACHES={"default": backend}):
+        whose = cached(name="whose", localized=False)(lambda: tenant[0])
+        assert whose() == "a"
+        tenant[0] = "b"
+        assert whose() == "b"
+
+
+def test_localized_is_true_or_false():
+    with pytest.raises(TypeError, match="localized: True or False, not str"):
+        cached(localized="no")
+
+
 # -- settings -------------------------------------------------------------------------------------
 
 

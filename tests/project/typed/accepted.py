@@ -5,6 +5,7 @@ from typing import assert_type
 
 import peerage
 from peerage import Hit, Key, Report
+from peerage.integrations import django
 
 cache = peerage.cache(ttl="10m")
 pages = peerage.Peers.from_env().cache("pages", ttl=datetime.timedelta(hours=1), vary=lambda: "de")
@@ -84,3 +85,21 @@ async def lists() -> None:
     assert_type(users.invalidate([1], 7), Report)
     assert_type(await Stock().counts(["a"]), dict[str, int])
     assert_type(await Stock().counts.ainvalidate(["a"]), Report)
+
+
+@django.cached
+def related(pk: int) -> list[int]:
+    return [pk]
+
+
+class Article:
+    @django.cached(ttl="1h", tags=["article:{pk}"], ignore=["self"], localized=False)
+    async def views(self, pk: int) -> int:
+        return pk
+
+
+async def in_django() -> None:
+    assert_type(related(7), list[int])
+    assert_type(related.invalidate(pk=7), Report)
+    assert_type(await Article().views(7), int)
+    assert_type(django.cached(len, ttl=5, name="len", localized=False)("a"), int)

@@ -1,6 +1,7 @@
 """A type checker finds each marked line, and no other."""
 
 import peerage
+from peerage.integrations import django
 
 cache = peerage.cache(ttl=[])                   # wrong
 peerage.cache(tll=5)                            # wrong
@@ -49,3 +50,13 @@ def users(ids: list[int], shop: int) -> dict[int, str]:
 users(1, shop=7)                                # wrong
 users.invalidate(["1"], shop=7)                 # wrong
 users.refresh([1], shop=7)                      # wrong
+
+
+@django.cached(ttl="1h", localized=False)
+def related(pk: int) -> list[int]:
+    return [pk]
+
+
+related("7")                                    # wrong
+related.invalidate()                            # wrong
+django.cached(tll="1h")                         # wrong

@@ -1,20 +1,21 @@
 """Cached functions and whole pages share one cache, so that one tag reaches both.
 
-Each language and each time zone has results of its own, as with Django's `cache_page`.
+Each language and each time zone has results of its own, as with Django's `cache_page`, unless a function says
+`localized=False`.
 """
 
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, cast, overload
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Any, Concatenate, cast, overload
 
 from django.conf import settings
 from django.core.cache.backends.base import get_key_func
 from django.utils.timezone import get_current_timezone_name
 from django.utils.translation import get_language
 
-from ... import _door
+from ... import _door, checks
 from ... import default as of_process
 from ...asking import Report
 from ...cache import Cache
@@ -23,7 +24,12 @@ from ._definitions import defined
 from ._transactions import has_invalidated, now_and_on_commit, written_transactions
 
 if TYPE_CHECKING:
-    from ..._batches.types import ById, CachedMany, ManyDecorator, P
+    from typing_extensions import Unpack
+
+    from ..._batches.types import ById, CachedMany, ManyDecorator
+    from ..._native import CachedFunction, ClassFunction
+    from ...cache import Decorator, P, R, T
+    from ...options import Options
 
 
 def _scope() -> object:
@@ -41,22 +47,46 @@ _key_function = functools.cache(get_key_func)
 
 @functools.cache
 def results() -> Cache:
-    cache = of_process.cache("django.results", vary=(get_language, get_current_timezone_name, _scope))
+    return defined(_varying_by(get_language, get_current_timezone_name, _scope))
+
+
+def _varying_by(*vary: Callable[[], object]) -> Cache:
+    cache = of_process.cache("django.results", vary=vary)
     _door.terms(cache).transactions = written_transactions
-    return defined(cache)
+    return cache
 
 
-def cached(template: Any = None, /, **options: Any) -> Any:
+def _cache_for(localized: bool) -> Cache:
+    """Both have one name, so they share tags, definitions and `clear`."""
+    if not isinstance(localized, bool):
+        raise TypeError(f"localized: True or False, not {checks.kind(localized)}")
+    by_locale = results()
+    return by_locale if localized else _varying_by(_scope)
+
+
+@overload
+def cached(function: Callable[Concatenate[type[T], P], R], /) -> ClassFunction[Concatenate[type[T], P], R]: ...
+@overload
+def cached(
+    function: Callable[P, R], /, *, localized: bool = True, channel: str | None = None, ignore: Iterable[str] = (),
+    name: str | None = None, version: int | str | None = None, tags: Iterable[str] = (), **options: Unpack[Options],
+) -> CachedFunction[P, R]: ...
+@overload
+def cached(
+    template: str | None = None, /, *, localized: bool = True, channel: str | None = None, ignore: Iterable[str] = (),
+    name: str | None = None, version: int | str | None = None, tags: Iterable[str] = (), **options: Unpack[Options],
+) -> Decorator: ...
+def cached(template: Any = None, /, *, localized: bool = True, **options: Any) -> Any:
     """Decorate a function, as `Cache.cached` does, with the same options:
 
         @cached(ttl="10m", tags=["shop:{shop_id}"])
         def offers(shop_id): ...
 
-    Each language and time zone has its own results. Inside `atomic`, `offers.invalidate(7)` deletes at once, and again
-    on commit."""
+    Each language and time zone has its own results; with `localized=False`, all share one. Inside `atomic`,
+    `offers.invalidate(7)` deletes at once, and again on commit."""
     if callable(template) or isinstance(template, classmethod):
-        return cached()(template)
-    decorate = results().cached(template, **options)
+        return cached(localized=localized, **options)(cast("Any", template))
+    decorate = _cache_for(localized).cached(template, **options)
 
     def decorated(function: Any) -> Any:
         made: Any = decorate(function)
@@ -72,13 +102,13 @@ def cached(template: Any = None, /, **options: Any) -> Any:
 @overload
 def cached_many(function: Callable[P, ById], /) -> CachedMany[P, ById]: ...
 @overload
-def cached_many(template: str | None = None, /, **options: Any) -> ManyDecorator: ...
-def cached_many(template: Any = None, /, **options: Any) -> Any:
+def cached_many(template: str | None = None, /, *, localized: bool = True, **options: Any) -> ManyDecorator: ...
+def cached_many(template: Any = None, /, *, localized: bool = True, **options: Any) -> Any:
     """Decorate a function of a list of ids, as `Cache.cached_many` does. It follows languages, time zones and transactions,
     as `cached` does."""
     if callable(template) or isinstance(template, classmethod):
-        return cached_many(**options)(cast("Any", template))
-    decorate = results().cached_many(template, **options)
+        return cached_many(localized=localized, **options)(cast("Any", template))
+    decorate = _cache_for(localized).cached_many(template, **options)
 
     def decorated(function: Any) -> Any:
         made: Any = decorate(function)
