@@ -13,6 +13,8 @@ from typing import Any
 from . import _deletions as deletions
 from . import asking, tracing
 from ._changes import Change, Verb
+from ._loading.callers import TaskCaller
+from ._loading.single import load
 from ._native import MISS, ClosedError, Hit, TooBigError, digest
 from .cache import UNSET, Cache
 from .errors import warn_too_big
@@ -97,7 +99,8 @@ def get_or_load(cache: Cache, key: str, loader: Callable[[], Any]) -> Any:
 
 
 async def aload(cache: Cache, key: Key, work: Work) -> Hit:
-    hit: Hit = cache._usage.count(await asking.aload(cache._node, key, key.channel, work))
+    work.place = key, key.channel
+    hit: Hit = cache._usage.count(await load(TaskCaller(cache._node), work))
     return hit
 
 

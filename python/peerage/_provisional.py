@@ -17,7 +17,7 @@ from typing import Any
 from . import greenlets
 from ._changes import Place
 from ._native import HAS_RESULT, LOADS, MISS, PASS_TYPE, Error, Load, Node, decode
-from .terms import FOREVER_MS, Item, Terms
+from .terms import FOREVER_MS, Item, Request, Terms
 
 WAIT_MS = 1000              # at a commit, for a load of another process that Redis has leased
 HELD_MAX = 10_000           # results of one transaction,
@@ -81,8 +81,7 @@ class _Result:
 
     def share(self) -> None:
         node, terms = self.draft.node, self.draft.terms
-        answer = node.ask(*self.place, b"", terms.asked_ttl_ms, terms.stale_ms, terms.load_timeout_ms, WAIT_MS,
-                          LOADS | HAS_RESULT, terms.pickle, b"")
+        answer = node.ask(*Request.of(terms, LOADS | HAS_RESULT, *self.place)._replace(timeout_ms=WAIT_MS))
         if type(answer) is not Load:
             return
         if item := self.item_for(answer.load_id):

@@ -13,10 +13,14 @@ from . import _deletions as deletions
 from . import _native, checks
 from ._changes import SET, Change, Outcome, Report, Verb, new_tuple
 from ._compat import OldAttribute, module_names, warn
+from ._loading.callers import Caller, TaskCaller
+from ._loading.single import load
 from ._native import MISS, ClosedError, Hit, UnreachableError, encode
-from .asking import achange, aget_many, aload, alookup, change, get_many, load, lookup
+from .asking import achange, aget_many, alookup, change, get_many, lookup
+from .call_keys import Declaration
 from .checks import Seconds
 from .functions import BoundFunction, Definition, OfClass, cached_result
+from .greenlets import run_to_end
 from .keys import Key, Names, channel_name, spellings, tags_for
 from .loads import Work
 from .node import Node
@@ -112,7 +116,7 @@ class Cache:
     def cached(
         self, template: str | None = None, /, *, channel: str | None = None,
         ignore: Iterable[str] = (), name: str | None = None, version: int | str | None = None,
-        at_owner: bool = False, around: Callable[[], Any] | None = None, tags: Iterable[str] = (),
+        at_owner: bool | None = False, around: Callable[[], Any] | None = None, tags: Iterable[str] = (),
         **options: Unpack[Options],
     ) -> Decorator: ...  # fmt: skip
     def cached(
@@ -150,7 +154,9 @@ class Cache:
             warn("cached(template=...)", "pass the template as the first argument")
             template = cast("dict[str, Any]", options).pop("template")
         if callable(template) or isinstance(template, classmethod):
-            return self.cached()(template)
+            return self.cached(
+                channel=channel, ignore=ignore, name=name, version=version, at_owner=at_owner, around=around, tags=tags,
+                **options)(template)
         if template is not None and not isinstance(template, str):
             raise TypeError(
                 f"cached takes a function, or a template of its key such as '{{name}}', not {checks.kind(template)}")
@@ -165,9 +171,8 @@ class Cache:
                 again, template, channel=channel, ignore=ignored, name=name, version=version, tags=tags,
                 **options))
 
-        return _decorator(lambda function: Definition(
-            self._node, self._names, function, template, channel, terms, name, ignored, version,
-            bool(at_owner), around, tags))
+        declared = Declaration(template, channel, ignored, tags, name, version, bool(at_owner), around)
+        return _decorator(lambda function: Definition(self._node, self._names, function, terms, declared))
 
     @overload
     def cached_many(self, function: Callable[P, ById], /) -> CachedMany[P, ById]: ...
@@ -202,8 +207,8 @@ class Cache:
         terms = self._make_terms(options)
         ignored = tuple(checks.several("parameters to ignore", ignore))
         tags = tuple(checks.several("tags", tags))
-        return _decorator(lambda function: ManyDefinition(
-            self._node, self._names, function, template, channel, terms, name, ignored, version, False, None, tags))
+        declared = Declaration(template, channel, ignored, tags, name, version)
+        return _decorator(lambda function: ManyDefinition(self._node, self._names, function, terms, declared))
 
     # -- keys ------------------------------------------------------------------------------
 
@@ -223,22 +228,20 @@ class Cache:
             from ._compat.arguments import blocking
 
             loader = blocking(loader)
-        work = self._work(key, loader, options)
-        return self._usage.count(load(self._node, *self._names.place(key, channel), work)).value
+        return self._usage.count(run_to_end(load(Caller(self._node), self._work(key, channel, loader, options)))).value
 
     async def aget_or_load(
         self, key: str | bytes, loader: Callable[[], Any], *, channel: str | bytes | None = None,
         **options: Unpack[Options],
     ) -> Any:  # fmt: skip
         """`get_or_load`, from an event loop. The loader may be async."""
-        work = self._work(key, loader, options)
-        return self._usage.count(await aload(self._node, *self._names.place(key, channel), work)).value
+        return self._usage.count(await load(TaskCaller(self._node), self._work(key, channel, loader, options))).value
 
-    def _work(self, key: str | bytes, loader: Callable[[], Any], options: Options) -> Work:
+    def _work(self, key: str | bytes, channel: str | bytes | None, loader: Callable[[], Any], options: Options) -> Work:
         checks.function("a loader is a function without arguments", loader)
         if options.get("early"):
             raise ValueError("early needs a decorated function with at_owner=True")
-        return Work(self._make_terms(options), loader, tags=tuple(tags_for(key)))
+        return Work(self._make_terms(options), loader, tags=tuple(tags_for(key)), place=self._names.place(key, channel))
 
     # -- one key -------------------------------------------------------------------------------
 

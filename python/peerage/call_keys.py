@@ -8,17 +8,43 @@ import copy
 import inspect
 import secrets
 import string
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from inspect import Parameter
 from typing import Any, NamedTuple
 
 from . import checks, key_values, keys
 from ._values import variants
 from ._values.signatures import POSITIONAL, Outer, signature_of
-from ._values.variants import VARIANT
+from ._values.variants import PLAIN, VARIANT, Variant
 
 VARIABLE = (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD)
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
+
+
+class Declaration(NamedTuple):
+    """The options of `Cache.cached` that only a function has."""
+
+    template: str | None
+    channel: str | None
+    ignore: tuple[str, ...]
+    tags: tuple[str, ...]
+    name: str | None
+    version: int | str | None
+    at_owner: bool = False
+    around: Callable[[], Any] | None = None
+
+
+class Call(NamedTuple):
+    """All that is known of one call. `Signature.call` makes it, and the rest of a miss reads it."""
+
+    args: tuple[Any, ...]
+    kwargs: dict[str, Any]
+    key: bytes
+    text: bytes             # the key, unhashed and without the end that varies
+    channel: bytes          # empty: the key itself decides who owns it
+    tags: Sequence[str]     # the function's, and that of the call's group
+    variant: Variant
+    uncached: str           # why it runs uncached; then it has neither channel nor tags
 
 
 class _Part(NamedTuple):
@@ -35,9 +61,8 @@ class Signature:
     `plan` says how native/binding/call_key.c writes the usual keys; `write` writes every one."""
 
     def __init__(
-        self, name: bytes, function: Callable[..., Any], template: str | None, channel: str | None,
-        ignore: tuple[str, ...], vary: Callable[[], bytes] | None, tags: Iterable[str] = (),
-    ) -> None:  # fmt: skip
+        self, name: bytes, function: Callable[..., Any], declared: Declaration, vary: Callable[[], bytes] | None
+    ) -> None:
         self._called = function.__qualname__
         self._prefix = name + b":"
         self._vary = vary
@@ -45,19 +70,19 @@ class Signature:
         self._signature, self.is_certain, may_fill = callers_signature(function)
         self._parameters = dict(self._signature.parameters)
         self._supplied = signature_of(function).parameters.keys() - self._parameters.keys()
-        ignore = tuple(name for name in ignore if name not in self._supplied)
+        ignore = tuple(name for name in declared.ignore if name not in self._supplied)
         self.parameter_names = list(self._parameters)
         self.parameters, self.ignored = list(self._parameters.values()), ignore
         self._positional = [name for name, p in self._parameters.items() if p.kind in POSITIONAL]
         self._positional_only = [name for name, p in self._parameters.items() if p.kind is Parameter.POSITIONAL_ONLY]
-        self._chosen = self._choose(template, ignore)
-        self._channel_parts = self._read(channel, "channel") if channel is not None else None
-        self._tags = [self._read(tag, "tag") for tag in tags]
+        self._chosen = self._choose(declared.template, ignore)
+        self._channel_parts = self._read(declared.channel, "channel") if declared.channel is not None else None
+        self._tags = [self._read(tag, "tag") for tag in declared.tags]
         self._in_templates = {name for parts in (*self._tags, self._channel_parts or ()) for _, name in parts}
-        self.has_channel, self.has_tags = channel is not None, bool(self._tags)
+        self.has_channel, self.has_tags = declared.channel is not None, bool(self._tags)
         # A decorator below this one may supply arguments, so that the signature does not describe the calls.
         self._is_wrapped = hasattr(function, "__wrapped__")
-        self._takes_any_call = self._is_wrapped and (self.is_certain or (channel is None and not self._tags))
+        self._takes_any_call = self._is_wrapped and (self.is_certain or not (self.has_channel or self.has_tags))
         ignored = [self._parameters[name] for name in ignore]
         # If it supplies one of these, the caller's argument in that position is not the ignored one.
         self._doubtful = [] if self.is_certain else sorted(
@@ -204,13 +229,18 @@ class Signature:
                     texts.append(b"at=" + text)
         return texts
 
-    def unhashed(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
-        """The key of a call, without the end that varies."""
-        return self._write(args, kwargs) if self.varies or b"/=" in key else key
-
-    def channel(self, text: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
-        """The channel of the call with this unhashed key; b"" if the key itself decides who owns it."""
-        return self._named_channel(args, kwargs) or self._own_channel(text)
+    def call(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any], end: bytes = b"") -> Call:
+        """The record of the call with this key. `end`: the part that varies, if the caller has it."""
+        text, variant, uncached = key, PLAIN, ""
+        if b"=" in key:
+            text = self._write(args, kwargs) if b"/=" in key or (self.varies and not end) else key.removesuffix(end)
+            variant, uncached = variants.read(text, key)
+        if uncached:
+            return Call(args, kwargs, key, text, b"", (), variant, uncached)
+        named = self._named_channel(args, kwargs) if self.has_channel else b""
+        tags = [self._fill(parts, args, kwargs) for parts in self._tags]
+        tags += self._group_tags(text, variant, args, kwargs) if named else ()
+        return Call(args, kwargs, key, text, named or self._own_channel(text), tags, variant, "")
 
     def _named_channel(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
         found = self._channel_parts and self._fill(self._channel_parts, args, kwargs)
@@ -221,15 +251,16 @@ class Signature:
             return keys.shortened(variants.plain(text), keys.CHANNEL_BYTES_MAX)
         return _group_channel(text) if VARIANT in text else b""
 
-    def group_tags(self, text: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
-        """The tag that the result of a call needs, if it is a variant that can't be listed."""
-        if VARIANT not in text or self.varies or not self._named_channel(args, kwargs):
-            return []
-        has_group = variants.has_record(text) or self.has_unlisted_spellings(args, kwargs)
+    def _group_tags(self, text: bytes, variant: Variant, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
+        """The tag that a result in a named channel needs, if it is a variant that can't be listed."""
+        has_group = variant.differs and not self.varies and (variant.has_record or self.has_unlisted_spellings(args, kwargs))
         return [variants.tag_of(text)] if has_group else []
 
-    def full_key(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any], names: keys.Names) -> keys.Key:
-        text = self.unhashed(key, args, kwargs)
+    def key_of(self, args: tuple[Any, ...], kwargs: dict[str, Any], names: keys.Names) -> keys.Key:
+        return self.full_key(self.call(self.write(*args, **kwargs), args, kwargs), names)
+
+    def full_key(self, call: Call, names: keys.Names) -> keys.Key:
+        args, kwargs, key, text, _, _, variant, _ = call
         if key_values.has_oversized(text):      # nothing is stored for it, and its channel may be too large to write
             return keys.Key(key)
         named = self._named_channel(args, kwargs)
@@ -244,17 +275,14 @@ class Signature:
         end = self._vary() if self._vary and listed else b""
         made.others = tuple(keys.Key.of(keys.shortened(one + end), named or self._own_channel(one), self.varies)
                             for one in sorted(listed))
-        made.is_variant, made.tags = VARIANT in text, tuple(self.group_tags(text, args, kwargs))
-        if not self.varies and (variants.has_record(text) or defaults > variants.SPELT_MAX):
+        made.is_variant = variant.differs
+        made.tags = tuple(self._group_tags(text, variant, args, kwargs) if named else ())
+        if not self.varies and (variant.has_record or defaults > variants.SPELT_MAX):
             made.group = (names.tag(variants.tag_of(text)), keys.MARKS) if named else (_group_channel(text),) * 2
         return made
 
     def has_unlisted_spellings(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
         return bool(self._fillable) and _count_defaults(self._parts(args, kwargs)) > variants.SPELT_MAX
-
-    def tags(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[str]:
-        """The tags of a call's result."""
-        return [self._fill(parts, args, kwargs) for parts in self._tags]
 
     def _fill(
         self, parts: list[tuple[str, str]], args: tuple[Any, ...], kwargs: dict[str, Any]

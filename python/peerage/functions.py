@@ -1,5 +1,5 @@
 """The decorator: how the callers of a function get its result. `call_keys.py` says which key a call
-has, `loads.py` where the function runs.
+has, `_loading/` who runs the function.
 
 A local hit is one call into C (`_native.CachedFunction`). A Definition does the rest.
 """
@@ -21,19 +21,21 @@ from typing import Any, ClassVar, NamedTuple
 from . import _deletions as deletions
 from . import checks
 from ._compat import OldAttribute, warn
+from ._loading.callers import Caller, TaskCaller
+from ._loading.single import load
 from ._log_lines import printable
 from ._native import FRESH, LOADS, MISS, CachedFunction, CacheMethod, ClosedError, Hit, bypassing
-from ._values.variants import VARIANT, Churn, has_digest, has_record, why_unknown
-from .asking import Report, achange, aload, change, load
-from .call_keys import Signature
+from ._values.variants import VARIANT
+from .asking import Report
+from .call_keys import Call, Declaration, Signature
 from ._values.modules import module_name
+from .greenlets import run_to_end
 from .keys import FullTag, Key, Names, is_readable, named
 from .loads import Work, loaded
 from .node import Node
 from .terms import FOREVER_MS, Terms
 
 LOADER_BYTES_MAX = 255
-UNHIT_RUNS = 1024       # runs without a single hit, after which a function is reported
 METHODS_OF_A_CALL = ("key", "lookup", "refresh", "invalidate", "ainvalidate")
 METHODS = (*METHODS_OF_A_CALL, "invalidate_all", "ainvalidate_all", "cache_info")
 
@@ -83,12 +85,8 @@ class Definition:
     verifier: ClassVar[Callable[[Work, Hit, Any], None] | None] = None
     methods: ClassVar[tuple[str, ...]] = METHODS        # those that the decorated function gets
 
-    def __init__(
-        self, node: Node, names: Names, function: Any, template: str | None, channel: str | None,
-        terms: Terms, name: str | None, ignore: tuple[str, ...], version: int | str | None,
-        at_owner: bool, around: Callable[[], Any] | None, tags: tuple[str, ...] = (),
-    ) -> None:  # fmt: skip
-        self._node = node
+    def __init__(self, node: Node, names: Names, function: Any, terms: Terms, declared: Declaration) -> None:
+        self._node, name, version = node, declared.name, declared.version
         self.of_class = isinstance(function, classmethod)
         self.is_static = isinstance(function, staticmethod)
         self.function: Callable[..., Any] = (
@@ -96,6 +94,7 @@ class Definition:
         _check(self.function)
         # The latter for an object such as that of `sync_to_async`.
         self.is_async = any(map(inspect.iscoroutinefunction, (self.function, type(self.function).__call__)))
+        self._caller = TaskCaller(node) if self.is_async else Caller(node)
 
         self.origin = module_name(self.function), self.function.__qualname__
         self.name = name if name is not None else ".".join(self.origin)
@@ -109,36 +108,37 @@ class Definition:
         if len(prefix) > LOADER_BYTES_MAX:
             raise ValueError(f"{checks.shown(self.name)} and its cache have names above "
                              f"{LOADER_BYTES_MAX} bytes; use name=")  # fmt: skip
-        self.signature = Signature(prefix, self.function, template, channel, ignore, names.vary, tags)
-        self.at_owner, self.around, self.loader = at_owner, around, b""
+        self.signature = Signature(prefix, self.function, declared, names.vary)
+        self.at_owner, self.around, self.loader = declared.at_owner, declared.around, b""
         self.spelt_loader = b""     # for calls that spell out a default: an owner of f43e0bc could not read their keys
-        if at_owner:
+        if self.at_owner:
             self._check_at_owner(*self.origin, name is not None, is_alone)
             self.loader = prefix
             if self.signature.has_spellings and len(prefix) < LOADER_BYTES_MAX:
                 self.spelt_loader = prefix + b"="
-        elif around is not None or terms.early_ms:
+        elif self.around is not None or terms.early_ms:
             raise ValueError(
-                f"{self.origin[1]}(): {'around=' if around is not None else 'early='} needs at_owner=True")
+                f"{self.origin[1]}(): {'around=' if self.around is not None else 'early='} needs at_owner=True")
         self.cached = self._make_callable()
         self.usage = self.terms.usage
         self.usage.quick.append(self.cached)
         node.figures.watch(self.usage)
         if name is not None and "<lambda>" in self.origin[1]:
             self.usage.label = printable(name)
-        self.usage.about, self._missed = prefix, 0
-        self._churn: Churn | None = None        # from the first record with attributes beside its fields
+        self.usage.about = prefix
         self._dress()
         # A process without cached functions need not load these.
-        from ._functions import arguments, descriptions, invalidation, stamp, versions
+        from ._functions import arguments, descriptions, invalidation, misses, stamp, versions
 
+        self._misses = misses.Misses(self.usage)
         self.readings = arguments.Readings(self.function, self.signature, self.usage.label)
         self.versions = versions.Versions(node, prefix, is_private=is_alone)
         self.invalidation = invalidation.Invalidation(node, names, self.signature, self.readings, self.versions)
-        declared = None if name is not None or is_alone else [
+        described = None if name is not None or is_alone else [
             descriptions.describe_source(self.function) if version is None else None, self.signature.parameter_names,
-            template, sorted(self.signature.ignored), sorted(tags), channel, terms.ttl_ms != FOREVER_MS]
-        self._stamp: stamp.Stamp = stamp.Stamp(node, prefix, self.function, declared, is_private=is_alone)
+            declared.template, sorted(self.signature.ignored), sorted(declared.tags), declared.channel,
+            terms.ttl_ms != FOREVER_MS]
+        self._stamp: stamp.Stamp = stamp.Stamp(node, prefix, self.function, described, is_private=is_alone)
         if isinstance(earlier, Definition):
             self._stamp.omit_computed(earlier._stamp)
         if is_alone:        # it may be one of many, made for a request each
@@ -206,99 +206,56 @@ class Definition:
             if marker is not None:
                 cached._is_coroutine = marker
 
-    def _work(self, key: bytes, text: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Work:
-        # The owner can't call the function if the key does not say all about the arguments.
-        loader = self.loader if is_readable(key) else self.spelt_loader if is_readable(key.replace(VARIANT, b"")) else b""
-        # An argument without a key may be too large to write into a tag.
-        tags = [] if why_unknown(text) else self.signature.tags(args, kwargs) + self.signature.group_tags(text, args, kwargs)
-        return Work(self.terms, self.function, args, kwargs, loader, self.at_owner, self.around, tags)
+    def _work(self, call: Call) -> Work:
+        loader = self.loader
+        if loader and not is_readable(call.key):        # the owner reads the arguments from the key
+            loader = self.spelt_loader if is_readable(call.key.replace(VARIANT, b"")) else b""
+        return Work(self.terms, self.function, call.args, call.kwargs, loader, self.at_owner, self.around, call.tags,
+                    (call.key, call.channel))
 
     def work_of(self, key: bytes) -> Work:
         """For another node: the call that has this key."""
         self._stamp.define()
-        return self._work(key, key, *self.signature.arguments(key))
+        return self._work(self.signature.call(key, *self.signature.arguments(key)))
 
     # -- asking ----------------------------------------------------------------------------
 
-    def _ask(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any], flags: int) -> Hit:
-        text = self.signature.unhashed(key, args, kwargs)
-        work = self._work(key, text, args, kwargs)
+    async def _ask(self, call: Call, flags: int) -> Hit:
+        is_uncached, work = self.runs_uncached(call), self._work(call)
         try:
-            if self.runs_uncached(key, text):
-                hit = loaded(work.call())
+            if is_uncached:
+                hit = loaded(await work.acall() if self.is_async else work.call())
             else:
-                self.readings.check_types(args, kwargs)
-                self.prepare()
-                hit = load(self._node, key, self.signature.channel(text, args, kwargs), work, flags)
+                self.readings.check_types(call.args, call.kwargs)
+                await self.aprepare() if self.is_async else self.prepare()
+                hit = await load(self._caller, work, flags)
         except Exception as error:
             self.usage.count_raised(error, self.terms.expected)
             raise
-        self._count(hit, text, flags)
+        if self.usage.count(hit).tier == "load":
+            self._stamp.warn_guest(self.usage.label)
+        self._misses.note(call, was_missed=hit.tier == "load" and not (flags & FRESH or is_uncached))
         verifier = Definition.verifier
         if verifier is not None and hit.tier != "load":
-            verifier(work, hit, work.call())
+            verifier(work, hit, await work.acall() if self.is_async else work.call())
         return hit
 
-    async def _aask(
-        self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any], flags: int
-    ) -> Hit:
-        text = self.signature.unhashed(key, args, kwargs)
-        work = self._work(key, text, args, kwargs)
-        try:
-            if self.runs_uncached(key, text):
-                hit = loaded(await work.acall())
-            else:
-                self.readings.check_types(args, kwargs)
-                await self.aprepare()
-                hit = await aload(self._node, key, self.signature.channel(text, args, kwargs), work, flags)
-        except Exception as error:
-            self.usage.count_raised(error, self.terms.expected)
-            raise
-        self._count(hit, text, flags)
-        verifier = Definition.verifier
-        if verifier is not None and hit.tier != "load":
-            verifier(work, hit, await work.acall())
-        return hit
+    def runs_uncached(self, call: Call) -> bool:
+        return bypassing.get() or self.signature.is_alone(call.key) or self._has_no_key(call)
 
-    def runs_uncached(self, key: bytes, text: bytes) -> bool:
-        return bypassing.get() or self.signature.is_alone(key) or self._has_no_key(text + key)
-
-    def _has_no_key(self, text: bytes) -> bool:
-        if reason := why_unknown(text):
-            self.usage.report(f"{self.usage.label}() runs uncached: {reason}")
-        return bool(reason)
-
-    def _count(self, hit: Hit, text: bytes, flags: int) -> None:
-        usage = self.usage
-        usage.count(hit)
-        if hit.tier == "load":
-            self._stamp.warn_guest(usage.label)
-        is_variant = VARIANT in text and has_digest(text)
-        if is_variant and self._churn is None:
-            self._churn = Churn()
-        if hit.tier != "load" or flags & FRESH or usage.is_reported or bypassing.get():
-            return
-        self._missed += 1
-        if is_variant and self._churn and self._churn.is_too_many(text) and usage.totals().hits < self._missed:
-            usage.report(
-                f"{usage.label}() keeps running for records with equal fields, because their other attributes "
-                "differ. If that is a timestamp, a random id, a counter or a client's cookie, give their class a "
-                "__cache_key__()")
-        elif self._missed == UNHIT_RUNS and not usage.totals().hits:
-            usage.report(
-                f"{usage.label}() has run {UNHIT_RUNS:,} times without a hit. If an argument differs for each call "
-                "but does not change the result, name it in ignore=. Otherwise check vary= and ttl=")
+    def _has_no_key(self, call: Call) -> bool:
+        if call.uncached:
+            self.usage.report(f"{self.usage.label}() runs uncached: {call.uncached}")
+        return bool(call.uncached)
 
     def _miss(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        return self._ask(key, args, kwargs, LOADS).value
+        return run_to_end(self._ask(self.signature.call(key, args, kwargs), LOADS)).value
 
     def _amiss(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        return self._named(self._aload(key, args, kwargs, LOADS))
+        return self._named(self._aload(key, args, kwargs))
 
-    async def _aload(
-        self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any], flags: int
-    ) -> Any:
-        return (await self._aask(key, args, kwargs, flags)).value
+    async def _aload(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+        return (await self._ask(self.signature.call(key, args, kwargs), LOADS)).value
 
     def _named(self, coroutine: Any) -> Any:
         """Tasks, and the warning that it was never awaited, name the user's function."""
@@ -312,18 +269,17 @@ class Definition:
         completed = self.readings.with_ignored(args, kwargs)
         if completed and not self.signature.accepts(args, kwargs):
             args, kwargs = completed
-        key = self._key(args, kwargs)
+        call = self.signature.call(self.cached.call_key(*args, **kwargs), args, kwargs)
+        key = self._full_key(call)
         self._stamp.define()
         key.definition = self._stamp.digest
         with contextlib.suppress(TypeError, ValueError):        # a call with such a tag stores nothing, and says why
-            tags = [] if why_unknown(self.signature.unhashed(key, args, kwargs)) else self.signature.tags(args, kwargs)
-            key.tags = tuple(FullTag(self.terms.names.tag(tag), "latin-1") for tag in (*key.tags, *tags))
+            key.tags = tuple(FullTag(self.terms.names.tag(tag), "latin-1") for tag in dict.fromkeys((*key.tags, *call.tags)))
         return key
 
-    def _key(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Key:
-        key = self.cached.call_key(*args, **kwargs)
-        self._has_no_key(key)
-        return self.signature.full_key(key, args, kwargs, self.terms.names)
+    def _full_key(self, call: Call) -> Key:
+        self._has_no_key(call)
+        return self.signature.full_key(call, self.terms.names)
 
     def lookup(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call the function, and get a Hit: the value, where it came from, and its age. If the function is async,
@@ -331,55 +287,42 @@ class Definition:
         key = self.cached.call_key(*args, **kwargs)
         if self.is_async:
             return self._alookup(key, args, kwargs)
-        hit = MISS if self.cached.is_unprepared else self._node.native.peek(key, self.terms.pickle)
-        if hit is MISS or bypassing.get():
-            return self._ask(key, args, kwargs, LOADS)
-        self.usage.count(hit)
-        return hit
+        return self._peek(key) or run_to_end(self._ask(self.signature.call(key, args, kwargs), LOADS))
 
     async def _alookup(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Hit:
-        hit: Hit = MISS if self.cached.is_unprepared else self._node.native.peek(key, self.terms.pickle)
-        if hit is MISS or bypassing.get():
-            return await self._aask(key, args, kwargs, LOADS)
-        self.usage.count(hit)
-        return hit
+        return self._peek(key) or await self._ask(self.signature.call(key, args, kwargs), LOADS)
+
+    def _peek(self, key: bytes) -> Hit | None:
+        hit = MISS if self.cached.is_unprepared or bypassing.get() else self._node.native.peek(key, self.terms.pickle)
+        return None if hit is MISS else self.usage.count(hit)
 
     def refresh(self, /, *args: Any, **kwargs: Any) -> Any:
         """Run the function although there is a result. Until it ends, others get the old one. When it returns, no
         worker has an older one. If the function is async, await it."""
-        key = self._key(args, kwargs)
-        if self.is_async:
-            return self._named(self._arefresh(key, args, kwargs))
-        if self._drops_group_first(key, args, kwargs):
-            change(self._node, *deletions.of_keys([key]))
+        call = self.signature.call(self.cached.call_key(*args, **kwargs), args, kwargs)
+        refreshing = self._refresh(call, self._full_key(call))
+        return self._named(refreshing) if self.is_async else run_to_end(refreshing)
+
+    async def _refresh(self, call: Call, key: Key) -> Any:
+        if self._drops_group_first(call, key):
+            await self._caller.change(*deletions.of_keys([key]))
         begun = time.monotonic()
-        hit = self._ask(bytes(key), args, kwargs, LOADS | FRESH)
-        change(self._node, *deletions.after_refresh(key))
-        if self._was_refreshed(key, hit):
-            self.invalidation.end_refresh(key, args, kwargs, begun)
+        hit = await self._ask(call, LOADS | FRESH)
+        await self._caller.change(*deletions.after_refresh(key))
+        # If the function fails, a refresh may return the old result, which then stays.
+        if hit.tier == "load" and not hit.stale and not self.runs_uncached(call):
+            if self.is_async:
+                await self.invalidation.aend_refresh(key, call.args, call.kwargs, begun)
+            else:
+                self.invalidation.end_refresh(key, call.args, call.kwargs, begun)
         return hit.value
 
-    async def _arefresh(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        if self._drops_group_first(key, args, kwargs):
-            await achange(self._node, *deletions.of_keys([key]))
-        begun = time.monotonic()
-        hit = await self._aask(bytes(key), args, kwargs, LOADS | FRESH)
-        await achange(self._node, *deletions.after_refresh(key))
-        if self._was_refreshed(key, hit):
-            await self.invalidation.aend_refresh(key, args, kwargs, begun)
-        return hit.value
-
-    def _was_refreshed(self, key: Key, hit: Hit) -> bool:
-        """If the function fails, a refresh may return the old result, which then stays."""
-        return hit.tier == "load" and not hit.stale and not self.runs_uncached(key, b"")
-
-    def _drops_group_first(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
+    def _drops_group_first(self, call: Call, key: Key) -> bool:
         """Has it variants that can't be listed, and that can't be deleted after the load without the new result?"""
         if not key.varies:
             return key.is_variant and key.group is not None
-        text = self.signature.unhashed(key, args, kwargs)
-        return has_digest(text) or (self._churn is not None and has_record(text)) or (
-            self.signature.has_unlisted_spellings(args, kwargs))
+        return call.variant.has_digest or (self._misses.churn is not None and call.variant.has_record) or (
+            self.signature.has_unlisted_spellings(call.args, call.kwargs))
 
     def invalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """Delete the result of this call on every node, also under the last four versions of the function and its

@@ -17,7 +17,7 @@ import contextlib
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from types import FrameType
 from typing import Any, TypeVar
 
@@ -98,6 +98,20 @@ def run_blocking(function: Callable[..., T], *arguments: Any) -> T:
         return function(*arguments)
     result: T = _hub().threadpool.apply(function, arguments)
     return result
+
+
+def run_to_end(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine that blocks its thread or greenlet where a task would suspend."""
+    try:
+        coroutine.send(None)
+    except StopIteration as end:
+        return end.value  # type: ignore[no-any-return]
+    except RuntimeError as error:
+        stop = error.__cause__      # Python wraps a StopIteration that leaves one of our coroutines
+        if not (isinstance(stop, StopIteration) and stop.__traceback__ and (
+                stop.__traceback__.tb_frame.f_globals.get("__name__", "").startswith("peerage."))):
+            raise
+    raise stop
 
 
 def real_lock() -> Any:
@@ -216,11 +230,11 @@ class HubNode:
     def counter_take(self, *amount: Any) -> Any:
         return self._get(*self._begin(self.client.counter_take, amount))
 
-    def ask_many(self, keys: list[Any], places: list[tuple[bytes, bytes]], common: tuple[Any, ...]) -> dict[Any, Any]:
+    def ask_many(self, keys: list[Any], places: list[tuple[bytes, bytes]], common: Any) -> dict[Any, Any]:
         """Ask each owner once. Then ask one by one for the keys that it is not sure of."""
         found: dict[Any, Any]
         found, unsure = self._get(*self._begin(self.client.ask_many, (keys, places, common)))
-        missing = [(keys[i], self._begin(self.client.ask, (*places[i], *common[2:]))) for i in unsure]
+        missing = [(keys[i], self._begin(self.client.ask, common.at(*places[i]))) for i in unsure]
         answers = [(key, self._get(*begun)) for key, begun in missing]
         return {**found, **{key: hit.value for key, hit in answers if type(hit) is Hit}}
 

@@ -17,15 +17,20 @@ import inspect
 import signal
 import traceback
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 from . import checks, errors, greenlets
+from ._changes import Place
 from ._native import MISS, PASS_TYPE, WHOLE_BYTES_MAX, Error, Hit, Load, Node, chain
 from ._provisional import Draft, held_value
+from .greenlets import run_to_end
 from .keys import without_versions
 from .processes._connections import async_job_connections, job_connections
 from .terms import Item, Loaded, Terms
 from .tracing import trace_here, within_trace
+
+T = TypeVar("T")
+NOTHING = contextlib.nullcontext()
 
 
 def ends_caller(error: BaseException) -> bool:
@@ -49,15 +54,14 @@ class Work:
     def __init__(
         self, terms: Terms, function: Callable[..., Any], args: tuple[Any, ...] = (),
         kwargs: Mapping[str, Any] | None = None, loader: bytes = b"", at_owner: bool = False,
-        around: Callable[[], Any] | None = None, tags: Sequence[str] = (),
+        around: Callable[[], Any] | None = None, tags: Sequence[str] = (), place: Place = (b"", b""),
     ) -> None:  # fmt: skip
         self.terms, self.function, self.args, self.kwargs = terms, function, args, kwargs or {}
-        self.tags = tags
-        self.place = b"", b""       # its key and channel, once it may get a load
+        self.tags, self.place = tags, place
         self.loader, self.at_owner, self.around = loader, at_owner, around
 
     def call(self) -> Any:
-        with self.terms.usage.run(self.terms.expected), contextlib.nullcontext() if self.around is None else self.around():
+        with self.terms.usage.run(self.terms.expected), NOTHING if self.around is None else self.around():
             return self.function(*self.args, **self.kwargs)
 
     async def acall(self, running: Running | None = None) -> Any:
@@ -77,38 +81,42 @@ class Work:
 class Running:
     """A load while its function runs: reports what comes of it."""
 
-    def __init__(self, node: Node, work: Work, load: Load) -> None:
-        self._node, self._terms, self._load, self._tags = node, work.terms, load, work.tags
+    def __init__(self, node: Node, work: Work, load: Load, *, is_async: bool = False) -> None:
+        self._node, self._terms, self._load, self._is_async = node, work.terms, load, is_async
         self.work, self._begun, self._told = work, False, False
-        self.result: Any = None
-        self._has_withdrawn = False
         self.draft = Draft(node, work.terms, [load.load_id], finish)
-        self._items: list[Item] | None = None       # of the result, if they are ready
 
-    def __enter__(self) -> Running:
+    async def run(self) -> Hit:
+        """Its own caller gets the very object that the function returned."""
+        work, links = self.work, list(self._load.chain)
         self._begun = True
-        self._links = list(self._load.chain)
-        self._token = chain.set(self._links)
-        return self
-
-    def __exit__(self, kind: Any, error: BaseException | None, trace: Any) -> None:
-        self._links.clear()     # a task that the function began, and that goes on, has a copy of the context
-        with contextlib.suppress(ValueError):       # a dropped coroutine is closed in any context
-            chain.reset(self._token)
-        load_id = self._load.load_id
-        if self._told:
-            return
-        if error is not None and (ends_caller(error) or self.draft.uncommitted):
-            self._node.lose(load_id)
-        elif error is not None:
-            self._fail(load_id, error)
-        else:
-            self._finish(load_id, self.result)
+        if not self._is_async and (held := held_value(self._node, work.terms, self._load.load_id, work.place[0])) is not MISS:
+            return Hit((held, "local", 0, False))
+        token = chain.set(links)
+        try:
+            with self.draft:
+                try:
+                    if self._is_async or work.around is not None:
+                        result = await work.acall(self) if self._is_async else work.call()
+                    else:       # each frame less lets a recursive function go deeper
+                        with work.terms.usage.run(work.terms.expected):
+                            result = work.function(*work.args, **work.kwargs)
+                except BaseException as error:
+                    if not (self._told or ends_caller(error) or self.draft.uncommitted):
+                        await self._fail(error)
+                    raise
+                if not self._told:
+                    await self._finish(result)
+            return loaded(result)
+        finally:
+            self.give_up()
+            links.clear()       # a task that the function began, and that goes on, has a copy of the context
+            with contextlib.suppress(ValueError):       # a dropped coroutine is closed in any context
+                chain.reset(token)
 
     def tell(self, result: Any) -> None:
         """Give the result to those who wait, while the function goes on. It then returns for its own caller alone."""
-        self._told = True
-        self._finish(self._load.load_id, result)
+        self._share(self._terms.items(self._node, result, self.work.tags))
 
     def give_up(self) -> None:
         """The function has no result. Unless one was told, the next caller who waits runs it."""
@@ -116,50 +124,30 @@ class Running:
             self._told = True
             self._node.lose(self._load.load_id)
 
-    def _fail(self, load_id: int, error: BaseException) -> None:
-        try:
-            if self._outdates(error):
-                greenlets.run_blocking(withdraw, self._node, [self.work.place])
-        finally:
-            fail(self._node, self._terms, {load_id: self._tags}, error)
+    async def _run_blocking(self, function: Callable[..., T], *arguments: Any) -> T:
+        if self._is_async:
+            return await asyncio.to_thread(function, *arguments)
+        return greenlets.run_blocking(function, *arguments)
 
-    def _outdates(self, error: BaseException) -> bool:
-        """Is this an answer that an older result must make way for? True only once."""
-        if self._has_withdrawn or not isinstance(error, self._terms.expected):
-            return False
-        self._has_withdrawn = True
-        return self._node.has_older(self._load.load_id)
+    async def _fail(self, error: BaseException) -> None:
+        """An expected exception is an answer, for which an older result must make way."""
+        if isinstance(error, self._terms.expected) and self._node.has_older(self._load.load_id):
+            await self._run_blocking(withdraw, self._node, [self.work.place])
+        self._told = True
+        fail(self._node, self._terms, {self._load.load_id: self.work.tags}, error)
 
-    async def awithdraw(self, error: Exception) -> None:
-        """For an event loop: do now what would block it when the load fails."""
-        if not self._told and not self.draft.uncommitted and self._outdates(error):
-            await asyncio.to_thread(withdraw, self._node, [self.work.place])
+    async def _finish(self, result: Any) -> None:
+        items = self._terms.items(self._node, result, self.work.tags)
+        if needs_pieces(self._node, items) and not self.draft.uncommitted:
+            items = await self._run_blocking(write_pieces, self._node, self._terms, items)
+        self._share(items)
 
-    def _finish(self, load_id: int, result: Any) -> None:
-        try:
-            items = self._items or self._terms.items(self._node, result, self._tags)
-        except BaseException:
-            self._node.lose(load_id)
-            raise
+    def _share(self, items: list[Item]) -> None:
+        self._told = True
         if self.draft.uncommitted:
-            self.draft.hold(load_id, self.work.place, items)
+            self.draft.hold(self._load.load_id, self.work.place, items)
         else:
-            finish(self._node, self._terms, load_id, items)
-
-    def pack(self) -> Awaitable[None] | None:
-        """For an event loop: pack the result now. If it needs pieces, returns what writes them in a thread."""
-        if self._told:
-            return None
-        try:
-            self._items = self._terms.items(self._node, self.result, self._tags)
-        except BaseException:
-            self.give_up()
-            raise
-        writes = needs_pieces(self._node, self._items) and not self.draft.uncommitted
-        return self._awrite_pieces(self._items) if writes else None
-
-    async def _awrite_pieces(self, items: list[Item]) -> None:
-        self._items = await asyncio.to_thread(write_pieces, self._node, self._terms, items)
+            finish(self._node, self._terms, self._load.load_id, items)
 
     def lose_unless_begun(self, _: object) -> None:
         """A task that is cancelled before its first step never enters its function."""
@@ -173,12 +161,8 @@ class Running:
             yield
         except Exception as error:
             self._begun = True
-            self._fail(self._load.load_id, error)
+            fail(self._node, self._terms, {self._load.load_id: self.work.tags}, error)
             raise
-
-    def hit(self) -> Hit:
-        """Its own caller gets the very object that the function returned."""
-        return loaded(self.result)
 
 
 def finish(node: Node, terms: Terms, load_id: int, items: list[Item]) -> None:
@@ -229,43 +213,16 @@ def loaded(result: Any) -> Hit:
     return Hit((result.value if isinstance(result, Loaded) else result, "load", 0, False))
 
 
-def run(node: Node, work: Work, load: Load) -> Hit:
-    """Run a load in this thread."""
-    if (held := held_value(node, work.terms, load.load_id, work.place[0])) is not MISS:
-        return Hit((held, "local", 0, False))
-    running = Running(node, work, load)
-    with running.draft, running:
-        running.result = work.call()
-    return running.hit()
-
-
-async def arun(node: Node, work: Work, load: Load) -> Hit:
-    """Run a load in this task."""
-    return await _arun(Running(node, work, load))
-
-
-async def _arun(running: Running) -> Hit:
-    with running.draft, running:
-        try:
-            running.result = await running.work.acall(running)
-        except running.work.terms.expected as error:
-            await running.awithdraw(error)
-            raise
-        if writing := running.pack():
-            await writing
-    return running.hit()
-
-
 def as_it_failed(error: BaseException) -> BaseException:
     """An exception of another caller's load, without the frames of those who have raised it since."""
     trace = error.__traceback__
-    while trace is not None and trace.tb_frame.f_code not in (run.__code__, _arun.__code__):
+    while trace is not None and trace.tb_frame.f_code is not Running.run.__code__:
         trace = trace.tb_next
     return error.with_traceback(trace)
 
 
 def run_apart(node: Node, work: Work, load: Load) -> Hit:
-    """`run`, in a context of its own, as a function that runs at the owner does."""
+    """Run a load in a context of its own, as a function that runs at the owner does."""
     return contextvars.Context().run(_run_at, _trace_of(load), node, work, load)
 
 
@@ -279,7 +236,7 @@ def run_for_others(node: Node, work: Work, load: Load) -> None:
 
 def _run_at(trace: bytes, node: Node, work: Work, load: Load) -> Hit:
     with within_trace(trace):
-        return run(node, work, load)
+        return run_to_end(Running(node, work, load).run())
 
 
 def _trace_of(load: Load) -> bytes:
@@ -290,9 +247,9 @@ def _trace_of(load: Load) -> bytes:
 def task_apart(
     loop: Any, node: Node, work: Work, load: Load, for_others: bool = False
 ) -> asyncio.Task[Any]:
-    """`arun`, as a task with a context of its own."""
-    running = Running(node, work, load)
-    run_it = _arun_for_others if for_others else _arun
+    """The same as a task."""
+    running = Running(node, work, load, is_async=True)
+    run_it = _arun_for_others if for_others else Running.run
     trace = load.trace if for_others else _trace_of(load)
     task: asyncio.Task[Any] = contextvars.Context().run(loop.create_task, _arun_at(trace, run_it, running))
     task.add_done_callback(running.lose_unless_begun)
@@ -309,7 +266,7 @@ async def _arun_at(trace: bytes, run_it: Callable[[Running], Awaitable[Any]], ru
 
 async def _arun_for_others(running: Running) -> None:
     try:
-        await _arun(running)
+        await running.run()
     except BaseException as error:
         if ends_caller(error):
             raise

@@ -7,12 +7,13 @@ import copy
 import math
 import random
 from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
 
-from . import checks
+from . import checks, tracing
 from ._changes import Item as Item
+from ._changes import new_tuple
 from ._config.environment import warn_once
-from ._native import PASS_TYPE, VALUE_BYTES_MAX, Node, TooBigError, decode, encode
+from ._native import LOADS, PASS_TYPE, VALUE_BYTES_MAX, Node, TooBigError, decode, encode
 from .checks import Seconds
 from .errors import text_of
 from ._values.modules import module_name
@@ -218,6 +219,31 @@ class Terms:
         if isinstance(value, Loaded):
             tags, value = (*tags, *value.tags), value.value
         return value, *lifetimes, self.names.tags(tags)
+
+
+class Request(NamedTuple):
+    """The arguments of the engine's `ask`."""
+
+    key: bytes
+    channel: bytes
+    loader: bytes
+    ttl_ms: int
+    stale_ms: int
+    load_timeout_ms: int
+    timeout_ms: int
+    flags: int
+    pickle: bool
+    trace: bytes
+
+    @classmethod
+    def of(cls, terms: Terms, flags: int, key: bytes = b"", channel: bytes = b"", loader: bytes = b"") -> Request:
+        return new_tuple(cls, (
+            key, channel, loader, terms.asked_ttl_ms, terms.stale_ms, terms.load_timeout_ms, terms.timeout_ms,
+            flags if flags & LOADS else flags | terms.lookup_flags, terms.pickle,
+            tracing.trace_here() if tracing.tracer is not None else b""))
+
+    def at(self, key: bytes, channel: bytes) -> Request:
+        return new_tuple(Request, (key, channel, *self[2:]))
 
 
 def warn_of_full_tags(name: str) -> None:

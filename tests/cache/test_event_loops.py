@@ -44,7 +44,7 @@ def test_a_miss_calls_few_python_functions(cache):
     sys.setprofile(note)
     cache.get("missing")
     sys.setprofile(None)
-    assert called == ["get", "place", "lookup", "ready", "is_due", "_question"]
+    assert called == ["get", "place", "lookup", "ready", "is_due", "of"]
 
 
 def test_two_event_loops_at_once_have_a_client_each(cache, peers):

@@ -17,12 +17,14 @@ from __future__ import annotations
 import contextvars
 import math
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
-from .. import checks, errors, loads, tracing
+from .. import checks, errors, loads
 from .._changes import CHANGES_AT_ONCE, Place
 from .._config.environment import warn_once
+from .._loading.callers import Caller
+from .._loading.single import error_of, warn_of_loop
 from .._native import (
     HERE,
     LOADING,
@@ -39,11 +41,8 @@ from .._native import (
     Manifest,
 )
 from .._provisional import Draft, held_value
-from ..asking import raise_if_possible, warn_of_loop
 from ..loops import in_loop
-from ..node import Node
-from ..terms import Item, Loaded, Terms
-from .callers import Awaiting, Blocking
+from ..terms import Item, Loaded, Request, Terms
 
 RUN_IDS_MAX = 10_000        # an owner remembers a bounded number of permits
 WAITED_IDS_MAX = 1024       # their owners say four times a second that each load goes on
@@ -56,26 +55,24 @@ Entry = tuple[Any, ...]
 _running: contextvars.ContextVar[tuple[Terms, ...]] = contextvars.ContextVar("peerage.batches", default=())
 
 
-class Call(Protocol):
+class Partial(Protocol):
     """The function with its other arguments."""
 
     @property
     def has_tags(self) -> bool: ...
     def work(self, ids: list[Any]) -> loads.Work: ...
-    def tags(self, one: Any) -> list[str]: ...
+    def tags(self, one: Any) -> Sequence[str]: ...
 
 
 class Batch:
     """`load` fills `entries`, by id. `places` has the key and channel of each id that may be cached."""
 
-    def __init__(self, node: Node, terms: Terms, call: Call, places: dict[Any, Place], *, is_async: bool) -> None:
-        self._node, self._terms, self._call, self._places, self._is_async = node, terms, call, places, is_async
-        self._caller = Awaiting(node) if is_async else Blocking(node)
+    def __init__(self, caller: Caller, terms: Terms, call: Partial, places: dict[Any, Place]) -> None:
+        self._caller, self._node, self._terms, self._call, self._places = caller, caller.node, terms, call, places
         self.entries: dict[Any, Entry] = {}
         self.hits: dict[Any, Hit] = {}
         self._held: dict[Any, int] = {}     # the load of each id
         self._unshared: set[Any] = set()    # ids to run for this caller alone
-        self._error: Exception | None = None
         self._time_left_s = terms.timeout_ms / 1000 or math.inf
         self._patience_s = self._initial_patience_s()
         self._in_transaction = bool(terms.transactions and terms.transactions())
@@ -83,26 +80,23 @@ class Batch:
     def _initial_patience_s(self) -> float:
         """How long it waits for others before it runs their ids too. They may need the loads or the loop that it
         blocks."""
-        if not self._is_async and in_loop():
+        if not self._caller.is_async and in_loop():
             warn_of_loop(self._call.work([]).function)
             return 0.0
         outer = _running.get()
         return 0.0 if self._terms in outer else NESTED_WAIT_S if outer else math.inf
 
-    async def load(self, ids: list[Any]) -> Exception | None:
-        """Returns the function's exception, since a coroutine can't raise a StopIteration."""
+    async def load(self, ids: list[Any]) -> None:
         self._unshared.update(one for one in ids if one not in self._places)
         pending = [one for one in ids if one in self._places]
         try:
-            while (pending or self._unshared) and self._error is None:
+            while pending or self._unshared:
                 pending = pending[RUN_IDS_MAX:] + await self._acquire(pending[:RUN_IDS_MAX])
-                if (self._held or self._unshared) and self._error is None:
+                if self._held or self._unshared:
                     draft = Draft(self._node.native, self._terms, self._held.values(), loads.finish)
                     with draft:
                         await self._run([one for one in ids if one in self._held or one in self._unshared], draft)
-            return self._error
         finally:
-            self._error = None
             self._lose()
 
     def _lose(self) -> None:
@@ -117,7 +111,7 @@ class Batch:
         if self._patience_s <= 0:
             self._unshared.update(loading)
             return []
-        if not loading or self._held or self._unshared or self._error is not None:
+        if not loading or self._held or self._unshared:
             return loading
         left, rest = await self._wait(loading[:WAITED_IDS_MAX]), loading[WAITED_IDS_MAX:]
         return left + (await self._ask(rest, CLAIM, self._time_left_s) if self._held else rest)
@@ -135,12 +129,10 @@ class Batch:
             self._time_left_s -= time.monotonic() - begun
 
     async def _request(self, ids: list[Any], flags: int, timeout_s: float) -> list[Any]:
-        terms = self._terms
         timeout_ms = 0 if timeout_s == math.inf else max(round(timeout_s * 1000), 1)
-        common = (b"", b"", b"", terms.asked_ttl_ms, terms.stale_ms, terms.load_timeout_ms, timeout_ms, flags,
-                  terms.pickle, tracing.trace_here())
+        common = Request.of(self._terms, flags)._replace(timeout_ms=timeout_ms)
         try:
-            return await self._caller.ask([self._places[one] for one in ids], common) if ids else []
+            return await self._caller.ask_batch([self._places[one] for one in ids], common) if ids else []
         except ClosedError:
             return [PASS] * len(ids)
 
@@ -180,11 +172,7 @@ class Batch:
 
     async def _take_whole(self, one: Any, answer: Any, flags: int) -> bool:
         if type(answer) is Hit and type(answer[0]) is Manifest:
-            from .._pieces import read
-
-            answer = await self._caller.run_blocking(
-                read, self._node.native, self._terms, self._places[one], flags, answer
-            )
+            answer = await self._caller.read_pieces(self._terms, self._places[one], flags, answer)
         return self._take(one, answer)
 
     async def _read_unusual(self, answers: dict[Any, Any], flags: int) -> list[Any]:
@@ -197,23 +185,21 @@ class Batch:
             elif not await self._take_whole(one, answer, flags):
                 unreadable.append(one)
         for ids in failed.values():
-            try:
-                raise_if_possible(answers[ids[0]], at_owner=False)
-            except Exception as error:  # noqa: BLE001, PERF203  (it is the function's)
-                await self._fall_back(ids, error)
-            else:
+            if (error := error_of(answers[ids[0]], at_owner=False)) is MISS:
                 unreadable += ids
+            elif not await self._falls_back(ids, error):
+                raise error
         return unreadable
 
-    async def _fall_back(self, ids: list[Any], error: Exception) -> None:
+    async def _falls_back(self, ids: list[Any], error: Exception) -> bool:
         """The error ends the call, unless each of these ids has a stale result."""
         if self._terms.falls_back(error) and all(one in self._places for one in ids):
             answers = await self._request(ids, STALE | SKIP_LOADS, math.inf)
             taken = [await self._take_whole(one, answer, STALE) for one, answer in zip(ids, answers, strict=True)]
             if all(taken):
                 errors.log_hidden(self._terms.function_name, error)
-                return
-        self._error = error
+                return True
+        return False
 
     # -- running ---------------------------------------------------------------------------
 
@@ -222,15 +208,14 @@ class Batch:
         self._unshared.clear()
         _running.set((*outer, self._terms))
         try:
-            result = await work.acall() if self._is_async else work.call()
+            result = await work.acall() if self._caller.is_async else work.call()
         except BaseException as error:
             if draft.uncommitted:
                 self._lose()
             elif not loads.ends_caller(error):
                 await self._fail(ids, error)
-            if not isinstance(error, Exception):
+            if not (isinstance(error, Exception) and await self._falls_back(ids, error)):
                 raise
-            await self._fall_back(ids, error)
         else:
             await self._finish(entries_of(self._terms, ids, result), draft)
         finally:

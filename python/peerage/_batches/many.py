@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Coroutine, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from inspect import Parameter
 from typing import Any
 
@@ -14,8 +14,9 @@ from .._changes import Change, Place
 from .._native import MISS, Hit, batch_keys, bypassing
 from .._values.signatures import POSITIONAL
 from ..asking import Report, achange, change
-from ..call_keys import VARIABLE, Arguments
+from ..call_keys import VARIABLE, Arguments, Call
 from ..functions import BoundFunction, Definition
+from ..greenlets import run_to_end
 from ..keys import MANY_END, Names, is_readable, named
 from ..loads import Work
 from .batch import Batch, entries_of
@@ -62,7 +63,7 @@ class ListCall:
             raise TypeError(f"{definition.origin[1]}(): missing a required argument: {self._name!r}")
         self.ids = self._distinct(kwargs[self._name] if self._at is None else args[self._at])
         self._end = b""                     # of each key, by `vary`
-        self._texts: dict[Any, bytes] = {}  # the unhashed keys, except for plain ones
+        self._calls: dict[Any, Call] = {}   # of each id, unless its key says all
 
     def _distinct(self, ids: Any) -> tuple[Any, ...]:
         called = self._definition.origin[1]
@@ -90,24 +91,19 @@ class ListCall:
 
     def places(self, keys: dict[Any, bytes]) -> dict[Any, Place]:
         """The key and channel of each id, except for those that run uncached."""
-        if not self._signature.has_channel and not bypassing.get() and is_readable(b"".join(keys.values())):
+        if not self.has_tags and not bypassing.get() and is_readable(b"".join(keys.values())):
             return {one: (key, b"") for one, key in keys.items()}
-        found = {}
-        for one, key in keys.items():
-            call = self.arguments(one)
-            text = self._signature.unhashed(key, *call) if b"/=" in key else key.removesuffix(self._end)
-            if not self._definition.runs_uncached(key, text):
-                found[one], self._texts[one] = (key, self._signature.channel(text, *call)), text
-        return found
+        self._calls = {one: self._signature.call(key, *self.arguments(one), self._end) for one, key in keys.items()}
+        runs_uncached = self._definition.runs_uncached
+        return {one: (call.key, call.channel) for one, call in self._calls.items() if not runs_uncached(call)}
 
     @property
     def has_tags(self) -> bool:
         """In a channel, a variant has a hidden one."""
         return self._signature.has_tags or self._signature.has_channel
 
-    def tags(self, one: Any) -> list[str]:
-        call = self.arguments(one)
-        return self._signature.tags(*call) + self._signature.group_tags(self._texts.get(one, b""), *call)
+    def tags(self, one: Any) -> Sequence[str]:
+        return self._calls[one].tags if self._calls else ()
 
     def work(self, ids: list[Any]) -> Work:
         return Work(self._definition.terms, self._definition.function, *self.arguments(list(ids)))
@@ -142,18 +138,14 @@ class ManyDefinition(Definition):
         self.prepare()
         entries = self._peek(keys)
         if MISS in entries:
-            with self._observed():
-                if (error := _run_to_end(self._load(call, keys, entries))) is not None:
-                    raise error
+            run_to_end(self._load(call, keys, entries))
         return _present(call.ids, entries)
 
     async def _acall(self, call: ListCall, keys: list[bytes]) -> dict[Any, Any]:
         await self.aprepare()
         entries = self._peek(keys)
         if MISS in entries:
-            with self._observed():
-                if (error := await self._load(call, keys, entries)) is not None:
-                    raise error
+            await self._load(call, keys, entries)
         return _present(call.ids, entries)
 
     def _peek(self, keys: list[bytes]) -> list[Any]:
@@ -174,17 +166,17 @@ class ManyDefinition(Definition):
             self.usage.count_raised(error, self.terms.expected)
             raise
 
-    async def _load(self, call: ListCall, keys: list[bytes], entries: list[Any]) -> Exception | None:
-        """Fill in the entries that are MISS, or return the function's exception."""
+    async def _load(self, call: ListCall, keys: list[bytes], entries: list[Any]) -> None:
+        """Fill in the entries that are MISS."""
         lacking = {one: key for one, key, entry in zip(call.ids, keys, entries, strict=True) if entry is MISS}
-        self.readings.check_types(*call.arguments(next(iter(lacking))))
-        batch = Batch(self._node, self.terms, call, call.places(lacking), is_async=self.is_async)
-        error = await batch.load(list(lacking))
-        self._stamp.warn_guest(self.usage.label)
-        entries[:] = map(batch.entries.get, call.ids, entries)
-        if error is None and Definition.verifier is not None and batch.hits:
-            await self._verify(Definition.verifier, call, batch.hits)
-        return error
+        with self._observed():
+            self.readings.check_types(*call.arguments(next(iter(lacking))))
+            batch = Batch(self._caller, self.terms, call, call.places(lacking))
+            await batch.load(list(lacking))
+            self._stamp.warn_guest(self.usage.label)
+            entries[:] = map(batch.entries.get, call.ids, entries)
+            if Definition.verifier is not None and batch.hits:
+                await self._verify(Definition.verifier, call, batch.hits)
 
     async def _verify(self, verifier: Callable[[Work, Hit, Any], None], call: ListCall, hits: dict[Any, Hit]) -> None:
         work = call.work(list(hits))
@@ -222,11 +214,3 @@ def _find_list(function: Callable[..., Any], parameters: list[Parameter]) -> tup
 
 def _present(ids: tuple[Any, ...], entries: list[Any]) -> dict[Any, Any]:
     return {one: entry[0] for one, entry in zip(ids, entries, strict=True) if entry}
-
-
-def _run_to_end(coroutine: Coroutine[Any, Any, Exception | None]) -> Any:
-    try:
-        coroutine.send(None)
-    except StopIteration as end:
-        return end.value
-    raise AssertionError("the batch of a plain function never suspends")

@@ -37,8 +37,7 @@ class Invalidation:
         calls += [declared for call in calls if (declared := self._readings.with_declared_defaults(*call))]
         versions = [(self._signature, self._names)]
         versions += [(self._signature.under(prefix), self._names.under(prefix.partition(b":")[0])) for prefix in others]
-        found = [signature.full_key(signature.write(*call[0], **call[1]), *call, names)
-                 for signature, names in versions for call in calls]
+        found = [signature.key_of(*call, names) for signature, names in versions for call in calls]
         self._readings.check_types(args, kwargs)
         return list({key.channel if key.varies else key: key for key in found}.values())
 

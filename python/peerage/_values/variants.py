@@ -12,6 +12,7 @@ import re
 import secrets
 import zlib
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 VARIANT = b"=~"     # behind a default that is spelt out, and with a digest behind a record
 UNKNOWN = b"0" * 16     # begins the digest of an argument that can't be read
@@ -46,13 +47,21 @@ def why_unknown(text: bytes) -> str:
     return _reasons.get(rest[:6], "an argument has no key") if found else ""
 
 
-def has_digest(text: bytes) -> bool:
-    return bool(_DIGEST.search(text))
+class Variant(NamedTuple):
+    """How a call's key stands to the plain one."""
+
+    differs: bool = False
+    has_digest: bool = False    # of a record's further attributes
+    has_record: bool = False    # one without them counts too, since an equal record may have some
 
 
-def has_record(text: bytes) -> bool:
-    """A record without further attributes counts too, since an equal record may have some."""
-    return bool(_RECORD.search(text) or _DIGEST.search(text))
+PLAIN = Variant()
+
+
+def read(text: bytes, end: bytes) -> tuple[Variant, str]:
+    """What the writer of a key has noted in it: the variant, and `why_unknown`. `end` has the part that varies."""
+    has_digest = bool(_DIGEST.search(text))
+    return Variant(VARIANT in text, has_digest, has_digest or bool(_RECORD.search(text))), why_unknown(text + end)
 
 
 def tag_of(text: bytes) -> str:

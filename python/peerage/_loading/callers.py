@@ -1,6 +1,7 @@
-"""How the caller of a batch waits: as a thread, a greenlet or a task.
+"""How the caller of a function waits: as a thread, a greenlet or a task.
 
-All have coroutine methods, so that `batch.py` is written once. Only those of a task ever suspend.
+All have coroutine methods, so that the rules of a load are written once. Only those of a task ever suspend, and
+`greenlets.run_to_end` drives the others.
 """
 
 from __future__ import annotations
@@ -10,28 +11,37 @@ import math
 from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
-from .. import _native, greenlets
-from .._changes import Place
-from .._native import LOADING, SKIP_LOADS, Load, LoopClient
+from .. import _native, asking, greenlets
+from .._changes import Change, Outcome, Place
+from .._native import LOADING, PASS, SKIP_LOADS, ClosedError, Hit, Load, LoopClient
 from ..loops import next_change
 from ..node import Node
+from ..terms import Request, Terms
 
 WINDOW = 256        # both as in native/shell/client/batch.c, which does the same for threads
 LINGER_S = 0.01
-FLAGS_AT = 7        # in the arguments of `ask`
 
 T = TypeVar("T")
 
 
-class Blocking:
+class Caller:
     """A thread or a greenlet."""
 
-    def __init__(self, node: Node) -> None:
-        self._node = node
+    is_async = False
 
-    async def ask(self, places: list[Place], common: tuple[Any, ...]) -> list[Any]:
-        """An answer for each key, as `peerage_ask_batch` gives them. `common` has the other arguments of `ask`."""
-        native: Any = self._node.ready()
+    def __init__(self, node: Node) -> None:
+        self.node = node
+
+    async def ask(self, request: Request) -> Any:
+        """PASS if the node has closed: the caller goes on as without a cache."""
+        try:
+            return self.node.ready().ask(*request)
+        except ClosedError:
+            return PASS
+
+    async def ask_batch(self, places: list[Place], common: Request) -> list[Any]:
+        """An answer for each key, as `peerage_ask_batch` gives them."""
+        native: Any = self.node.ready()
         if not isinstance(native, greenlets.HubNode):
             answers: list[Any] = native.ask_batch(places, places, common)
             return answers
@@ -43,22 +53,39 @@ class Blocking:
             native.wait(event.wait, None if seconds == math.inf else seconds)
             event.clear()
 
-        return await _Requests(self._node.native, native.client, event.set, sleep).ask(places, common)
+        return await _Requests(self.node.native, native.client, event.set, sleep).ask(places, common)
+
+    async def lookup(self, terms: Terms, place: Place, flags: int) -> Any:
+        return asking.lookup(self.node, terms, *place, flags)
+
+    async def change(self, *changes: Change) -> Outcome:
+        return asking.change(self.node, *changes)
 
     async def run_blocking(self, function: Callable[..., T], *arguments: Any) -> T:
         return greenlets.run_blocking(function, *arguments)
 
+    async def read_pieces(self, terms: Terms, place: Place, flags: int, manifest: Hit) -> Hit | None:
+        from .._pieces import read
 
-class Awaiting:
-    """The same for a task."""
+        return await self.run_blocking(read, self.node.native, terms, place, flags, manifest)
 
-    def __init__(self, node: Node) -> None:
-        self._node = node
 
-    async def ask(self, places: list[Place], common: tuple[Any, ...]) -> list[Any]:
-        client, event = await self._node.loop_client(), asyncio.Event()
-        requests = _Requests(self._node.native, client, event.set, lambda seconds: next_change(event, seconds))
+class TaskCaller(Caller):
+    is_async = True
+
+    async def ask(self, request: Request) -> Any:
+        return await asking.ask_from_loop(self.node, request)
+
+    async def ask_batch(self, places: list[Place], common: Request) -> list[Any]:
+        client, event = await self.node.loop_client(), asyncio.Event()
+        requests = _Requests(self.node.native, client, event.set, lambda seconds: next_change(event, seconds))
         return await requests.ask(places, common)
+
+    async def lookup(self, terms: Terms, place: Place, flags: int) -> Any:
+        return await asking.alookup(self.node, terms, *place, flags)
+
+    async def change(self, *changes: Change) -> Outcome:
+        return await asking.achange(self.node, *changes)
 
     async def run_blocking(self, function: Callable[..., T], *arguments: Any) -> T:
         return await asyncio.to_thread(function, *arguments)
@@ -80,12 +107,12 @@ class _Requests:
         self.holds_load = False
         self.error: BaseException | None = None
 
-    async def ask(self, places: list[Place], common: tuple[Any, ...]) -> list[Any]:
-        may_wait = not common[FLAGS_AT] & SKIP_LOADS
+    async def ask(self, places: list[Place], common: Request) -> list[Any]:
+        may_wait = not common.flags & SKIP_LOADS
         window = len(places) if may_wait else WINDOW
         try:
             for at in range(0, len(places), window):
-                self._send(places[at : at + window], common[2:])
+                self._send(places[at : at + window], common)
                 await self._collect(may_wait=may_wait)
         except BaseException:
             self._leave()
@@ -96,10 +123,10 @@ class _Requests:
         self._leave()
         return self.answers
 
-    def _send(self, places: list[Place], rest: tuple[Any, ...]) -> None:
+    def _send(self, places: list[Place], common: Request) -> None:
         for place in places:
             slot: Any = _Slot(self, len(self.answers))
-            answer = self._client.ask(place + rest, slot)
+            answer = self._client.ask(common.at(*place), slot)
             self.answers.append(LOADING if answer is None else answer)
             self.holds_load |= type(answer) is Load
             if answer is None:

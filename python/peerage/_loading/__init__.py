@@ -1,0 +1,1 @@
+"""The rules of a load, written once as a coroutine, and the callers that drive it: threads, greenlets and tasks."""
