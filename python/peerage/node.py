@@ -152,8 +152,11 @@ class Node:
             self.loops.adopt(asyncio.get_running_loop())
 
     def _begin_logs(self) -> None:
-        from .processes._private_cache import PrivateCache
-        from .processes._member_log import MemberLog
+        from .processes._fork_delay import delaying_forks
+
+        with delaying_forks():
+            from .processes._member_log import MemberLog
+            from .processes._private_cache import PrivateCache
 
         self._member_log = MemberLog(self.native)
         self._last_lines.append(self._member_log.close)

@@ -55,7 +55,10 @@ class Threads:
     def _free_pieces(self) -> None:
         """Delete the pieces of large values that have gone. That waits for other nodes, so it gets a thread."""
         if dropped := self._node.take_manifests():
-            from ._pieces import free_dropped
+            from .processes._fork_delay import delaying_forks
+
+            with delaying_forks():
+                from ._pieces import free_dropped
 
             with self._lock:
                 self._started[:] = [t for t in self._started if t.is_alive()]

@@ -16,10 +16,13 @@ void hmac_init(struct hmac_key *k, struct span key)
 {
     uint8_t block[BLOCK_BYTES] = {0};
 
-    if (key.bytes > sizeof block)
-        SHA256(key.at, key.bytes, block);
-    else if (key.bytes)
+    if (key.bytes > sizeof block) {     /* SHA256() would take a lock (openssl_guard.h) */
+        SHA256_Init(&k->inner);
+        add(&k->inner, key);
+        SHA256_Final(block, &k->inner);
+    } else if (key.bytes) {
         memcpy(block, key.at, key.bytes);
+    }
 
     for (size_t i = 0; i < sizeof block; i++)
         block[i] ^= 0x36;

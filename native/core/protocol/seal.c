@@ -8,6 +8,7 @@
 #include "core/base/bytes.h"
 #include "core/base/errors.h"
 #include "core/base/memory.h"
+#include "core/protocol/openssl_guard.h"
 #include "core/protocol/xchacha.h"
 
 #define SECRET_BYTES 32u
@@ -98,10 +99,12 @@ void seal_deinit(struct seal *s)
 
 static EVP_MAC_CTX *new_hash(void)
 {
+    const struct openssl_guard *guard = openssl_enter();
     EVP_MAC *poly1305 = EVP_MAC_fetch(NULL, "POLY1305", NULL);
     EVP_MAC_CTX *hash = poly1305 ? EVP_MAC_CTX_new(poly1305) : NULL;
 
     EVP_MAC_free(poly1305);
+    openssl_leave(guard);
     return hash;
 }
 

@@ -8,12 +8,14 @@
 #include "core/base/bytes.h"
 #include "core/base/memory.h"
 #include "core/protocol/chacha_sodium.h"
+#include "core/protocol/openssl_guard.h"
 
 #define NARROW_BYTES 256u       /* libsodium takes AVX2 from twice as many on */
 
 bool xchacha_init(struct xchacha *x)
 {
     memset(x, 0, sizeof *x);
+    const struct openssl_guard *guard = openssl_enter();
     ERR_set_mark();             /* the application shares this thread's queue of errors */
     x->cipher = EVP_CIPHER_CTX_new();
     if (!x->cipher || !EVP_CipherInit_ex(x->cipher, EVP_chacha20_poly1305(), NULL, NULL, NULL, 1)) {
@@ -22,6 +24,7 @@ bool xchacha_init(struct xchacha *x)
         x->fallback = chacha_sodium_new();
     }
     ERR_pop_to_mark();
+    openssl_leave(guard);
     return x->cipher || x->fallback;
 }
 

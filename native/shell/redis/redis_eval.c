@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "core/base/memory.h"
+#include "shell/system/fork.h"
 
 #define FRAMING_BYTES 80U       /* the command's name, and three lengths */
 
@@ -25,8 +26,12 @@ static void remember_script(struct redis_known_scripts *known, const char *scrip
 {
     uint8_t sha[20];
 
-    if (known->count == sizeof known->all / sizeof known->all[0] ||
-        EVP_Digest(script, strlen(script), sha, NULL, EVP_sha1(), NULL) != 1)
+    if (known->count == sizeof known->all / sizeof known->all[0])
+        return;
+    fork_hold();
+    bool is_hashed = EVP_Digest(script, strlen(script), sha, NULL, EVP_sha1(), NULL) == 1;
+    fork_release();
+    if (!is_hashed)
         return;
     sodium_bin2hex(known->all[known->count].sha, sizeof known->all[0].sha, sha, sizeof sha);
     known->all[known->count++].text = script;

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "core/base/address.h"
+#include "shell/system/fork.h"
 #include "shell/system/thread.h"
 
 /* Changes when the file is written or replaced. 0: there is none. */
@@ -89,21 +90,32 @@ static const char *configure(SSL_CTX *context, const struct redis_url *url)
 static void *load_certificates(void *argument)
 {
     struct redis_trust *t = argument;
+    struct fork_delay delay;
+
+    fork_delay_begin(&delay, FORK_DELAY_MS);
     SSL_CTX *context = SSL_CTX_new(TLS_client_method());
     const char *wrong = context ? configure(context, t->url) : "out of memory";
 
     if (wrong)
         SSL_CTX_free(context);
+    fork_delay_end(&delay);
     t->next = (struct redis_certificates){.context = wrong ? NULL : context, .wrong = wrong};
     atomic_store(&t->is_loaded, true);
     return NULL;
+}
+
+static void free_context(SSL_CTX *context)
+{
+    fork_hold();
+    SSL_CTX_free(context);
+    fork_release();
 }
 
 static void finish_load(struct redis_trust *t)
 {
     pthread_join(t->thread, NULL);
     t->has_thread = false;
-    SSL_CTX_free(t->current.context);   /* each session has a reference of its own */
+    free_context(t->current.context);   /* each session has a reference of its own */
     t->current = t->next;
 }
 
@@ -137,7 +149,7 @@ void redis_trust_deinit(struct redis_trust *t)
 {
     if (t->has_thread)
         finish_load(t);
-    SSL_CTX_free(t->current.context);
+    free_context(t->current.context);
 }
 
 static bool expect_name(SSL *tls, const char *host, bool any_name)
@@ -153,13 +165,24 @@ const char *redis_tls_new(const struct redis_trust *t, const char *host, SSL **o
 {
     if (!t->current.context)
         return t->current.wrong;
+    fork_hold();
     SSL *tls = SSL_new(t->current.context);
-    if (!tls || !expect_name(tls, host, t->url->ssl.any_name)) {
+    BIO *socket_io = tls && expect_name(tls, host, t->url->ssl.any_name) ? BIO_new(BIO_s_socket()) : NULL;
+    if (socket_io) {
+        SSL_set_bio(tls, socket_io, socket_io);
+        SSL_set_connect_state(tls);
+        *out = tls;
+    } else {
         SSL_free(tls);
         ERR_clear_error();
-        return "TLS could not be set up";
     }
-    SSL_set_connect_state(tls);
-    *out = tls;
-    return NULL;
+    fork_release();
+    return socket_io ? NULL : "TLS could not be set up";
+}
+
+void redis_tls_free(SSL *tls)
+{
+    fork_hold();
+    SSL_free(tls);
+    fork_release();
 }

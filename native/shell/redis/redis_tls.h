@@ -6,6 +6,7 @@
  *   hiredis <-> plain socket | our socket <-> tunnel <-> TCP socket <-> server
  *
  * When TLS ends or fails, hiredis reads what has arrived, and then the end of the stream.
+ * No fork happens during a call of OpenSSL (shell/system/fork.h).
  */
 #ifndef PEERAGE_SHELL_REDIS_REDIS_TLS_H
 #define PEERAGE_SHELL_REDIS_REDIS_TLS_H
@@ -34,10 +35,10 @@ struct redis_trust {
 
 void redis_trust_refresh(struct redis_trust *, const struct redis_url *);   /* begins a load if needed */
 bool redis_trust_is_loading(struct redis_trust *);
-/* Waits for the thread, so that a later fork finds no lock of OpenSSL taken. */
-void redis_trust_deinit(struct redis_trust *);
+void redis_trust_deinit(struct redis_trust *);      /* waits for the thread */
 /* After a load: a client session that verifies `host` as the URL says. Returns NULL, or what is wrong. */
 const char *redis_tls_new(const struct redis_trust *, const char *host, SSL **out);
+void redis_tls_free(SSL *);
 
 /* redis_tunnel.c */
 struct redis_tunnel;

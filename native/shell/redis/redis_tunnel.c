@@ -151,11 +151,14 @@ static void pump(struct ev_loop *ev, ev_io *watcher, int events)
 {
     struct redis_tunnel *t = watcher->data;
     struct waits waits = {0, 0};
+    struct fork_delay delay;
 
     (void)events;
+    fork_delay_begin(&delay, FORK_DELAY_MS);
     ERR_clear_error();          /* SSL_get_error would report what others have left there */
     move_replies(t, &waits);
     move_commands(t, &waits);
+    fork_delay_end(&delay);
     if (t->ended) {
         waits = (struct waits){.client = waits.client & EV_WRITE};
         if (!waits.client)
@@ -183,16 +186,13 @@ static bool open_pair(int ends[2])
 struct redis_tunnel *redis_tunnel_new(struct ev_loop *ev, SSL *tls)
 {
     struct redis_tunnel *t = mem_zalloc(sizeof *t);
-    BIO *socket_io = t ? BIO_new(BIO_s_socket()) : NULL;
     int ends[2];
 
-    if (!socket_io) {
-        mem_free(t);
-        SSL_free(tls);
+    if (!t) {
+        redis_tls_free(tls);
         errno = ENOMEM;
         return NULL;
     }
-    SSL_set_bio(tls, socket_io, socket_io);
     bool is_open = open_pair(ends);
     int error = errno;
     t->ev = ev;
@@ -233,7 +233,7 @@ void redis_tunnel_free(struct redis_tunnel *t)
         return;
     ev_io_stop(t->ev, &t->server);
     ev_io_stop(t->ev, &t->client);
-    SSL_free(t->tls);
+    redis_tls_free(t->tls);
     fork_close(t->server.fd);
     fork_close(t->client.fd);
     fork_close(t->plain);

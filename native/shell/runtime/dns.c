@@ -9,11 +9,13 @@
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
 #include "shell/system/condition.h"
+#include "shell/system/fork.h"
 #include "shell/system/sockets.h"
 #include "shell/system/thread.h"
 
 #define EVERY_MS 30000u
 #define ALONE_EVERY_MS 2000u
+#define LOOKUP_MS 500u              /* a lookup that takes longer waits for a name server */
 #define ADDRESSES_MAX 1024u         /* of one name */
 
 struct resolver {
@@ -66,7 +68,11 @@ static void deliver(struct mail *mail, struct loop *loop)
 static void look_up(struct resolver *r, unsigned i)
 {
     struct addrinfo hints = {.ai_socktype = SOCK_STREAM}, *list = NULL;
+    struct fork_delay delay;
+
+    fork_delay_begin(&delay, LOOKUP_MS);
     int error = getaddrinfo(r->seeds[i].host, NULL, &hints, &list);
+    fork_delay_end(&delay);
     bool known = error && r->failed[i];
     struct found *f = known ? NULL : mem_zalloc(sizeof *f + ADDRESSES_MAX * sizeof f->addrs[0]);
 

@@ -1,4 +1,4 @@
-/* Descriptors and fork.
+/* Descriptors, the locks of libraries, and fork.
  *
  * If a forked child kept a node's listening socket, it would accept connections that nobody serves.
  * If it changed the parent's epoll set, the parent would miss events. So the child closes every
@@ -7,11 +7,15 @@
  *
  * For that, one bitmap holds all our descriptors. Each is opened and closed under one mutex,
  * together with its bit. The fork takes the mutex too, so the child finds the bitmap exact.
+ *
+ * OpenSSL and the resolver have locks of the whole process. If one of our threads had such a lock
+ * at the fork, the child would wait for it for ever. So each call that takes one is made under that
+ * mutex. If it may compute for long or block, it is made within a delay, which only a fork waits for.
  */
 #ifndef PEERAGE_SHELL_SYSTEM_FORK_H
 #define PEERAGE_SHELL_SYSTEM_FORK_H
 
-#include <stdbool.h>
+#include "core/base/base.h"
 
 /* Install the handlers, once in a process. Any thread, any number of times. Returns false if memory
  * is short. */
@@ -33,5 +37,17 @@ void fork_unkeep(int fd);
 
 /* close(). Negative ones are ignored. */
 void fork_close(int fd);
+
+#define FORK_DELAY_MS 5000U     /* far more than any of these calls computes */
+
+struct fork_delay {
+    struct list of;
+    uint64_t until_ns;
+};
+
+/* A fork waits until fork_delay_end, or until the delay has lasted `limit_ms`. The thread then waits
+ * for a disk or a server, which it does without such a lock. Not under fork_hold. Both keep errno. */
+void fork_delay_begin(struct fork_delay *, uint64_t limit_ms);
+void fork_delay_end(struct fork_delay *);
 
 #endif

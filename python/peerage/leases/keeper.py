@@ -15,6 +15,7 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator
 
 from .. import _native, greenlets
+from ..processes._fork_delay import delaying_forks
 from .arbiter import Arbiter, RefusedError
 from .clock import boot_time, clock_name
 from .rules import Reply, Round, Session
@@ -269,7 +270,8 @@ class Keeper:
     def _ask(self, round: Round) -> None:
         self._asked_at = boot_time()
         try:
-            reply = self.arbiter.ask(round)
+            with delaying_forks():
+                reply = self.arbiter.ask(round)
         except RefusedError:
             raise
         except Exception as error:      # a thread that ended here would lose all leases without a word
