@@ -6,6 +6,7 @@
  */
 #include "binding.h"
 #include "key_value.h"
+#include "lock_files.h"
 #include "redis_url.h"
 #include "core/ownership/owners.h"
 
@@ -199,6 +200,9 @@ static PyMethodDef functions[] = {
     {"places", many_keys_places, METH_VARARGS, NULL},
     {"items", changes_items, METH_VARARGS, NULL},
     {"redis_url", redis_url_parts, METH_VARARGS, NULL},
+    {"open_lock_file", lock_files_open, METH_VARARGS, NULL},
+    {"lock_bytes", lock_files_set, METH_VARARGS, NULL},
+    {"close_lock_file", lock_files_close, METH_VARARGS, NULL},
     {"seal", seal, METH_VARARGS, NULL},
     {"unseal", unseal, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},

@@ -1,8 +1,12 @@
-"""The host arbiter across restarts and users."""
+"""The host arbiter across restarts, users, releases and forks."""
 
 import os
+import subprocess
+import tarfile
 
 import pytest
+import releases
+from environment import clean_environment
 from test_leases import run
 
 import peerage
@@ -44,3 +48,52 @@ def test_a_process_that_became_another_user_gets_leases(label):
         with peers.lease("job").hold(wait=60): print("held")
         """, "host", label)
     assert process.communicate()[0] == "held\n"
+
+
+RIVAL = """
+import os, pathlib, peerage
+from peerage.leases import host
+host.FOLDER, host.SETTLES_S = pathlib.Path(os.environ["OWN_TMP"]), 0.0
+try:
+    with peerage.lease("backup").hold(wait=float(os.environ["WAIT"])):
+        print("held", flush=True)
+        input()
+except peerage.LeaseTimeout:
+    print("refused")
+"""
+
+
+@pytest.mark.parametrize("release", [releases.PRESENT, releases.V0_4])
+def test_a_process_that_packs_its_state_directory_keeps_its_leases(release, monkeypatch, spawn, tmp_path, label):
+    def rival(wait):
+        env = {"PEER_LABEL": label, "PEER_STATE_DIR": str(state), "OWN_TMP": str(tmp_path / "other"), "WAIT": wait}
+        return spawn(releases.python(release, RIVAL), env=clean_environment() | env, text=True,
+                     stdin=subprocess.PIPE, stdout=subprocess.PIPE).stdout.readline()
+
+    state = tmp_path / "state"
+    monkeypatch.setattr(host, "FOLDER", tmp_path / "own")
+    monkeypatch.setattr(host, "SETTLES_S", 0.0)
+    with peerage.Peers(label=label, state_dir=state) as peers:
+        with peers.lease("backup").hold() as held, tarfile.open(tmp_path / "backup.tar", "w") as archive:
+            archive.add(state / "leases.lock")
+            assert rival("0") == "refused\n"
+            held.check()
+        assert rival("60") == "held\n"
+        with pytest.raises(peerage.LeaseTimeout), peers.lease("backup").hold(wait=0):
+            pass
+
+
+@pytest.mark.parametrize("fork", ["os.fork", "ctypes.PyDLL(None).fork"])
+def test_a_child_does_not_keep_the_lease_of_its_dead_parent(fork, label):
+    parent = run(f"""
+        import ctypes
+        with peers.lease("job").hold():
+            if {fork}() == 0:
+                os.write(1, b"forked\\n")
+                os.read(0, 1)
+            os._exit(0)
+        """, "host", label, stdin=subprocess.PIPE)
+    with parent, peerage.Peers(label=label) as peers:
+        assert parent.stdout.readline() == "forked\n" and parent.wait() == 0
+        with peers.lease("job").hold(wait=60) as held:
+            assert held

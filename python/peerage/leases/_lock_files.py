@@ -5,8 +5,8 @@ every release locks a file in the user's folder in /tmp. A process that can't wr
 PEER_STATE_DIR and TMPDIR. Each process locks all of these files that exist, so two exclude each other if they see one
 in common. A file that can only be read takes a shared lock, which keeps out those who can write it.
 
-These are record locks (POSIX). They belong to the process, so a forked child does not inherit them. But the process
-loses all of them when it closes any descriptor of a file, so it opens each file only here, once.
+The locks outlive other descriptors of the file, and a forked child has neither them nor our descriptors
+(native/shell/system/lock_file.h). Releases up to 0.4.0 take record locks of POSIX. The two kinds exclude each other.
 Hold `lock` for all calls.
 """
 
@@ -21,6 +21,7 @@ import struct
 from collections.abc import Iterator
 from pathlib import Path
 
+from .. import _native
 from ..greenlets import real_lock
 from .arbiter import RefusedError
 from .clock import boot_time
@@ -43,7 +44,8 @@ def share_like(folder: Path, fd: int) -> None:
 class LockFile:
     def __init__(self, path: Path, flags: int) -> None:
         self.path, self.is_writable = path, bool(flags & os.O_RDWR)
-        self._fd = os.open(path, flags | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+        self._fd = _native.open_lock_file(str(path), flags)
+        self._pid = os.getpid()
         self._taken: set[int] = set()       # the kernel lets a process lock twice
         try:
             if self.is_writable:
@@ -55,9 +57,15 @@ class LockFile:
             self.close()
             raise
 
+    @property
+    def is_inherited(self) -> bool:
+        """Then the fork has closed the descriptor, and its number may be another file's."""
+        return self._pid != os.getpid()
+
     def close(self) -> None:
         self._taken.clear()
-        os.close(self._fd)
+        if not self.is_inherited:
+            _native.close_lock_file(self._fd)
 
     def is_at(self, path: Path) -> bool:
         with contextlib.suppress(FileNotFoundError, NotADirectoryError, PermissionError):
@@ -76,22 +84,22 @@ class LockFile:
     def free(self, offsets: list[int]) -> None:
         for offset in self._taken.intersection(offsets):
             self._taken.remove(offset)
-            fcntl.lockf(self._fd, fcntl.LOCK_UN, 1, offset)
+            _native.lock_bytes(self._fd, fcntl.F_UNLCK, offset, 1, False)
 
     def _lock(self, offset: int) -> bool:
         try:
-            fcntl.lockf(self._fd, (fcntl.LOCK_EX if self.is_writable else fcntl.LOCK_SH) | fcntl.LOCK_NB, 1, offset)
+            _native.lock_bytes(self._fd, fcntl.F_WRLCK if self.is_writable else fcntl.F_RDLCK, offset, 1, False)
         except (BlockingIOError, PermissionError):      # both mean that another process has it
             return False
         return True
 
     @contextlib.contextmanager
     def _head(self) -> Iterator[None]:
-        fcntl.lockf(self._fd, fcntl.LOCK_EX, HEAD.size, 0)
+        _native.lock_bytes(self._fd, fcntl.F_WRLCK, 0, HEAD.size, True)
         try:
             yield
         finally:
-            fcntl.lockf(self._fd, fcntl.LOCK_UN, HEAD.size, 0)
+            _native.lock_bytes(self._fd, fcntl.F_UNLCK, 0, HEAD.size, False)
 
     def _read_head(self) -> tuple[float, int]:
         return HEAD.unpack(os.pread(self._fd, HEAD.size, 0).ljust(HEAD.size, b"\0"))
@@ -119,7 +127,7 @@ def is_open(file: LockFile) -> bool:
 
 def find(home: Path, state_dir: Path | None) -> list[LockFile]:
     """The files in which a lease is locked now. `home` is the folder in /tmp. Raises OSError or RefusedError."""
-    for file in [file for file in _files if not file.is_at(file.path)]:
+    for file in [file for file in _files if file.is_inherited or not file.is_at(file.path)]:
         _files.remove(file)
         file.close()
     main = _open(home / "leases", os.O_RDWR | os.O_CREAT, True) or _open(home / "leases", os.O_RDONLY, True)
