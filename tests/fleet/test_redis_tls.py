@@ -6,9 +6,13 @@ import random
 import socket
 import ssl
 import subprocess
+import sys
 import urllib.parse
 
 import pytest
+import redis
+from environment import clean_environment
+from redis_cluster import RedisCluster
 from redis_sentinel import Sentinel
 from redis_server import PROGRAM, RedisServer
 from workers import until
@@ -140,7 +144,47 @@ def test_sentinel_and_primary_both_have_tls(server, state, base_port, certificat
         assert state(f"rediss+sentinel://127.0.0.1:{base_port + 2}/main?ssl_ca_certs={certificate}") == UP
 
 
-def test_an_intermediate_authority_is_enough(server, state, base_port, certificate, tmp_path):
+@pytest.fixture(params=[(6, 4, 0), redis.VERSION], ids=["our TLS", "that of redis-py"])
+def driver(request, monkeypatch):
+    """Before redis-py 7, the arbiter has its own. PYTHONPATH can name a real release of those."""
+    monkeypatch.setattr(redis, "VERSION", min(request.param, redis.VERSION))
+
+
+def arbiter_works(url):
+    with contextlib.suppress(peerage.UnreachableError):
+        forms = peerage.Peers(arbiter=url).once(os.urandom(8).hex(), ttl=60)
+        return all(forms.first(str(number)) for number in range(60))
+    return False
+
+
+def test_the_arbiter_verifies_the_certificate_and_its_name(server, driver, base_port, certificate, tmp_path):
+    by_address, by_name = f"rediss://127.0.0.1:{base_port}?", f"rediss://localhost:{base_port}?"
+    trust = f"ssl_ca_certs={certificate}"
+    unreadable_for_the_engine = f"rediss://localhost:{base_port}/%31?{trust}"
+    assert not any(map(arbiter_works, [by_address, by_name + trust, unreadable_for_the_engine]))
+    assert arbiter_works(by_name + "ssl_cert_reqs=none") and arbiter_works(f"{by_name}{trust}&ssl_check_hostname=false")
+
+    server("CONFIG", "SET", "tls-ca-cert-file", certificate, "tls-auth-clients", "yes", "tls-protocols", "TLSv1.2")
+    url = f"{by_address}{trust}&ssl_certfile={certificate}&ssl_keyfile={tmp_path}/key.pem"
+    assert arbiter_works(url)
+    assert not any(map(arbiter_works, [by_address + trust, f"{url}&ssl_min_version=772", f"{url}&ssl_ciphers=aRSA"]))
+
+
+def test_every_shard_of_a_cluster_gets_the_options(driver, base_port, certificate, tmp_path):
+    (tmp_path / "trusted").mkdir()
+    (tmp_path / "trusted/one.pem").write_text(certificate.read_text())
+    subprocess.run(["openssl", "rehash", tmp_path / "trusted"], check=True)
+    files = "--tls-cert-file", certificate, "--tls-key-file", tmp_path / "key.pem", "--tls-ca-cert-file", certificate
+    with contextlib.closing(RedisCluster(base_port, tmp_path, *files, "--tls-auth-clients", "no")) as cluster:
+        ports = [base_port + 6 + n for n in range(3)]
+        for node, port in zip(cluster.nodes, ports, strict=True):       # the shards announce these as their ports
+            node("CONFIG", "SET", "tls-port", port, "cluster-announce-port", port, "cluster-announce-tls-port", port)
+        until(lambda: all([slots[2][1] for slots in node("CLUSTER", "SLOTS")] == ports for node in cluster.nodes))
+        assert arbiter_works(f"rediss://127.0.0.1:{ports[0]}?ssl_ca_path={tmp_path}/trusted")
+        assert all(node.keys("*:first:*") for node in cluster.nodes)
+
+
+def test_an_intermediate_authority_is_enough(server, driver, state, base_port, certificate, tmp_path):
     parent = "-CA", certificate, "-CAkey", "key.pem"
     for name in "issuer", "leaf":
         subprocess.run(
@@ -174,3 +218,44 @@ def test_a_worker_answers_while_it_reads_certificates(fleet, worker, base_port, 
     reading.ask("astart")
     until(lambda: len(other("members")) == 2)
     reading.process.kill()
+
+
+FORK = """
+import os, subprocess, sys, time, peerage
+slow, done, port = sys.argv[1:]
+writer = subprocess.Popen(["sh", "-c", 'exec 3>"$0"; echo opened; sleep 0.5; touch "$1"', slow, done], stdout=-1)
+began = time.monotonic()
+peers = peerage.Peers(redis_url=f"rediss://127.0.0.1:{port}?ssl_ca_certs={slow}", secret="5" * 64, timeout=0.02)
+peers.cache("t", ttl=60).get("a")
+writer.stdout.readline()
+if os.fork():
+    os.wait()
+else:
+    print(os.path.exists(done) or time.monotonic() - began > 5, flush=True)     # no fork waits longer
+os._exit(0)
+"""
+
+
+def test_a_fork_waits_until_the_certificates_are_read(base_port, tmp_path):
+    """Else the child may inherit a taken lock of OpenSSL."""
+    os.mkfifo(tmp_path / "slow.pem")
+    done = subprocess.run([sys.executable, "-c", FORK, tmp_path / "slow.pem", tmp_path / "done", str(base_port)],
+                          env=clean_environment(), capture_output=True, text=True, timeout=120)  # fmt: skip
+    assert done.stdout == "True\n", done.stderr
+
+
+def test_a_fork_waits_a_while_for_the_handshake_with_the_arbiter(base_port):
+    program = f"""
+import os, socket, time, peerage
+silent = socket.create_server(("127.0.0.1", {base_port}))
+peers = peerage.Peers(arbiter="rediss://127.0.0.1:{base_port}?ssl_cert_reqs=none", lease_ttl=600)
+import redis, threading
+began = time.monotonic()
+threading.Thread(target=peers.lease("job").hold().__enter__).start()
+connection = silent.accept()
+if os.fork():
+    print(time.monotonic() - began, flush=True)
+os._exit(0)
+"""
+    done = subprocess.run([sys.executable, "-c", program], env=clean_environment(), capture_output=True, timeout=120)
+    assert float(done.stdout) >= 1, done.stderr

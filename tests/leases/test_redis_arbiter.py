@@ -153,3 +153,14 @@ def test_a_server_that_became_a_replica_is_left(stack, base_port, tmp_path, secr
     link.unlink()
     link.symlink_to("1.sock")
     assert others[0].take(codes.put(7)) == 7 and others[1].first("x") and asker.turn("b").opening
+
+
+def test_a_request_that_got_no_answer_is_not_repeated(start, secret):
+    server = start()
+    codes = users_of(f"{server.url}?socket_timeout=2", secret)[1]
+    assert codes.put(1)
+    server("CLIENT", "PAUSE", 600_000, "WRITE")
+    connections = int(server("INFO", "stats").split(b"total_connections_received:")[1].split()[0])
+    with pytest.raises(peerage.UnreachableError, match="may have done"):
+        codes.put(7)
+    assert b"total_connections_received:%d\r" % (connections + 1) in server("INFO", "stats")

@@ -1,6 +1,7 @@
 """Redis Cluster as the arbiter. With PEERAGE_TEST_CLUSTER=1, the other tests of leases and codes run on one too."""
 
 import contextlib
+import time
 
 import pytest
 from redis_cluster import RedisCluster
@@ -8,6 +9,7 @@ from rounds import TTL, Asker
 from workers import until
 
 import peerage
+from peerage.leases import _redis_pool
 from peerage.leases.arbiter import AwayError
 from peerage.leases.redis import RedisArbiter
 
@@ -33,6 +35,34 @@ def attempt(call, *arguments):
         return call(*arguments)
 
 
+def fail_over(cluster, primary, end):
+    replica = cluster.add_replica(primary)
+    end()
+    replica("CLUSTER", "FAILOVER", "TAKEOVER")
+    until(lambda: all(replica.port in [slots[2][1] for slots in node("CLUSTER", "SLOTS")]
+                      and b"cluster_state:ok" in node("CLUSTER", "INFO")
+                      for node in cluster.nodes if node is not primary))  # fmt: skip
+
+
+@pytest.mark.parametrize("end", ["kill", "stop"])
+def test_the_first_request_after_a_failover_is_repeated(cluster, secret, end):
+    """A stopped server stands for a host that has vanished. `first` takes two commands, and the second one meets
+    the lost shard."""
+    def codes():
+        made = peerage.Peers(arbiter=cluster.url, secret=secret).once("codes", ttl="1h")
+        assert all(made.put(key, code=key) for key in keys)
+        return made
+
+    keys = [str(number) for number in range(30)]
+    taker, forms = codes(), codes()
+    assert forms.first("before")
+    primary = next(node for node in cluster.nodes if node.keys("*:ends"))
+    fail_over(cluster, primary, getattr(primary, end))
+    time.sleep(_redis_pool.IDLE_S)
+    assert [taker.take(key) for key in keys] == keys
+    assert all(forms.first(key) for key in keys) and not any(taker.first(key) for key in keys)
+
+
 @pytest.mark.parametrize("login", ["", "app:word@"], ids=["with INFO", "without"])
 def test_leases_and_codes_outlive_the_node_that_the_url_names(cluster, secret, login):
     asker_at(cluster.url.replace("//", f"//{login}")).open("held")
@@ -43,11 +73,7 @@ def test_leases_and_codes_outlive_the_node_that_the_url_names(cluster, secret, l
     assert set(asker.turn("a").granted) == {"a"} and all(codes.put(key, code=key) and codes.first(key) for key in keys)
     assert all(node.keys("*:code:*") and node.keys("*:first:*") for node in cluster.nodes)
 
-    replica = cluster.add_replica(primary)
-    primary.kill()
-    replica("CLUSTER", "FAILOVER", "TAKEOVER")
-    until(lambda: all(replica.port in [slots[2][1] for slots in node("CLUSTER", "SLOTS")]
-                      for node in cluster.nodes if node is not primary))  # fmt: skip
+    fail_over(cluster, primary, primary.kill)
     assert until(lambda: attempt(asker.turn, "b")).opening
     assert set(asker.turn(after=TTL).claims) == {"a", "b"}
     assert [until(lambda: attempt(codes.take, key)) for key in keys] == keys

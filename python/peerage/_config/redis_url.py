@@ -34,6 +34,8 @@ class RedisUrl:
                 raise
             self.options, self.servers, self.service, self.sentinel_login = former
             self.is_one_word = False
+            if self.options.get("connection_class") is redis.SSLConnection:
+                self.options["connection_class"] = _tls_connection(redis)
         if former is not None:      # that database has the leases and codes
             self.options["db"] = former.options.get("db", 0)
 
@@ -51,12 +53,20 @@ class RedisUrl:
         else:
             own["host"], own["port"] = self.servers[0]
         if parts["tls"]:
-            own |= {"connection_class": redis.SSLConnection, **_tls_options(parts)}
+            own |= {"connection_class": _tls_connection(redis), **_tls_options(parts)}
         self.options = _driver_options(url, own, redis) | own
 
 
 def _login(user: bytes, password: bytes) -> dict[str, Any]:
     return {"username": user or None, "password": password or None}
+
+
+def _tls_connection(redis: Any) -> Any:
+    if redis.VERSION >= (7,):
+        return redis.SSLConnection
+    from .redis_tls import TlsConnection
+
+    return TlsConnection
 
 
 def _tls_options(parts: dict[str, Any]) -> dict[str, Any]:

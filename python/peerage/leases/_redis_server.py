@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import hashlib
 import logging
 import math
@@ -21,12 +22,17 @@ T = TypeVar("T")
 
 
 class RedisServer:
-    """Any thread may use it. RefusedError if redis-py is missing, or can't read the URL."""
+    """Any thread may use it. RefusedError if redis-py is missing, or can't read the URL.
 
-    def __init__(self, url: str, timeout: float, decodes: bool) -> None:
+    `pings` is for callers that can't repeat a request which got no answer (_redis_pool.py)."""
+
+    def __init__(self, url: str, timeout: float, decodes: bool, pings: bool = False) -> None:
         self.url, self.allows_info, self.has_run_id = ArbiterUrl(url), True, True
         self.max_connections = 0        # of the URL. The caller keeps to it, because redis-py's pool would raise
         self._redis = _driver()
+        from . import _redis_pool
+
+        self._pools, self._pings = _redis_pool, pings
         self._sentinels: _Sentinels | None = None
         self._cluster_nodes: list[Address] = []     # as last seen: the one in the URL may be down
         self._cluster_error = "the URL must name one of its nodes by host and port"
@@ -51,10 +57,16 @@ class RedisServer:
         return options
 
     def call(self, request: Callable[[Any], T]) -> T:
-        """Call a function of a client. A server that has become a replica has changed nothing, so the request is
-        repeated once. A new connection resolves the name again, or asks Sentinel."""
-        with contextlib.suppress(self._redis.ReadOnlyError):
+        """Call a function of a client. Only its last command may change data, because it is repeated once if Redis
+        has not run it. A new client resolves the name again, asks Sentinel, or reads the cluster's slots."""
+        try:
             return self._call_once(request)
+        except self._redis.TimeoutError as error:       # a second wait is of use only for another server
+            if not (self._pools.has_not_run(error) and (self._sentinels or self._cluster_nodes)):
+                raise
+        except Exception as error:
+            if not self._pools.has_not_run(error):
+                raise
         return self._call_once(request)
 
     def _call_once(self, request: Callable[[Any], T]) -> T:
@@ -62,6 +74,8 @@ class RedisServer:
             return request(self._client())
         except Exception as error:
             self.close()
+            silent = self._pools.unreached(error)
+            self._cluster_nodes = sorted(self._cluster_nodes, key=lambda node: node == silent)      # ask it last
             if isinstance(error, self._redis.exceptions.MovedError) or str(error).startswith("MOVED "):
                 raise ConnectionError(
                     f"it is a Redis Cluster, whose shards can't be found: {self._cluster_error}") from None
@@ -92,15 +106,15 @@ class RedisServer:
 
     def _log_in(self, address: Address | None) -> Any:
         """The word in redis://word@host is a password. Up to 0.3.0 it named a user without one, which comes next."""
-        client = _make_client(self._options, address)
+        client = _make_client(self._options, address, self._pings)
         if self._word_may_be_user and not _is_admitted(client):
             as_user = self._options | {"username": self._options["password"], "password": None}
-            if _is_admitted(other := _make_client(as_user, address)):
+            if _is_admitted(other := _make_client(as_user, address, self._pings)):
                 self._options, self._word_may_be_user, client = as_user, False, other
         return client
 
     def _connect_cluster(self) -> Any:
-        cluster = _make_cluster_client(self._options, self._cluster_nodes)
+        cluster = _make_cluster_client(self._options, self._cluster_nodes, self._pings)
         self._cluster_nodes = [(node.host, node.port) for node in cluster.get_nodes()]
         for node in cluster.get_primaries():
             with contextlib.suppress(self._redis.ConnectionError, self._redis.TimeoutError):    # the others may do
@@ -141,7 +155,7 @@ class _Sentinels:
     def __init__(self, addresses: list[Address], service: str, options: dict[str, Any]) -> None:
         own = options | {"db": 0, "decode_responses": True,
                          "socket_timeout": SENTINEL_S, "socket_connect_timeout": SENTINEL_S}
-        self._clients = [_make_client(own, address) for address in addresses]
+        self._clients = [_make_client(own, address, pings=False) for address in addresses]
         self._service = service
         self._primary: Address = ("", 0)
         self._asked_at = -math.inf
@@ -201,20 +215,27 @@ def _disconnect(client: Any) -> None:
             one.connection_pool.disconnect(inuse_connections=False)
 
 
-def _make_cluster_client(options: dict[str, Any], known: list[Address]) -> Any:
+def _make_cluster_client(options: dict[str, Any], known: list[Address], pings: bool) -> Any:
+    """It would drop the options that it does not know, also those of TLS. So its pools get them directly, and it uses
+    our pools only if it has a `url`."""
+    from ._redis_pool import Pool
+
     redis, options = _driver(), dict(options)
-    nodes = [redis.cluster.ClusterNode(*address) for address in [*known, (options.pop("host"), options.pop("port"))]]
+    host, port = options.pop("host"), options.pop("port")
     del options["db"]       # a cluster has one
-    if options.pop("connection_class", None) is redis.SSLConnection:
-        options["ssl"] = True
+    own = {"connection_pool_class": functools.partial(Pool, pings, **options), "require_full_coverage": False}
     if redis.VERSION < (6,):        # later ones go by `retry`
-        options["cluster_error_retry_attempts"] = 0
-    return redis.RedisCluster(startup_nodes=nodes, require_full_coverage=False, **options)
+        own["cluster_error_retry_attempts"] = 0
+    return redis.RedisCluster(
+        url=f"redis://[{host}]:{port}" if ":" in host else f"redis://{host}:{port}",
+        startup_nodes=[redis.cluster.ClusterNode(*address) for address in known], **options | own)
 
 
-def _make_client(options: dict[str, Any], address: Address | None) -> Any:
+def _make_client(options: dict[str, Any], address: Address | None, pings: bool) -> Any:
+    from ._redis_pool import Pool
+
     place = {"host": address[0], "port": address[1]} if address else {}
-    return _driver().Redis(connection_pool=_driver().ConnectionPool(**options | place))
+    return _driver().Redis(connection_pool=Pool(pings, **options | place))
 
 
 def _driver() -> Any:

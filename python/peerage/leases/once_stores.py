@@ -98,37 +98,42 @@ REDIS_TAKE = "local value = redis.call('GET', KEYS[1]) redis.call('DEL', KEYS[1]
 
 class RedisStore:
     def __init__(self, url: str, prefix: str) -> None:
-        self._prefix, self._server = prefix, RedisServer(url, TIMEOUT_S, decodes=False)
+        self._prefix, self._server = prefix, RedisServer(url, TIMEOUT_S, decodes=False, pings=True)
         self._turns = Turns(self._server.max_connections or CONNECTIONS, TIMEOUT_S)
 
     def put(self, name: str, value: bytes, ttl: float) -> None:
-        _ask(self._server, self._turns, lambda client: client.set(self._prefix + name, value, px=_ms(ttl)))
+        self._ask(lambda client: client.set(self._prefix + name, value, px=_ms(ttl)))
 
     def take(self, name: str) -> bytes | None:
-        key = self._prefix + name
-        found: bytes | None = _ask(self._server, self._turns, lambda client: run_script(client, REDIS_TAKE, [key]))
+        found: bytes | None = self._ask(lambda client: run_script(client, REDIS_TAKE, [self._prefix + name]))
         return found
 
     def first(self, name: str, ttl: float) -> bool:
-        return _ask(self._server, self._turns, lambda client: self._first(client, name, _ms(ttl)))
-
-    def _first(self, client: Any, name: str, ttl_ms: int) -> bool:
-        from redis.exceptions import ClusterCrossSlotError, ResponseError
-
-        ends, key = self._prefix + "ends", self._prefix + name
-        if not is_cluster(client):
-            try:
-                return bool(run_script(client, REDIS_FIRST, [ends, key], name, ttl_ms))
-            except ResponseError as error:      # a proxy may hide the shards
-                if not isinstance(error, ClusterCrossSlotError) and "CROSSSLOT" not in str(error):
-                    raise
+        ends, key, ttl_ms = self._prefix + "ends", self._prefix + name, _ms(ttl)
+        if (is_first := self._ask(lambda client: _first_at_once(client, [ends, key], name, ttl_ms))) is not None:
+            return is_first
         # The two lie in different slots. The first caller is the one who wins both.
-        if not client.set(key, "", px=ttl_ms, nx=True):
+        if not self._ask(lambda client: client.set(key, "", px=ttl_ms, nx=True)):
             return False
-        if run_script(client, REDIS_FIRST, [ends], name, ttl_ms):
+        if self._ask(lambda client: run_script(client, REDIS_FIRST, [ends], name, ttl_ms)):
             return True
-        client.delete(key)      # it had been evicted, and must not last a second ttl
+        self._ask(lambda client: client.delete(key))        # it had been evicted, and must not last a second ttl
         return False
+
+    def _ask(self, request: Callable[[Any], T]) -> T:
+        return _ask(self._server, self._turns, request)
+
+
+def _first_at_once(client: Any, keys: list[str], name: str, ttl_ms: int) -> bool | None:
+    """None if no script can have both keys."""
+    from redis.exceptions import ClusterCrossSlotError, ResponseError
+
+    try:
+        return None if is_cluster(client) else bool(run_script(client, REDIS_FIRST, keys, name, ttl_ms))
+    except ResponseError as error:      # a proxy may hide the shards
+        if not isinstance(error, ClusterCrossSlotError) and "CROSSSLOT" not in str(error):
+            raise
+        return None
 
 
 PUT = """
