@@ -38,7 +38,7 @@ from . import _native, _replica_health, explain as explaining, metrics
 from ._commands import redis_values
 from ._config import env_file, environment
 from ._commands import clearing, patterns
-from ._commands.output import print_json, say
+from ._commands.output import escape_what_the_locale_lacks, print_json, say
 from ._log_lines import printable
 from ._native import Error, SettingError
 from .asking import Report
@@ -505,6 +505,9 @@ def parser() -> argparse.ArgumentParser:
 
 
 def run(options: argparse.Namespace) -> int:
+    for name in vars(options).keys() & {"cache", "cache_version", "channel", "key", "name"}:
+        setattr(options, name, environment.as_utf8(getattr(options, name)))
+    options.arguments = [environment.as_utf8(word) for word in getattr(options, "arguments", ())]
     env = dict(os.environ)
     if getattr(options, "env_file", None):
         of_file = read_env_file(options.env_file)
@@ -524,6 +527,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
+    escape_what_the_locale_lacks()
     options = parser().parse_args(arguments)
     try:
         return run(options)

@@ -179,12 +179,20 @@ def directory(value: Any) -> str:
     path = stripped(os.fspath(value) if isinstance(value, os.PathLike) else value)
     if not path or os.path.isfile(path):
         raise Wrong("the path of a directory")
+    return _absolute(path)
+
+
+def _absolute(path: str) -> str:
+    try:
+        os.fsencode(path)
+    except UnicodeEncodeError:
+        raise Wrong("a path that the locale can encode: set PYTHONUTF8=1") from None
     return os.path.abspath(os.path.expanduser(path))
 
 
 def socket_path(value: Any) -> str:
     path = stripped(os.fspath(value) if isinstance(value, os.PathLike) else value)
-    whole_path = os.path.abspath(os.path.expanduser(path))
+    whole_path = _absolute(path)
     if not path or "\0" in path or len(os.fsencode(whole_path)) > 107:
         raise Wrong("the path of a Unix socket, of at most 107 bytes")
     return whole_path

@@ -434,3 +434,16 @@ def test_status_names_the_member_that_sees_other_members(tmp_path):
         for worker in workers:
             worker.end()
         made.close()
+
+
+def test_commands_work_with_accents_in_an_ascii_locale(fleet, peer_env, tmp_path):
+    label = f"café {secrets.token_hex(4)}"
+    fleet(1, PEER_LABEL=label)
+    env = peer_env(PEER_LABEL=label, LC_ALL="C", PYTHONUTF8=0, PYTHONCOERCECLOCALE=0)
+    assert told("owner", "crème", env=env)["channel"] == "crème"
+    (tmp_path / "env").write_text(f"PEER_LABEL={label}", encoding="utf-8")
+    _, out, errors = peerage("doctor", "--env-file", tmp_path / "env", env=env)
+    assert 'label "caf\\xe9 ' in out and not errors
+    (tmp_path / "env").write_text(f"PEER_STATE_DIR={tmp_path}/é", encoding="utf-8")
+    code, _, errors = peerage("status", "--env-file", tmp_path / "env", env=env)
+    assert code == 2 and "PYTHONUTF8=1" in errors

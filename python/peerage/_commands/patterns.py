@@ -59,7 +59,7 @@ def _matches(caches: list[Cache], pattern: str | bytes, channel: str | None) -> 
 
 def _meant(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], list[str | bytes]]:
     """The cache and the patterns. Raises Unknown rather than let a wrong name look like an empty cache."""
-    version, typed = options.cache_version or "", os.fsdecode(checked(options.pattern))
+    version, typed = options.cache_version or "", checked(options.pattern).decode(errors="surrogateescape")
     found = known.ask(peers._node, options.cache, typed)
     caches = _caches(peers, options, found.versions.get(version, False))
 
@@ -72,7 +72,7 @@ def _meant(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], list
         print(f"peerage: nothing is stored in a cache {checks.shown(options.cache)}, and the workers can't be asked "
               "whether there is one", file=sys.stderr)
     if _has_prefixes(peers, options.cache, found):
-        return caches, [_OfPlainKeys(options.pattern), os.fsencode(_behind_prefixes(typed))]
+        return caches, [_OfPlainKeys(options.pattern), _behind_prefixes(typed).encode(errors="surrogateescape")]
     if not _is_of_django(options.cache) or has(options.pattern):
         return caches, [options.pattern]
     if not found.patterns:

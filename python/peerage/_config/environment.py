@@ -6,6 +6,7 @@ the peer layer is off, a name such as `PEERS` may be anybody's.
 
 from __future__ import annotations
 
+import contextlib
 import difflib
 import functools
 import logging
@@ -20,6 +21,7 @@ from .._compat import renamed
 log = logging.getLogger("peerage")
 
 OF_DEPLOY = {"PEER_BIND", "PEER_CIDR", "PEER_DOCKER_SUBNET", "PEER_PORT_LAST"}      # deploy/ passes them to workers
+PATHS = {"PEER_HOLDER", "PEER_SECRET_FILE", "PEER_STATE_DIR"}
 # These take effect without the peer layer, and no other program has such names.
 ALWAYS_OURS = ("ENABLE_PEERS", "PEER_ARBITER", "PEER_CACHE_", "PEER_LEASE_", "PEER_LOAD_", "PEER_REDIS_", "PEER_STATE_")
 
@@ -33,8 +35,17 @@ def variables(env: Mapping[str, Any] | None) -> dict[str, settings.Hidden]:
     """The variables that are set, hidden from tracebacks. An empty one counts as unset."""
     env = os.environ if env is None else env
     checks.mapping("env: variables and their values", env)
-    found = {name: settings.Hidden(value) for name, value in env.items() if _is_set(name, value)}
+    found = {name: settings.Hidden(value if name in PATHS else as_utf8(value))
+             for name, value in env.items() if _is_set(name, value)}
     return renamed.translate(found, renamed.VARIABLES)
+
+
+def as_utf8(value: Any) -> Any:
+    """In an ASCII locale, Python gives surrogates for the bytes of an accent. Only a path needs them like that."""
+    if isinstance(value, str):
+        with contextlib.suppress(UnicodeError):
+            return value.encode(errors="surrogateescape").decode()
+    return value
 
 
 def _is_set(name: str, value: Any) -> bool:
