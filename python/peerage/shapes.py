@@ -95,11 +95,10 @@ class Search:
 
     def _read(self, hint: Any, names: dict[str, Any]) -> None:
         """Look through a hint that stands where these names are global."""
-        def stand_in() -> None: ...
+        from ._values.hints import evaluate
 
-        stand_in.__annotations__ = {"return": hint}
         try:
-            self._look_at(typing.get_type_hints(stand_in, names, self._local)["return"])
+            self._look_at(evaluate(hint, names, self._local))
         except NameError:
             self.missing = True
         except Exception:

@@ -82,9 +82,9 @@ def _read_call(function: Definition, words: Sequence[str], skips_ignored: bool) 
         hints = inspect.get_annotations(function.function, eval_str=True)
     except Exception:       # a name that only type checkers know
         hints = {}
-    args: list[Any] = []
+    args: list[Any] = [None] if function.readings.ignores_object and list(words[:1]) != ["None"] else []
     kwargs: dict[str, Any] = {}
-    names = [name for name in parameters if skips_ignored or name not in ("self", "cls")]
+    names = [name for name in parameters if args or skips_ignored or name not in ("self", "cls")]
     for word in words:
         name, sign, value = word.partition("=")
         if sign and name in parameters:

@@ -195,6 +195,55 @@ def test_djangos_results_follow_the_release_their_settings_and_a_pages_tags(site
     assert "sixth" not in old("show()")
 
 
+def test_the_command_line_clears_djangos_results_and_pages_with_their_cache(site):
+    site.keep_state()
+    source = DJANGO.replace("**options}}", """**options},
+            "other": {"BACKEND": "peerage.integrations.django.PeerageCache", "LOCATION": "other"}}""")
+    (worker,) = site.start(source + "import django.core.cache; django.core.cache.cache.set('motd', 1)")
+    assert worker("show()") == ["first"] * 2
+    site.write("second")
+    assert site.command("clear", "django.other", "--all").returncode == 0 and worker("show()") == ["first"] * 2
+    assert site.command("clear", "django", "--all").returncode == 0 and worker("show()") == ["second"] * 2
+
+    worker("django.core.cache.cache.set('motd', 2)")
+    site.stop()
+    site.write("third")
+    assert "from this host's files" in site.command("clear", "django", "--all").stdout
+    assert site.start(source)[0]("show()") == ["third"] * 2
+
+
+def test_an_invalidation_of_a_function_that_is_not_shared_says_so_once(site):
+    (worker,) = site.start("""
+def create_app(name=None):
+    database = row
+
+    @cache.cached(name=name)
+    def one(n): return database()
+
+    @cache.cached(name=name and "all")
+    def every(n): return database()
+
+    @cache.cached_many(name=name)
+    def many(ids): return dict.fromkeys(ids, database())
+
+    return one(1), one.invalidate(1), one.invalidate(2), every.invalidate_all(), many.invalidate([1])
+
+class Shop:
+    @cache.cached(ignore=["self", "db"])
+    def orders(self, db, user, page=1): return row()
+""")
+    worker("create_app('shared')")
+    assert not worker.log.read_text()
+    worker("create_app(), create_app()")
+    lines = worker.log.read_text().splitlines()
+    assert len(lines) == 3 and all("is not shared between workers" in line and "name=" in line for line in lines)
+
+    worker("Shop().orders(None, 7, 2)")
+    site.write("second")
+    assert site.command("delete", "shop.Shop.orders", "7", "2").returncode == 0
+    assert worker("Shop().orders(None, 7, 2)") == "second" and worker.log.read_text().splitlines() == lines
+
+
 def test_the_command_line_clears_a_function_or_a_cache(site):
     site.keep_state()
     source = OLD + "@cache.cached(ignore=['db'], version=VERSION)\ndef posts(db, page: int = 1): return row()"
@@ -238,13 +287,39 @@ def test_the_command_line_clears_a_function_of_lists_with_and_without_workers(si
     assert worker("users([1, 2])[2]") == "third"
 
 
+VERSIONS = """
+processes = []
+
+def apart():
+    "It stands for the cache of another process."
+    processes.append(peerage.Peers.from_env())
+    return processes[-1].cache("c")
+
+def version(number, cache=cache): return cache.cached(name="f", version=number)(lambda n: ran(row()))
+
+def read(*numbers): return sorted({function(n) for function in map(version, numbers) for n in range(5)})
+"""
+
+
+def test_versions_that_one_process_defines_neither_retire_nor_drop_each_other(site):
+    first, second = site.start(VERSIONS, VERSIONS)
+    assert site.everywhere("read(*range(6))") == [["first"]] * 2 and site.take_runs() == 30
+    job, next_release = site.guest(VERSIONS), site.guest(VERSIONS)
+    site.write("second")
+    assert next_release("read(6)") == ["second"] and job("read(5), version(5).refresh(1)") == [["first"], "second"]
+    assert first("version(4).refresh(2), version(None).refresh(3)") == ["second"] * 2 and site.take_runs() == 2
+    assert site.everywhere("read(*range(4))") == [["first"]] * 2 and site.take_runs() == 0
+    assert next_release("[version(6).lookup(n).tier == 'load' for n in (0, 1, 2)]") == [False, True, True]
+    job("version(5).invalidate(0)")
+    assert second("{version(number)(0) for number in range(6)} == {'second'}")
+
+
 @pytest.mark.usefixtures("redis")
 def test_redis_learns_invalidate_all_and_the_last_four_versions(site):
     site.env["ENABLE_PEERS"] = "false"
-    source = "def version(number): return cache.cached(name='f', version=number)(lambda n: row())"
-    first, second, third = site.start(source, source, source)
-    first("[version(number)(n) for number in (None, 1, 2, 3, 4, 5) for n in range(3)]")
-    until(lambda: first("peers.stats()['redis_writes']") >= 18)
+    first, second, third = site.start(VERSIONS, VERSIONS, VERSIONS)
+    first("[version(number, apart())(n) for number in (None, 1, 2, 3, 4, 5) for n in range(3)]")
+    until(lambda: first("sum(one.stats()['redis_writes'] for one in processes)") >= 18)
     stored = "[number for number in (None, 1, 2, 3, 4, 5) if cache.get(version(number).key(%d))]"
     assert second(stored % 0) == [None, 2, 3, 4, 5]
     second("asyncio.run(version(None).ainvalidate(1))")

@@ -2,6 +2,7 @@
 
 import asyncio
 import enum
+import functools
 import itertools
 import sys
 import types
@@ -221,6 +222,52 @@ def test_ignored_arguments_may_be_left_out_if_the_others_are_named(cache, functi
     assert posts(None, 2) and posts.invalidate(page=2).existed
     with pytest.raises(TypeError, match="db"):
         posts.refresh(page=2)
+
+
+def retried(function):
+    @functools.wraps(function)
+    def wrapper(*args, **kwargs):
+        return function(*args, **kwargs)
+    return wrapper
+
+
+@pytest.mark.parametrize("binding", [lambda function: function, classmethod])
+@pytest.mark.parametrize("args, kwargs", [((7, 2), {}), ((7,), {"page": 2}), ((), {"user": 7, "page": 2})])
+def test_a_method_below_another_decorator_is_invalidated(cache, caplog, binding, args, kwargs):
+    runs = itertools.count()
+
+    class Service:
+        @binding
+        @retried
+        @cache.cached(name="orders", ignore=["self"])
+        def orders(self, user: int, page: int = 1):
+            return next(runs)
+
+    service = Service()
+    assert [service.orders(7, 2), service.orders(7, 1)] == [0, 1]
+    assert service.orders.invalidate(*args, **kwargs).existed
+    assert [service.orders(7, 2), service.orders(7, 1)] == [2, 1] and not caplog.text
+
+
+def test_an_invalidation_that_lacks_the_object_in_its_key_is_logged_once(cache, caplog):
+    class Service:
+        def __cache_key__(self):
+            return "shop"
+
+        @retried
+        @cache.cached
+        def orders(self, user, page=1):
+            return user
+
+    service = type("Child", (Service,), {})()
+    assert service.orders(7, 2) and service.orders.invalidate(service, 7, 2).existed and not caplog.text
+    service.orders.invalidate(7, 2), service.orders.invalidate(8, 2)
+    assert caplog.text.count("Service for 'self', so another call may be meant") == 1
+
+
+def test_a_refresh_leaves_the_other_versions_of_its_process(peers):
+    functions = [peers.cache("c", version=version).cached(name="f")(lambda: 1) for version in (None, 1, 2)]
+    assert [f.refresh() for f in functions] and [f.lookup().tier for f in functions] == ["local"] * 3
 
 
 @pytest.mark.parametrize("call", [lambda c, f: c.get_or_set("k", f), lambda c, f: asyncio.run(c.aget_or_set("k", f))])

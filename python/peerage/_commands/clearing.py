@@ -16,8 +16,10 @@ from ..asking import Report, change
 from ..keys import MANY_END, Names, without_versions
 from ..node import Node
 from ..typed_keys import Unknown
+from .patterns import is_of_django
 
 NAMES_MAX = 100     # in an error
+DJANGO_RESULTS = Names("django.results").prefix
 
 _START = re.compile(rb"([^:=/\0]+)(?::([^:=/]+):|[=/])")
 
@@ -38,10 +40,13 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
 
 def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]:
     """Returns "function" or "cache", and the report. Raises Unknown before it changes anything."""
-    meant = _ask_workers(node, name)
+    found = known.ask(node, name, "")
+    meant = _meanings(name, found)
     if not meant.functions and not meant.caches:
         _add_stored(node, name, meant)
     if meant.caches and with_set_values:
+        if is_of_django(name) and not found.is_without_pages:       # as its `clear()` does. In doubt they run again
+            meant.caches.add(DJANGO_RESULTS)
         return "cache", change(node, *map(Change.mark, sorted(meant.caches))).report
     if meant.functions:
         return "function", Report.merged(drop_all(node, Versions(node, prefix)) for prefix in sorted(meant.functions))
@@ -54,8 +59,7 @@ def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]
     raise Unknown(f"no function or cache {checks.shown(name)}; known: {listed or 'none'}")
 
 
-def _ask_workers(node: Node, name: str) -> Meanings:
-    found = known.ask(node, name, "")
+def _meanings(name: str, found: known.Known) -> Meanings:
     caches = {
         Names(name, version or None, copies=copies).prefix for version in found.versions for copies in (True, False)
     }

@@ -73,7 +73,7 @@ def _meant(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], list
               "whether there is one", file=sys.stderr)
     if _has_prefixes(peers, options.cache, found):
         return caches, [_OfPlainKeys(options.pattern), _behind_prefixes(typed).encode(errors="surrogateescape")]
-    if not _is_of_django(options.cache) or has(options.pattern):
+    if not is_of_django(options.cache) or has(options.pattern):
         return caches, [options.pattern]
     if not found.patterns:
         _refuse_untranslated(caches, typed, options.channel)
@@ -84,7 +84,7 @@ def _has_prefixes(peers: Peers, cache: str, found: known.Known | None) -> bool:
     """Flask-Caching may have been given a cache of another name."""
     if cache == CACHELIB:
         return True
-    if _is_of_django(cache) or not (found and found.versions and known.ask(peers._node, MARKERS, "").versions):
+    if is_of_django(cache) or not (found and found.versions and known.ask(peers._node, MARKERS, "").versions):
         return False
     return any(_matches([peers.cache(cache, copies=False)], f"*{SEPARATOR}*", None))
 
@@ -105,7 +105,7 @@ def _prefixed_keys(peers: Peers, options: argparse.Namespace, found: known.Known
     return [f"{cache}={key}" for key in _matches([peers.cache(cache, copies=False)], pattern, options.channel)]
 
 
-def _is_of_django(cache: str) -> bool:
+def is_of_django(cache: str) -> bool:
     return cache.partition(".")[0] == "django"
 
 
@@ -168,7 +168,7 @@ def delete_stored(peers: Peers, options: argparse.Namespace) -> None:
     keys = [key for spelling in spellings for key in stored.keys_of(peers._node, spelling)]
     report = change(peers._node, *deletions.of_keys(keys, options.channel)).report
     cache, _, raw = " ".join(words).partition("=")
-    if not report.existed and _is_of_django(cache):
+    if not report.existed and is_of_django(cache):
         _refuse_untranslated([peers.cache(cache, copies=False)], escape(raw), options.channel)
     if options.json:
         print_json({"key": " ".join(words), **report._asdict()})

@@ -15,9 +15,10 @@ from typing import Any
 from uuid import UUID
 
 from .. import key_values
+from .._values.hints import evaluate
 from .._values.signatures import POSITIONAL
 from ..call_keys import VARIABLE, Arguments, Signature
-from .descriptions import UNIONS, evaluate
+from .descriptions import UNIONS
 
 log = logging.getLogger("peerage")
 
@@ -28,11 +29,46 @@ class Readings:
     """Of the arguments of one function."""
 
     def __init__(self, function: Callable[..., Any], signature: Signature, label: str) -> None:
-        self._function, self._signature, self._label = function, signature, label
+        self._function, self._signature, self.label = function, signature, label
         self._parameters = [p for p in signature.parameters if p.kind not in VARIABLE]
         self._positional = [p.name for p in self._parameters if p.kind in POSITIONAL]
+        # The class in whose body it stands, if it is a method.
+        self._class = function.__qualname__.rpartition(".")[0] if self._positional[:1] in (["self"], ["cls"]) else ""
         self._warned: set[tuple[str, str]] = set()
         self.list_parameter = ""        # of `cached_many`: it is annotated as a list, and gets one id here
+
+    def calls(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Arguments]:
+        """All calls that an invalidation with these arguments may mean."""
+        meant = [(args, kwargs)]
+        if not self._lacks_object(args, kwargs):
+            self.check_types(args, kwargs)
+        elif self.ignores_object:
+            meant.append(((None, *args), kwargs))
+            self.check_types(*meant[bool(args) and args[0] is not None])
+        else:
+            self.check_object(args, kwargs)
+        meant += [completed for call in meant if (completed := self.with_ignored(*call))]
+        if len(meant) > 1:      # if none fits, the last one raises
+            meant = [call for call in meant if self._signature.accepts(*call)] or meant[-1:]
+        return meant + [declared for call in meant if (declared := self._with_declared_defaults(*call))]
+
+    @property
+    def ignores_object(self) -> bool:
+        return bool(self._class) and self._positional[0] in self._signature.ignored
+
+    def _lacks_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
+        """A decorator above `cached` copies `invalidate` and the like, but Python binds no object to them."""
+        if not self._class or not args:
+            return bool(self._class) and self._positional[0] not in kwargs
+        bases = (*type(args[0]).__mro__, *(args[0].__mro__ if issubclass(type(args[0]), type) else ()))
+        return all(base.__qualname__ != self._class for base in bases)
+
+    def check_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        """None may stand for an ignored object."""
+        if self._lacks_object(args, kwargs) and not (self.ignores_object and (not args or args[0] is None)):
+            self._warn(self._positional[0], "object", (
+                f"got no {self._class} for {self._positional[0]!r}, so another call may be meant. If a decorator stands "
+                "above `cached`, put it below, or pass the object to `invalidate`, `refresh`, `key` and `lookup`"))
 
     def _omitted(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Parameter]:
         given = {*self._positional[: len(args)], *kwargs}
@@ -52,7 +88,7 @@ class Readings:
         ]
         return self._with(args, kwargs, dict.fromkeys(lacking)) if lacking else None
 
-    def with_declared_defaults(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
+    def _with_declared_defaults(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
         """The call as FastAPI makes it, which passes 1 for a parameter whose default is `Query(1)`."""
         declared = {}
         for p in self._omitted(args, kwargs):
@@ -102,7 +138,7 @@ class Readings:
     def _warn(self, parameter: str, kind: str, text: str) -> None:
         if (parameter, kind) not in self._warned:
             self._warned.add((parameter, kind))
-            log.warning("%s() %s", self._label, text)
+            log.warning("%s() %s", self.label, text)
 
 
 def _has_key_of(value: Any, classes: tuple[type, ...]) -> bool:

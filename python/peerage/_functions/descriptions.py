@@ -15,12 +15,14 @@ import typing
 from collections.abc import Callable
 from enum import Enum
 from hashlib import blake2b
-from typing import Any
+from typing import Any, NamedTuple
 
+from .._values.hints import evaluate
 from .._values.signatures import annotations_of
 from ..shapes import fields_of
 
 UNIONS = typing.Union, types.UnionType
+CLASSES_MAX = 4096
 
 
 def describe_source(function: Callable[..., Any]) -> str | None:
@@ -42,64 +44,98 @@ def _source_slot(_code: object, _identity: int) -> list[str | None]:
     return []
 
 
-def evaluate(hint: Any, names: dict[str, Any], local: dict[str, Any]) -> Any:
-    """A hint without quotes and `Annotated`. Raises whatever its text raises."""
-    def stand_in() -> None: ...
+class _Part(NamedTuple):
+    """An annotation or a class as text, without the fields of the classes in it."""
 
-    stand_in.__annotations__ = {"return": hint}
-    return typing.get_type_hints(stand_in, names, local)["return"]
+    text: str
+    named: tuple[Any, ...] = ()     # those classes, and whatever else it names
+    is_complete: bool = True        # no name in it is undefined
 
 
-class ReturnShape:
-    """A return annotation, with the fields and field types of its classes. It is not `is_complete` if a name is
-    undefined, perhaps because its class stands further down in the module."""
+# By the id of a class or alias: itself, and its part. Many functions return the same classes.
+_complete: dict[int, tuple[Any, _Part]] = {}
 
-    def __init__(self, function: Callable[..., Any]) -> None:
-        inner = inspect.unwrap(function)
-        self.is_complete = True
-        self._seen: dict[int, Any] = {}
-        self._classes: set[str] = set()
-        returned = self._read(annotations_of(inner).get("return"), getattr(inner, "__globals__", {}))
-        self.description = [returned, *sorted(self._classes)]
 
-    def _read(self, hint: Any, names: dict[str, Any]) -> str:
-        undefined: dict[str, Any] = {}
-        while True:
-            try:
-                return self._name(evaluate(hint, names, undefined))
-            except Exception as error:  # noqa: BLE001, PERF203  (an annotation is any expression)
-                self.is_complete = False
-                name = error.name if isinstance(error, NameError) else None
-                if not name or name in undefined:
-                    return hint if isinstance(hint, str) else ""
-                undefined[name] = type(name, (), {"__class_getitem__": classmethod(types.GenericAlias)})
+def describe_returned(function: Callable[..., Any], *, is_early: bool) -> list[str] | None:
+    """A return annotation, with the fields and field types of its classes. If it `is_early`, None says to ask again at
+    the first call: the annotation has something lazy, or an undefined name, whose class may stand further down."""
+    inner = inspect.unwrap(function)
+    returned = _read(annotations_of(inner).get("return"), getattr(inner, "__globals__", {}), is_early)
+    classes: dict[int, _Part] = {}
+    waiting = [returned]
+    while waiting:
+        part = waiting.pop()
+        if is_early and not part.is_complete:
+            return None
+        for hint in part.named:
+            if id(hint) not in classes:
+                classes[id(hint)] = _describe_class(hint, is_early)
+                waiting.append(classes[id(hint)])
+    return [returned.text, *sorted({part.text for part in classes.values()} - {""})]
 
-    def _name(self, hint: Any) -> str:
-        origin, arguments = typing.get_origin(hint), typing.get_args(hint)
-        if origin in UNIONS or origin is typing.Literal:        # `typing` reuses an equal one with another order
-            return "|".join(sorted(map(self._name, arguments)))
-        if origin is not None:
-            return f"{self._name(origin)}[{','.join(map(self._name, arguments))}]"
-        if isinstance(hint, Enum):
-            return f"{type(hint).__name__}.{hint.name}"
-        if type(hint) in (str, bytes, int, bool):
-            return ascii(hint)
-        # Pydantic writes the reprs of a generic model's arguments into its name.
-        name = str(getattr(hint, "__name__", type(hint).__name__)).partition("[")[0]
-        if id(hint) not in self._seen:
-            self._seen[id(hint)] = hint
-            if parts := self._parts(hint):
-                self._classes.add(f"{name}({','.join(parts)})")
-        return name
 
-    def _parts(self, hint: Any) -> list[str]:
-        if isinstance(hint, type):
-            return [f"{name}:{self._read(field, _names_at(_declaring(hint, name)))}"
-                    for name, field in (fields_of(hint) or {}).items()]
-        for attribute in "__value__", "__supertype__":      # of an alias, and of a NewType
-            with contextlib.suppress(AttributeError):
-                return [self._read(getattr(hint, attribute), _names_at(hint))]
-        return []
+def _describe_class(hint: Any, is_early: bool) -> _Part:
+    """Also an alias or a NewType. The text is empty if there is nothing inside."""
+    if known := _complete.get(id(hint)):
+        return known[1]
+    try:
+        inside = {label: _read(field, names, is_early) for label, field, names in _inside(hint)}
+    except Exception:  # noqa: BLE001  (the value of an alias is any expression)
+        return _Part("", is_complete=False)
+    fields = ",".join(label + part.text for label, part in inside.items())
+    made = _Part(f"{_plain_name(hint)}({fields})" if inside else "",
+                 tuple(one for part in inside.values() for one in part.named),
+                 all(part.is_complete for part in inside.values()))
+    if made.is_complete and inside:
+        if len(_complete) >= CLASSES_MAX:
+            _complete.clear()
+        _complete[id(hint)] = hint, made
+    return made
+
+
+def _inside(hint: Any) -> list[tuple[str, Any, dict[str, Any]]]:
+    """Each annotation in it, with its label and the global names of its place."""
+    if isinstance(hint, type):
+        return [(f"{name}:", field, _names_at(_declaring(hint, name))) for name, field in (fields_of(hint) or {}).items()]
+    for attribute in "__value__", "__supertype__":      # of an alias, and of a NewType
+        with contextlib.suppress(AttributeError):
+            return [("", getattr(hint, attribute), _names_at(hint))]
+    return []
+
+
+def _read(hint: Any, names: dict[str, Any], is_early: bool) -> _Part:
+    """An empty class stands in for each undefined name."""
+    undefined: dict[str, Any] = {}
+    while True:
+        try:
+            named: list[Any] = []
+            text = _name(evaluate(hint, names, undefined, is_passive=is_early), named)
+            return _Part(text, tuple(named), not undefined)
+        except Exception as error:  # noqa: BLE001, PERF203  (an annotation is any expression)
+            name = error.name if isinstance(error, NameError) else None
+            if is_early or not name or name in undefined:
+                return _Part(hint if issubclass(type(hint), str) else "", is_complete=False)
+            undefined[name] = type(name, (), {"__class_getitem__": classmethod(types.GenericAlias)})
+
+
+def _name(hint: Any, named: list[Any]) -> str:
+    """Appends the classes that it meets to `named`."""
+    origin, arguments = typing.get_origin(hint), typing.get_args(hint)
+    if origin in UNIONS or origin is typing.Literal:        # `typing` reuses an equal one with another order
+        return "|".join(sorted(_name(one, named) for one in arguments))
+    if origin is not None:
+        return f"{_name(origin, named)}[{','.join(_name(one, named) for one in arguments)}]"
+    if isinstance(hint, Enum):
+        return f"{type(hint).__name__}.{hint.name}"
+    if type(hint) in (str, bytes, int, bool):
+        return ascii(hint)
+    named.append(hint)
+    return _plain_name(hint)
+
+
+def _plain_name(hint: Any) -> str:
+    """Pydantic writes the reprs of a generic model's arguments into its name."""
+    return str(getattr(hint, "__name__", type(hint).__name__)).partition("[")[0]
 
 
 def _declaring(cls: type, field: str) -> type:

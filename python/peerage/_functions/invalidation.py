@@ -11,6 +11,7 @@ from typing import Any
 from .. import _deletions as deletions
 from .. import greenlets
 from .._changes import Change, Report, Verb
+from .._config.environment import warn_once
 from .._native import Error
 from ..asking import achange, change
 from ..call_keys import Signature
@@ -29,16 +30,20 @@ class Invalidation:
         self._node, self._names, self._signature = node, names, signature
         self._readings, self._versions = readings, versions
 
+    def warn_if_private(self) -> None:
+        """The other workers confirm a delete of keys that they have never used."""
+        if self._versions.is_private and self._node.enabled:
+            warn_once(f"{self._readings.label}() is not shared between workers, so an invalidation may leave their results. "
+                      "It is a lambda, uses variables of a function around it, or has another function's name. Give it "
+                      "a name= to share it")
+
     def keys(self, args: tuple[Any, ...], kwargs: dict[str, Any], others: Iterable[bytes]) -> list[Key]:
         """All keys that `invalidate(*args, **kwargs)` deletes. `others` are those of `Versions`."""
-        calls = [(args, kwargs)]
-        if completed := self._readings.with_ignored(args, kwargs):
-            calls = [*calls, completed] if self._signature.accepts(args, kwargs) else [completed]
-        calls += [declared for call in calls if (declared := self._readings.with_declared_defaults(*call))]
+        self.warn_if_private()
+        calls = self._readings.calls(args, kwargs)
         versions = [(self._signature, self._names)]
         versions += [(self._signature.under(prefix), self._names.under(prefix.partition(b":")[0])) for prefix in others]
         found = [signature.key_of(*call, names) for signature, names in versions for call in calls]
-        self._readings.check_types(args, kwargs)
         return list({key.channel if key.varies else key: key for key in found}.values())
 
     def delete(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Report:
@@ -50,30 +55,33 @@ class Invalidation:
         return (await achange(self._node, *deletions.of_keys(keys))).report
 
     def delete_all(self) -> Report:
+        self.warn_if_private()
         return drop_all(self._node, self._versions)
 
     async def adelete_all(self) -> Report:
+        self.warn_if_private()
         node, prefixes = self._node, (self._versions.prefix, *await self._versions.aothers())
         report = (await achange(node, *map(mark_of, prefixes))).report
         return await asyncio.to_thread(_name_older_workers, node, report) if node.enabled else report
 
     def end_refresh(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any], begun: float) -> None:
-        """Drop the older copies of `key`, and the call's results under other versions. The caller has its result, so a
-        failure here is none of the refresh."""
+        """Drop the older copies of `key`, and the call's results under other versions, except for its neighbours. The
+        caller has its result, so a failure here is none of the refresh."""
         with contextlib.suppress(Error):
             if self._node.enabled:
                 change(self._node, _renewal(key, begun))
-            change(self._node, *self._beside(key, self.keys(args, kwargs, self._versions.others())))
+            change(self._node, *self._beside(key, args, kwargs, self._versions.others()))
 
     async def aend_refresh(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any], begun: float) -> None:
         with contextlib.suppress(Error):
             if self._node.enabled:
                 await achange(self._node, _renewal(key, begun))
-            await achange(self._node, *self._beside(key, self.keys(args, kwargs, await self._versions.aothers())))
+            await achange(self._node, *self._beside(key, args, kwargs, await self._versions.aothers()))
 
-    @staticmethod
-    def _beside(key: Key, keys: list[Key]) -> list[Change]:
+    def _beside(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any], others: list[bytes]) -> list[Change]:
         """A key that varies is deleted by its channel, which may hold the new result."""
+        neighbours = self._versions.neighbours()
+        keys = self.keys(args, kwargs, [one for one in others if one not in neighbours])
         return deletions.of_keys(one for one in keys if (one.channel != key.channel if key.varies else one != key))
 
 

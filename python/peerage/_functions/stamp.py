@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ..node import Node
-from .descriptions import ReturnShape
+from .descriptions import describe_returned
 
 log = logging.getLogger("peerage")
 
@@ -39,15 +39,15 @@ class Stamp:
             self._declared = earlier._declared = [now if now == before else COMPUTED for now, before in pairs]
 
     def define(self, *, is_early: bool = False) -> None:
-        """`is_early`: names that are undefined now may be defined by the first call."""
+        """`is_early`: evaluate nothing lazy, and leave undefined names for the first call."""
         if self.is_defined:
             return
         description = None
         if self._declared is not None:
-            shape = ReturnShape(self._function)
-            if is_early and not shape.is_complete:
+            returned = describe_returned(self._function, is_early=is_early)
+            if returned is None:
                 return
-            description = [*self._declared, shape.description]
+            description = [*self._declared, returned]
         self.is_defined = self._node.stamps.define(self._start.partition(b":")[0], self._start, description)
 
     def warn_guest(self, label: str) -> None:

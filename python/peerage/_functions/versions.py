@@ -1,8 +1,11 @@
 """The versions under which a function has results, so that an invalidation also holds after a rollback.
 
 Versions stand in the keys. So before its first call, a version adds the prefix of its keys to a list that the fleet
-shares, and `invalidate` deletes the call under each listed prefix. A fifth version pushes out the one that started
-longest ago, whose results then go by one mark. A mark for each invalidation would overflow the nodes' tables.
+shares, and `invalidate` deletes the call under each listed prefix. Versions that one process defines are *neighbours*,
+and take one place in that list together. A fifth place pushes out the one that started longest ago, whose results then
+go by one mark. A mark for each invalidation would overflow the nodes' tables.
+
+The list has spaces between its places, and tabs between neighbours. Release 0.4.0 splits it at both.
 """
 
 from __future__ import annotations
@@ -18,7 +21,7 @@ from ..keys import Names, without_versions
 from ..node import Node
 from ..terms import FOREVER_MS, Terms
 
-VERSIONS_MAX = 4
+PLACES_MAX = 4
 LIST_AGAIN_S = 600.0        # the list is a cached value, and may be lost
 RETRY_S = 5.0
 TRIES = 8                   # each failure means that another worker has changed the list
@@ -39,16 +42,16 @@ class Versions:
     """Of the function whose keys begin with `prefix`: `cache(version):function(version)`."""
 
     def __init__(self, node: Node, prefix: bytes, *, is_private: bool = False) -> None:
-        self._node, self.prefix, self._is_private = node, prefix, is_private
+        self._node, self.prefix, self.is_private = node, prefix, is_private
         self._plain = without_versions(prefix)
         self._key = bytes(_NAMES.key(self._plain))
-        self._listed: list[bytes] = []      # as last read; it stands in while the list is unavailable
+        self._places: list[list[bytes]] = []        # as last read; it stands in while the list is unavailable
         self._due, self._node_life = 0.0, -1        # a node that starts anew may join another fleet
         self._is_new = True
 
     @property
     def _is_shared(self) -> bool:
-        return (self._node.enabled or self._node.has_redis) and not self._is_private
+        return (self._node.enabled or self._node.has_redis) and not self.is_private
 
     @property
     def is_due(self) -> bool:
@@ -71,11 +74,11 @@ class Versions:
 
     def _try_to_enlist(self) -> bool:
         node, hit = self._node, self._look_up()
-        listed = self._read(hit)
-        if self._is_new or self.prefix not in listed:
-            listed = [*(one for one in listed if one != self.prefix), self.prefix]
-        change(node, *map(mark_of, listed[:-VERSIONS_MAX]))
-        value = b" ".join(listed[-VERSIONS_MAX:])
+        places = self._read(hit)
+        if self._is_new or not any(self.prefix in place for place in places):
+            places = _with_last(places, [one for one in self._defined_here() if one != self._plain])
+        change(node, *(mark_of(one) for place in places[:-PLACES_MAX] for one in place))
+        value = b" ".join(map(b"\t".join, places[-PLACES_MAX:]))
         entry = [(self._key, b"")], [Item(b"", *encode(value, False), FOREVER_MS if node.enabled else REDIS_MS)]
         if hit is MISS:
             return change(node, Change(Verb.ADD, *entry)).applied
@@ -90,21 +93,36 @@ class Versions:
     async def aothers(self) -> list[bytes]:
         return self._others(await alookup(self._node, _TERMS, self._key, b"", SKIP_LOADS) if self._is_shared else MISS)
 
+    def neighbours(self) -> set[bytes]:
+        """The prefixes that are in use beside this one, as far as the last `others` has told."""
+        return {*self._defined_here(), *(one for place in self._places if self.prefix in place for one in place)}
+
+    def _defined_here(self) -> list[bytes]:
+        return self._node.registry.prefixes_like(self.prefix)
+
     def _look_up(self) -> Any:
         return lookup(self._node, _TERMS, self._key, b"", SKIP_LOADS, in_span=True)
 
-    def _read(self, hit: Any) -> list[bytes]:
+    def _read(self, hit: Any) -> list[list[bytes]]:
         if hit is not MISS:
-            self._listed = hit.value.split()
-        return self._listed
+            self._places = [place.split() for place in hit.value.split(b" ")]
+        return self._places
 
     def _others(self, hit: Any) -> list[bytes]:
-        if self._is_private:
+        if self.is_private:
             return []
-        listed = self._read(hit) if self._is_shared else self._node.registry.prefixes_like(self.prefix)
+        listed = [*(one for place in self._read(hit) for one in place), *self._defined_here()]
         # Release 0.3.0 has listed nothing. Its results are reached if they lack a version that there is now.
         cache, function = self.prefix.split(b":")
         plainer = [
             b"%s:%s" % (a, b) for a in (cache, without_versions(cache)) for b in (function, without_versions(function))
         ]
         return [one for one in dict.fromkeys([*listed, *plainer]) if one != self.prefix]
+
+
+def _with_last(places: list[list[bytes]], own: list[bytes]) -> list[list[bytes]]:
+    """The list after a process with these versions has started. If it has only some of a place, as a cron job may, the
+    others stay their neighbours."""
+    last = next((place for place in places if set(own) <= set(place)), own)
+    rests = ([one for one in place if one not in last] for place in places)
+    return [*filter(None, rests), last]

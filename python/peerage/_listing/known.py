@@ -26,6 +26,7 @@ class Known(NamedTuple):
     patterns: list[str]             # and of the text as a pattern
     functions: list[str]            # the prefixes of the functions of this name, in hex
     names: list[str]                # of all caches and functions
+    is_without_pages: bool          # it is one of Django's CACHES, but not the one whose `clear` takes results and pages
 
     def why_not(self, name: str) -> str:
         """For a cache, or a version of it, that no worker has."""
@@ -55,13 +56,15 @@ def ask(node: Node, name: str, text: str) -> Known:
 
     versions = {version: varies for found in answers for version, varies in found["versions"].items()}
     return Known(bool(owners) and owners <= said.keys(), versions, union("near")[:NEAR], union("renamed"),
-                 union("keys"), union("patterns"), union("functions"), union("names"))
+                 union("keys"), union("patterns"), union("functions"), union("names"),
+                 any(found.get("is_without_pages") for found in answers))
 
 
 def answer(node: Node, question: str) -> bytes:
     name, text = json.loads(question)
     backends = {alias: one for alias, one in _django_caches.backends().items() if one._cache._node is node}
-    spelling = [one for one in backends.values() if one._cache.name == name and text]
+    named = [one for one in backends.values() if one._cache.name == name]
+    spelling = named if text else []
     caches = [(*_name_and_version(names), names.vary is not None) for names in node.figures.all_names()]
     found: dict[str, Any] = {
         "versions": {version: varies for one, version, varies in caches if one == name},
@@ -72,6 +75,7 @@ def answer(node: Node, question: str) -> bytes:
         "functions": [prefix.hex() for prefix, one in node.registry.by_prefix().items()
                       if name in (one.name, ".".join(one.origin))],
         "names": [*{one for one, _, _ in caches}, *node.registry.names()],
+        "is_without_pages": bool(named) and not any(one._has_pages for one in named),
     }
     return json.dumps(found).encode()
 

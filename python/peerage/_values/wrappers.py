@@ -12,7 +12,7 @@ import functools
 import inspect
 import textwrap
 from enum import Enum
-from types import CodeType, FunctionType
+from types import CellType, CodeType, FunctionType
 from typing import Any
 
 from .signatures import POSITIONAL, Outer, signature_of
@@ -37,7 +37,7 @@ def outer_signature(function: Any) -> Outer:
         may_fill = not is_known or outer_signature(function.__wrapped__).may_fill
         return Outer(signature_of(function), hasattr(function, "__signature__"), may_fill)
     inner = outer_signature(vars(function)["__wrapped__"])
-    supplied, passes_on = _read_source(function.__code__, _name_of_inner(function))
+    supplied, passes_on = _read_source(function.__code__, _maker(function), _name_of_inner(function))
     defaults = _defaults(function)
     kept = [
         one.replace(default=defaults[one.name]) if one.name in defaults and one.default is not one.empty else one
@@ -80,11 +80,13 @@ def _variables(wrapper: FunctionType) -> list[tuple[str, Any]]:
 
 
 @functools.lru_cache(maxsize=256)
-def _read_source(wrapper: CodeType, inner: str) -> tuple[frozenset[int] | None, bool]:
+def _read_source(wrapper: CodeType, module: str, inner: str) -> tuple[frozenset[int] | None, bool]:
     """Returns the positions that the wrapper fills when it calls `inner` (None: unknown), and whether it passes on the
     other arguments as they are."""
+    # For bare code, `inspect` would look into every module, and so import the lazy ones.
+    function = FunctionType(wrapper, {"__name__": module}, closure=tuple(CellType() for _ in wrapper.co_freevars))
     try:
-        tree = ast.parse(textwrap.dedent(inspect.getsource(wrapper))).body[0]
+        tree = ast.parse(textwrap.dedent(inspect.getsource(function))).body[0]
     except (OSError, SyntaxError, IndexError):
         return None, False
     if not isinstance(tree, ast.FunctionDef | ast.AsyncFunctionDef):

@@ -1,0 +1,47 @@
+"""Seeded calls of seeded functions get the keys, channels, tags and stamps that 0.4.0 gave them, byte for byte.
+KEY_SEEDS=200 tries more modules."""
+
+import os
+import subprocess
+
+import pytest
+import random_functions
+from environment import clean_environment
+from releases import PRESENT, ROOT, V0_4, python
+
+pytestmark = pytest.mark.timeout(600)
+
+SEEDS, FUNCTIONS, CALLS = int(os.environ.get("KEY_SEEDS", "6")), 40, 4
+PROGRAM = f"""
+import importlib, logging, random, random_arguments
+logging.disable()
+
+def described(key):
+    others = [(bytes(one), one.channel) for one in key.others]
+    return bytes(key), key.channel, key.varies, key.tags, others, key.group
+
+for seed in range({SEEDS}):
+    module, r = importlib.import_module(f"seeded{{seed}}"), random.Random(seed)
+    values = iter(random_arguments.arguments(seed, {FUNCTIONS * CALLS}))
+    for function in (getattr(module, f"f{{number}}") for number in range({FUNCTIONS})):
+        print(seed, function.__name__, "stamp", function.key(1).definition)
+        for _ in range({CALLS}):
+            args, kwargs = r.choice([((), {{}}), ((2,), {{}}), ((), {{"b": None}}), ((None,), {{"c": "c"}})])
+            try:
+                found = ascii(described(function.key(next(values), *args, **kwargs)))
+            except (AttributeError, TypeError, ValueError) as error:
+                found = type(error).__name__
+            print(seed, function.__name__, "uncached" if "=~" + "0" * 16 in found else found)
+"""
+
+
+def test_calls_keep_their_keys_and_stamps(tmp_path):
+    for seed in range(SEEDS):
+        (tmp_path / f"seeded{seed}.py").write_text(random_functions.module(seed, FUNCTIONS))
+    env = clean_environment() | {"PYTHONPATH": str(tmp_path)}
+    old, new = (
+        subprocess.check_output(python(release, PROGRAM), env=env, cwd=ROOT / "tests/support", text=True).splitlines()
+        for release in (V0_4, PRESENT))
+    assert [pair for pair in zip(old, new, strict=True) if pair[0] != pair[1]][:3] == []
+    assert len({line.split()[-1] for line in new if " stamp " in line} - {"None"}) > SEEDS * FUNCTIONS / 2
+    assert sum(" (b" in line for line in new) > SEEDS * FUNCTIONS * CALLS / 3
