@@ -10,7 +10,7 @@ import threading
 
 import hosts
 import pytest
-from releases import V0_3
+from releases import PRESENT, V0_3, V0_4
 from workers import until
 
 needs_namespaces = pytest.mark.skipif(bool(hosts.why_not()), reason="needs namespaces")
@@ -53,8 +53,10 @@ def doctor(env, *before):
     return [found for found in json.loads(done.stdout)["findings"] if found["level"] == "fault"]
 
 
-def test_two_addresses_on_one_directory_are_one_host(node):
-    web, tasks = node(), node(**ELSEWHERE)
+@pytest.mark.parametrize("first, second", [
+    (PRESENT, PRESENT), *(pytest.param(*pair, marks=pytest.mark.slow) for pair in [(V0_4, PRESENT), (PRESENT, V0_4)])])
+def test_two_addresses_on_one_directory_are_one_host(node, first, second):
+    web, tasks = node(release=first), node(release=second, **ELSEWHERE)
     settle(web, tasks)
     web("sessions.set_many({'a': 1, 'b': 2}); 0")
     assert not tasks("sessions.delete('b').unreached")

@@ -10,7 +10,7 @@ import threading
 
 import pytest
 from attacker import AEAD, HELLO, WELCOME, keys, unseal
-from releases import PRESENT, V0_3, python
+from releases import PRESENT, V0_3, V0_4, python
 from workers import Worker, joined, unix_path, until
 
 pytestmark = pytest.mark.timeout(600)       # the first run builds the release
@@ -95,7 +95,7 @@ def read(connections, secret):
 
 @pytest.mark.parametrize("client, server, encryption", [
     (V0_3, V0_3, "true"), (V0_3, PRESENT, "true"), (PRESENT, V0_3, "true"),
-    (PRESENT, PRESENT, "true"), (PRESENT, PRESENT, "prefer")])
+    (V0_4, PRESENT, "true"), (PRESENT, V0_4, "true"), (PRESENT, PRESENT, "true"), (PRESENT, PRESENT, "prefer")])
 def test_the_secret_opens_a_recording_only_if_one_end_is_older(client, server, encryption, peer_env, tmp_path, request):
     env = peer_env(PEER_ENCRYPTION=encryption)
 

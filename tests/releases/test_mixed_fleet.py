@@ -8,7 +8,7 @@ import secrets
 import threading
 
 import pytest
-from releases import PRESENT, PROTOCOL_1, V0_2, V0_3, python
+from releases import PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, python
 from workers import Worker, joined, until
 
 pytestmark = pytest.mark.timeout(600)       # the first run builds the release
@@ -160,7 +160,7 @@ def roll(start, stages, check, workers=WORKERS, writes=50):
 
 
 @pytest.mark.parametrize("hosts", [1, 2], ids=["one host", "two hosts, encrypted"])
-@pytest.mark.parametrize("earlier", [PROTOCOL_1, V0_2, V0_3])
+@pytest.mark.parametrize("earlier", [PROTOCOL_1, V0_2, V0_3, V0_4])
 def test_a_rolling_upgrade_and_a_rollback_lose_nothing(earlier, hosts, start):
     epochs = []
 

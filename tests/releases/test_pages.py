@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 from environment import clean_environment
-from releases import PRESENT, PROTOCOL_1, V0_2, V0_3, python
+from releases import PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, python
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -42,7 +42,7 @@ def ask(release, stored=None, **marks):
     return ast.literal_eval(subprocess.check_output(python(release, code), env=clean_environment(), text=True))
 
 
-@pytest.mark.parametrize("release", [PROTOCOL_1, V0_2, V0_3])
+@pytest.mark.parametrize("release", [PROTOCOL_1, V0_2, V0_3, V0_4])
 def test_a_public_page_of_an_earlier_release_is_served(release):
     assert ask(PRESENT, ask(release)[1])[0] == release
 

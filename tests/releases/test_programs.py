@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 from environment import clean_environment
-from releases import FIRST, PRESENT, PROTOCOL_1, V0_2, V0_3, source
+from releases import FIRST, PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, source
 
 import peerage
 
@@ -41,7 +41,7 @@ def test_the_examples_of_the_first_release_run():
     run_as_documented(source(FIRST) / "tests/test_docs.py", "PREAMBLE", blocks)
 
 
-@pytest.mark.parametrize("release", [PROTOCOL_1, V0_2, V0_3])
+@pytest.mark.parametrize("release", [PROTOCOL_1, V0_2, V0_3, V0_4])
 def test_the_examples_of_later_releases_run(release):
     pages = [json.dumps(page) for page in pages_of(release)]
     run_as_documented(source(release) / "tests/project/test_docs.py", "RUNNER", pages)

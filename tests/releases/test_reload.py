@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 import pytest
-from releases import PRESENT, ROOT, V0_2, V0_3, built
+from releases import PRESENT, ROOT, V0_2, V0_3, V0_4, built
 
 import peerage
 from peerage import _release
@@ -59,7 +59,18 @@ def test_a_reload_takes_the_new_release_and_keeps_the_cache(tmp_path, monkeypatc
         assert server.get("/") == [peerage.__version__, NEXT, ["peerage.integrations.gunicorn"]]
 
 
-@pytest.mark.parametrize("release", [V0_2, V0_3])
+def test_a_reload_upgrades_0_4_and_keeps_the_cache(tmp_path, monkeypatch):
+    (tmp_path / "shop.py").write_text(SITE)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    install(V0_4, tmp_path)
+    with serving(GUNICORN + HOOKS + "shop:wsgi", workers=1, PEER_TIMEOUT="2") as server:
+        assert server.get("/")[1] == "0.4.0"
+        install(PRESENT, tmp_path)
+        server.reload()
+        assert server.get("/")[:2] == ["0.4.0", peerage.__version__]
+
+
+@pytest.mark.parametrize("release", [V0_2, V0_3, V0_4])
 def test_in_a_master_of_an_older_release_each_import_asks_for_a_restart(tmp_path, release):
     install(release, tmp_path)
     program = f"""

@@ -1,9 +1,9 @@
-"""Workers of 0.2.0 and of the present code share one Redis, during an upgrade and after a rollback."""
+"""Workers of an earlier release and of the present code share one Redis, during an upgrade and after a rollback."""
 
 import contextlib
 
 import pytest
-from releases import PRESENT, PROTOCOL_1, ROOT, V0_2, V0_3, python
+from releases import PRESENT, PROTOCOL_1, ROOT, V0_2, V0_3, V0_4, python
 from workers import Worker, until
 
 pytestmark = pytest.mark.timeout(600)
@@ -28,7 +28,8 @@ assert peers.stats()["redis_epochs"] == 0
 """
 
 
-@pytest.mark.parametrize(("writer", "reader"), [(V0_2, PRESENT), (PRESENT, V0_2), (V0_3, PRESENT), (PRESENT, V0_3)])
+@pytest.mark.parametrize(("writer", "reader"), [
+    pair for release in (V0_2, V0_3, V0_4) for pair in ((release, PRESENT), (PRESENT, release))])
 def test_values_and_invalidations_count_in_the_other_release(run, peer_env, redis, writer, reader):
     env = peer_env(ENABLE_PEERS=None, REDIS_URL=redis.url)
     run(writer, WRITES, env)

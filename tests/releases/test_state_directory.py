@@ -3,7 +3,7 @@
 import ast
 
 import pytest
-from releases import PRESENT, V0_2, V0_3
+from releases import PRESENT, V0_2, V0_3, V0_4
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -45,9 +45,10 @@ def test_a_snapshot_and_a_guests_journal_open(process, crashes):
 
 
 @pytest.mark.parametrize("crashes", [False, True], ids=["stop", "crash"])
-def test_a_journal_of_0_3_opens(process, crashes):
-    process(V0_3, FILL)
-    assert process(V0_3, CHANGE, crashes=crashes) == FILLED
+@pytest.mark.parametrize("release", [V0_3, V0_4])
+def test_a_journal_opens(process, release, crashes):
+    process(release, FILL)
+    assert process(release, CHANGE, crashes=crashes) == FILLED
     assert process(PRESENT, role="guest") == CHANGED
     assert process(PRESENT) == CHANGED
 
@@ -81,8 +82,9 @@ def test_a_crash_during_a_rollback_brings_no_old_value_back(process):
 
 
 @pytest.mark.parametrize("journal", ["true", "false"])
-def test_a_rollback_to_0_3_and_the_next_upgrade_keep_every_write(process, journal):
-    process(V0_3, FILL, PEER_JOURNAL=journal)
+@pytest.mark.parametrize("release", [V0_3, V0_4])
+def test_a_rollback_and_the_next_upgrade_keep_every_write(process, release, journal):
+    process(release, FILL, PEER_JOURNAL=journal)
     assert process(PRESENT, "cache.touch('kept')", PEER_JOURNAL=journal) == FILLED
-    assert process(V0_3, CHANGE, PEER_JOURNAL=journal) == FILLED
+    assert process(release, CHANGE, PEER_JOURNAL=journal) == FILLED
     assert process(PRESENT, PEER_JOURNAL=journal) == CHANGED

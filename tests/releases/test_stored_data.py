@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 import pytest
-from releases import FIRST, PRESENT, PROTOCOL_1, V0_2, V0_3
+from releases import FIRST, PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4
 from workers import until
 
 pytestmark = pytest.mark.timeout(600)
@@ -102,7 +102,7 @@ def migrate(env, *flags):
     return done.returncode, {outcome: count for outcome, count in json.loads(done.stdout).items() if count}
 
 
-@pytest.mark.parametrize("release", [PROTOCOL_1, V0_2, V0_3])
+@pytest.mark.parametrize("release", [PROTOCOL_1, V0_2, V0_3, V0_4])
 def test_values_counters_codes_and_leases_in_redis_open(release, run, env, redis):
     env |= {"PEER_ARBITER": redis.url, "PEER_LEASE_TTL": "4"}
     written = run(release, SECOND_WRITES, env)
@@ -111,11 +111,58 @@ def test_values_counters_codes_and_leases_in_redis_open(release, run, env, redis
 
 
 @pytest.mark.parametrize("arbiter", ["host", "postgresql"])
-@pytest.mark.parametrize("release", [V0_2, V0_3])
+@pytest.mark.parametrize("release", [V0_2, V0_3, V0_4])
 def test_the_state_directory_and_the_arbiters_data_open(release, arbiter, run, peer_env, servers, tmp_path):
     env = peer_env(PEER_STATE_DIR=tmp_path / "state", PEER_LEASE_TTL=4,
                    PEER_ARBITER=arbiter if arbiter == "host" else servers(arbiter).url)
     run(PRESENT, run(release, SECOND_WRITES, env) + SECOND_READS, env)
+
+
+RESULTS = """
+import typing, peerage
+peerage.get_peers().start()
+cache = peerage.cache("c", ttl=3600)
+
+class User(typing.NamedTuple):
+    name: str
+    friend: typing.Optional["User"] = None
+
+@cache.cached(tags=["user:{pk}"])
+def user(pk) -> User: return User(WHO)
+
+@cache.cached
+def edited(pk): return "EDIT" and WHO
+
+@cache.cached_many
+def names(ids): return dict.fromkeys(ids, WHO)
+
+def version(number): return cache.cached(name="f", version=number)(lambda pk: WHO)
+
+@cache.cached
+def cleared(pk): return WHO
+"""
+
+
+@pytest.mark.parametrize("place", ["redis", "journal", "snapshot"])
+@pytest.mark.parametrize(("writer", "reader"), [(V0_4, PRESENT), (PRESENT, V0_4)])
+def test_results_keep_their_definitions_and_versions(writer, reader, place, run, peer_env, tmp_path, request):
+    env = request.getfixturevalue("env") if place == "redis" else peer_env(
+        PEER_STATE_DIR=tmp_path / "state", PEER_JOURNAL=place == "journal")
+
+    def deploy(release, who, steps):
+        (tmp_path / who).mkdir()
+        (tmp_path / who / "shop.py").write_text(f"WHO = {who!r}" + RESULTS.replace("EDIT", who))
+        return run(release, f"from shop import *\n{steps}", env | {"PYTHONPATH": str(tmp_path / who)})
+
+    deploy(writer, "writer", """
+user(1), user(2), edited(1), names([1]), cleared(1), cleared.invalidate_all()
+for function in [version(1), version(2)]:
+    function(1), function(2)
+""")
+    assert deploy(reader, "reader", """
+cache.invalidate_tag("user:2"), version(3).invalidate(2)
+print(user(1).name, names([1])[1], version(1)(1), user(2).name, edited(1), cleared(1), version(1)(2), version(2)(2))
+""").split() == ["writer"] * 3 + ["reader"] * 5
 
 
 def test_sealed_values_of_the_first_release_migrate_with_their_secret(run, env, redis):
@@ -159,7 +206,7 @@ VALUES = {"session": {"user": 7}, "ž/=:": fractions.Fraction(1, 3), "count": 5}
 """
 
 
-@pytest.mark.parametrize("release", [V0_2, V0_3])
+@pytest.mark.parametrize("release", [V0_2, V0_3, V0_4])
 def test_django_values_open_as_they_are(release, run, env):
     run(release, DJANGO + """
 cache.set("cleared", 1), cache.clear()
