@@ -100,6 +100,8 @@ class Signature:
         self.has_spellings = bool(self._fillable)
         self._takes_keywords = not inspect.isfunction(function) or bool(function.__code__.co_flags & inspect.CO_VARKEYWORDS)
         self.plan = self._plan()
+        self._has_one_free_tag = len(set(declared.tags)) == keys.TAGS_MAX - 1
+        self.definition: Callable[[], int | None] = lambda: None        # gives the digest in the function's stamps
 
     def _choose(self, template: str | None, ignore: tuple[str, ...]) -> list[str]:
         """The parameters in the key, in its order."""
@@ -229,8 +231,11 @@ class Signature:
                     texts.append(b"at=" + text)
         return texts
 
-    def call(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any], end: bytes = b"") -> Call:
-        """The record of the call with this key. `end`: the part that varies, if the caller has it."""
+    def call(
+        self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any], end: bytes = b"", *, with_tags: bool = True
+    ) -> Call:
+        """The record of the call with this key. `end`: the part that varies, if the caller has it. A delete needs no
+        tags, and must not fail for one."""
         text, variant, uncached = key, PLAIN, ""
         if b"=" in key:
             text = self._write(args, kwargs) if b"/=" in key or (self.varies and not end) else key.removesuffix(end)
@@ -238,8 +243,12 @@ class Signature:
         if uncached:
             return Call(args, kwargs, key, text, b"", (), variant, uncached)
         named = self._named_channel(args, kwargs) if self.has_channel else b""
-        tags = [self._fill(parts, args, kwargs) for parts in self._tags]
-        tags += self._group_tags(text, variant, args, kwargs) if named else ()
+        tags = [self._fill(parts, args, kwargs) for parts in self._tags] if with_tags else []
+        if named and (of_group := self._group_tags(text, variant, args, kwargs)):
+            tags += of_group
+            # That tag takes the stamp's place. It also lets an invalidation reach the key of every definition.
+            if self._has_one_free_tag and (digest := self.definition()) is not None:
+                key = keys.with_definition(key, digest)
         return Call(args, kwargs, key, text, named or self._own_channel(text), tags, variant, "")
 
     def _named_channel(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
@@ -257,7 +266,7 @@ class Signature:
         return [variants.tag_of(text)] if has_group else []
 
     def key_of(self, args: tuple[Any, ...], kwargs: dict[str, Any], names: keys.Names) -> keys.Key:
-        return self.full_key(self.call(self.write(*args, **kwargs), args, kwargs), names)
+        return self.full_key(self.call(self.write(*args, **kwargs), args, kwargs, with_tags=False), names)
 
     def full_key(self, call: Call, names: keys.Names) -> keys.Key:
         args, kwargs, key, text, _, _, variant, _ = call

@@ -139,6 +139,7 @@ class Definition:
             declared.template, sorted(self.signature.ignored), sorted(declared.tags), declared.channel,
             terms.ttl_ms != FOREVER_MS]
         self._stamp: stamp.Stamp = stamp.Stamp(node, prefix, self.function, described, is_private=is_alone)
+        self.signature.definition = self._stamp.digest
         if isinstance(earlier, Definition):
             self._stamp.omit_computed(earlier._stamp)
         if is_alone:        # it may be one of many, made for a request each
@@ -269,22 +270,24 @@ class Definition:
         completed = self.readings.with_ignored(args, kwargs)
         if completed and not self.signature.accepts(args, kwargs):
             args, kwargs = completed
-        call = self.signature.call(self.cached.call_key(*args, **kwargs), args, kwargs)
-        key = self._full_key(call)
-        self._stamp.define()
-        key.definition = self._stamp.digest
+        written = self.cached.call_key(*args, **kwargs)
+        key = self._full_key(self.signature.call(written, args, kwargs, with_tags=False))
+        key.definition = self._stamp.digest()
         with contextlib.suppress(TypeError, ValueError):        # a call with such a tag stores nothing, and says why
-            key.tags = tuple(FullTag(self.terms.names.tag(tag), "latin-1") for tag in dict.fromkeys((*key.tags, *call.tags)))
+            tags = dict.fromkeys((*key.tags, *self.signature.call(written, args, kwargs).tags))
+            key.tags = tuple(FullTag(self.terms.names.tag(tag), "latin-1") for tag in tags)
         return key
 
     def _full_key(self, call: Call) -> Key:
         self._has_no_key(call)
+        self.readings.check_object(call.args, call.kwargs)
         return self.signature.full_key(call, self.terms.names)
 
     def lookup(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call the function, and get a Hit: the value, where it came from, and its age. If the function is async,
         await it."""
         key = self.cached.call_key(*args, **kwargs)
+        self.readings.check_object(args, kwargs)
         if self.is_async:
             return self._alookup(key, args, kwargs)
         return self._peek(key) or run_to_end(self._ask(self.signature.call(key, args, kwargs), LOADS))

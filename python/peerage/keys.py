@@ -11,7 +11,7 @@ from typing import Any
 
 from . import _native, checks
 from ._config.environment import warn_once
-from ._values.variants import why_unknown
+from ._values.variants import GROUP_TAG, why_unknown
 from .key_values import escaped, text
 
 KEY_BYTES_MAX = 1024
@@ -73,6 +73,17 @@ def hashed(name: bytes, most: int = KEY_BYTES_MAX) -> bytes:
     """Its first bytes, for people to read, and a hash of all of it."""
     digest = b"/=" + hashlib.sha256(name).hexdigest().encode()
     return name[: min(READABLE_BYTES, most - len(digest))] + digest
+
+
+def with_definition(key: bytes, digest: int) -> bytes:
+    """For a result whose tags leave no room for its stamp."""
+    end = b"/d=%010x" % digest
+    return shortened(key, KEY_BYTES_MAX - len(end)) + end
+
+
+def lacks_room_for_definition(tagged: bytes) -> bool:
+    """Of a result's tags as they travel. If the last one is that of a group of variants, its key has the definition."""
+    return tagged.count(b",") == TAGS_MAX - 1 and not tagged.rpartition(b"/")[2].startswith(escaped(GROUP_TAG))
 
 
 def named(what: str, name: str, version: int | str | None) -> bytes:

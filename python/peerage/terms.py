@@ -17,7 +17,7 @@ from ._native import LOADS, PASS_TYPE, VALUE_BYTES_MAX, Node, TooBigError, decod
 from .checks import Seconds
 from .errors import text_of
 from ._values.modules import module_name
-from .keys import TAGS_MAX, Names, tags_for
+from .keys import TAGS_MAX, Names, lacks_room_for_definition, tags_for
 from .shapes import ResultClasses, Returned
 from .usage import Usage
 
@@ -177,7 +177,7 @@ class Terms:
     ) -> Item:
         try:
             value, ttl_ms, stale_ms, tagged = self._unwrap(value, *lifetimes, tags)
-            if self.usage.function and tagged.count(b",") == TAGS_MAX - 1:
+            if self.usage.function and lacks_room_for_definition(tagged):
                 warn_of_full_tags(self.function_name)
             return Item(key, *self._encode_result(node, value), ttl_ms, stale_ms, tagged)
         except Exception as error:

@@ -244,6 +244,44 @@ class Shop:
     assert worker("Shop().orders(None, 7, 2)") == "second" and worker.log.read_text().splitlines() == lines
 
 
+SIX_TAGS = """
+import dataclasses
+
+@dataclasses.dataclass
+class Search:
+    word: str
+
+    def __post_init__(self):
+        self.beside = self.word[:1]
+
+options = dict(channel="searches", tags=list("abcdef"))
+searches = Search("short"), Search("long" * 500)
+
+@cache.cached(**options)
+def find(search): return ran(["CODE", row()])
+
+@cache.cached_many(**options)
+def find_many(ids, search): return dict.fromkeys(ids, ran(["CODE", row()]))
+
+def read(): return sorted({tuple(one) for search in searches for one in (find(search), find_many([1], search)[1])})
+
+def invalidate(): return [[find.invalidate(search).existed, find_many.invalidate([1], search).existed] for search in searches]
+"""
+
+
+def test_a_variant_with_six_tags_in_a_channel_follows_its_definition(site):
+    old, new = site.start(SIX_TAGS.replace("CODE", "old"), SIX_TAGS.replace("CODE", "new"))
+    for runs in 8, 0:
+        assert site.everywhere("read()") == [[["old", "first"]], [["new", "first"]]] and site.take_runs() == runs
+    for row, drop in ("second", "invalidate() == [[True] * 2] * 2"), ("third", "not cache.invalidate_tag('f').unreached"):
+        site.write(row)
+        assert new(drop)
+        assert site.everywhere("read()") == [[["old", row]], [["new", row]]]
+    site.write("fourth")
+    assert new("find.refresh(searches[0]), cache.get(find.key(searches[0]))") == [["new", "fourth"]] * 2
+    assert old("find(searches[0])") == ["old", "fourth"] and "no room" not in new.log.read_text()
+
+
 def test_the_command_line_clears_a_function_or_a_cache(site):
     site.keep_state()
     source = OLD + "@cache.cached(ignore=['db'], version=VERSION)\ndef posts(db, page: int = 1): return row()"

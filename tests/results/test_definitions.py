@@ -249,7 +249,8 @@ def test_a_method_below_another_decorator_is_invalidated(cache, caplog, binding,
     assert [service.orders(7, 2), service.orders(7, 1)] == [2, 1] and not caplog.text
 
 
-def test_an_invalidation_that_lacks_the_object_in_its_key_is_logged_once(cache, caplog):
+@pytest.mark.parametrize("use", ["invalidate", "refresh", "key", "lookup"])
+def test_a_method_that_lacks_the_object_in_its_key_is_logged_once(cache, caplog, use):
     class Service:
         def __cache_key__(self):
             return "shop"
@@ -261,8 +262,19 @@ def test_an_invalidation_that_lacks_the_object_in_its_key_is_logged_once(cache, 
 
     service = type("Child", (Service,), {})()
     assert service.orders(7, 2) and service.orders.invalidate(service, 7, 2).existed and not caplog.text
-    service.orders.invalidate(7, 2), service.orders.invalidate(8, 2)
+    getattr(service.orders, use)(7, 2), getattr(service.orders, use)(8, 2)
     assert caplog.text.count("Service for 'self', so another call may be meant") == 1
+
+
+def test_an_invalidation_does_not_fail_for_a_tag(cache):
+    class Shop:
+        def __cache_key__(self):
+            return 1
+
+        def __format__(self, spec):
+            return self.name
+
+    assert not cache.cached(name="f", tags=["{shop}"])(lambda shop: 1).invalidate(Shop()).existed
 
 
 def test_a_refresh_leaves_the_other_versions_of_its_process(peers):

@@ -27,8 +27,8 @@ class Stamp:
         self.is_defined = is_private
         self._has_warned = False
 
-    @property
     def digest(self) -> int | None:
+        self.define()
         return self._node.stamps.digest_of(self._start)
 
     def omit_computed(self, earlier: Stamp) -> None:

@@ -18,6 +18,7 @@ VARIANT = b"=~"     # behind a default that is spelt out, and with a digest behi
 UNKNOWN = b"0" * 16     # begins the digest of an argument that can't be read
 SPELT_MAX = 8       # defaults of a call whose spellings are listed
 TAGS = 4096         # a cache's groups share them, because nodes and Redis remember only so many invalidated tags
+GROUP_TAG = "=~"    # begins each of them
 RUNS_MAX = 20       # variants of one plain key that may run before it is reported
 WATCHED_MAX = 1024
 
@@ -65,7 +66,7 @@ def read(text: bytes, end: bytes) -> tuple[Variant, str]:
 
 
 def tag_of(text: bytes) -> str:
-    return f"=~{zlib.crc32(plain(text)) % TAGS}"
+    return f"{GROUP_TAG}{zlib.crc32(plain(text)) % TAGS}"
 
 
 def spellings(arguments: Iterable[tuple[bytes, bool]]) -> Iterator[bytes]:
