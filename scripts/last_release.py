@@ -1,8 +1,15 @@
 #!/usr/bin/env python3
-"""Runs the last release's own quick tests against this tree. What its users could rely on must still hold.
+"""Checks that what the users of the last release could rely on still holds in this tree. It has three parts:
 
-    scripts/last_release.py                  the last release of tests/support/releases.py
-    scripts/last_release.py -k ttl -x        other arguments go to pytest
+    programs        the user programs of tests/releases/programs give the same answers, with no more runs
+    quick           the release's own quick tests pass
+    integrations    so do its other tests of integrations, which take about ten minutes
+
+    scripts/last_release.py                       all three, for the last release of tests/support/releases.py
+    scripts/last_release.py --only quick          this part; may be repeated
+    scripts/last_release.py --release COMMIT      the tests of an earlier release
+    scripts/last_release.py --candidate COMMIT    check that release in the place of this tree
+    scripts/last_release.py -k ttl -x             other arguments go to pytest
 
 The tests come from git history. Those of the source tree are left out, and so is each test that reaches for a private
 name which is gone. scripts/lib/release_differences.txt lists the intended differences.
@@ -11,6 +18,7 @@ Exit status: 0 if all others pass, and each listed one fails.
 
 from __future__ import annotations
 
+import argparse
 import os
 import shutil
 import subprocess
@@ -23,24 +31,48 @@ sys.path.insert(0, str(ROOT / "tests" / "support"))
 
 import releases  # noqa: E402
 
+PARTS = "programs", "quick", "integrations"
+NONE_SELECTED = 5       # pytest's exit status
 
-def main(arguments: list[str]) -> int:
-    old = releases.source(releases.RELEASES[-1])
+
+def run_pytest(arguments: list[str], folder: Path, variables: dict[str, str]) -> int:
+    command = [sys.executable, "-m", "pytest", "-q", *arguments]
+    return subprocess.run(command, cwd=folder, env=os.environ | variables, check=False).returncode
+
+
+def run_old_tests(part: str, release: str, candidate: str, arguments: list[str]) -> int:
+    package = releases.built(candidate) / "python"
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         # Without its package, so that no test can get at it.
-        shutil.copytree(old, folder, dirs_exist_ok=True,
+        shutil.copytree(releases.source(release), folder, dirs_exist_ok=True,
                         ignore=shutil.ignore_patterns("python", "build", "__pycache__"))
-        (folder / "python").symlink_to(ROOT / "python")
+        (folder / "python").symlink_to(package)
+        (folder / "build").mkdir()
+        (folder / "build" / "releases").symlink_to(releases.FOLDER)     # its tests may start still earlier ones
         shutil.copy(ROOT / "scripts" / "lib" / "release_plugin.py", folder)
-        files = [str(path.relative_to(folder)) for path in sorted(folder.glob("tests/*/test_*.py"))
-                 if path.parent.name != "project" and "mark.quick" in path.read_text()]  # fmt: skip
-        command = [sys.executable, "-m", "pytest", "-q", "-m", "quick", *files, *arguments]
-        environment = os.environ | {
-            "PYTHONPATH": str(ROOT / "python"), "PYTEST_PLUGINS": "release_plugin",
-            "PEERAGE_TEST_DIFFERENCES": str(ROOT / "scripts" / "lib" / "release_differences.txt")}  # fmt: skip
-        return subprocess.run(command, cwd=folder, env=environment, check=False).returncode
+        if part == "quick":
+            chosen = ["-m", "quick", *(str(path.relative_to(folder)) for path in sorted(folder.glob("tests/*/test_*.py"))
+                                       if path.parent.name != "project" and "mark.quick" in path.read_text())]
+        else:
+            chosen = ["-m", "not quick", "tests/integrations"]
+        return run_pytest(["-p", "release_plugin", *chosen, *arguments], folder, {
+            "PYTHONPATH": str(package),
+            "PEERAGE_TEST_DIFFERENCES": str(ROOT / "scripts" / "lib" / "release_differences.txt")})
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter, allow_abbrev=False)
+    parser.add_argument("--only", action="append", choices=PARTS)
+    parser.add_argument("--release", choices=releases.RELEASES, default=releases.RELEASES[-1])
+    parser.add_argument("--candidate", choices=releases.RELEASES, default=releases.PRESENT)
+    options, arguments = parser.parse_known_args()
+    statuses = {
+        run_pytest(["tests/releases/test_user_programs.py", *arguments], ROOT, {"PEERAGE_TEST_CANDIDATE": options.candidate})
+        if part == "programs" else run_old_tests(part, options.release, options.candidate, arguments)
+        for part in options.only or PARTS}
+    return max(statuses - {NONE_SELECTED}, default=NONE_SELECTED)
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:]))
+    sys.exit(main())

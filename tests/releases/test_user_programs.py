@@ -1,0 +1,72 @@
+"""Small programs as users write them give the same answers on each release, and run their functions no more often.
+
+Each function `case_...` of a file in programs/ is compared by what it returns, and by the length of the file's `runs`.
+`set_up` comes before each, if there is one. A program may use only what 0.3.0 has. Add a case before you change what a call does.
+"""
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+from releases import PRESENT, V0_3, V0_4
+
+pytestmark = pytest.mark.timeout(600)
+
+PROGRAMS = Path(__file__).with_name("programs")
+RUNNER = """
+import json, os, sys, {program} as program
+os.chdir({folder!r})
+found = {{}}
+for name, case in list(vars(program).items()):
+    if name.startswith("case_"):
+        getattr(program, "set_up", list)()
+        program.runs.clear()
+        try:
+            answer = repr(case())
+        except Exception as error:
+            answer = f"raises {{error!r}}"
+        found[name.removeprefix("case_")] = answer, len(program.runs)
+print(json.dumps(found))
+"""
+# What 0.4.0 broke. Later releases owe it no wrong answer.
+BROKEN_IN_0_4 = {
+    "functions": {"a_quoted_annotation", "two_versions_are_refreshed"},
+    "fleet": {"six_versions_side_by_side"},
+    "django_site": {"an_import_skips_duplicates", "an_async_function_after_a_write", "further_entries_after_a_write",
+                    "negative_ttl_after_a_write", "a_refresh_fails_after_a_write"},
+}
+
+
+def breaks(earlier, later):
+    """The cases in which the later release has another answer or more runs, each with both outcomes."""
+    return {name: (before, later[name]) for name, before in earlier.items()
+            if later[name][0] != before[0] or later[name][1] > before[1]}
+
+
+@pytest.fixture(params=sorted(path.stem for path in PROGRAMS.glob("*.py")))
+def program(request):
+    return request.param
+
+
+@pytest.fixture
+def outcomes(program, run, peer_env, tmp_path):
+    """outcomes(release) -> {case: [answer, runs]}"""
+    def outcomes(release):
+        (tmp_path / release).mkdir()
+        code = RUNNER.format(program=program, folder=str(tmp_path / release))
+        return json.loads(run(release, code, peer_env(ENABLE_PEERS="false", PYTHONPATH=PROGRAMS)))
+
+    return outcomes
+
+
+def test_a_program_behaves_as_on_earlier_releases(program, outcomes):
+    """scripts/last_release.py may put a release in the place of this tree."""
+    first, last = outcomes(V0_3), outcomes(V0_4)
+    assert not [name for name, (answer, runs) in first.items() if answer.startswith("raises") or not runs]
+    assert breaks(first, last).keys() == BROKEN_IN_0_4.get(program, set())
+
+    candidate = os.environ.get("PEERAGE_TEST_CANDIDATE", PRESENT)
+    present = {V0_3: first, V0_4: last}.get(candidate) or outcomes(candidate)
+    assert breaks(first, present) == {}
+    assert breaks({name: found for name, found in last.items() if found[0] == first[name][0]}, present) == {}
