@@ -4,7 +4,7 @@
 #   scripts/test.sh [OPTION] [arguments of pytest]
 #
 #   no option   the native tests, the quick ones, and real processes for every feature: five minutes on two
-#               cores. Besides the build's packages it needs cmocka and redis-server
+#               cores, after the build. Besides the build's packages it needs cmocka and redis-server
 #   --quick     the tests that need no other process: less than a minute
 #   --all       also sanitizers, browser, deployment, earlier releases, floods, benchmarks and long fault runs.
 #               It installs PostgreSQL, sshd, Chromium and more

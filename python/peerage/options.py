@@ -12,12 +12,13 @@ from .checks import Seconds
 
 class Options(TypedDict, total=False):
     """Options of a cache, or of one function. Every time is a number of seconds, a timedelta, or a text such as
-    "250ms", "10m" or "1h30m".
+    "250ms", "10m" or "1h30m". Times other than `ttl` end at 49 days: a longer `stale` is shortened with a warning.
 
     - `ttl`: how long a value may be used. At most 100 years. None, the default: as long as there is room.
     - `jitter`: a random time up to this is taken off each ttl.
     - `stale`: how long after its ttl a value may still be used, while a new one is made or if that fails.
     - `early`: how long before its end a value that is asked for is made anew. It needs `at_owner=True`.
+      If the key moves meanwhile, its new owner refreshes it once in any case.
     - `negative_ttl`: how long an exception is kept, or with `stale` the old value in its place. By default neither is.
     - `expected`: exception classes that are answers, such as `Http404`. They delete a stale value instead of falling back
       on it, and count as no failure.

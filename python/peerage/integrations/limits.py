@@ -8,7 +8,7 @@
     app = Flask(__name__)
     limiter = Limiter(get_remote_address, app=app, storage_uri="peerage://", default_limits=["100/minute"])
 
-A limit then holds for all workers together, and exactly.
+A limit then holds for all workers together. In a partition, each side counts alone.
 """
 
 from __future__ import annotations
