@@ -40,6 +40,10 @@ def run_pytest(arguments: list[str], folder: Path, variables: dict[str, str]) ->
     return subprocess.run(command, cwd=folder, env=os.environ | variables, check=False).returncode
 
 
+def run_programs(candidate: str, arguments: list[str]) -> int:
+    return run_pytest(["tests/releases/test_user_programs.py", *arguments], ROOT, {"PEERAGE_TEST_CANDIDATE": candidate})
+
+
 def run_old_tests(part: str, release: str, candidate: str, arguments: list[str]) -> int:
     package = releases.built(candidate) / "python"
     with tempfile.TemporaryDirectory() as name:
@@ -52,8 +56,9 @@ def run_old_tests(part: str, release: str, candidate: str, arguments: list[str])
         (folder / "build" / "releases").symlink_to(releases.FOLDER)     # its tests may start still earlier ones
         shutil.copy(ROOT / "scripts" / "lib" / "release_plugin.py", folder)
         if part == "quick":
-            chosen = ["-m", "quick", *(str(path.relative_to(folder)) for path in sorted(folder.glob("tests/*/test_*.py"))
-                                       if path.parent.name != "project" and "mark.quick" in path.read_text())]
+            files = [path for path in sorted(folder.glob("tests/*/test_*.py"))
+                     if path.parent.name != "project" and "mark.quick" in path.read_text()]
+            chosen = ["-m", "quick", *(str(path.relative_to(folder)) for path in files)]
         else:
             chosen = ["-m", "not quick", "tests/integrations"]
         return run_pytest(["-p", "release_plugin", *chosen, *arguments], folder, {
@@ -62,15 +67,15 @@ def run_old_tests(part: str, release: str, candidate: str, arguments: list[str])
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter, allow_abbrev=False)
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawTextHelpFormatter, allow_abbrev=False)
     parser.add_argument("--only", action="append", choices=PARTS)
     parser.add_argument("--release", choices=releases.RELEASES, default=releases.RELEASES[-1])
     parser.add_argument("--candidate", choices=releases.RELEASES, default=releases.PRESENT)
     options, arguments = parser.parse_known_args()
     statuses = {
-        run_pytest(["tests/releases/test_user_programs.py", *arguments], ROOT, {"PEERAGE_TEST_CANDIDATE": options.candidate})
-        if part == "programs" else run_old_tests(part, options.release, options.candidate, arguments)
-        for part in options.only or PARTS}
+        run_programs(options.candidate, arguments) if part == "programs"
+        else run_old_tests(part, options.release, options.candidate, arguments) for part in options.only or PARTS}
     return max(statuses - {NONE_SELECTED}, default=NONE_SELECTED)
 
 

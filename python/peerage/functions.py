@@ -270,6 +270,7 @@ class Definition:
         completed = self.readings.with_ignored(args, kwargs)
         if completed and not self.signature.accepts(args, kwargs):
             args, kwargs = completed
+        self.invalidation.warn_if_private()
         written = self.cached.call_key(*args, **kwargs)
         key = self._full_key(self.signature.call(written, args, kwargs, with_tags=False))
         key.definition = self._stamp.digest()

@@ -1,7 +1,8 @@
 """Small programs as users write them give the same answers on each release, and run their functions no more often.
 
 Each function `case_...` of a file in programs/ is compared by what it returns, and by the length of the file's `runs`.
-`set_up` comes before each, if there is one. A program may use only what 0.3.0 has. Add a case before you change what a call does.
+`set_up` comes before each, if there is one. A program may use only what 0.3.0 has.
+Add a case before you change what a call does.
 """
 
 import json

@@ -226,7 +226,11 @@ def create_app(name=None):
     @cache.cached_many(name=name)
     def many(ids): return dict.fromkeys(ids, database())
 
-    return one(1), one.invalidate(1), one.invalidate(2), every.invalidate_all(), many.invalidate([1])
+    @cache.cached(name=name and "keyed")
+    def keyed(n): return database()
+
+    one(1), one.invalidate(1), one.invalidate(2), every.invalidate_all(), many.invalidate([1])
+    cache.delete(keyed.key(1))
 
 class Shop:
     @cache.cached(ignore=["self", "db"])
@@ -236,7 +240,7 @@ class Shop:
     assert not worker.log.read_text()
     worker("create_app(), create_app()")
     lines = worker.log.read_text().splitlines()
-    assert len(lines) == 3 and all("is not shared between workers" in line and "name=" in line for line in lines)
+    assert len(lines) == 4 and all("is not shared between workers" in line and "name=" in line for line in lines)
 
     worker("Shop().orders(None, 7, 2)")
     site.write("second")
@@ -265,7 +269,7 @@ def find_many(ids, search): return dict.fromkeys(ids, ran(["CODE", row()]))
 
 def read(): return sorted({tuple(one) for search in searches for one in (find(search), find_many([1], search)[1])})
 
-def invalidate(): return [[find.invalidate(search).existed, find_many.invalidate([1], search).existed] for search in searches]
+def invalidate(): return [[find.invalidate(one).existed, find_many.invalidate([1], one).existed] for one in searches]
 """
 
 
@@ -273,7 +277,7 @@ def test_a_variant_with_six_tags_in_a_channel_follows_its_definition(site):
     old, new = site.start(SIX_TAGS.replace("CODE", "old"), SIX_TAGS.replace("CODE", "new"))
     for runs in 8, 0:
         assert site.everywhere("read()") == [[["old", "first"]], [["new", "first"]]] and site.take_runs() == runs
-    for row, drop in ("second", "invalidate() == [[True] * 2] * 2"), ("third", "not cache.invalidate_tag('f').unreached"):
+    for row, drop in ("second", "invalidate() == [[True] * 2] * 2"), ("third", "cache.invalidate_tag('f')"):
         site.write(row)
         assert new(drop)
         assert site.everywhere("read()") == [[["old", row]], [["new", row]]]

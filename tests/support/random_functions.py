@@ -34,7 +34,8 @@ PLAIN = ["int", "str", "None", "Any", "Colour", "UserId", "Json", "Literal['a', 
 FORMS = ["Optional[{}]", "Union[{}, {}]", "list[{}]", "List[{}]", "dict[str, {}]", "tuple[{}, ...]", "list[{}] | None",
          "Callable[[{}], {}]", "collections.abc.Callable[[{}], {}]", "Annotated[{}, 'a note']"]
 BROKEN = ["Missing", "Missing[int]", "missing.Class", "typing.Missing", "Final[int]", "1 / 0"]
-CLASSES = ["@dataclasses.dataclass\nclass {}:", "@attrs.define\nclass {}:", "class {}(NamedTuple):", "class {}(TypedDict):"]
+CLASSES = ["@dataclasses.dataclass\nclass {}:", "@attrs.define\nclass {}:", "class {}(NamedTuple):",
+           "class {}(TypedDict):"]
 PARAMETERS = ["a", "a, b=2", "a, /, b=None, *, c='c'", "a, *rest, **more", "a, b=object()", "a, db=None"]
 CLASS_COUNT = 8
 
@@ -60,8 +61,8 @@ def _class(r, number):
 
 def _function(r, name, defined):
     parameters = r.choice(PARAMETERS)
-    options = [option for option in ("ttl=5", "version='v 1'", f"name='the {name}'", "tags=['t', 'a:{a}']", "channel='{a}'")
-               if r.random() < 0.3] + ["ignore=['db']"] * ("db" in parameters)
+    offered = "ttl=5", "version='v 1'", f"name='the {name}'", "tags=['t', 'a:{a}']", "channel='{a}'"
+    options = [option for option in offered if r.random() < 0.3] + ["ignore=['db']"] * ("db" in parameters)
     hint = annotation(r, defined)
     return (f"@caches[{r.randrange(3)}].cached({', '.join(options)})\n{r.choice(['', '', '@logged', '@filling'])}\n"
             f"{r.choice(['', 'async '])}def {name}({parameters}) -> {r.choice([hint, repr(hint)])}: ...\n")

@@ -67,8 +67,8 @@ class Readings:
         """None may stand for an ignored object."""
         if self._lacks_object(args, kwargs) and not (self.ignores_object and (not args or args[0] is None)):
             self._warn(self._positional[0], "object", (
-                f"got no {self._class} for {self._positional[0]!r}, so another call may be meant. If a decorator stands "
-                "above `cached`, put it below, or pass the object to `invalidate`, `refresh`, `key` and `lookup`"))
+                f"got no {self._class} for {self._positional[0]!r}, so another call may be meant. If a decorator "
+                "stands above `cached`, put it below, or pass the object to invalidate, refresh, key and lookup"))
 
     def _omitted(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Parameter]:
         given = {*self._positional[: len(args)], *kwargs}

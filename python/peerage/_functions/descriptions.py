@@ -96,7 +96,8 @@ def _describe_class(hint: Any, is_early: bool) -> _Part:
 def _inside(hint: Any) -> list[tuple[str, Any, dict[str, Any]]]:
     """Each annotation in it, with its label and the global names of its place."""
     if isinstance(hint, type):
-        return [(f"{name}:", field, _names_at(_declaring(hint, name))) for name, field in (fields_of(hint) or {}).items()]
+        fields = fields_of(hint) or {}
+        return [(f"{name}:", field, _names_at(_declaring(hint, name))) for name, field in fields.items()]
     for attribute in "__value__", "__supertype__":      # of an alias, and of a NewType
         with contextlib.suppress(AttributeError):
             return [("", getattr(hint, attribute), _names_at(hint))]

@@ -33,9 +33,9 @@ class Invalidation:
     def warn_if_private(self) -> None:
         """The other workers confirm a delete of keys that they have never used."""
         if self._versions.is_private and self._node.enabled:
-            warn_once(f"{self._readings.label}() is not shared between workers, so an invalidation may leave their results. "
-                      "It is a lambda, uses variables of a function around it, or has another function's name. Give it "
-                      "a name= to share it")
+            warn_once(f"{self._readings.label}() is not shared between workers, so an invalidation may leave their "
+                      "results. It is a lambda, uses variables of a function around it, or has another function's "
+                      "name. Give it a name= to share it")
 
     def keys(self, args: tuple[Any, ...], kwargs: dict[str, Any], others: Iterable[bytes]) -> list[Key]:
         """All keys that `invalidate(*args, **kwargs)` deletes. `others` are those of `Versions`."""

@@ -26,7 +26,7 @@ class Known(NamedTuple):
     patterns: list[str]             # and of the text as a pattern
     functions: list[str]            # the prefixes of the functions of this name, in hex
     names: list[str]                # of all caches and functions
-    is_without_pages: bool          # it is one of Django's CACHES, but not the one whose `clear` takes results and pages
+    is_without_pages: bool          # it is one of Django's CACHES, but its `clear` leaves results and pages
 
     def why_not(self, name: str) -> str:
         """For a cache, or a version of it, that no worker has."""

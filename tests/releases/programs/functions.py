@@ -69,7 +69,7 @@ def case_tags_and_channels():
     def read():
         return [basket(shop, user) for shop in "ab" for user in (1, 2)]
 
-    return read(), cache.invalidate_tag("user:1").unreached, read(), cache.invalidate_channel("shop:a").unreached, read()
+    return read(), cache.invalidate_tag("user:1"), read(), cache.invalidate_channel("shop:a"), read()
 
 
 def case_an_upstream_fails():
