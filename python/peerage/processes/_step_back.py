@@ -41,9 +41,9 @@ class StepBack:
                 self._save(self._places[0])
                 self._taken = taken
             except (OSError, MemoryError) as error:
-                failed = self._places.pop(0)
+                place = self._places.pop(0).folder
                 if not self._places:
-                    log.warning("No snapshot was written, so this worker's entries are lost: %s: %s", failed.folder, error)
+                    log.warning("No snapshot was written, so this worker's entries are lost: %s: %s", place, error)
 
     def _save(self, files: SnapshotFiles) -> None:
         with files.created() as partial:
