@@ -253,6 +253,8 @@ int inbox_types_add(PyObject *module);
 PyObject *inbox_publish(struct node_object *, PyObject *args);
 PyObject *inbox_publish_large(struct node_object *, PyObject *args);
 PyObject *inbox_message_backlog(struct node_object *, PyObject *unused);
+PyObject *inbox_message_ticket(struct node_object *, PyObject *unused);
+PyObject *inbox_messages_arrived(struct node_object *, PyObject *unused);
 /* Of a Subscription; NULL for None. An exception if it is closed, or belongs to another node. */
 peerage_subscription *inbox_subscription(const struct native_node *, PyObject *);
 

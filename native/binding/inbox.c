@@ -99,6 +99,24 @@ PyObject *inbox_message_backlog(struct node_object *self, PyObject *unused)
     return native ? PyLong_FromSize_t(peerage_message_backlog(native->p)) : NULL;
 }
 
+/* message_ticket() -> a number for messages_arrived, or 0 */
+PyObject *inbox_message_ticket(struct node_object *self, PyObject *unused)
+{
+    struct native_node *native = node_native(self);
+
+    (void)unused;
+    return native ? PyLong_FromUnsignedLongLong(peerage_message_ticket(native->p)) : NULL;
+}
+
+/* messages_arrived() -> the greatest ticket whose messages have arrived */
+PyObject *inbox_messages_arrived(struct node_object *self, PyObject *unused)
+{
+    struct native_node *native = node_native(self);
+
+    (void)unused;
+    return native ? PyLong_FromUnsignedLongLong(peerage_messages_arrived(native->p)) : NULL;
+}
+
 /* Messages as Python objects. */
 
 /* Decoding may run Python code. Meanwhile another thread may close the subscription, or decode the same
@@ -372,6 +390,14 @@ static PyObject *fileno_of(struct inbox *b, PyObject *unused)
     return PyLong_FromLong(peerage_inbox_fd(b->native));
 }
 
+/* keep_order(): messages come in the order of their arrival, also across topics. */
+static PyObject *keep_order(struct inbox *b, PyObject *unused)
+{
+    (void)unused;
+    peerage_inbox_keep_order(b->native);
+    Py_RETURN_NONE;
+}
+
 static int traverse(struct inbox *b, visitproc visit, void *arg)
 {
     Py_VISIT(Py_TYPE(b));
@@ -400,6 +426,7 @@ static void dealloc(struct inbox *b)
 
 static PyMethodDef methods[] = {
     {"fileno", METHOD_CAST(fileno_of), METH_NOARGS, NULL},
+    {"keep_order", METHOD_CAST(keep_order), METH_NOARGS, NULL},
     {"run", METHOD_CAST(run), METH_NOARGS, NULL},
     {"wait", METHOD_CAST(wait_for_message), METH_O, NULL},
     {"subscribe", METHOD_CAST(subscribe), METH_VARARGS, NULL},

@@ -360,6 +360,8 @@ static PyMethodDef methods[] = {
     {"publish", METHOD_CAST(inbox_publish), METH_VARARGS, NULL},
     {"publish_large", METHOD_CAST(inbox_publish_large), METH_VARARGS, NULL},
     {"message_backlog", METHOD_CAST(inbox_message_backlog), METH_NOARGS, NULL},
+    {"message_ticket", METHOD_CAST(inbox_message_ticket), METH_NOARGS, NULL},
+    {"messages_arrived", METHOD_CAST(inbox_messages_arrived), METH_NOARGS, NULL},
     {"flush_messages", METHOD_CAST(process_flush_messages), METH_NOARGS, NULL},
     {"count_uncached", METHOD_CAST(process_count_uncached), METH_NOARGS, NULL},
     {"set_guest", METHOD_CAST(process_set_guest), METH_O, NULL},

@@ -510,6 +510,14 @@ PEERAGE_API size_t peerage_message_backlog(peerage *);
  * takes 3 s of silence. A guest must call it after each message: its end counts as no loss. */
 PEERAGE_API void peerage_flush_messages(peerage *);
 
+/* The same without blocking: a ticket for the messages so far, or 0 if there is nothing to wait for. They
+ * have reached every node that answers within 0.1 s when peerage_messages_arrived is at least as great.
+ * Subscribers of PEERAGE_ARRIVALS get an empty message whenever that has grown. */
+PEERAGE_API uint64_t peerage_message_ticket(peerage *);
+PEERAGE_API uint64_t peerage_messages_arrived(peerage *);
+#define PEERAGE_ARRIVALS "\0arrivals"
+#define PEERAGE_ARRIVALS_BYTES 9
+
 /* An inbox is for one event loop or thread at a time. Its descriptor is readable while messages
  * wait. */
 typedef struct peerage_inbox peerage_inbox;
@@ -517,6 +525,9 @@ typedef struct subscription peerage_subscription;
 
 PEERAGE_API int peerage_inbox_new(peerage *, peerage_inbox **out);
 PEERAGE_API void peerage_inbox_free(peerage_inbox *);   /* ends its subscriptions. NULL is fine */
+/* Its messages come in the order of their arrival, also across topics. By default, subscriptions take
+ * turns. Call it before the first subscription. */
+PEERAGE_API void peerage_inbox_keep_order(peerage_inbox *);
 PEERAGE_API int peerage_inbox_fd(const peerage_inbox *);
 /* Blocks until messages wait: 1, or 0 after timeout_ms. PEERAGE_E_INTERRUPTED. PEERAGE_E_CLOSED: there will
  * be none. */
@@ -531,7 +542,7 @@ PEERAGE_API void peerage_unsubscribe(peerage_inbox *, peerage_subscription *);
 enum peerage_message_kind { PEERAGE_MESSAGE, PEERAGE_SUBSCRIBED, PEERAGE_LOST };
 
 enum peerage_lost_reason {
-    PEERAGE_LOST_LINK = 1,      /* the connection to a node was down, and there were messages */
+    PEERAGE_LOST_LINK = 1,      /* this node was cut off, and there may have been messages */
     PEERAGE_LOST_NODE,          /* a node ended without a word */
     PEERAGE_LOST_SLOW,          /* too many messages waited for this subscription */
     PEERAGE_LOST_CLOSED,        /* this node has closed: nothing more will come */

@@ -87,14 +87,40 @@ void receiver_init(struct receiver *r)
     list_init(&r->of_woken);
 }
 
-static void wake(struct bus *b, struct subscription *s)
+/* When the next record of a subscription in receiver.ready has arrived. */
+static uint64_t next_arrival(const struct list *of_ready)
+{
+    const struct subscription *s = CONTAINER_OF(of_ready, struct subscription, of_ready);
+    const struct record *first = queue_at(&s->queue, 0), *second = queue_at(&s->queue, 1);
+
+    if (!first || first->kind != RECORD_LOST)
+        return first ? first->arrival : 0;
+    return second ? min_u64(s->lost_arrival, second->arrival) : s->lost_arrival;
+}
+
+/* It searches from both ends: a burst to one topic goes to the front, a new message to the back. */
+static void add_in_order(struct list *ready, struct list *of_ready)
+{
+    uint64_t arrival = next_arrival(of_ready);
+    struct list *front = ready->next, *back = ready->prev;
+
+    for (; back != ready && next_arrival(back) > arrival; front = front->next, back = back->prev) {
+        if (next_arrival(front) > arrival) {
+            back = front->prev;
+            break;
+        }
+    }
+    list_add_head(back, of_ready);
+}
+
+void subscription_wake(struct bus *b, struct subscription *s)
 {
     struct receiver *r = s->receiver;
 
-    if (s->busy)
+    if (s->busy || gaps_hold(b, s))
         return;
     if (list_empty(&s->of_ready))
-        list_add_tail(&r->ready, &s->of_ready);
+        (r->is_ordered ? add_in_order : list_add_tail)(&r->ready, &s->of_ready);
     if (!r->awake)
         list_add_tail(&b->woken, &r->of_woken);
     r->awake = true;
@@ -120,11 +146,13 @@ void subscription_deliver(struct bus *b, struct subscription *s, struct record *
 {
     if (b->closed)
         return;
+    if (r && !r->arrival)
+        r->arrival = ++b->arrivals;
     s->gets_large |= r && r->value.bytes > BUS_MESSAGE_BYTES_MAX;
     if (!r || is_full(s, r) || !queue_push(&s->queue, r))
         subscription_lose(b, s, BUS_LOST_SLOW);
     else
-        wake(b, s);
+        subscription_wake(b, s);
 }
 
 void topic_deliver(struct bus *b, struct topic *t, struct record *r)
@@ -146,17 +174,12 @@ void subscription_lose(struct bus *b, struct subscription *s, enum bus_lost why)
     if (!s->ready || (last && last->kind == RECORD_LOST && why != BUS_LOST_CLOSED))
         return;         /* if it is not ready, nothing has been promised yet */
     b->stats.lost++;
+    s->lost_arrival = ++b->arrivals;
     if (!queue_push(&s->queue, b->lost_records[why])) {
         queue_clear(&s->queue);
         queue_push(&s->queue, b->lost_records[why]);
     }
-    wake(b, s);
-}
-
-void topic_lose(struct bus *b, struct topic *t, enum bus_lost why)
-{
-    LIST_FOREACH(&t->subscriptions, l)
-        subscription_lose(b, CONTAINER_OF(l, struct subscription, of_topic), why);
+    subscription_wake(b, s);
 }
 
 /* Taking. */
@@ -165,8 +188,11 @@ struct record *bus_take(struct bus *b, struct subscription *s)
 {
     list_remove(&s->of_ready);
     record_unref(s->taken);
-    s->taken = s->says_ready ? record_ref(b->ready_record) : queue_pop(&s->queue);
-    s->says_ready = false;
+    s->taken = NULL;
+    if (!gaps_hold(b, s)) {
+        s->taken = s->says_ready ? record_ref(b->ready_record) : queue_pop(&s->queue);
+        s->says_ready = false;
+    }
     s->busy = s->taken != NULL;
     return s->taken;
 }
@@ -176,7 +202,7 @@ void bus_hold(struct receiver *r)
     r->current = NULL;
 }
 
-/* The caller is done with the last record. If its subscription has more, the others come first. */
+/* The caller is done with the last record. If its subscription has more, it queues up again. */
 static void finish_current(struct bus *b, struct receiver *r)
 {
     struct subscription *s = r->current;
@@ -188,7 +214,7 @@ static void finish_current(struct bus *b, struct receiver *r)
     s->taken = NULL;
     s->busy = false;
     if (s->queue.count || s->says_ready)
-        wake(b, s);
+        subscription_wake(b, s);
 }
 
 struct record *bus_next(struct bus *b, struct receiver *r, struct subscription **out, void **token)
@@ -285,8 +311,10 @@ void bus_check_ready(struct bus *b, uint64_t now_ms)
             continue;
         list_remove(l);
         s->ready = s->says_ready = true;
-        wake(b, s);
+        subscription_wake(b, s);
     }
+    gaps_check(b, now_ms);
+    flush_check_tickets(b, now_ms);
 }
 
 /* Publishing. */
@@ -500,6 +528,7 @@ uint32_t bus_leave(struct bus *b)
 {
     if (b->closed)
         return 0;
+    gaps_end_hold(b);
     b->closed = true;
     say_bye(b);
     LIST_FOREACH(&b->subscriptions, l) {

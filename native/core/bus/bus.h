@@ -17,6 +17,7 @@
  *   node that leaves while it still joins has no messages left: it would have waited for its links.
  *   Neither has a guest, which waits until its messages have arrived (flush.c).
  * - A link that is silent for 3 s is closed. A closed one is opened again every second.
+ * - A node that was cut off tells each subscription once, also for nodes that have ended since (gaps.c).
  * - A subscription whose queue is full loses what is in it, and is told.
  *
  * Links are opened only when a node of the fleet first uses the bus. The node with the lower address
@@ -38,9 +39,13 @@ struct subscription;
 
 /* Topics that begin with this byte stay within the node. */
 #define BUS_LOCAL "\0"
+/* Its subscribers get an empty message whenever bus_arrived has grown. */
+#define BUS_ARRIVALS BUS_LOCAL "arrivals"
+/* A guest waits so long for a node that is silent, and then sends without it. */
+#define BUS_STALL_MS 2000u
 
 enum bus_lost {
-    BUS_LOST_LINK = 1,          /* the link to a node was down, and there were messages */
+    BUS_LOST_LINK = 1,          /* this node was cut off, and there may have been messages */
     BUS_LOST_NODE,              /* a node ended without a word */
     BUS_LOST_SLOW,              /* the subscriber's queue was full */
     BUS_LOST_CLOSED,            /* this node has closed: nothing more will come */
@@ -69,11 +74,17 @@ size_t bus_backlog(const struct bus *);
 /* Have all messages so far arrived, or their links broken? Asks for confirmations if need be. Call it
  * again whenever the loop thread has used the bus. */
 bool bus_flush(struct bus *);
+/* A ticket for all messages so far; 0: there is nothing to wait for. They have arrived when
+ * bus_arrived is at least as great. A node that is silent for 0.1 s is left out until it answers. */
+uint64_t bus_ticket(struct bus *, uint64_t now_ms);
+uint64_t bus_arrived(const struct bus *);
 
 /* An event loop or a thread that takes messages. In the caller's memory. */
 struct receiver {
     struct list ready;          /* subscriptions that have something */
     struct list of_woken;
+    bool is_ordered;            /* records come in the order of their arrival. Else subscriptions
+                                   take turns, so that a busy one does not hold up the others */
     bool awake;                 /* it was woken, and bus_next has not returned NULL since */
     struct subscription *current;       /* of the last bus_next, unless it was held */
 };
@@ -115,6 +126,8 @@ void bus_joined(struct bus *, uint64_t now_ms);
 /* Membership says that this node has left in order, while it still joined. Call it before
  * bus_set_members. */
 void bus_left_early(struct bus *, uint64_t node_id);
+/* The loop thread has not run for BUS_STALL_MS. A bus that is in use is due every second. */
+void bus_woke(struct bus *, uint64_t now_ms);
 /* Another node has asked for a link (BUS_WAKE there). */
 void bus_asked(struct bus *, uint64_t node_id, uint64_t now_ms);
 /* This node closes. Its subscriptions end, and the others get BYE. Returns how long they may have to

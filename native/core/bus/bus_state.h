@@ -10,7 +10,7 @@
 #include "core/bus/queue.h"
 
 #define READY_MS_MAX 1000u      /* a subscription waits no longer for other nodes */
-#define KEEP_MS_MAX 2000u       /* a node that begins keeps its messages no longer */
+#define KEEP_MS_MAX BUS_STALL_MS        /* a node that begins keeps its messages no longer */
 #define SPREAD_MS 2000u         /* so subscribers don't all come back at once */
 #define SPREAD_STEP_MS 50u
 #define BEAT_EVERY_MS 1000u
@@ -45,6 +45,7 @@ struct subscription {
     bool gets_large;            /* it has had a message above BUS_MESSAGE_BYTES_MAX */
     uint64_t ready_by_ms;
     uint64_t holder;            /* it gets the messages for this holder, or 0 */
+    uint64_t lost_arrival;      /* stands for record.arrival of its last LOST, which is shared */
     uint64_t lost_ms;           /* say then that a node has ended; 0: none has */
 };
 
@@ -66,8 +67,11 @@ struct link {
     bool sending;               /* until bus_sent */
     bool broken;                /* close it */
     bool interrupted;           /* it was once silent for INTERRUPTED_MS, or opened again */
+    bool timed_out;             /* it was closed for its silence, and has not answered since */
     bool unflushed;             /* it has got messages since `flush_ask` */
-    uint64_t flush_ask;         /* the last CONFIRM of bus_flush */
+    uint64_t flush_ask;         /* the last CONFIRM behind messages */
+    uint64_t answer_by_ms;      /* from then on, tickets don't wait for it */
+    uint64_t last_arrival;      /* record.arrival of its last message */
     void *connection;           /* NULL: none */
     uint64_t due_ms;            /* open it, or ask for it, then */
     uint64_t opened_ms, heard_ms;
@@ -81,6 +85,13 @@ struct link {
     struct list holders;        /* of that node: struct holder in presence.c */
 };
 
+struct hold {                   /* see gaps.c */
+    uint64_t ask;               /* it ends when all links have confirmed this; 0: there is no hold */
+    uint64_t until_ms;
+    uint64_t lost_arrival;      /* of the LOST that it tells; 0: none yet */
+    bool tells_all;
+};
+
 struct bus {
     struct siphash_key key;
     struct prng prng;
@@ -90,6 +101,10 @@ struct bus {
     struct list idle;
     uint32_t idle_count;
     uint64_t forgotten;         /* the last message of any topic that was forgotten */
+    uint64_t inherited;         /* the number that stands for the messages of nodes that have ended */
+    uint64_t arrivals;          /* the last record.arrival */
+    uint64_t ticket, arrived;   /* the last bus_ticket, and bus_arrived */
+    struct hold hold;
     uint64_t number, ask;       /* the last number of a message, the last topic.ask */
     struct list subscriptions, woken;
     struct list waiting;        /* subscriptions that are not ready, the oldest first */
@@ -100,7 +115,7 @@ struct bus {
     bool closed, said_bye;
     bool stirred;               /* the loop thread has something to do */
     struct bus_stats stats;
-    uint64_t open_by_ms, beat_ms, due_ms;
+    uint64_t begun_ms, open_by_ms, beat_ms, due_ms;
     /* presence.c */
     struct record_pool presence_pool;
     struct map places, people, holders;
@@ -123,9 +138,9 @@ void topic_release(struct bus *, struct topic *);               /* may be freed 
  * that they have lost one. */
 void topic_deliver(struct bus *, struct topic *, struct record *);
 void subscription_deliver(struct bus *, struct subscription *, struct record *);
-void topic_lose(struct bus *, struct topic *, enum bus_lost);
+void subscription_wake(struct bus *, struct subscription *);    /* it has something to take */
 void subscription_lose(struct bus *, struct subscription *, enum bus_lost);
-/* Finish the subscriptions that every node has confirmed. */
+/* Finish the subscriptions, the hold and the tickets that every node has confirmed. */
 void bus_check_ready(struct bus *, uint64_t now_ms);
 /* Let go of what was kept, if there are links to all members. */
 void bus_check_open(struct bus *, uint64_t now_ms);
@@ -161,6 +176,19 @@ void links_free(struct bus *);
 /* flush.c */
 /* Of a node that has ended without BYE. */
 bool link_has_delivered_all(const struct link *, uint64_t now_ms);
+void flush_hear_answer(struct link *, uint64_t now_ms);         /* CONFIRMED has come */
+void flush_check_tickets(struct bus *, uint64_t now_ms);
+
+/* gaps.c */
+/* Messages of this link and topic may be missing. */
+void gaps_miss(struct bus *, const struct link *, struct topic *, uint64_t now_ms);
+/* Another node has ended. */
+void gaps_inherit(struct bus *);
+/* Must the subscription wait with what it has? */
+bool gaps_hold(const struct bus *, const struct subscription *);
+/* End the hold if its time has come. */
+void gaps_check(struct bus *, uint64_t now_ms);
+void gaps_end_hold(struct bus *);
 
 /* presence.c */
 void presence_init(struct bus *);

@@ -161,6 +161,7 @@ static void forget(struct bus *b, struct link *k, uint64_t now_ms)
     map_remove(&b->links, &k->of_id);
     queue_clear(&k->queue);
     mem_free(k);
+    gaps_inherit(b);
     if (harmless)
         return;
     LIST_FOREACH(&b->subscriptions, l) {
@@ -183,6 +184,7 @@ void bus_begin(struct bus *b, uint64_t now_ms)
     if (b->begun || b->alone)
         return;
     b->begun = true;
+    b->begun_ms = now_ms;
     bus_tick_by(b, now_ms);
     bus_check_open(b, now_ms);
 }
@@ -304,7 +306,7 @@ static void take_subscribe(struct bus *b, struct link *k, const struct record *r
         list_add_tail(&k->interests, &i->of_link);
     }
     topic_release(b, t);
-    if (t->last > r->number)
+    if (max_u64(t->last, b->inherited) > r->number)
         push_new(b, k, RECORD_MISSED, 0, t->name);
 }
 
@@ -329,12 +331,12 @@ static void take_event(struct bus *b, const struct record *r)
     record_unref(copy);
 }
 
-static void take_missed(struct bus *b, const struct record *r)
+static void take_missed(struct bus *b, const struct link *k, const struct record *r, uint64_t now_ms)
 {
     struct topic *t = topic_find(b, r->topic);
 
     if (t)
-        topic_lose(b, t, BUS_LOST_LINK);
+        gaps_miss(b, k, t, now_ms);
 }
 
 /* Topics that it has not confirmed may have had messages. */
@@ -345,7 +347,7 @@ static void take_bye(struct bus *b, struct link *k, uint64_t now_ms)
     LIST_FOREACH(&b->topics.all, l) {
         struct topic *t = MAP_ELEMENT(l, struct topic, of_hash);
         if (t->ask > k->confirmed)
-            topic_lose(b, t, BUS_LOST_NODE);
+            gaps_miss(b, k, t, now_ms);
     }
 }
 
@@ -367,14 +369,16 @@ static void take(struct bus *b, struct link *k, const struct record *r, uint64_t
     case RECORD_CONFIRMED:
         k->confirmed = k->known = r->number;
         k->known_at = k->received;
+        flush_hear_answer(k, now_ms);
         break;
     case RECORD_MISSED:
-        take_missed(b, r);
+        take_missed(b, k, r, now_ms);
         break;
     case RECORD_EVENT:
         k->received = r->number;
         b->stats.received++;
         take_event(b, r);
+        k->last_arrival = b->arrivals;
         break;
     case RECORD_BEAT:
         k->received = r->number;
@@ -503,11 +507,12 @@ static void tick_closed(struct bus *b, struct link *k, uint64_t now_ms)
 /* A silent link is closed. `beats`: say that this node lives. */
 static void tick_open(struct bus *b, struct link *k, bool beats, uint64_t now_ms)
 {
-    if (now_ms - k->heard_ms > SILENT_MS_MAX)
+    if (now_ms - k->heard_ms > SILENT_MS_MAX) {
+        k->timed_out = true;
         link_break(b, k);
-    else if (beats)
+    } else if (beats) {
         push_new(b, k, RECORD_BEAT, b->number, SPAN_NONE);
-    bus_tick_by(b, b->beat_ms);
+    }
 }
 
 void links_tick(struct bus *b, uint64_t now_ms)
@@ -516,6 +521,8 @@ void links_tick(struct bus *b, uint64_t now_ms)
 
     if (beats)
         b->beat_ms = now_ms + BEAT_EVERY_MS;
+    if (b->begun)
+        bus_tick_by(b, b->beat_ms);     /* also without links, so that a stall shows */
     LIST_FOREACH(&b->links.all, l) {
         struct link *k = MAP_ELEMENT(l, struct link, of_id);
         if (k->connection)

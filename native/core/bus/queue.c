@@ -49,6 +49,11 @@ struct record *queue_pop(struct queue *q)
     return r;
 }
 
+struct record *queue_at(const struct queue *q, uint32_t place)
+{
+    return place < q->count ? q->at[(q->head + place) & (q->room - 1)] : NULL;
+}
+
 struct record *queue_last(const struct queue *q)
 {
     return q->count ? q->at[(q->head + q->count - 1) & (q->room - 1)] : NULL;

@@ -20,6 +20,7 @@ void queue_init(struct queue *);        /* don't move it afterwards */
 /* Takes a reference of its own. False: out of memory. */
 bool queue_push(struct queue *, struct record *);
 struct record *queue_pop(struct queue *);       /* with its reference; NULL: empty */
+struct record *queue_at(const struct queue *, uint32_t place);      /* NULL: it is shorter */
 struct record *queue_last(const struct queue *);
 void queue_clear(struct queue *);
 /* Take as many records as fit into `most` bytes, but at least one, and write them one after the other.

@@ -47,6 +47,7 @@ struct record {
     unsigned refs;
     uint8_t kind, type;
     uint64_t number;
+    uint64_t arrival;           /* its place among all that this node has delivered */
     struct span topic, value;
     void *object;               /* the value as the application has decoded it, or NULL */
     size_t bytes;

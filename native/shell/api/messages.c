@@ -43,6 +43,26 @@ size_t peerage_message_backlog(peerage *p)
     return bytes;
 }
 
+uint64_t peerage_message_ticket(peerage *p)
+{
+    if (shell_is_foreign(p))
+        return 0;
+    bus_lock(p);
+    uint64_t ticket = bus_ticket(p->bus, clock_now_ms());
+    bus_unlock(p, false);
+    return ticket;
+}
+
+uint64_t peerage_messages_arrived(peerage *p)
+{
+    if (shell_is_foreign(p))
+        return UINT64_MAX;
+    bus_lock(p);
+    uint64_t arrived = bus_arrived(p->bus);
+    bus_unlock(p, false);
+    return arrived;
+}
+
 void peerage_flush_messages(peerage *p)
 {
     uint64_t until_ms = clock_now_ms() + FLUSH_MS_MAX;
@@ -85,6 +105,11 @@ void peerage_inbox_free(peerage_inbox *inbox)
     bus_drop_receiver(inbox->peerage->bus, &inbox->receiver, clock_now_ms());
     bus_unlock(inbox->peerage, false);
     inbox_unref(inbox);
+}
+
+void peerage_inbox_keep_order(peerage_inbox *inbox)
+{
+    inbox->receiver.is_ordered = true;
 }
 
 int peerage_inbox_fd(const peerage_inbox *inbox)

@@ -301,10 +301,25 @@ static bool next_step(struct peerage *p, struct bus_step *out)
     return found;
 }
 
+/* A test that moves the clock is no stall. */
+static void notice_stall(struct loop *loop)
+{
+    struct peerage *p = loop->peerage;
+    uint64_t now_ms = clock_real_ms(), last_ms = loop->turned_ms;
+
+    loop->turned_ms = now_ms;
+    if (!last_ms || now_ms < last_ms + BUS_STALL_MS)
+        return;
+    bus_lock(p);
+    bus_woke(p->bus, clock_now_ms());
+    bus_unlock(p, true);
+}
+
 void links_flush(struct loop *loop)
 {
     struct bus_step s;
 
+    notice_stall(loop);
     take_dialled(loop);
     while (next_step(loop->peerage, &s)) {
         if (s.kind == BUS_SEND)

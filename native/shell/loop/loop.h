@@ -45,6 +45,7 @@ struct loop {
     ev_io calls_io;
     struct watch watches[SWIM_WATCHED_MAX];
     struct list links, dials;   /* struct wire and struct dial in links.c */
+    uint64_t turned_ms;         /* clock_real_ms of the last links_flush */
     struct resolver *resolver;  /* NULL: no names in PEERS */
     struct redis *redis;        /* NULL: no REDIS_URL */
     int adopted[ADOPTED_MAX];   /* libev's own descriptors, kept for fork */

@@ -52,6 +52,11 @@ uint64_t clock_now_ms(void)
     return now;
 }
 
+uint64_t clock_real_ms(void)
+{
+    return read_ms(EXACT);
+}
+
 uint64_t clock_now_ns(void)
 {
     struct timespec t;

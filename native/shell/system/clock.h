@@ -12,11 +12,12 @@
 
 uint64_t clock_now_ms(void);
 uint64_t clock_wall_ms(void);
+uint64_t clock_real_ms(void);           /* clock_now_ms without clock_advance */
 /* For durations of less than a millisecond. Its zero means nothing. */
 uint64_t clock_now_ns(void);
 /* For hits. */
 uint64_t clock_coarse_ms(void);
-/* For tests: all clocks but clock_now_ns go forward by `ms`. */
+/* For tests: all clocks but clock_now_ns and clock_real_ms go forward by `ms`. */
 void clock_advance(uint64_t ms);
 uint64_t clock_advanced_ms(void);       /* all such steps together */
 
