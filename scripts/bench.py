@@ -81,6 +81,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "bus_remote": bus.bus_remote,
     "bus_host": bus.bus_host,
     "bus_deliveries": bus.bus_deliveries,
+    "bus_group_sends": bus.bus_group_sends,
     "bus_rooms": bus.bus_rooms,
     "bus_load": bus.bus_load,
     "bus_restart": bus.bus_restart,

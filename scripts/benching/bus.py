@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import signal
 import statistics
 import time
 from collections.abc import Callable, Iterator
@@ -103,6 +104,33 @@ def bus_deliveries(size: Size) -> Iterator[Row]:
                  "channels_redis", 0.5)  # fmt: skip
     yield row_of("bus_deliveries_channels", "us", {"ours": took["ours"], "channels_redis": took["channels_redis"]},
                  "channels_redis", 1)  # fmt: skip
+
+
+def bus_group_sends(size: Size) -> Iterator[Row]:
+    """One of three workers sends 1,000 messages to a group of Channels, one after the other. Each worker has a consumer.
+    Then one of them stalls."""
+    import channels_redis  # noqa: F401     if it is missing, this row is left out
+
+    sends, rounds = size.calls(1000, 10), size.calls(7, 2)
+    took: dict[str, list[float]] = {"ours": [], "channels_redis": [], "channels_redis core": []}
+    with contextlib.ExitStack() as stack:
+        server = rivals.Redis()
+        stack.callback(server.close)
+        nodes, sent = stack.enter_context(fleet(3)), 0
+        for who in took:
+            all_at_once(nodes, "consume", who, f"redis://127.0.0.1:{server.port}", 1)
+        for _ in range(rounds):
+            for who, spent in took.items():
+                spent.append(1000 * nodes[0]("send_to_group", who, sends))
+                sent += sends
+                await_deliveries(nodes, 3 * sent)
+        nodes[2].process.send_signal(signal.SIGSTOP)
+        stack.callback(nodes[2].process.send_signal, signal.SIGCONT)
+        stalled = [nodes[0]("send_to_group", "ours", 1) for _ in range(sends)]
+    faster = min(took.keys() - {"ours"}, key=lambda who: statistics.median(took[who]))
+    yield row_of("bus_group_sends", "ms", took, faster, 1)
+    waits = [seconds for seconds in stalled if seconds > 0.05]
+    yield Row("bus_group_sends_stalled", "s", sum(waits), {"allowed": 0.1}, "allowed", 1.1, note=f"waits: {len(waits)}")
 
 
 def bus_rooms(size: Size) -> Iterator[Row]:

@@ -96,6 +96,10 @@ class Worker:
             from peerage.integrations.channels import PeerageChannelLayer
 
             layer = PeerageChannelLayer(capacity=10**6)
+        elif who == "channels_redis core":
+            from channels_redis.core import RedisChannelLayer
+
+            layer = RedisChannelLayer(hosts=[{"address": redis_url, "socket_timeout": None}], capacity=10**6)
         else:
             from channels_redis.pubsub import RedisPubSubChannelLayer
 
@@ -122,6 +126,11 @@ class Worker:
                     await self.layers[who].group_send(topic, MESSAGE)
             await asyncio.sleep(0)
         return began
+
+    async def send_to_group(self, who: str, times: int) -> float:
+        """One after the other. Returns the seconds that it took."""
+        began = await self.publish(who, ["all"] * times, 1)
+        return time.monotonic() - began
 
     async def flow(self, topic: str, each_second: int, seconds: float) -> None:
         """Publish steadily, while this worker goes on with its commands."""

@@ -70,6 +70,9 @@ class SharedChannels:
             with self._lock:
                 self._drop_empty(channel)
 
+    def is_read(self, channel: str) -> bool:
+        return channel in self._reading
+
     def _stop_reading(self, channel: str) -> None:
         if here := self._reading.pop(channel, None):
             here._end()

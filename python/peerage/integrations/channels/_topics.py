@@ -1,7 +1,8 @@
 """The subscriptions of a channel layer. They outlive event loops: each call of `async_to_sync` may have its own.
 
 The layer has an inbox of its own, and every loop that uses the layer watches it. While no loop runs, messages wait
-there. A thread would do too, but would cost each message a switch of threads.
+there. A thread would do too, but would cost each message a switch of threads. The inbox keeps the order
+across topics, because a consumer may be in several groups.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from typing import Any
 from ... import _native
 from ...bus import REASONS, Bus
 from .._parts import MISSED, Joiner
+from ._arrivals import Arrivals
 
 log = logging.getLogger("peerage")
 
@@ -26,11 +28,15 @@ CATCH_UP_RUNS_MAX = 100     # a busy publisher must not hold up the caller for e
 
 
 class Topics:
-    """Belongs to one started node. Any thread may call it."""
+    """Belongs to one started node. Any thread may call it. `own` is the topic of this process, whose `miss` tells all
+    consumers."""
 
-    def __init__(self, bus: Bus) -> None:
-        self._bus, self._inboxes = bus, bus._node.inboxes
+    def __init__(self, bus: Bus, own: str) -> None:
+        self._bus, self._inboxes, self._own = bus, bus._node.inboxes, own
         self._inbox = _native.Inbox(bus._node.native)
+        self._inbox.keep_order()
+        self.arrivals = Arrivals(bus._node.native, self._inbox)
+        self._has_heard_loss = False
         self._lock = threading.RLock()      # one thread delivers at a time, and its callbacks may subscribe
         self._loops: list[asyncio.AbstractEventLoop] = []
         self._open: dict[str, tuple[_native.Subscription, Future[None]]] = {}
@@ -69,8 +75,13 @@ class Topics:
                 self._inbox.run()
 
     def _deliver(self) -> None:
+        """A loss may concern more groups than one run takes. A consumer that ran in between would hear of it twice."""
         with self._lock:
-            self._inbox.run()
+            for _ in range(CATCH_UP_RUNS_MAX):
+                self._has_heard_loss = False
+                self._inbox.run()
+                if not self._has_heard_loss:
+                    return
 
     def subscribe(self, topic: str, receive: Callable[[Any], None], miss: Callable[[], None]) -> Future[None]:
         """Subscribe, unless it has. The future is done when all workers know."""
@@ -91,11 +102,14 @@ class Topics:
         elif kind == "failed":
             log.error("the channel layer can't deliver a message to %s", topic, exc_info=argument)
         elif kind == "lost":
+            self._has_heard_loss = True
             joiner.forget()
             if REASONS[argument] == "closed":
                 self.unsubscribe(topic)
             elif REASONS[argument] == "slow":
                 log.warning("the channel layer has lost messages to %s: its event loop was too busy", topic)
+            elif REASONS[argument] == "worker" and topic != self._own:      # each topic hears of it, at its own time
+                return
             miss()
 
     def unsubscribe(self, topic: str) -> None:
@@ -110,6 +124,7 @@ class Topics:
         with self._lock:
             for topic in tuple(self._open):
                 self.unsubscribe(topic)
+            self.arrivals.close()
             for loop in self._loops:
                 with contextlib.suppress(RuntimeError):     # it is closed
                     loop.call_soon_threadsafe(loop.remove_reader, self._inbox.fileno())

@@ -10,6 +10,8 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
+import logging
+import math
 import os
 import secrets
 import threading
@@ -30,12 +32,16 @@ from ._shared import SharedChannels
 from ._topics import Topics, until_begun
 from .mailbox import Mailbox
 
+log = logging.getLogger("peerage")
+
+COMPLAIN_S = 60.0
 PLAIN = _native.encode([], False)[0]
 SWEEP_S_MIN = 1.0
 
 
 class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
-    """`expiry`, `capacity` and `channel_capacity` are those of every channel layer.
+    """`expiry`, `capacity` and `channel_capacity` are those of every channel layer. A burst may exceed the capacity: a
+    live consumer loses messages only when `capacity` of them have waited over a second, or 10,000 wait.
 
     - `name` keeps two layers apart.
     - `group_expiry`: seconds after its last `group_add` at which a channel leaves a group. By default it stays for as
@@ -68,6 +74,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     def _begin(self) -> None:
         """In a new process."""
         self._process = secrets.token_hex(8)
+        self._complains_from = -math.inf
         self._lock = threading.Lock()                   # for `_topics`
         self._sweeper: asyncio.AbstractEventLoop | None = None      # the loop on which `_sweep` is due
         self._clear()
@@ -114,6 +121,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         else:
             self._shared.send(channel, content)
         self._catch_up()
+        await self._arrival()
 
     async def receive(self, channel: str) -> Any:
         """The next message. If several wait, one of them gets it."""
@@ -138,8 +146,15 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     def _mailbox(self, channel: str) -> Mailbox:
         found = self.channels.get(channel)
         if found is None:
-            found = self.channels[channel] = Mailbox(self.get_capacity(channel), self.expiry, self._lost)
+            found = self.channels[channel] = Mailbox(self.get_capacity(channel), self.expiry, self._lost, self._complain)
+            if self._shared.is_read(channel):
+                found.live_until = math.inf
         return found
+
+    def _complain(self) -> None:
+        if time.monotonic() >= self._complains_from:
+            self._complains_from = time.monotonic() + COMPLAIN_S
+            log.warning("a consumer of the channel layer %r is too slow, and loses messages", self._bus.name)
 
     def _fall_silent(self, channel: str) -> None:
         self._silent[channel] = time.monotonic()
@@ -178,7 +193,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         if self._is_elsewhere(channel):
             self._tell(process_of(channel), "add", channel, group)
         elif "!" in channel:
-            topics = await self._watch()
+            topics = await self._open_process()
             topics.deliver_waiting()
             await until_begun(self._join(topics, group, channel))
         else:
@@ -214,6 +229,8 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
                     self._topics.unsubscribe(group)
 
     async def group_send(self, group: str, message: Mapping[str, Any]) -> None:
+        """Returns when the message has reached every worker that answers within 0.1 s. So no later one overtakes it,
+        whichever worker sends that."""
         self.require_valid_group_name(group)
         content = encode(message)
         if self._topics is None or not self._topics.has_begun(topic_of(self._process)):
@@ -222,6 +239,11 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         self._sender.publish(group, content)
         self._shared.group_send(group, content)
         self._catch_up()
+        await self._arrival()
+
+    async def _arrival(self) -> None:
+        if ticket := self._bus._node.native.message_ticket():
+            await (await self._watch()).arrivals.wait(ticket)
 
     def _members(self, group: str) -> tuple[Mailbox, ...]:
         if self.group_expiry is not None:
@@ -268,9 +290,10 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         for channel in self._shared.read_in_groups():
             self._mailbox(channel).miss()
 
-    async def _open_process(self) -> None:
+    async def _open_process(self) -> Topics:
         topics = await self._watch()
         await until_begun(topics.subscribe(topic_of(self._process), partial(self._told, topics), self._miss))
+        return topics
 
     async def _watch(self) -> Topics:
         """The subscriptions, which the running loop delivers from now on."""
@@ -281,7 +304,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
                 if topics is not None:
                     topics.close()
                 self._shared.restart()
-                topics = self._topics = Topics(self._bus)
+                topics = self._topics = Topics(self._bus, topic_of(self._process))
         topics.watch()
         return topics
 
