@@ -1,14 +1,33 @@
-"""Keeps each record of the log on one line. Topics, keys and names may come from a URL."""
+"""Keeps each record of the log on one line. Topics, keys and names may come from a URL. Also thins out repeats."""
 
 from __future__ import annotations
 
 import logging
 import re
+import time
 import traceback
 from typing import Any
 
 # How a traceback begins the lines of a frame, also within a group of exceptions.
 _FRAME = re.compile(r'[ |]*  File "')
+
+REPEAT_S = 60.0
+
+
+class Repeats:
+    """Lets an exception into the log once a minute for each class and place."""
+
+    def __init__(self) -> None:
+        self._logged: dict[object, tuple[float, int]] = {}      # when, and how many have been left out since
+
+    def admit(self, error: BaseException) -> int | None:
+        """None: leave it out. Otherwise, how many were left out before it."""
+        places = [(frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__)]
+        kind, now = (type(error).__qualname__, *places), time.monotonic()
+        logged_at, left_out = self._logged.get(kind, (-REPEAT_S, 0))
+        is_due = now >= logged_at + REPEAT_S
+        self._logged[kind] = (now, 0) if is_due else (logged_at, left_out + 1)
+        return left_out if is_due else None
 
 
 def printable(text: str) -> str:

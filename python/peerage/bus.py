@@ -15,6 +15,7 @@ import contextvars
 import inspect
 import logging
 import threading
+import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Generator
 from functools import partial
@@ -28,10 +29,12 @@ from .inboxes import wait
 from .keys import KEY_BYTES_MAX, named
 from .loops import in_loop, weakly
 from .node import Node
+from .processes._connections import check_connections, doubt_connections, start_check
 
 log = logging.getLogger("peerage")
 
 TURN = 100                  # after so many messages in a row, other tasks on the event loop run
+QUIET_S = 60.0              # after a failure, in which those of the same subscription are not logged
 Item = tuple[str, Any]      # ("message", value) or ("lost", reason)
 
 # Those of LostError, by the numbers of the native part.
@@ -39,7 +42,7 @@ REASONS = {1: "link", 2: "worker", 3: "slow", 4: "closed", 5: "unreadable"}
 
 
 class LostError(Error):
-    """Messages may be missing here. `reason` is "link" (the connection to another worker was down), "worker" (another
+    """Messages may be missing here. `reason` is "link" (this worker was cut off, or has stalled), "worker" (another
     worker has died), "slow" (more than 10,000 messages or 16 MiB waited for this subscriber), "unreadable" (this release
     can't read a message of another one), or "closed" (this worker has closed its peer layer, and nothing more will
     come)."""
@@ -95,9 +98,10 @@ class Bus:
         explains the reasons.
 
         Callbacks are functions or coroutine functions, and those of one subscription run one after the other. On an
-        event loop they run there, all others on a thread of peerage. An exception of a callback is logged, and the next
-        message comes. All subscribers in a process get the same object, so they must not change it. Inside a plain
-        callback, `with` does not wait until the other workers know of the new subscriber."""
+        event loop they run there, all others on a thread of peerage. An exception of a callback is logged, unless it
+        repeats within a minute, and the next message comes. All subscribers in a process get the same object, so they
+        must not change it. Inside a plain callback, `with` does not wait until the other workers know of the new
+        subscriber."""
         if callback is None and lost is not None:
             raise TypeError("lost= belongs to a callback: an iteration raises a LostError")
         if callback is not None and lost is None:
@@ -127,6 +131,7 @@ class Subscription:
         self._task: asyncio.Task[None] | None = None
         self._subscribed: Any = None                    # a future or an event, set when it has begun
         self._called = 0                                # how often a callback was called
+        self._quiet_until = 0.0
         self._items: deque[Item] = deque()              # of an iteration
         self._waiter: asyncio.Future[None] | None = None
 
@@ -158,7 +163,8 @@ class Subscription:
             self._native = inbox.subscribe(self._topic, weakly(self._keep), weakly(self._on_other))
         else:
             in_context: Callable[..., Any] = self._context.run
-            self._native = inbox.subscribe(self._topic, partial(in_context, self._callback), self._on_other)
+            on_message = partial(in_context, self._callback) if self._loop is not None else partial(self._call, "message")
+            self._native = inbox.subscribe(self._topic, on_message, self._on_other)
             inbox.kept.add(self._native)
 
     def close(self) -> Closing:
@@ -244,9 +250,11 @@ class Subscription:
     async def _work(self, work: Awaitable[Any] | None) -> None:
         while work is not None:
             try:
+                if start_check():
+                    work = _after_a_turn(work)
                 await work
             except Exception as error:
-                self._log(error)
+                self._log_once(error)
             except asyncio.CancelledError as error:
                 if self._native is None or getattr(asyncio.current_task(), "cancelling", int)():
                     raise
@@ -276,14 +284,26 @@ class Subscription:
     def _call(self, kind: str, argument: Any) -> Any:
         assert self._callback is not None and self._lost is not None
         try:
+            if self._loop is None:
+                check_connections()
             if kind == "message":
                 return self._context.run(self._callback, argument)
             return self._context.run(self._lost, REASONS[argument])
         except (Exception, asyncio.CancelledError) as error:        # it may have asked a cancelled task for its result
-            self._log(error)
+            (self._log_once if self._loop is None else self._log)(error)
 
-    def _log(self, error: BaseException) -> None:
-        log.error("a callback of the topic %s failed", self._topic.decode("utf-8", "replace"), exc_info=error)
+    def _log(self, error: BaseException, left_out: int = 0) -> None:
+        log.error("a callback of the topic %s failed%s", self._topic.decode("utf-8", "replace"),
+                  f", and {left_out} more like it" if left_out else "", exc_info=error)
+
+    def _log_once(self, error: BaseException) -> None:
+        """For a callback that can wait for a client. If clients vanish, it fails for each of them and each message that
+        is still queued, and not always with the same exception."""
+        doubt_connections()
+        if time.monotonic() >= self._quiet_until:
+            self._quiet_until = time.monotonic() + QUIET_S
+            if (left_out := self._node.inboxes.failures.admit(error)) is not None:
+                self._log(error, left_out)
 
     def _take(self) -> Item | None:
         """The next item, if there is one."""
@@ -349,6 +369,16 @@ class Subscription:
         if REASONS[argument] == "closed":
             self.close()
         raise LostError(REASONS[argument])
+
+
+async def _after_a_turn(work: Awaitable[Any]) -> None:
+    try:
+        await asyncio.sleep(0)
+    except asyncio.CancelledError:
+        if inspect.iscoroutine(work):
+            work.close()
+        raise
+    await work
 
 
 class Closing:

@@ -12,6 +12,7 @@ import weakref
 from typing import Any
 
 from . import greenlets
+from ._log_lines import Repeats
 from ._native import ClosedError, Error, Inbox, Node
 
 log = logging.getLogger("peerage")
@@ -29,6 +30,7 @@ class Inboxes:
         self._of_thread: Inbox | None = None
         self._thread: threading.Thread | None = None
         self._lock = threading.Lock()
+        self.failures = Repeats()       # of callbacks
 
     def of_loop(self) -> Inbox:
         """The inbox of the running event loop."""

@@ -25,6 +25,7 @@ from .loads import Registry, run_for_others
 from .loops import Loops, in_loop, weakly
 from .processes import _exits, _uwsgi
 from .processes._autostart import Autostart
+from .processes._connections import check_connections
 from .processes._role import Role
 from .terms import to_ms
 from .threads import Threads
@@ -54,6 +55,7 @@ class Node:
         self._at_close: list[Callable[[float], float | None]] = []
         self._at_start: dict[Any, tuple[Callable[..., Any], tuple[Any, ...]]] = {}
         self._at_loop: list[Callable[[], Any]] = []
+        self._each_second: list[Callable[[], Any]] = []
         self.warn_of_due_runs: Callable[[], None] = lambda: None
         self.native = _native.Node(
             settings.native_options(checked, observer), weakly(self._renewed))
@@ -376,10 +378,16 @@ class Node:
         if self.private_cache:
             self.private_cache.check()
         tracing.find_provider()
+        for function in list(self._each_second):
+            function()
         if self.role.has_changed() and not self._closed:
             self._take_role()
             if self.role.process.kind == "reloader":
                 greenlets.start_thread("leave", self.suspend, 0.0)
+
+    def each_second(self, function: Callable[[], Any]) -> None:
+        """Call a function on the callback thread, at least once a second."""
+        self._each_second.append(function)
 
     def on_members(self, callback: Callable[[], Any]) -> None:
         """Call back, on the callback thread, whenever the members have changed."""
@@ -401,6 +409,7 @@ class Node:
             self._threads.add_loader()
         for callback in list(self._on_notice.get(kind, ())):
             try:
+                check_connections()
                 callback(line)
             except BaseException:       # sys.exit() in one callback must not keep the news from the others
                 log.exception("a callback failed")

@@ -9,11 +9,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 import itertools
 import logging
-from collections.abc import Callable
+import math
+from collections.abc import AsyncIterator, Callable, Iterable
 from typing import Any
+from weakref import WeakKeyDictionary
 
 import peerage._release  # noqa: F401
 
@@ -21,7 +24,7 @@ from . import _native, checks
 from .bus import Subscription
 from .checks import Seconds
 from .keys import KEY_BYTES_MAX, named
-from .loops import in_loop
+from .loops import in_loop, next_change
 from .node import Node
 from .terms import to_ms
 
@@ -29,7 +32,9 @@ log = logging.getLogger("peerage")
 
 MAIL = b"\0mail"        # as include/peerage.h says
 NEWS = b"\0news"
+SETTLE_S = 1.0          # until the list of a new process is complete
 _turns = itertools.count()
+_lingers: WeakKeyDictionary[Node, dict[str, float]] = WeakKeyDictionary()       # seconds, by the name of the presence
 
 
 class Holder:
@@ -135,6 +140,7 @@ class Presence:
         self._prefix = named("a presence", name, None) + b"="
         if linger is not None:
             linger_ms = to_ms(checks.duration("linger", linger))
+            _lingers.setdefault(node, {})[name] = linger_ms / 1000
             node.at_start((self._prefix,), node.native.linger, self._prefix, linger_ms)
         if on_change is not None:
             checks.function("on_change is a function of a key, an id, and whether it has come", on_change)
@@ -164,6 +170,52 @@ class Presence:
         restarts."""
         return [id for id, _ in self._present(key)]
 
+    def changes(self, key: str | bytes, known: Iterable[Any] = ()) -> AsyncIterator[tuple[Any, bool]]:
+        """For `async for id, here in ...`: how `keys(key)` differs from the ids that you knew, and then each change.
+
+        It yields no departure during its first `linger` and a second, so those who connect again after a restart never
+        seem to leave. Run it for an owned name, store what you have announced, and pass that as `known`. Then each
+        departure is announced at least once in the fleet, also if the announcer dies. A ClosedError ends it when the
+        peer layer closes."""
+        return self._changes(key, self._place(key), {_identity(id): id for id in checks.several("ids", known)})
+
+    async def _changes(self, key: str | bytes, place: bytes, known: dict[Any, Any]) -> AsyncIterator[tuple[Any, bool]]:
+        """News only say whom to look up, because they may be old when the caller comes back for the next change."""
+        unsure: dict[Any, Any] = {}
+        has_news, clock = asyncio.Event(), asyncio.get_running_loop().time
+        compares_all, is_settled = True, False
+
+        def hear(news: bytes) -> None:
+            _, where, id = _native.presence_news(news)
+            if where == place:
+                unsure[_identity(id)] = id
+                has_news.set()
+
+        def miss(reason: str) -> None:
+            nonlocal compares_all
+            compares_all = True
+            has_news.set()
+
+        async with Subscription(self._node, (NEWS + place)[:KEY_BYTES_MAX], hear, miss):
+            settles_at = clock() + _lingers.get(self._node, {}).get(self.name, 0.0) + SETTLE_S
+            while True:
+                self._node.check_open()
+                if not is_settled and clock() >= settles_at:
+                    compares_all = is_settled = True
+                if compares_all:
+                    compares_all = False
+                    unsure.update({_identity(id): id for id in self.keys(key)} | known)
+                for identity in list(unsure):
+                    self._node.check_open()         # a closed node sees nobody
+                    id = unsure.pop(identity)
+                    if self._present(key, id):
+                        if identity not in known:
+                            known[identity] = id
+                            yield id, True
+                    elif is_settled and identity in known:
+                        yield known.pop(identity), False
+                await next_change(has_news, math.inf if is_settled else settles_at - clock())
+
     def holders(self, key: str | bytes, *ids: Any) -> list[Holder]:
         """All connections that are there now: of these ids, or of everybody."""
         found = [person for id in ids for person in self._present(key, id)] if ids else self._present(key)
@@ -183,6 +235,11 @@ class Presence:
     def _present(self, key: str | bytes, *id: Any) -> list[tuple[Any, list[tuple[int, int, Any]]]]:
         self._node.start_soon()
         return self._node.native.present(self._place(key), *id)
+
+
+def _identity(id: Any) -> tuple[int, bytes]:
+    """An id need not be hashable, and 1 is not True."""
+    return _native.encode(id, False)
 
 
 def _watch(node: Node, prefix: bytes, on_change: Callable[[str, Any, bool], Any]) -> None:

@@ -8,8 +8,11 @@ what an application calls.
     work.py        one name that runs here, with its visits
     client.py      the client of a request, whichever worker it came to
     relays.py      connections to other workers
+    _dials.py      the queue of those who open one
     requests.py    HTTP requests and websockets that another worker answers
     streams.py     the same for TCP connections
+    _loop_watch.py logs where a blocked event loop stands
+    _twisted.py    ends the names before daphne stops its event loop
     _upstream/     connections to other servers that outlive a worker
 """
 

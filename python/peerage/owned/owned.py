@@ -17,7 +17,11 @@ from ..keys import named
 from ..leases.lease import LeaseLost
 from ..leases.leases import Leases
 from ..loops import in_loop
-from ..node import Node
+from ..node import DRAIN_S, Node
+from ..processes._connections import acheck_connections
+from ..processes._shutdown import shutdown
+from . import _twisted
+from ._dials import DIAL_S
 from ._upstream.target import Target, Tls
 from ._upstream.upstreams import Pace, Upstream, Upstreams, checked_keepalive
 from .client import Client, answer_here
@@ -25,12 +29,13 @@ from .placement import Names, Placement
 from .relays import END, FAILED, MOVED, REFUSED, Connection, Relays
 from .requests import RemoteClient, answer_there, has_body, plain_scope
 from .streams import Attached, Stream, attach_here, attach_there
-from .work import MovedError, Run, Work
+from .work import MovedError, Open, Phase, Run, Work
 
 log = logging.getLogger("peerage")
 
 SEARCH_S = 2.0          # for a worker that has the name
 SEARCH_AGAIN_S = 0.03
+SAVE_CHECK_S = 0.2
 F = TypeVar("F", bound=Callable[..., Any])
 
 
@@ -59,6 +64,7 @@ class Owned:
         self._names = list(names) if isinstance(names, Iterator) else names
         self._best_effort = best_effort
         self._place = b"owned " + named("a set of owned names", name, None)
+        self._open: Open | None = None
         self._run: Run | None = None
         self._attached: Attached | None = None
         self._app: Application | None = None
@@ -66,6 +72,7 @@ class Owned:
         self._placement: Placement | None = None
         node.figures.owned.add(self)
         node.at_close(self._close)
+        node.each_second(self._watch_loop)
         node.at_loop(self._begin)
 
     def __repr__(self) -> str:
@@ -73,11 +80,27 @@ class Owned:
 
     # -- what runs where the name is ------------------------------------------------------------
 
+    def open(self, function: F) -> F:
+        """Decorate `async def function(name, epoch)` with one `yield`. What it does before the `yield` comes before `run`
+        and every request of the name. What follows comes after them, and the name is free when that has ended.
+
+        Until the `yield`, requests wait as if no worker had the name. If it fails before, it begins again as `run` does.
+        If the name leaves before, it is cancelled. A `run` that fails does not open the name again."""
+        if not inspect.isasyncgenfunction(inspect.unwrap(function)):
+            raise TypeError("open decorates an `async def` function with one `yield`: load before it, and save after it")
+
+        def begin(name: str, epoch: int) -> Any:
+            made = function(name, epoch)        # it may be a context manager already
+            return contextlib.asynccontextmanager(lambda: made)() if inspect.isasyncgen(made) else made
+
+        self._open = begin
+        return function
+
     def run(self, function: F) -> F:
         """Decorate `async def function(name, epoch)`. It runs once for each name in the whole fleet.
 
         If the name moves to another worker, or its lease is lost, the function is cancelled, and the name is free when
-        it has ended. If it fails, it begins again: after a second, and each time later, up to a minute. If it returns,
+        it has ended. If it fails, it begins again: within a second, and each time later, up to a minute. If it returns,
         the name stays. `epoch` grows each time when a name begins somewhere, as `Held.epoch`."""
         self._run = _coroutine_function("run", function)
         return function
@@ -133,6 +156,7 @@ class Owned:
                 return
             name = by(scope)
             if inspect.isawaitable(name):
+                await acheck_connections()
                 name = await name
             if name is None:
                 await app(scope, receive, send)
@@ -183,9 +207,9 @@ class Owned:
 
     @property
     def here(self) -> dict[str, int]:
-        """The names that run in this process, with their epochs."""
+        """The names that run in this process, with their epochs. With `open`, those that are past its `yield`."""
         works = {} if self._placement is None else self._placement.works
-        return {name: work.epoch for name, work in works.items()}
+        return {name: work.epoch for name, work in works.items() if work.phase is Phase.OPEN}
 
     def where(self, name: str) -> str | None:
         """The address of the worker that has the name, or None."""
@@ -225,18 +249,20 @@ class Owned:
     ) -> bool:
         """Have it answered where the name is. False: no worker has taken the name in time."""
         placement, loop = await self._ready(), asyncio.get_running_loop()
-        until = loop.time() + SEARCH_S
+        left = SEARCH_S
         while True:
+            began = loop.time()
             work = placement.works.get(name)
             other = placement.board.locate(name) if work is None else None
-            if work is not None and not work.is_ending:
+            if work is not None and work.takes_visits:
                 await here(work)
                 return True
             if other is not None and other.node_id and await self._ask_there(other.address, other.node_id, there):
                 return True
-            if loop.time() >= until:
-                return False
             await asyncio.sleep(SEARCH_AGAIN_S)
+            left -= min(loop.time() - began, DIAL_S)        # more was spent in the queue of dials
+            if left <= 0:
+                return False
 
     async def _ask_there(
         self, address: str, node_id: int, there: Callable[[Connection], Awaitable[bool]]
@@ -265,7 +291,7 @@ class Owned:
         """A request that came to another worker."""
         name, scope, client, first = question
         work = None if self._placement is None else self._placement.works.get(name)
-        if work is None or work.is_ending:
+        if work is None or not work.takes_visits:
             connection.send(REFUSED)
             return
         visitor: Stream | RemoteClient = Stream(connection, client) if scope is None else RemoteClient(scope, connection)
@@ -318,9 +344,16 @@ class Owned:
         if old is None or old.loop.is_closed() or old.task.done() or old.keeper.is_inherited:
             self._placement = Placement(
                 self._node, self._leases.keeper(self._best_effort), f"owned {self.name}", self._place, self._names,
-                self._run, lambda: self._relays.begin(self.name, self._answer_other))
+                lambda name, epoch: Work(name, epoch, self._run, self._open),
+                lambda: self._relays.begin(self.name, self._answer_other))
+            _twisted.before_shutdown(lambda: self._close(DRAIN_S))      # the node stays open: requests still come
             given = self._node.settings
             self._upstreams = Upstreams(self._placement, given.get("holder"), f"{given.get('label', 'default')}/{self.name}")
+
+    def _watch_loop(self) -> None:
+        placement = self._placement
+        if placement is not None and placement.works and placement.loop.is_running() and not placement.is_closing:
+            placement.watch.look(len(placement.works))
 
     def _close(self, drain: float) -> None:
         """Give all names to other workers. On the event loop itself nobody can wait for it: that needs `aclose`."""
@@ -331,8 +364,14 @@ class Owned:
         if in_loop():
             self._ending = asyncio.ensure_future(end)
             return
+        ended = asyncio.run_coroutine_threadsafe(end, placement.loop)
         with contextlib.suppress(concurrent.futures.TimeoutError):
-            asyncio.run_coroutine_threadsafe(end, placement.loop).result(drain + 1)
+            ended.result(drain + 1)
+        while placement.closing and placement.loop.is_running() and shutdown.allows_waiting():
+            concurrent.futures.wait([ended], SAVE_CHECK_S)
+        if unsaved := placement.closing:
+            log.error("%s: this worker ends before `open` has closed %d names, such as %r", self.name, len(unsaved),
+                      unsaved[0])
 
     async def _end(self, placement: Placement, drain: float) -> None:
         until = placement.loop.time() + drain

@@ -23,9 +23,11 @@ from ..checks import readable, shown
 from ..leases.keeper import Claim, Keeper
 from ..loops import next_change
 from ..node import Node
+from ..processes._connections import job_connections, start_check
+from ._loop_watch import LoopWatch
 from .board import Board
 from .shares import TURN_S, Shares
-from .work import Run, Work, run_apart
+from .work import Phase, Work, run_apart
 
 log = logging.getLogger("peerage")
 
@@ -46,10 +48,10 @@ class Placement:
     """On one event loop, from the start of the node to its end."""
 
     def __init__(
-        self, node: Node, keeper: Keeper, title: str, place: bytes, names: Names, run: Run | None,
+        self, node: Node, keeper: Keeper, title: str, place: bytes, names: Names, begin: Callable[[str, int], Work],
         answer_others: Callable[[], Awaitable[None]],
     ) -> None:  # fmt: skip
-        self._node, self.keeper, self._title, self._source, self._run = node, keeper, title, names, run
+        self._node, self.keeper, self._title, self._source, self._begin = node, keeper, title, names, begin
         self._answer_others = answer_others
         self.loop = asyncio.get_running_loop()
         self._change = asyncio.Event()
@@ -61,10 +63,12 @@ class Placement:
         self._asks_from = math.inf                  # for names. Not without a lease of its own
         self._enters_in = ENTER_S
         self._patience = 0.0                        # for requests, when this ends
+        self.is_closing = False
         self._refreshes = Subscription(node, place, lambda _: self._names_change.set(), lambda _: None)
         self.board = Board(node, place, self._change.set)
         self._shares = Shares(node.native.ranks)
         self.works: dict[str, Work] = {}
+        self.watch = LoopWatch(title, node.settings["lease_ttl"] + TICK_S)
         self.sees_others = asyncio.Event()          # and so who has which name
         self.task = self.loop.create_task(self._keep(), name=f"{title} (owned names)")
 
@@ -80,6 +84,7 @@ class Placement:
             self.sees_others.set()
             self._claim("")
             while True:
+                self.watch.note_turn()
                 self._share()
                 await next_change(self._change, TURN_S if self._shares.has_free() else TICK_S)
                 await asyncio.sleep(GATHER_S)
@@ -106,6 +111,7 @@ class Placement:
     async def _ask_names(self) -> None:
         logged: Set[str] = set()
         while True:
+            start_check()           # also for each `run` that goes on after a failed query
             try:
                 self._names, complaints = _checked(await run_apart(_ask(self._source)))
                 self._has_names = True
@@ -163,7 +169,7 @@ class Placement:
         elif not name:
             self._enter()
         elif name not in self.works:
-            self.works[name] = Work(name, claim.epoch, self._run)
+            self.works[name] = self._begin(name, claim.epoch)
             self.board.take(name, claim.epoch, self._address)
 
     def _lose(self, name: str, claim: Claim) -> None:
@@ -248,8 +254,13 @@ class Placement:
         self._refreshes.close()
         self.board.end()
 
+    @property
+    def closing(self) -> list[str]:
+        """The names whose `open` runs what follows its `yield`."""
+        return [name for name, work in self.works.copy().items() if work.phase is Phase.CLOSING]
+
     async def close(self, drain: float) -> None:
-        self._patience = drain
+        self._patience, self.is_closing = drain, True
         self.task.cancel()
         await asyncio.wait((self.task,))
 
@@ -272,5 +283,10 @@ def _checked(names: Iterable[Any]) -> tuple[dict[str, None], Set[str]]:
 async def _ask(names: Names) -> Iterable[str]:
     if not callable(names):
         return list(names)
-    found = await (names() if inspect.iscoroutinefunction(names) else asyncio.to_thread(names))
+    found = await (names() if inspect.iscoroutinefunction(names) else asyncio.to_thread(_ask_in_thread, names))
     return list(found)
+
+
+def _ask_in_thread(names: Callable[[], Any]) -> list[str]:
+    with job_connections(keeps=False):
+        return list(names())        # a QuerySet asks only now

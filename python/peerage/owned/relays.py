@@ -12,18 +12,19 @@ import contextlib
 from collections import defaultdict, deque
 from collections.abc import Awaitable, Callable
 from typing import Any
+from weakref import WeakValueDictionary
 
 from .. import _native
 from .._native import Error, UnreachableError
 from ..bus import Subscription
 from ..node import Node
+from ._dials import Deadline, Dials
 
 RELAYS = b"\0relays"        # as include/peerage.h says
 TOGETHER_BYTES = 1 << 16    # messages that leave in one write
 QUEUED_BYTES = 1 << 18      # then `drain` waits
 IDLE_MAX = 32               # for each worker
 IDLE_S = 30.0
-DIAL_S = 1.0
 LATE_S = 2.0                # for relays that others open before they have heard that this worker ends
 LAST_S = 1.0                # between two messages of a worker that is gone
 UNKNOWN_S = 5.0             # a new worker may ask before this one has heard of it
@@ -208,6 +209,7 @@ class Relays:
     def _reset(self) -> None:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._idle: defaultdict[int, list[Connection]] = defaultdict(list)
+        self._dials: WeakValueDictionary[int, Dials] = WeakValueDictionary()        # while somebody dials
         self._used: set[Connection] = set()
         self._served: dict[Connection, asyncio.Task[None]] = {}
         self._sweeps: asyncio.TimerHandle | None = None
@@ -269,6 +271,12 @@ class Relays:
     # -- to other workers ---------------------------------------------------------------------------
 
     async def open(self, address: str, node_id: int) -> Connection:
+        async def dial() -> Connection:
+            return self._take_idle(node_id) or await self._dial(address, node_id)
+
+        return self._take_idle(node_id) or await self._dials.setdefault(node_id, Dials()).run(dial)
+
+    def _take_idle(self, node_id: int) -> Connection | None:
         idle = self._idle[node_id]
         while idle:
             connection = idle.pop()
@@ -276,8 +284,11 @@ class Relays:
                 self._used.add(connection)
                 return connection
             connection.close()
+        return None
+
+    async def _dial(self, address: str, node_id: int) -> Connection:
         connection = Connection(self._node.native.open_relay(address, node_id))
-        timer = asyncio.get_running_loop().call_later(DIAL_S, connection.close)
+        timer = Deadline(connection.close)
         try:
             await connection.begin()
         except BaseException:

@@ -69,7 +69,7 @@ class RemoteClient:
         self._end = "websocket.disconnect" if self._is_websocket else "http.disconnect"
         version = scope["asgi"].get("spec_version", "2.0")
         self._raises = self._is_websocket or version >= "2.4"    # what ASGI says if the client has gone
-        self._has_ended = self.asks = self.is_lost = False
+        self._has_ended = self._is_answered = self.asks = self.is_lost = False
 
     async def receive(self) -> Message:
         if not self._has_ended:
@@ -89,6 +89,8 @@ class RemoteClient:
         try:
             for part in _parts(event):
                 await self._connection.drain()      # first, because several tasks may send
+                if self._is_answered:
+                    raise UnreachableError("the answer is complete")
                 self._connection.send(_plain(part), self._is_websocket)
         except UnreachableError:
             self._has_ended = self.is_lost = True
@@ -100,7 +102,7 @@ class RemoteClient:
     def end(self) -> None:
         """The answer is complete. A part of the application that still waits for the client hears now that it has gone,
         because the next message of this connection belongs to another request."""
-        self._has_ended = True
+        self._has_ended = self._is_answered = True
         self._connection.wake()
 
 

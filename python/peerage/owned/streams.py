@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from .._native import UnreachableError
+from ..processes._connections import acheck_connections
 from .relays import END, MORE, REFUSED, Connection
 
 READ_BYTES = 1 << 16
@@ -121,6 +122,7 @@ async def attach_here(function: Attached, name: str, reader: asyncio.StreamReade
         reader.feed_data(first)
         feeding = asyncio.create_task(_feed_on(rest, reader, gate))
     try:
+        await acheck_connections()
         await function(name, reader, writer)
     finally:
         if feeding is not None:

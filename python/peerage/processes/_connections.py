@@ -1,7 +1,10 @@
-"""Django's database connections in work that is no request: scheduled runs, and loads at the owner.
+"""Django's database connections in work that is no request: scheduled runs, loads at the owner, and callbacks.
 
 Django keeps a connection for each thread, and replaces a broken one only between requests. Nothing here imports Django
 unless the application has.
+
+A job has an end, so it gets connections of its own. Callbacks are too many for that, and an owned name runs for days. They
+share a thread, whose connections are checked before them.
 """
 
 from __future__ import annotations
@@ -10,9 +13,16 @@ import asyncio
 import contextlib
 import logging
 import sys
+import threading
+import time
 from collections.abc import AsyncIterator, Iterator
+from weakref import WeakKeyDictionary
 
 log = logging.getLogger("peerage")
+
+CHECK_S = 0.1       # no database restarts faster
+_checked_at: WeakKeyDictionary[object, float] = WeakKeyDictionary()     # by thread, or what stands for it in asgiref
+_checks: set[asyncio.Task[None]] = set()
 
 
 @contextlib.contextmanager
@@ -41,6 +51,58 @@ async def async_job_connections() -> AsyncIterator[None]:
             yield
         finally:
             await sync_to_async(_close)(keeps=False)
+
+
+def check_connections() -> None:
+    """Close this thread's broken connections, so that the next query opens a new one."""
+    if "django.db" in sys.modules and _is_due(threading.current_thread()):
+        _close_broken()
+
+
+async def acheck_connections() -> None:
+    """The same for the thread that runs this task's queries."""
+    if start_check():
+        await asyncio.sleep(0)
+
+
+def start_check() -> bool:
+    """Start a task for `acheck_connections`, if that is due. Nobody waits for it, because the thread may be busy. The
+    queries of later tasks queue up behind it."""
+    bridge = getattr(sys.modules.get("asgiref.sync"), "SyncToAsync", None) if "django.db" in sys.modules else None
+    if bridge is None or not _is_due(bridge.thread_sensitive_context.get(None) or bridge):
+        return False
+
+    async def check() -> None:
+        with contextlib.suppress(RuntimeError):     # the thread has ended with its request
+            await bridge(_close_broken)()
+
+    task = asyncio.create_task(check())
+    _checks.add(task)
+    task.add_done_callback(_checks.discard)
+    return True
+
+
+def doubt_connections() -> None:
+    """A callback has failed, so the next checks are due."""
+    _checked_at.clear()
+
+
+def _is_due(thread: object) -> bool:
+    if time.monotonic() < _checked_at.get(thread, -CHECK_S) + CHECK_S:
+        return False
+    _checked_at[thread] = time.monotonic()
+    return _has_databases()
+
+
+def _close_broken() -> None:
+    from django.db import connections
+
+    for connection in connections.all(initialized_only=True):
+        try:
+            if connection.connection is not None and not connection.in_atomic_block and not connection.is_usable():
+                connection.close()
+        except Exception:       # the work must not fail for it
+            log.exception("the database connection %r could not be closed", connection.alias)
 
 
 def _has_databases() -> bool:

@@ -3,6 +3,8 @@
 `rooms` brings what is said to the visitors at all workers. `online` knows who is in which room, and `workers` which
 workers there are. If a worker dies, its visitors connect to another one, and the others hear that they may have missed
 something. Both then get the last messages again from the history, and the page shows those that it did not have.
+
+Each room has one of the `announcers`, in any worker. It says who has left, also if they left while it was dead.
 """
 from __future__ import annotations
 
@@ -33,6 +35,15 @@ peers = peerage.Peers.from_env()
 rooms = peers.bus("rooms")
 online = peers.presence("online", linger=5)
 workers = peers.presence("workers", linger=0)
+announcers = peers.owned("announcers", names=history.rooms_with_people, best_effort=True)
+
+
+@announcers.run
+async def announce(room: str, epoch: int) -> None:
+    async for name, is_here in online.changes(room, known=await asyncio.to_thread(history.people, room)):
+        if not is_here:
+            rooms.publish(room, {"op": "left", "name": name})
+        await asyncio.to_thread(history.note, room, name, is_here)
 
 
 class Visitor:
@@ -91,6 +102,9 @@ async def chat(socket: WebSocket) -> None:
         online.here(visitor.room, visitor.name, receive=visitor.tell, about=WORKER),
         rooms.subscribe(visitor.room, visitor.tell, lost=visitor.tell_history),
     ):
+        await asyncio.to_thread(history.note, visitor.room, visitor.name, True)
+        if announcers.where(visitor.room) is None:
+            announcers.refresh()
         await visitor.tell_history()        # after subscribing, so there is no gap
         watching = asyncio.create_task(visitor.tell_who_is_here())
         try:

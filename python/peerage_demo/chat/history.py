@@ -1,4 +1,4 @@
-"""What was said, in a file of SQLite that all workers of this machine share."""
+"""What was said and who is there, in a file of SQLite that all workers of this machine share."""
 from __future__ import annotations
 
 import os
@@ -19,6 +19,7 @@ def _database() -> Iterator[sqlite3.Connection]:
         database.execute(
             "create table if not exists said "
             "(id integer primary key, token text unique, room text, name text, text text, at real)")
+        database.execute("create table if not exists people (room text, name text, primary key (room, name))")
         yield database
 
 
@@ -37,3 +38,20 @@ def last(room: str) -> list[dict[str, Any]]:
         found = database.execute(
             "select id, token, name, text, at from said where room = ? order by id desc limit ?", [room, LAST]).fetchall()
         return [dict(message) for message in reversed(found)]
+
+
+def note(room: str, name: str, is_here: bool) -> None:
+    with _database() as database:
+        database.execute("insert or ignore into people values (?, ?)" if is_here else
+                         "delete from people where room = ? and name = ?", [room, name])
+
+
+def people(room: str) -> list[str]:
+    """Those whose departure has not been announced."""
+    with _database() as database:
+        return [name for name, in database.execute("select name from people where room = ?", [room])]
+
+
+def rooms_with_people() -> list[str]:
+    with _database() as database:
+        return [room for room, in database.execute("select distinct room from people")]

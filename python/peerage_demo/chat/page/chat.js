@@ -109,6 +109,9 @@ const hear = {
   waves({ name }) {
     note(`${name} waves at you 👋`);
   },
+  left({ name }) {
+    note(`${name} has left`);
+  },
   here({ people, workers }) {
     $("summary").textContent = `${people.length} ${people.length === 1 ? "person" : "people"} · ${Object.keys(workers).length} workers`;
     $("people").replaceChildren(...people.filter(name => name !== me).slice(0, 5).map(name => {

@@ -1,0 +1,49 @@
+"""Says where a blocked event loop stands. Its worker keeps its names: the loop may be at work for one of them, and a
+second worker would then do the same step."""
+
+from __future__ import annotations
+
+import logging
+import sys
+import threading
+import time
+import traceback
+from types import FrameType, TracebackType
+
+log = logging.getLogger("peerage")
+
+GAP_S = 2.0         # between two looks. More was a stall of the whole process
+
+
+class BlockedError(Exception):
+    """Never raised. It carries the stack into the log, where handlers know how to show that of an exception."""
+
+
+class LoopWatch:
+    """Make it on the event loop."""
+
+    def __init__(self, title: str, patience: float) -> None:
+        self._title, self._patience, self._thread = title, patience, threading.get_ident()
+        self.note_turn()
+
+    def note_turn(self) -> None:
+        self._looked_at, self._blocked_s, self._has_told = time.monotonic(), 0.0, False
+
+    def look(self, names: int) -> None:
+        """From another thread, once a second, while the loop should turn."""
+        before, self._looked_at = self._looked_at, time.monotonic()
+        if self._looked_at - before < GAP_S:
+            self._blocked_s += self._looked_at - before
+        if self._blocked_s < self._patience or self._has_told:
+            return
+        self._has_told = True
+        if frame := sys._current_frames().get(self._thread):
+            log.error("%s: the event loop has been blocked for %.0f s, so %d names answer nobody", self._title,
+                      self._blocked_s, names, exc_info=BlockedError("it stands here").with_traceback(_traceback_of(frame)))
+
+
+def _traceback_of(innermost: FrameType) -> TracebackType | None:
+    made = None
+    for frame, line in traceback.walk_stack(innermost):
+        made = TracebackType(made, frame, frame.f_lasti, line or 0)
+    return made
