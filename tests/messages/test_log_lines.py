@@ -1,5 +1,7 @@
 """Users' text in the log."""
 
+import asyncio
+
 from workers import until
 
 
@@ -28,3 +30,25 @@ def test_the_text_of_an_exception_stays_on_one_line(peers, caplog):
             "    raise OSError(text) from error"} <= set(lines)
     assert not [line for line in lines if line.startswith("ERROR forged")]
     assert all(map(str.isprintable, lines)) and caplog.records[-1].exc_info[0] is OSError
+
+
+def test_clients_that_vanish_during_a_burst_cost_one_line(peers, caplog):
+    rooms, calls = peers.bus("rooms"), []
+
+    async def send(message):
+        """As a websocket does, it fails in another way the second time."""
+        calls.append(message)
+        raise RuntimeError("closed") if message else ConnectionResetError()
+
+    async def buggy(message):
+        raise KeyError(message)
+
+    async def main():
+        for callback in [send] * 20 + [buggy]:
+            await rooms.subscribe("room", callback, lost=lambda reason: None)
+        for number in range(100):
+            rooms.publish("room", number)
+        await asyncio.to_thread(until, lambda: len(calls) == 2000)
+
+    asyncio.run(main())
+    assert [record.exc_info[0] for record in caplog.records] == [ConnectionResetError, KeyError]

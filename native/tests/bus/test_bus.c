@@ -357,6 +357,161 @@ static void a_dead_guest_is_a_loss_only_if_it_published_and_was_silent(void **st
     assert_true(is_guest_missed(true, 9000));
 }
 
+static void an_ordered_receiver_keeps_the_order_across_topics(void **state)
+{
+    static const char *const topics[] = {"a", "b", "c", "d", "e", "f", "g"};
+    struct desk d = {.bus = bus_new(&(struct bus_config){.alone = true})};
+    struct prng prng;
+
+    (void)state;
+    prng_seed(&prng, 1);
+    receiver_init(&d.receiver);
+    d.receiver.is_ordered = true;
+    for (size_t i = 0; i < ARRAY_COUNT(topics); i++) {
+        assert_int_equal(bus_subscribe(d.bus, &d.receiver, span_text(topics[i]), &d, 1, &d.in), 0);
+        assert_int_equal(next(&d)->kind, RECORD_READY);
+    }
+    for (size_t sent = 0, taken = 0; taken < 2000;) {
+        if (sent == taken || (sent - taken < 50 && prng_below(&prng, 5) < 3))
+            assert_int_equal(publish(&d, topics[prng_below(&prng, ARRAY_COUNT(topics))], sent++), 0);
+        else
+            assert_int_equal(next(&d)->value.bytes, taken++);
+    }
+    bus_free(d.bus);
+}
+
+/* Three nodes, with the ids 1 to 3, which subscribe to "a". Node 1 has a link to each of the others. */
+
+/* `with`: only the link to this one carries anything; 0: both do. */
+static void exchange(struct desk *nodes, unsigned with, uint64_t now_ms)
+{
+    struct bus_step s;
+
+    for (unsigned round = 0; round < 3; round++) {
+        for (unsigned i = 0; i < 3; i++) {
+            while (bus_step(nodes[i].bus, now_ms, &s)) {
+                if (s.kind != BUS_SEND)
+                    continue;
+                struct desk *to = s.connection;
+                if (with == 0 || &nodes[with] == to || i == with)
+                    bus_received(to->bus, i + 1, &nodes[i], blob_span(s.batch), now_ms);
+                blob_unref(s.batch);
+                bus_sent(nodes[i].bus, s.to.node_id, to);
+            }
+        }
+    }
+}
+
+static void link_up(struct desk *nodes, unsigned i)
+{
+    bus_opened(nodes[0].bus, &(struct bus_member){.node_id = i + 1}, &nodes[i], 1);
+    bus_opened(nodes[i].bus, &(struct bus_member){.node_id = 1}, &nodes[0], 1);
+    exchange(nodes, 0, 1);
+}
+
+static void link_down(struct desk *nodes, unsigned i)
+{
+    bus_closed(nodes[0].bus, i + 1, &nodes[i], 1);
+    bus_closed(nodes[i].bus, 1, &nodes[0], 1);
+}
+
+static void open_three(struct desk *nodes)
+{
+    const struct bus_member members[] = {{.node_id = 1}, {.node_id = 2}, {.node_id = 3}};
+
+    for (unsigned i = 0; i < 3; i++) {
+        struct desk *d = &nodes[i];
+        d->bus = bus_new(&(struct bus_config){.seed = i + 1});
+        receiver_init(&d->receiver);
+        bus_set_members(d->bus, &members[i].addr, i ? members : members + 1, i ? 1 : 2, 1);
+        bus_joined(d->bus, 1);
+        assert_int_equal(bus_subscribe(d->bus, &d->receiver, span_text("a"), d, 1, &d->in), 0);
+    }
+    link_up(nodes, 1);
+    link_up(nodes, 2);
+    assert_int_equal(next(&nodes[0])->kind, RECORD_READY);
+}
+
+static void close_three(struct desk *nodes)
+{
+    for (unsigned i = 0; i < 3; i++)
+        bus_free(nodes[i].bus);
+}
+
+static void a_ticket_waits_for_no_later_message_and_once_for_a_silent_node(void **state)
+{
+    struct desk nodes[3];
+
+    (void)state;
+    open_three(nodes);
+    struct bus *b = nodes[0].bus;
+    assert_int_equal(bus_ticket(b, 1), 0);
+    publish(&nodes[0], "a", 1);
+    uint64_t first = bus_ticket(b, 1);
+    assert_true(bus_arrived(b) < first);
+    exchange(nodes, 0, 1);
+    publish(&nodes[0], "b", 1);
+    assert_true(bus_arrived(b) >= first);
+
+    publish(&nodes[0], "a", 1);
+    uint64_t second = bus_ticket(b, 10);
+    exchange(nodes, 1, 20);
+    bus_tick(b, 109);
+    assert_true(bus_arrived(b) < second);
+    bus_tick(b, 110);
+    assert_true(bus_arrived(b) >= second);
+    publish(&nodes[0], "a", 1);
+    uint64_t third = bus_ticket(b, 111);
+    assert_true(bus_arrived(b) < third);
+    exchange(nodes, 1, 111);
+    assert_true(bus_arrived(b) >= third);
+    close_three(nodes);
+}
+
+static void links_that_come_back_one_by_one_cost_one_loss(void **state)
+{
+    struct desk nodes[3];
+
+    (void)state;
+    open_three(nodes);
+    for (unsigned i = 1; i < 3; i++) {
+        link_down(nodes, i);
+        publish(&nodes[i], "a", 1);
+    }
+    link_up(nodes, 1);
+    publish(&nodes[1], "a", 2);
+    exchange(nodes, 0, 1);
+    assert_null(next(&nodes[0]));
+    link_up(nodes, 2);
+    assert_int_equal(next(&nodes[0])->number, BUS_LOST_LINK);
+    assert_int_equal(next(&nodes[0])->value.bytes, 2);
+    assert_null(next(&nodes[0]));
+    close_three(nodes);
+}
+
+static void a_node_that_was_cut_off_hears_of_a_guest_that_it_never_saw(void **state)
+{
+    const struct bus_member members[] = {{.node_id = 1}, {.node_id = 9, .guest = true}};
+    struct desk nodes[3];
+
+    (void)state;
+    open_three(nodes);
+    link_down(nodes, 1);
+    link_up(nodes, 1);
+    assert_null(next(&nodes[0]));
+    link_down(nodes, 1);
+    bus_set_members(nodes[1].bus, &members[0].addr, members, 2, 1);
+    bus_set_members(nodes[1].bus, &members[0].addr, members, 1, 1);
+    link_up(nodes, 1);
+    assert_int_equal(next(&nodes[0])->number, BUS_LOST_LINK);
+
+    bus_woke(nodes[0].bus, 1 + BUS_STALL_MS);
+    exchange(nodes, 0, 1 + BUS_STALL_MS);
+    assert_int_equal(next(&nodes[0])->number, BUS_LOST_LINK);
+    assert_null(next(&nodes[0]));
+    close_three(nodes);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -373,6 +528,10 @@ int main(void)
         cmocka_unit_test(messages_to_slow_connections_have_a_limit_in_all),
         cmocka_unit_test(a_dead_guest_is_a_loss_only_if_it_published_and_was_silent),
         cmocka_unit_test(kept_messages_go_in_order),
+        cmocka_unit_test(an_ordered_receiver_keeps_the_order_across_topics),
+        cmocka_unit_test(a_ticket_waits_for_no_later_message_and_once_for_a_silent_node),
+        cmocka_unit_test(links_that_come_back_one_by_one_cost_one_loss),
+        cmocka_unit_test(a_node_that_was_cut_off_hears_of_a_guest_that_it_never_saw),
         cmocka_unit_test(nodes_that_end_at_once_cost_nobody_a_message),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -42,7 +42,10 @@ async def ends_cancelled(task: asyncio.Task[Any]) -> bool:
 
 async def run_apart(coroutine: Coroutine[Any, Any, T]) -> T:
     """Run it in a task of its own. If something that it waits for is cancelled, it has failed, and the caller goes on."""
-    task = asyncio.create_task(coroutine)
+    return await result_of(asyncio.create_task(coroutine))
+
+
+async def result_of(task: asyncio.Task[T]) -> T:
     if await ends_cancelled(task):
         raise RuntimeError("something that it waited for was cancelled")
     return task.result()
@@ -89,6 +92,7 @@ class Work:
         self._run, self._may_close = run, asyncio.Event()
         self._visits: dict[asyncio.Task[Any], Callable[[], Any] | None] = {}
         self._task: asyncio.Task[None] | None = None
+        self._attempt: asyncio.Task[Any] | None = None      # of `run`. It outlasts `_task` if that is cancelled twice
         self._opener: asyncio.Task[None] | None = None
         self.phase = Phase.OPENING
         if open is None:
@@ -132,6 +136,8 @@ class Work:
         finally:
             self.phase = Phase.CLOSING
             await self._cancel_users()
+            if self._attempt is not None:
+                await asyncio.wait((self._attempt,))
             await acheck_connections()
 
     async def _run_on(self, run: Run) -> None:
@@ -140,7 +146,8 @@ class Work:
         while True:
             try:
                 start_check()
-                await run_apart(run(self.name, self.epoch))
+                self._attempt = asyncio.create_task(run(self.name, self.epoch))
+                await result_of(self._attempt)
                 return
             except Exception as error:
                 await pauses.after(error)

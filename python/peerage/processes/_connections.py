@@ -20,7 +20,7 @@ from weakref import WeakKeyDictionary
 
 log = logging.getLogger("peerage")
 
-CHECK_S = 0.1       # no database restarts faster
+CHECK_S = 0.01      # no database restarts faster, and a burst of messages shares a check
 _checked_at: WeakKeyDictionary[object, float] = WeakKeyDictionary()     # by thread, or what stands for it in asgiref
 _checks: set[asyncio.Task[None]] = set()
 
@@ -67,10 +67,10 @@ async def acheck_connections() -> None:
 
 def start_check() -> bool:
     """Start a task for `acheck_connections`, if that is due. Nobody waits for it, because the thread may be busy. The
-    queries of later tasks queue up behind it."""
+    queries of later tasks queue up behind it. True: a check is under way, so let the loop turn before a query."""
     bridge = getattr(sys.modules.get("asgiref.sync"), "SyncToAsync", None) if "django.db" in sys.modules else None
     if bridge is None or not _is_due(bridge.thread_sensitive_context.get(None) or bridge):
-        return False
+        return bool(_checks)
 
     async def check() -> None:
         with contextlib.suppress(RuntimeError):     # the thread has ended with its request

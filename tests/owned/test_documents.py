@@ -1,0 +1,111 @@
+"""The documents of docs/OWNED.md, as they stand there, while servers restart and the database fails.
+
+PEERAGE_TEST_SEEDS=20 runs more seeds.
+"""
+
+import contextlib
+import http.client
+import itertools
+import os
+import random
+import re
+import sqlite3
+import sys
+import threading
+import time
+
+import pytest
+from workers import until
+
+pytest.importorskip("daphne")
+
+NAMES = [f"d{number}" for number in range(8)]
+SERVERS = {"uvicorn": ["uvicorn", "--log-level", "warning", "--port"], "daphne": ["daphne", "-v", "0", "-p"]}
+REST = """
+import os
+
+query_at_once = query
+
+async def query(*arguments):
+    await asyncio.sleep(0.03)
+    if os.path.exists("outage"):
+        raise sqlite3.OperationalError("the database is unavailable")
+    return await query_at_once(*arguments)
+
+async def site(scope, receive, send):
+    _, name, line = scope["path"].split("/")
+    if name:
+        texts[name] += f" {line}"
+    await send({"type": "http.response.start", "status": 200, "headers": []})
+    await send({"type": "http.response.body", "body": b"%d" % len(documents.here)})
+
+app = documents.route(site, by=lambda scope: scope["path"].split("/")[1] or None)
+"""
+
+
+def get(port, path):
+    """Status and body. Status 0: the server is down."""
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
+        with contextlib.suppress(OSError, http.client.HTTPException):
+            connection.request("GET", path)
+            answer = connection.getresponse()
+            return answer.status, answer.read()
+    return 0, b""
+
+
+@pytest.mark.parametrize("seed", range(int(os.environ.get("PEERAGE_TEST_SEEDS", 1))))
+def test_no_confirmed_line_is_lost(seed, spawn, peer_env, ports, root, tmp_path):
+    section = (root / "docs/OWNED.md").read_text().split("\n## Documents")[1]
+    example = re.search(r"```python\n(.*?)```", section, re.DOTALL)[1]
+    (tmp_path / "app.py").write_text(f"import asyncio, peerage\n{example}{REST}")
+    database = sqlite3.connect(tmp_path / "documents.db", isolation_level=None)
+    database.execute("create table documents (name text primary key, text text, epoch int, turn int)")
+    database.executemany("insert into documents values (?, '', 0, 0)", [[name] for name in NAMES])
+    chance, outage = random.Random(seed), tmp_path / "outage"
+    port_of = {kind: ports.base + 30 + number for number, kind in enumerate(SERVERS)}
+    answers, lines, is_over = [], itertools.count(), threading.Event()
+
+    def start(kind):
+        return spawn([sys.executable, "-m", *SERVERS[kind], port_of[kind], "app:app"], cwd=tmp_path,
+                     env=peer_env(PEER_ARBITER="host"))
+
+    def type_lines(chance):
+        while not is_over.wait(0.05):
+            name, line = chance.choice(NAMES), next(lines)
+            answers.append((get(chance.choice(list(port_of.values())), f"/{name}/{line}")[0], name, str(line)))
+
+    def type_for_a_while():
+        before = len(answers)
+        until(lambda: sum(status == 200 for status, _, _ in answers[before:]) >= 20)
+
+    def stop(server):
+        time.sleep(chance.uniform(0, 0.1))
+        outage.touch()
+        server.terminate()
+        time.sleep(chance.uniform(0.3, 0.8))
+        outage.unlink()
+        server.wait(60)
+
+    typists = [threading.Thread(target=type_lines, args=[random.Random(chance.random())]) for _ in range(3)]
+    first, second = chance.sample(list(SERVERS), 2)
+    try:
+        for typist in typists:
+            typist.start()
+        server = start(first)
+        type_for_a_while()
+        for kind in second, first:
+            next_server = start(kind)
+            until(lambda kind=kind: get(port_of[kind], "//")[0] == 200)
+            type_for_a_while()
+            stop(server)
+            server = next_server
+            type_for_a_while()
+        stop(server)
+    finally:
+        is_over.set()
+        for typist in typists:
+            typist.join()
+    saved = {name: text.split() for name, text in database.execute("select name, text from documents")}
+    database.close()
+    assert [(name, line) for status, name, line in answers if status == 200 and line not in saved[name]] == []
+    assert 500 not in {status for status, _, _ in answers}

@@ -1,0 +1,108 @@
+"""Event streams when their name moves, and many clients at once."""
+
+import asyncio
+
+import pytest
+from test_owned import until
+from test_relays import SCOPE
+from workers import a_name_of
+
+from peerage.owned import placement
+from peerage.testing import fleet
+
+EVENTS = [(b"Content-Type", b"text/event-stream; charset=utf-8")]
+
+
+@pytest.fixture(scope="module")
+def nodes():
+    with fleet(2, timeout=2, unix_sockets=False) as made:
+        yield made
+
+
+def visit(nodes, app, visitor):
+    """Runs `visitor(front door, the owner's door, remove the name)`."""
+    one, other = nodes
+    title, names = f"rooms {id(app)}", [a_name_of(other, one)]
+    room = names[0]
+    front, there = one.owned(title, [], best_effort=True), other.owned(title, names, best_effort=True)
+
+    def remove():
+        names.clear()
+        there.refresh()
+        return until(lambda: not there.here)
+
+    async def main():
+        doors = [rooms.route(app, by=lambda scope: room) for rooms in (front, there)]
+        await asyncio.gather(one.astart(), other.astart())
+        await until(lambda: room in there.here and front.where(room))
+        await visitor(*doors, remove)
+
+    asyncio.run(main())
+
+
+def request(door, events, **changes):
+    first = [{"type": "http.request"}]
+
+    async def receive():
+        return first.pop() if first else await asyncio.Event().wait()
+
+    async def send(event):
+        events.append(event)
+
+    return asyncio.create_task(door(SCOPE | changes, receive, send))
+
+
+def test_only_event_streams_of_a_get_end_when_their_name_moves(nodes, monkeypatch):
+    monkeypatch.setattr(placement, "MOVE_S", 600.0)
+    may_end, ended = asyncio.Event(), []
+    kinds = {"/events": "GET", "/late events": "GET", "/tokens": "POST", "/download": "GET", "/finished events": "GET"}
+
+    async def app(scope, receive, send):
+        path = scope["path"]
+        if path == "/late events":
+            begun.append(path)
+            await until(lambda: any(len(events) > 2 for (_, path), events in got.items() if path == "/events"))
+        await send({"type": "http.response.start", "status": 200, "headers": iter([] if path == "/download" else EVENTS)})
+        await send({"type": "http.response.body", "body": b"data: 1\n\n", "more_body": path != "/finished events"})
+        await (asyncio.Event() if path in ("/events", "/late events") else may_end).wait()
+        if path != "/finished events":      # that one has done a background task
+            await send({"type": "http.response.body", "body": b"the rest"})
+        ended.append(path)
+
+    async def visitor(front, there, remove):
+        got.update({(door, path): [] for door in (front, there) for path in kinds})
+        asked = {key: request(key[0], events, path=key[1], method=kinds[key[1]]) for key, events in got.items()}
+        await until(lambda: len(begun) == 2 and sum(len(events) == 2 for events in got.values()) == 8)
+        removed = remove()
+        streams = [key for key in got if key[1] in ("/events", "/late events")]
+        await asyncio.wait_for(asyncio.gather(*(asked[key] for key in streams)), 60)
+        assert [got[key][-1] for key in streams] == [{"type": "http.response.body", "body": b""}] * 4
+        may_end.set()
+        await asyncio.gather(removed, *asked.values())
+        assert sorted(ended) == sorted(["/tokens", "/download", "/finished events"] * 2)
+
+    got, begun = {}, []
+    visit(nodes, app, visitor)
+
+
+def test_a_rush_of_relays_does_not_evict_itself(nodes):
+    """A node keeps 64 unproven connections of one address."""
+    count, inside = 200, []
+
+    async def app(scope, receive, send):
+        inside.append(scope)
+        await all_inside.wait()
+        await send({"type": "http.response.start", "status": 200, "headers": []})
+        await send({"type": "http.response.body"})
+
+    async def visitor(front, there, remove):
+        answers = [[] for _ in range(count)]
+        asked = [request(front, events) for events in answers]
+        await until(lambda: len(inside) == count or any(answers))
+        all_inside.set()
+        await asyncio.gather(*asked)
+        assert {events[0]["status"] for events in answers} == {200}
+
+    all_inside = asyncio.Event()
+    visit(nodes, app, visitor)
+    assert nodes[1].stats()["connections_refused_full"] == 0
