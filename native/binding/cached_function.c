@@ -31,6 +31,7 @@ struct cached_function {
     PyObject *slow;
     PyObject *found;            /* found(value): the coroutine of an async call; NULL: sync */
     PyObject *bind;             /* bind(function, instance) for methods */
+    PyObject *detours;          /* while it is true, Python sees each call; NULL: never */
     PyObject *dict, *weakrefs;
     struct recent *recent;      /* by the key's hash; NULL: no hit yet */
     unsigned long long hits;
@@ -48,6 +49,17 @@ static PyObject *give(const struct cached_function *f, PyObject *value)
     PyObject *coroutine = PyObject_CallOneArg(f->found, value);
     Py_DECREF(value);
     return coroutine;
+}
+
+/* Does Python want to see this call, also if it is a hit? */
+static bool skips_hits(const struct cached_function *f)
+{
+    PyObject *bypassing = NULL;
+
+    PyContextVar_Get(state.bypassing, NULL, &bypassing);
+    bool skips = cached_function_bypasses_hits || bypassing != Py_False;
+    Py_XDECREF(bypassing);
+    return skips || (f->detours && PyObject_IsTrue(f->detours));
 }
 
 /* Recent hits. */
@@ -138,7 +150,7 @@ static PyObject *call_method(PyObject *self, PyObject *const *args, size_t flagg
     uint8_t room[KEY_MAX];
 
     release_check();
-    if (PyVectorcall_NARGS(flagged) == 0)
+    if (PyVectorcall_NARGS(flagged) == 0 || (f->detours && skips_hits(f)))
         return PyObject_Vectorcall(f->slow, args, flagged, kwnames);
     struct native_node *native = node_native(f->node);
     if (!native)
@@ -186,17 +198,6 @@ static PyObject *miss(struct cached_function *f, const void *at, Py_ssize_t byte
     return out;
 }
 
-/* Does Python want to see this call, also if it is a hit? */
-static bool skips_hits(void)
-{
-    PyObject *bypassing = NULL;
-
-    PyContextVar_Get(state.bypassing, NULL, &bypassing);
-    bool skips = cached_function_bypasses_hits || bypassing != Py_False;
-    Py_XDECREF(bypassing);
-    return skips;
-}
-
 static PyObject *call_decorated(PyObject *self, PyObject *const *args, size_t flagged,
                                 PyObject *kwnames)
 {
@@ -212,7 +213,7 @@ static PyObject *call_decorated(PyObject *self, PyObject *const *args, size_t fl
     struct native_node *native = node_native(f->node);
     if (!native)
         return NULL;
-    PyObject *here = f->is_unprepared || skips_hits() ? NULL
+    PyObject *here = f->is_unprepared || skips_hits(f) ? NULL
                                                       : answer_here(native, key, (size_t)bytes, f->pickle, &answer);
     if (here) {
         f->hits++;
@@ -282,6 +283,7 @@ static int traverse(struct cached_function *f, visitproc visit, void *arg)
     Py_VISIT(f->slow);
     Py_VISIT(f->found);
     Py_VISIT(f->bind);
+    Py_VISIT(f->detours);
     Py_VISIT(f->dict);
     return 0;
 }
@@ -291,6 +293,7 @@ static int clear(struct cached_function *f)
     Py_CLEAR(f->slow);
     Py_CLEAR(f->found);
     Py_CLEAR(f->bind);
+    Py_CLEAR(f->detours);
     Py_CLEAR(f->dict);
     return 0;
 }
@@ -322,6 +325,7 @@ static PyMemberDef members[] = {
     {"__dictoffset__", T_PYSSIZET, AT(dict), READONLY, NULL},
     {"__weaklistoffset__", T_PYSSIZET, AT(weakrefs), READONLY, NULL},
     {"is_unprepared", T_BOOL, AT(is_unprepared), 0, NULL},
+    {"detours", T_OBJECT, AT(detours), 0, NULL},
     {"hits", T_ULONGLONG, AT(hits), READONLY, NULL},
     {NULL, 0, 0, 0, NULL},
 };

@@ -221,3 +221,29 @@ PyObject *loading_basis_holds(struct node_object *self, PyObject *args)
     struct native_node *native = node_native(self);
     return native ? PyBool_FromLong(peerage_basis_holds(native->p, load_id, &basis, tags, (size_t)tags_bytes)) : NULL;
 }
+
+/* moment() -> int */
+PyObject *loading_moment(struct node_object *self, PyObject *unused)
+{
+    struct native_node *native = node_native(self);
+
+    (void)unused;
+    return native ? PyLong_FromUnsignedLongLong(peerage_moment(native->p)) : NULL;
+}
+
+/* invalidated_since(key, channel, tags, moment, load_id or 0) -> bool */
+PyObject *loading_invalidated_since(struct node_object *self, PyObject *args)
+{
+    struct peerage_ask name = {0};
+    unsigned long long moment, load_id;
+    const char *tags;
+    Py_ssize_t tags_bytes;
+
+    if (!PyArg_ParseTuple(args, "y#y#y#KK", &name.key, &name.key_bytes, &name.channel, &name.channel_bytes, &tags,
+                          &tags_bytes, &moment, &load_id))
+        return NULL;
+    struct native_node *native = node_native(self);
+    if (!native)
+        return NULL;
+    return PyBool_FromLong(peerage_invalidated_since(native->p, moment, &name, load_id, tags, (size_t)tags_bytes));
+}

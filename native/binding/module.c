@@ -10,6 +10,7 @@
 #include "redis_url.h"
 #include "core/ownership/owners.h"
 
+#include "core/base/errors.h"
 #include "core/base/limits.h"
 
 struct state state;
@@ -84,7 +85,10 @@ static int add_constants(PyObject *module)
     for (size_t i = 0; i < sizeof constants / sizeof constants[0]; i++)
         if (PyModule_AddIntConstant(module, constants[i].name, constants[i].value) < 0)
             return -1;
-    return PyModule_AddStringConstant(module, "VERSION", PEERAGE_VERSION_TEXT);
+    PyObject *held = PyBytes_FromString(ERROR_HELD);
+    int rc = PyModule_AddObjectRef(module, "HELD", held);
+    Py_XDECREF(held);
+    return rc < 0 ? -1 : PyModule_AddStringConstant(module, "VERSION", PEERAGE_VERSION_TEXT);
 }
 
 static int execute(PyObject *module)

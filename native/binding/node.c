@@ -344,6 +344,8 @@ static PyMethodDef methods[] = {
     {"expect_error", METHOD_CAST(loading_expect_error), METH_O, NULL},
     {"basis", METHOD_CAST(loading_basis), METH_O, NULL},
     {"basis_holds", METHOD_CAST(loading_basis_holds), METH_VARARGS, NULL},
+    {"moment", METHOD_CAST(loading_moment), METH_NOARGS, NULL},
+    {"invalidated_since", METHOD_CAST(loading_invalidated_since), METH_VARARGS, NULL},
     {"has_older", METHOD_CAST(loading_has_older), METH_O, NULL},
     {"peek_batch", METHOD_CAST(batches_peek), METH_VARARGS, NULL},
     {"ask_batch", METHOD_CAST(many_keys_ask_batch), METH_VARARGS, NULL},

@@ -361,6 +361,14 @@ PEERAGE_API int peerage_basis_of(peerage *, uint64_t load_id, struct peerage_bas
 PEERAGE_API int peerage_basis_holds(peerage *, uint64_t load_id, const struct peerage_basis *,
                                     const char *tags, size_t tags_bytes);
 
+/* For a loader that reads a snapshot: note the moment when that begins. The second returns 1 if the key and channel
+ * of `name`, or the tags, may have been invalidated since. With the id of the key's load, it also knows what the
+ * owner knew. With 0, it returns 1 for a moment that is older than load_timeout_ms of the settings. An empty key
+ * stands for all that this node has heard of. */
+PEERAGE_API uint64_t peerage_moment(peerage *);
+PEERAGE_API int peerage_invalidated_since(peerage *, uint64_t moment, const struct peerage_ask *name,
+                                          uint64_t load_id, const char *tags, size_t tags_bytes);
+
 /* This process can run `loader` for other nodes: in a thread that calls peerage_take, or, if
  * is_async, on the event loop of peerage_set_load_client. Its values are loaded again early_ms
  * before they expire, if somebody has asked for them since the last load. 0: they are not. */

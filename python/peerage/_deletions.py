@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ._changes import DELETE, Change, Place, Verb, new_tuple
-from .keys import Key, Names, place
+from .keys import Key, Names, channel_name, place, spellings
 
 Channel = str | bytes | None
 
@@ -22,6 +22,14 @@ def of_raw_keys(names: Names, keys: list[str | bytes], channel: Channel = None) 
         places = [names.place(keys[0], channel)] if len(keys) == 1 else names.places(keys, channel)
         return [new_tuple(Change, (DELETE, places, [], 0))]
     return of_keys(map(names.key, keys), channel)
+
+
+def of_channel(channel: str | bytes) -> list[Change]:
+    return [Change(Verb.DELETE_CHANNEL, [(name, name)]) for name in map(channel_name, spellings(channel))]
+
+
+def of_tag(names: Names, tag: str) -> list[Change]:
+    return [Change.mark(names.tag(one)) for one in spellings(tag)]
 
 
 def before_set(key: Key, channel: Channel) -> list[Change]:

@@ -13,11 +13,13 @@ from typing import Any
 from . import _deletions as deletions
 from . import asking, tracing
 from ._changes import Change, Verb
-from ._loading.callers import TaskCaller
+from ._loading.callers import Caller, TaskCaller
 from ._loading.single import load
 from ._native import MISS, ClosedError, Hit, TooBigError, digest
+from ._transactions import transaction
 from .cache import UNSET, Cache
 from .errors import warn_too_big
+from .greenlets import run_to_end
 from .keys import Key
 from .loads import Work
 from .terms import Terms
@@ -90,12 +92,35 @@ def peek_many(cache: Cache, keys: list[Any]) -> dict[Any, Any]:
 
 def get_or_load(cache: Cache, key: str, loader: Callable[[], Any]) -> Any:
     """For a cache with `vary`, whose own method prepares a load even for a local hit."""
-    full = cache._names.key(key)
+    full, may_peek = cache._names.key(key), tracing.tracer is None and not transaction.invalidators(cache._terms)
     try:
-        hit = cache._node.ready().peek(full, cache._terms.pickle) if tracing.tracer is None else MISS
+        hit = cache._node.ready().peek(full, cache._terms.pickle) if may_peek else MISS
     except ClosedError:
         hit = MISS
     return cache.get_or_load(full, loader) if hit is MISS else cache._usage.count(hit).value
+
+
+def fill(cache: Cache, key: str, loader: Callable[[], Any]) -> Any:
+    """`get_or_load` for a value that counts as set, so `bypass()` leaves it alone."""
+    return cache._usage.count(run_to_end(load(Caller(cache._node), cache._work(key, None, loader, {})))).value
+
+
+async def afill(cache: Cache, key: str, loader: Callable[[], Any]) -> Any:
+    return cache._usage.count(await load(TaskCaller(cache._node), cache._work(key, None, loader, {}))).value
+
+
+def follow_transactions(cache: Cache, library: str) -> None:
+    transaction.follow(cache._node.native, cache._terms, frozenset({library}))
+
+
+def has_invalidated(cache: Cache) -> bool:
+    """Has an open transaction of the caller turned the whole cache off?"""
+    return any(one.runs_everything for one in transaction.invalidators(cache._terms))
+
+
+def has_written(cache: Cache) -> bool:
+    """Does an open transaction of the caller see rows that others don't?"""
+    return any(one.has_changes() for one in transaction.current(cache._terms.transactions))
 
 
 async def aload(cache: Cache, key: Key, work: Work) -> Hit:

@@ -13,6 +13,7 @@ VERSION: str
 MISS: Any
 PASS: Any               # each caller runs the function itself
 LOADING: Any
+HELD: bytes             # the error of a run whose result a transaction keeps
 PASS_TYPE: int
 chain: ContextVar[list[int]]
 bypassing: ContextVar[bool]
@@ -147,6 +148,8 @@ class Node:
     def expect_error(self, load_id: int, /) -> None: ...
     def basis(self, load_id: int, /) -> bytes: ...
     def basis_holds(self, load_id: int, basis: bytes, tags: bytes, /) -> bool: ...
+    def moment(self) -> int: ...
+    def invalidated_since(self, key: bytes, channel: bytes, tags: bytes, moment: int, load_id: int, /) -> bool: ...
     def has_older(self, load_id: int, /) -> bool: ...
     def peek_batch(self, keys: list[bytes], pickle: bool, /) -> list[Any]: ...
     def ask_batch(
@@ -242,6 +245,7 @@ class CachedFunction(Generic[P, R_co]):
 
     hits: int
     is_unprepared: bool
+    detours: object     # while it is true, Python sees each call. A cache's method that has one follows `bypass()` too
     definition: Definition
     __name__: str
     __qualname__: str

@@ -200,6 +200,26 @@ async def achange(node: Node, *changes: Change, quiet: bool = False) -> Outcome:
     return done
 
 
+def invalidate(node: Node, terms: Terms, deletes: list[Change], *, is_wide: bool = True) -> Outcome:
+    """`change`. If the cache follows transactions, those of the caller repeat it after their commit."""
+    if not terms.transactions:
+        return change(node, *deletes)
+    from ._transactions.transaction import repeated
+
+    with repeated(node.native, terms, deletes, is_wide=is_wide):
+        return change(node, *deletes)
+
+
+async def ainvalidate(node: Node, terms: Terms, deletes: list[Change], *, is_wide: bool = True) -> Outcome:
+    """`invalidate`, from an event loop."""
+    if not terms.transactions:
+        return await achange(node, *deletes)
+    from ._transactions.transaction import repeated
+
+    with repeated(node.native, terms, deletes, is_wide=is_wide):
+        return await achange(node, *deletes)
+
+
 def _send(client: _native.LoopClient, request: Callable[..., Any], arguments: tuple[Any, ...]) -> Awaitable[Any]:
     future = asyncio.get_running_loop().create_future()
     return _answer(client, future, request(arguments, future))

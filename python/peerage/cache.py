@@ -15,14 +15,14 @@ from ._changes import SET, Change, Outcome, Report, Verb, new_tuple
 from ._compat import OldAttribute, module_names, warn
 from ._loading.callers import Caller, TaskCaller
 from ._loading.single import load
-from ._native import MISS, ClosedError, Hit, UnreachableError, encode
-from .asking import achange, aget_many, alookup, change, get_many, lookup
+from ._native import MISS, ClosedError, Hit, UnreachableError, bypassing, encode
+from .asking import achange, aget_many, ainvalidate, alookup, change, get_many, invalidate, lookup
 from .call_keys import Declaration
 from .checks import Seconds
 from .functions import BoundFunction, Definition, OfClass, cached_result
 from .greenlets import run_to_end
-from .keys import Key, Names, channel_name, spellings, tags_for
-from .loads import Work
+from .keys import Key, Names, tags_for
+from .loads import Work, loaded
 from .node import Node
 from .options import STANDARD, Options, check
 from .terms import FOREVER_MS, PIECES_BYTES_MAX, Item, Loaded, Terms, to_ms, to_ttl_ms
@@ -72,12 +72,19 @@ class Cache:
     peers = OldAttribute("the Peers that made it", lambda cache: cache._peers)
 
     def __init__(
-        self, node: Node, name: str, version: int | str | None, vary: Any, copies: bool, options: Options
+        self, node: Node, name: str, version: int | str | None, vary: Any, copies: bool, options: Options,
+        transactions: bool = False,
     ) -> None:
         self._node, self.name = node, name
         self._names = Names(name, version, vary, copies)
         self._options = check(options, STANDARD)
         self._terms = Terms(self._names, **self._options)
+        detours: object = ()
+        if transactions or self._terms.stale_ms:
+            from ._transactions import libraries, transaction
+
+            libraries.require() if transactions else libraries.watch()
+            detours = transaction.follow(node.native, self._terms, libraries.ALL) if transactions else ()
         self._usage = self._terms.usage
         node.figures.watch(self._usage, is_brief=True)
         self.identity = (self._names.prefix, self._names.functions, *self._options.values())
@@ -87,6 +94,8 @@ class Cache:
         for method in methods:
             slow = getattr(self, method)
             quick = self._quick(slow, cached_result if method.startswith("a") else None)
+            if method.endswith("load"):
+                quick.detours = detours
             self._usage.quick.append(quick)
             vars(self)[method] = functools.update_wrapper(quick, slow)
 
@@ -228,14 +237,17 @@ class Cache:
             from ._compat.arguments import blocking
 
             loader = blocking(loader)
-        return self._usage.count(run_to_end(load(Caller(self._node), self._work(key, channel, loader, options)))).value
+        work = self._work(key, channel, loader, options)
+        return self._usage.count(loaded(work.call()) if bypassing.get() else run_to_end(load(Caller(self._node), work))).value
 
     async def aget_or_load(
         self, key: str | bytes, loader: Callable[[], Any], *, channel: str | bytes | None = None,
         **options: Unpack[Options],
     ) -> Any:  # fmt: skip
         """`get_or_load`, from an event loop. The loader may be async."""
-        return self._usage.count(await load(TaskCaller(self._node), self._work(key, channel, loader, options))).value
+        work = self._work(key, channel, loader, options)
+        hit = loaded(await work.acall()) if bypassing.get() else await load(TaskCaller(self._node), work)
+        return self._usage.count(hit).value
 
     def _work(self, key: str | bytes, channel: str | bytes | None, loader: Callable[[], Any], options: Options) -> Work:
         checks.function("a loader is a function without arguments", loader)
@@ -317,11 +329,11 @@ class Cache:
 
     def delete(self, key: str | bytes, *, channel: str | bytes | None = None) -> Report:
         """Delete a key on every node. The Report says which of them confirmed it."""
-        return change(self._node, *deletions.of_raw_keys(self._names, [key], channel)).report
+        return invalidate(self._node, self._terms, deletions.of_raw_keys(self._names, [key], channel)).report
 
     async def adelete(self, key: str | bytes, *, channel: str | bytes | None = None) -> Report:
         """`delete`, from an event loop."""
-        return (await achange(self._node, *deletions.of_raw_keys(self._names, [key], channel))).report
+        return (await ainvalidate(self._node, self._terms, deletions.of_raw_keys(self._names, [key], channel))).report
 
     # -- atomic changes ------------------------------------------------------------------------
 
@@ -432,32 +444,30 @@ class Cache:
 
     def invalidate_channel(self, channel: str | bytes) -> Report:
         """Delete all keys of a channel, also those of other caches."""
-        names = map(channel_name, spellings(channel))
-        return change(self._node, *(Change(Verb.DELETE_CHANNEL, [(name, name)]) for name in names)).report
+        return invalidate(self._node, self._terms, deletions.of_channel(channel)).report
 
     async def ainvalidate_channel(self, channel: str | bytes) -> Report:
         """`invalidate_channel`, from an event loop."""
-        names = map(channel_name, spellings(channel))
-        return (await achange(self._node, *(Change(Verb.DELETE_CHANNEL, [(name, name)]) for name in names))).report
+        return (await ainvalidate(self._node, self._terms, deletions.of_channel(channel))).report
 
     # -- all keys, and tags ----------------------------------------------------------------------
 
     def clear(self) -> Report:
         """Delete everything in this cache, on every node. Functions that run now still answer those who wait, but
         nobody who asks later gets their results."""
-        return change(self._node, Change.mark(self._names.prefix)).report
+        return invalidate(self._node, self._terms, [Change.mark(self._names.prefix)], is_wide=False).report
 
     async def aclear(self) -> Report:
         """`clear`, from an event loop."""
-        return (await achange(self._node, Change.mark(self._names.prefix))).report
+        return (await ainvalidate(self._node, self._terms, [Change.mark(self._names.prefix)], is_wide=False)).report
 
     def invalidate_tag(self, tag: str) -> Report:
         """Delete all values of this cache that have the tag, as `clear` does."""
-        return change(self._node, *(Change.mark(self._names.tag(one)) for one in spellings(tag))).report
+        return invalidate(self._node, self._terms, deletions.of_tag(self._names, tag)).report
 
     async def ainvalidate_tag(self, tag: str) -> Report:
         """`invalidate_tag`, from an event loop."""
-        return (await achange(self._node, *(Change.mark(self._names.tag(one)) for one in spellings(tag)))).report
+        return (await ainvalidate(self._node, self._terms, deletions.of_tag(self._names, tag))).report
 
     # -- patterns --------------------------------------------------------------------------------
 
@@ -559,15 +569,15 @@ class Cache:
         """`delete` for each key, in one message for each owner. The Report names the nodes that confirmed all of
         theirs."""
         keys = list(checks.several("keys", keys))
-        return change(self._node, *deletions.of_raw_keys(self._names, keys, channel)).report
+        return invalidate(self._node, self._terms, deletions.of_raw_keys(self._names, keys, channel)).report
 
     async def adelete_many(
         self, keys: Iterable[str | bytes], *, channel: str | bytes | None = None
     ) -> Report:
         """`delete_many`, from an event loop."""
         changes = deletions.of_raw_keys(self._names, list(checks.several("keys", keys)), channel)
-        if len(changes) == 1:
-            return (await achange(self._node, *changes)).report
+        if len(changes) == 1 or self._terms.transactions:
+            return (await ainvalidate(self._node, self._terms, changes)).report
         return Report.merged(done.report for done in await asyncio.gather(*(achange(self._node, one) for one in changes)))
 
 

@@ -179,8 +179,7 @@ class Signature:
     def write(self, /, *args: Any, **kwargs: Any) -> bytes:
         """The key of any call."""
         key = self._write(args, kwargs)
-        end = b"" if self._vary is None else self._vary()
-        return end if end == keys.ALONE_END else keys.shortened(key + end)
+        return keys.shortened(key if self._vary is None else key + self._vary())
 
     def under(self, name: bytes) -> Signature:
         """The same for another version of the function or its cache. Its `plan` is of no use."""
@@ -195,10 +194,6 @@ class Signature:
         except TypeError:
             return False
         return True
-
-    def is_alone(self, key: bytes) -> bool:
-        """Must the call with this key run its function now, and share nothing?"""
-        return self.varies and key.endswith(keys.ALONE_END)
 
     def _write(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bytes:
         """Without the end that varies, and of any length."""
@@ -274,7 +269,7 @@ class Signature:
             return keys.Key(key)
         named = self._named_channel(args, kwargs)
         made = keys.Key.of(key, named or self._own_channel(text), self.varies)
-        if not (self._fillable or b"=" in text) or self.is_alone(key):
+        if not (self._fillable or b"=" in text):
             return made
         parts = self._parts(args, kwargs) if self._fillable else []
         listed, defaults = {variants.plain(text)}, _count_defaults(parts)

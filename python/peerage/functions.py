@@ -129,11 +129,17 @@ class Definition:
         self._dress()
         # A process without cached functions need not load these.
         from ._functions import arguments, descriptions, invalidation, misses, stamp, versions
+        from ._transactions import libraries, transaction
 
+        self._detours = transaction.invalidating if terms.transactions else ()
+        if terms.transactions:
+            self.cached.detours = self._detours
+        if terms.transactions or terms.stale_ms:
+            libraries.watch()
         self._misses = misses.Misses(self.usage)
         self.readings = arguments.Readings(self.function, self.signature, self.usage.label)
         self.versions = versions.Versions(node, prefix, is_private=is_alone)
-        self.invalidation = invalidation.Invalidation(node, names, self.signature, self.readings, self.versions)
+        self.invalidation = invalidation.Invalidation(node, self.terms, self.signature, self.readings, self.versions)
         described = None if name is not None or is_alone else [
             descriptions.describe_source(self.function) if version is None else None, self.signature.parameter_names,
             declared.template, sorted(self.signature.ignored), sorted(declared.tags), declared.channel,
@@ -221,8 +227,8 @@ class Definition:
 
     # -- asking ----------------------------------------------------------------------------
 
-    async def _ask(self, call: Call, flags: int) -> Hit:
-        is_uncached, work = self.runs_uncached(call), self._work(call)
+    async def _ask(self, call: Call, flags: int, work: Work | None = None) -> Hit:
+        is_uncached, work = self.runs_uncached(call, flags), work or self._work(call)
         try:
             if is_uncached:
                 hit = loaded(await work.acall() if self.is_async else work.call())
@@ -241,8 +247,8 @@ class Definition:
             verifier(work, hit, await work.acall() if self.is_async else work.call())
         return hit
 
-    def runs_uncached(self, call: Call) -> bool:
-        return bypassing.get() or self.signature.is_alone(call.key) or self._has_no_key(call)
+    def runs_uncached(self, call: Call, flags: int = 0) -> bool:
+        return (bypassing.get() and not flags & FRESH) or self._has_no_key(call)
 
     def _has_no_key(self, call: Call) -> bool:
         if call.uncached:
@@ -250,13 +256,17 @@ class Definition:
         return bool(call.uncached)
 
     def _miss(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        return run_to_end(self._ask(self.signature.call(key, args, kwargs), LOADS)).value
+        return (self._hit_on_detour(key) or run_to_end(self._ask(self.signature.call(key, args, kwargs), LOADS))).value
 
     def _amiss(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         return self._named(self._aload(key, args, kwargs))
 
     async def _aload(self, key: bytes, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
-        return (await self._ask(self.signature.call(key, args, kwargs), LOADS)).value
+        return (self._hit_on_detour(key) or await self._ask(self.signature.call(key, args, kwargs), LOADS)).value
+
+    def _hit_on_detour(self, key: bytes) -> Hit | None:
+        """C has not looked, if a transaction of this process has invalidated something. It may be another caller's."""
+        return self._peek(key) if self._detours and Definition.verifier is None else None
 
     def _named(self, coroutine: Any) -> Any:
         """Tasks, and the warning that it was never awaited, name the user's function."""
@@ -297,7 +307,9 @@ class Definition:
         return self._peek(key) or await self._ask(self.signature.call(key, args, kwargs), LOADS)
 
     def _peek(self, key: bytes) -> Hit | None:
-        hit = MISS if self.cached.is_unprepared or bypassing.get() else self._node.native.peek(key, self.terms.pickle)
+        if self.cached.is_unprepared or bypassing.get() or (self._detours and self.invalidation.is_pending()):
+            return None
+        hit = self._node.native.peek(key, self.terms.pickle)
         return None if hit is MISS else self.usage.count(hit)
 
     def refresh(self, /, *args: Any, **kwargs: Any) -> Any:
@@ -308,17 +320,22 @@ class Definition:
         return self._named(refreshing) if self.is_async else run_to_end(refreshing)
 
     async def _refresh(self, call: Call, key: Key) -> Any:
+        caller, work = self._caller, self._work(call)
         if self._drops_group_first(call, key):
-            await self._caller.change(*deletions.of_keys([key]))
+            with self.invalidation.own_deletes(call):
+                await caller.change(*deletions.of_keys([key]))
         begun = time.monotonic()
-        hit = await self._ask(call, LOADS | FRESH)
-        await self._caller.change(*deletions.after_refresh(key))
-        # If the function fails, a refresh may return the old result, which then stays.
-        if hit.tier == "load" and not hit.stale and not self.runs_uncached(call):
-            if self.is_async:
-                await self.invalidation.aend_refresh(key, call.args, call.kwargs, begun)
-            else:
-                self.invalidation.end_refresh(key, call.args, call.kwargs, begun)
+        hit = await self._ask(call, LOADS | FRESH, work)
+        has_run = hit.tier == "load" and not hit.stale and not call.uncached    # else the old result may stay
+        if work.draft.is_private:
+            if has_run:
+                await self.invalidation.end_private_refresh(caller, call)
+                work.draft.renew()
+            return hit.value
+        with self.invalidation.own_deletes(call):
+            await caller.change(*deletions.after_refresh(key))
+            if has_run:
+                await self.invalidation.end_refresh(caller, call, key, begun)
         return hit.value
 
     def _drops_group_first(self, call: Call, key: Key) -> bool:

@@ -22,10 +22,6 @@ MARKS = b"\0marks"          # a delete of this channel drops a tag, or a cache (
 MANY_END = "[]"             # of the name of a `cached_many` function, in keys
 READABLE_BYTES = 320        # of a key that is hashed: both names, and some of the values
 
-# If a function of `vary` returns this, the call runs its function, and neither reads nor stores a result.
-ALONE = object()
-ALONE_END = b"/v=!"
-
 # Functions that give what a call depends on besides its arguments.
 Vary = Callable[[], Any] | Iterable[Callable[[], Any]]
 
@@ -114,7 +110,7 @@ class Names:
     ) -> None:
         if not isinstance(copies, bool):
             raise TypeError(f"copies: True or False, not {checks.kind(copies)}")
-        self.prefix = (b"" if copies else b"(") + named("a cache", cache, version)
+        self.name, self.prefix = cache, (b"" if copies else b"(") + named("a cache", cache, version)
         self.functions = (vary,) if callable(vary) else tuple(checks.several("functions", vary))
         for function in self.functions:
             checks.function("vary: functions without arguments", function)
@@ -129,11 +125,7 @@ class Names:
 
     def _vary(self) -> bytes:
         """The end of each key."""
-        found = tuple([function() for function in self.functions])
-        for one in found:
-            if one is ALONE:
-                return ALONE_END
-        return b"/v=" + text(found)
+        return b"/v=" + text(tuple([function() for function in self.functions]))
 
     def key(self, key: str | bytes) -> Key:
         """The canonical key of a raw one. A Key is returned as it is."""

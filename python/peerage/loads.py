@@ -17,17 +17,19 @@ import inspect
 import signal
 import traceback
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
-from typing import Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 
 from . import checks, errors, greenlets
 from ._changes import Place
-from ._native import MISS, PASS_TYPE, WHOLE_BYTES_MAX, Error, Hit, Load, Node, chain
-from ._provisional import Draft, held_value
+from ._load_ends import fail, finish, needs_pieces, withdraw, write_pieces
+from ._native import Hit, Load, Node, chain
 from .greenlets import run_to_end
 from .keys import without_versions
-from .processes._connections import async_job_connections, job_connections
 from .terms import Item, Loaded, Terms
 from .tracing import trace_here, within_trace
+
+if TYPE_CHECKING:
+    from ._transactions.drafts import Draft
 
 T = TypeVar("T")
 NOTHING = contextlib.nullcontext()
@@ -45,11 +47,28 @@ def ends_caller(error: BaseException) -> bool:
     return any(frame.f_code in handlers for frame, _ in traceback.walk_tb(error.__traceback__))
 
 
+class _NoDraft(contextlib.nullcontext[None]):
+    """Stands in for the Draft of a function that has nothing to do with transactions."""
+
+    is_watching = is_in_transaction = is_involved = is_private = remembers = False
+
+
+NO_DRAFT = cast("Draft", _NoDraft())
+
+
+def draft_for(node: Node, terms: Terms) -> Draft:
+    if not (terms.transactions or terms.stale_ms):
+        return NO_DRAFT
+    from ._transactions.drafts import Draft
+
+    return Draft(node, terms)
+
+
 class Work:
     """One call of a function, and the terms of its result. `loader` is the name by which the owner
     finds the function, if it runs there. `around` makes a context manager for each such run."""
 
-    __slots__ = ("terms", "function", "args", "kwargs", "loader", "at_owner", "around", "tags", "place")
+    __slots__ = ("terms", "function", "args", "kwargs", "loader", "at_owner", "around", "tags", "place", "draft")
 
     def __init__(
         self, terms: Terms, function: Callable[..., Any], args: tuple[Any, ...] = (),
@@ -58,6 +77,7 @@ class Work:
     ) -> None:  # fmt: skip
         self.terms, self.function, self.args, self.kwargs = terms, function, args, kwargs or {}
         self.tags, self.place = tags, place
+        self.draft = NO_DRAFT       # of its run
         self.loader, self.at_owner, self.around = loader, at_owner, around
 
     def call(self) -> Any:
@@ -79,22 +99,25 @@ class Work:
 
 
 class Running:
-    """A load while its function runs: reports what comes of it."""
+    """A load while its function runs: reports what comes of it. Without a load, the run is for its transactions alone."""
 
-    def __init__(self, node: Node, work: Work, load: Load, *, is_async: bool = False) -> None:
+    def __init__(
+        self, node: Node, work: Work, load: Load | None, draft: Draft | None = None, *, is_async: bool = False
+    ) -> None:
         self._node, self._terms, self._load, self._is_async = node, work.terms, load, is_async
+        self._load_id = load.load_id if load is not None else 0
         self.work, self._begun, self._told = work, False, False
-        self.draft = Draft(node, work.terms, [load.load_id], finish)
+        self._draft = work.draft = draft or draft_for(node, work.terms)
 
     async def run(self) -> Hit:
         """Its own caller gets the very object that the function returned."""
-        work, links = self.work, list(self._load.chain)
-        self._begun = True
-        if not self._is_async and (held := held_value(self._node, work.terms, self._load.load_id, work.place[0])) is not MISS:
-            return Hit((held, "local", 0, False))
+        work, draft, links = self.work, self._draft, list(chain.get() if self._load is None else self._load.chain)
         token = chain.set(links)
         try:
-            with self.draft:
+            self._begun = True
+            if self._load_id and work.terms.transactions:
+                draft.take(work.place[0], self._load_id)
+            with draft:
                 try:
                     if self._is_async or work.around is not None:
                         result = await work.acall(self) if self._is_async else work.call()
@@ -102,11 +125,13 @@ class Running:
                         with work.terms.usage.run(work.terms.expected):
                             result = work.function(*work.args, **work.kwargs)
                 except BaseException as error:
-                    if not (self._told or ends_caller(error) or self.draft.uncommitted):
+                    if not (self._told or ends_caller(error)):
                         await self._fail(error)
                     raise
-                if not self._told:
-                    await self._finish(result)
+                if items := self._pack(result):
+                    if needs_pieces(self._node, items):
+                        items = await self._run_blocking(write_pieces, self._node, self._terms, items)
+                    self._finish(items)
             return loaded(result)
         finally:
             self.give_up()
@@ -116,13 +141,15 @@ class Running:
 
     def tell(self, result: Any) -> None:
         """Give the result to those who wait, while the function goes on. It then returns for its own caller alone."""
-        self._share(self._terms.items(self._node, result, self.work.tags))
+        if items := self._pack(result):
+            self._finish(items)
 
     def give_up(self) -> None:
         """The function has no result. Unless one was told, the next caller who waits runs it."""
         if not self._told:
             self._told = True
-            self._node.lose(self._load.load_id)
+            if self._load_id:
+                self._node.lose(self._load_id)
 
     async def _run_blocking(self, function: Callable[..., T], *arguments: Any) -> T:
         if self._is_async:
@@ -131,28 +158,31 @@ class Running:
 
     async def _fail(self, error: BaseException) -> None:
         """An expected exception is an answer, for which an older result must make way."""
-        if isinstance(error, self._terms.expected) and self._node.has_older(self._load.load_id):
-            await self._run_blocking(withdraw, self._node, [self.work.place])
+        place, tags = self.work.place, self.work.tags
+        self._told = self._draft.is_involved and bool(self._draft.keep_error({place: tags}, error))
+        if self._told or not self._load_id:
+            return
+        if isinstance(error, self._terms.expected) and self._node.has_older(self._load_id):
+            await self._run_blocking(withdraw, self._node, [place])
         self._told = True
-        fail(self._node, self._terms, {self._load.load_id: self.work.tags}, error)
+        fail(self._node, self._terms, {self._load_id: tags}, error)
 
-    async def _finish(self, result: Any) -> None:
+    def _pack(self, result: Any) -> list[Item] | None:
+        """The entries that finish the load. None: there is no load, or a transaction has kept them."""
+        if self._told or not (self._load_id or self._draft.remembers):
+            return None
         items = self._terms.items(self._node, result, self.work.tags)
-        if needs_pieces(self._node, items) and not self.draft.uncommitted:
-            items = await self._run_blocking(write_pieces, self._node, self._terms, items)
-        self._share(items)
+        self._told = self._draft.is_involved and bool(self._draft.keep({self.work.place: items}))
+        return None if self._told else items
 
-    def _share(self, items: list[Item]) -> None:
+    def _finish(self, items: list[Item]) -> None:
         self._told = True
-        if self.draft.uncommitted:
-            self.draft.hold(self._load.load_id, self.work.place, items)
-        else:
-            finish(self._node, self._terms, self._load.load_id, items)
+        finish(self._node, self._terms, self._load_id, items)
 
-    def lose_unless_begun(self, _: object) -> None:
+    def lose_unless_begun(self, _: object = None) -> None:
         """A task that is cancelled before its first step never enters its function."""
         if not self._begun:
-            self._node.lose(self._load.load_id)
+            self.give_up()
 
     @contextlib.contextmanager
     def preparing(self) -> Iterator[None]:
@@ -161,52 +191,8 @@ class Running:
             yield
         except Exception as error:
             self._begun = True
-            fail(self._node, self._terms, {self._load.load_id: self.work.tags}, error)
+            fail(self._node, self._terms, {self._load_id: self.work.tags}, error)
             raise
-
-
-def finish(node: Node, terms: Terms, load_id: int, items: list[Item]) -> None:
-    try:
-        if needs_pieces(node, items):
-            items = greenlets.run_blocking(write_pieces, node, terms, items)
-        node.finish(load_id, items)
-    except BaseException:
-        node.lose(load_id)
-        raise
-
-
-def write_pieces(node: Node, terms: Terms, items: list[Item]) -> list[Item]:
-    from ._pieces import write_results
-
-    return write_results(node, terms, items)
-
-
-def fail(node: Node, terms: Terms, tags_by_load: Mapping[int, Sequence[str]], error: BaseException) -> None:
-    """An exception refers to its function's variables, such as a request. One that is kept must not
-    keep them, so it is made again for each caller if that can be done."""
-    encoded, kept_ms = errors.encode(error), terms.negative_ms
-    itself = None if kept_ms and errors.rebuild(encoded) is not None else error
-    for load_id, tags in tags_by_load.items():
-        if isinstance(error, terms.expected):
-            node.expect_error(load_id)
-        tagged = b""
-        with contextlib.suppress(TypeError, ValueError):        # a result with such tags is reported
-            tagged = terms.names.tags(tags if kept_ms else ())
-        node.fail(load_id, encoded, itself, kept_ms, tagged)
-
-
-def withdraw(node: Node, places: list[tuple[bytes, bytes]]) -> None:
-    """Delete the results that an expected exception has outdated. Blocks. Its caller gets that exception in any case."""
-    with contextlib.suppress(Error):
-        node.change_many(places, [], True)
-
-
-def needs_pieces(node: Node, items: list[Item]) -> bool:
-    """A result that no other process can get stays whole."""
-    for item in items:
-        if len(item.content) > WHOLE_BYTES_MAX and item.value_type != PASS_TYPE:
-            return bool(node.members() or node.stats()["redis_state"])
-    return False
 
 
 def loaded(result: Any) -> Hit:
@@ -229,7 +215,9 @@ def run_apart(node: Node, work: Work, load: Load) -> Hit:
 def run_for_others(node: Node, work: Work, load: Load) -> None:
     """`run_apart`, on a loader thread. What it raises has been told to those who wait."""
     with contextlib.suppress(BaseException), contextlib.ExitStack() as stack:
-        with Running(node, work, load).preparing():
+        with Running(node, work, load, NO_DRAFT).preparing():
+            from .processes._connections import job_connections
+
             stack.enter_context(job_connections(keeps=True))
         run_apart(node, work, load)
 
@@ -260,6 +248,8 @@ async def _arun_at(trace: bytes, run_it: Callable[[Running], Awaitable[Any]], ru
     with within_trace(trace):
         async with contextlib.AsyncExitStack() as stack:
             with running.preparing():
+                from .processes._connections import async_job_connections
+
                 await stack.enter_async_context(async_job_connections())
             return await run_it(running)
 

@@ -84,6 +84,7 @@ class Peers:
         self._node = Node(settings.check(given), observer, _answer)
         self._node.may_lack_settings = given.get("enable_peers") is None and "secret" in self._node.settings
         self._caches: WeakValueDictionary[Any, Cache] = WeakValueDictionary()
+        self._with_transactions: set[str] = set()       # names of caches
         self._parts: dict[Any, Any] = {}
 
     def _part(self, cls: Callable[[Any], T], argument: Any) -> T:
@@ -173,7 +174,7 @@ class Peers:
 
     def cache(
         self, name: str = "default", *, version: int | str | None = None, vary: Vary = (),
-        copies: bool = True, **options: Unpack[Options],
+        copies: bool = True, transactions: bool = False, **options: Unpack[Options],
     ) -> Cache:  # fmt: skip
         """The cache of this name. Its entries belong to the name, so all caches of one name share them;
         options belong to the object. With equal options it is the same object.
@@ -185,10 +186,25 @@ class Peers:
           `copies=False`, they wait for the two nodes that keep the value, and all others ask these each time. That
           suits sessions, and other values that change as often as they are read. A cache with copies and one
           without share nothing, even under one name.
+        - `transactions`: its functions and invalidations follow the transactions of SQLAlchemy and Django. Others get
+          nothing that was made of uncommitted rows, and invalidations happen again after the commit. Each declaration
+          of this name must say the same.
         - For the other options see `Options`."""
-        made = Cache(self._node, name, version, vary, copies, options)
+        if not isinstance(transactions, bool):
+            raise TypeError(f"transactions: True or False, not {checks.kind(transactions)}")
+        made = Cache(self._node, name, version, vary, copies, options, transactions)
+        if transactions != (name in self._with_transactions):
+            self._declare_transactions(made, transactions)
         made._peers = self
         return self._caches.setdefault(made.identity, made)
+
+    def _declare_transactions(self, made: Cache, transactions: bool) -> None:
+        """An invalidation through a declaration without them would not be repeated."""
+        earlier = [one._terms for one in self._caches.values()] + [one.terms for one in self._node.registry.by_prefix().values()]
+        if not transactions or any(terms.names.name == made.name for terms in earlier):
+            raise ValueError(f"the cache {checks.shown(made.name)} is declared both with transactions=True and without. "
+                             "Declare it once, and import it where you need it")
+        self._with_transactions.add(made.name)
 
     def counter(self, name: str, *, window: Seconds = 60.0) -> Counter:
         """A counter that is summed over all nodes, and begins anew with each window of time. The same name and window

@@ -73,7 +73,8 @@ class ResultClasses:
 
     def _cure(self, cls: type) -> str:
         if not isinstance(self._annotated, Returned) or fields_of(cls) is None:
-            return "return plain values, such as a dict of its fields, or pass pickle=True"
+            return ("return plain values, such as a dict of its fields, or pass pickle=True. A pickled row of an ORM comes "
+                    "back detached, so changes to it are not saved")
         if self._annotated in _unread:
             return "a name in the return annotation is not defined at run time; import it, or pass pickle=True"
         return "use plain values, a return annotation that names its class, or pickle=True"

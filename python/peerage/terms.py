@@ -125,7 +125,7 @@ class Terms:
         self.load_timeout_ms = to_ms(load_timeout, "load_timeout") if load_timeout is not None else 0
         self.timeout_ms = to_ms(timeout, "timeout") if timeout is not None else 0
         self.pickle, self.expected = pickle, expected
-        self.transactions: Callable[[], list[Any]] | None = None        # see _provisional.py
+        self.transactions: frozenset[str] = frozenset()     # the libraries whose transactions it follows
         self.lookup_flags = 0       # of every question without a loader
         self.usage = Usage(names)
         self.function_name = f"a loader of {self.usage.cache}"

@@ -24,7 +24,7 @@ import pydantic
 import pytest
 
 import peerage
-from peerage.keys import ALONE, is_readable
+from peerage.keys import is_readable
 
 pytestmark = pytest.mark.quick
 
@@ -573,21 +573,3 @@ def test_functions_made_by_one_function_do_not_mix(cache):
     del first
     gc.collect()
     assert gone() is None, "nothing keeps one that was made for a request"
-
-
-@pytest.mark.parametrize("text", ["short", "long" * 1000])
-def test_a_call_that_must_be_alone_is_never_shared(text):
-    """`vary` may say so, as Django's integration does in some transactions."""
-    runs, answers = [], [None]
-    cache = peerage.Peers().cache("alone", vary=lambda: answers[0])
-
-    @cache.cached
-    def run(text):
-        runs.append(text)
-        return len(runs)
-
-    assert (run(text), run(text)) == (1, 1)
-    answers[0] = ALONE
-    assert (run(text), run(text)) == (2, 3)
-    answers[0] = None
-    assert run(text) == 1

@@ -37,4 +37,7 @@ enum err {
 /* A constant text for `code`; never NULL. */
 const char *err_text(int code);
 
+/* As the error of a load: it has not failed, but a transaction keeps its result. No release can make an exception of it. */
+#define ERROR_HELD "peerage: held"
+
 #endif

@@ -7,15 +7,25 @@
  *   2. Later it asks again, with MESSAGE_HAS_RESULT, and gets a load without waiting for another's.
  *   3. If the basis still holds, nothing has invalidated the key in between. The old result then
  *      finishes the new load.
+ *
+ * A caller may also read a snapshot that is older than its load. It notes a *moment* when the snapshot
+ * begins: the greatest version of all deletes and marks that its node has heard of. Every node hears
+ * them, and gives later ones greater versions, so no two clocks are compared. Only for those that the
+ * node can't have heard is the moment at least a recent time.
  */
 #include "core/cache/cache_state.h"
 
-void cache_note_grant(struct cache *s, uint64_t load_id, struct grant grant)
+#define UNHEARD_MS 1000u        /* far more than the clocks of peers differ */
+#define UNHEARD_ALONE_MS 2u     /* processes that share only the second tier hear none of the others' */
+
+void cache_note_grant(struct cache *s, uint64_t load_id, struct grant grant, uint64_t last_write)
 {
     struct flight *f = flights_by_id(s->flights, load_id);
 
-    if (f)
-        f->grant = grant;
+    if (!f)
+        return;
+    f->grant = grant;
+    f->granted_write = last_write;
 }
 
 bool cache_basis(struct cache *s, uint64_t load_id, uint64_t now_ms, struct basis *out)
@@ -45,4 +55,29 @@ bool cache_basis_holds(struct cache *s, uint64_t load_id, const struct basis *th
         return false;
     tags.mark_id = then->mark_id;
     return !marks_later(store_marks(s->store), f->key, &tags, 0);
+}
+
+uint64_t cache_last_invalidation(struct cache *s)
+{
+    return max_u64(store_last_buried(s->store), cache_last_mark(s));
+}
+
+uint64_t cache_unheard_ms(const struct cache *s) { return cache_is_alone(s) ? UNHEARD_ALONE_MS : UNHEARD_MS; }
+
+bool cache_invalidated_since(struct cache *s, const struct since *since, uint64_t load_id, uint64_t now_ms)
+{
+    const struct flight *f = flights_by_id(s->flights, load_id);
+    struct tags tags = since->tags;
+
+    if (!since->key.bytes)
+        return cache_last_invalidation(s) > since->version;
+    if (!f && since->age_ms >= deletes_remembered_ms(s) + cache_unheard_ms(s))
+        return true;
+    if (f && max_u64(f->delete_id, f->granted_write) > since->version)
+        return true;
+    if (f && f->grant.mark_id > max_u64(cache_last_mark(s), since->version))
+        return true;            /* its tag is unknown here */
+    tags.mark_id = since->version;
+    return cache_last_delete(s, since->key, since->channel, now_ms) > since->version ||
+           marks_later(store_marks(s->store), since->key, &tags, 0);
 }

@@ -182,11 +182,22 @@ struct basis {
     uint64_t version, mark_id, at_ms;
     struct grant grant;
 };
-void cache_note_grant(struct cache *, uint64_t load_id, struct grant);
+void cache_note_grant(struct cache *, uint64_t load_id, struct grant, uint64_t last_write);
 /* Call it before the function. False: the basis is unknown. */
 bool cache_basis(struct cache *, uint64_t load_id, uint64_t now_ms, struct basis *out);
 /* May a result with these tags, made on an earlier basis, finish this load of its key? */
 bool cache_basis_holds(struct cache *, uint64_t load_id, const struct basis *then, struct tags, uint64_t now_ms);
+/* For a result that is made of a snapshot (basis.c). */
+struct since {
+    struct span key, channel;
+    struct tags tags;
+    uint64_t version, age_ms;   /* of the snapshot's moment */
+};
+uint64_t cache_last_invalidation(struct cache *);
+/* An invalidation that this node has not heard of counts as past if its version is so old. */
+uint64_t cache_unheard_ms(const struct cache *);
+/* load_id may be 0. */
+bool cache_invalidated_since(struct cache *, const struct since *, uint64_t load_id, uint64_t now_ms);
 /* An event loop is gone: its waiters leave, its loads are lost. */
 void cache_client_gone(struct cache *, void *client, uint64_t now_ms, struct effects *);
 

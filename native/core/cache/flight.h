@@ -224,6 +224,7 @@ struct flight {
     struct tags error_tags;     /* those that a result would have had */
     uint64_t error_stamp;       /* of the definition whose error is being reported */
     struct grant grant;
+    uint64_t granted_write;     /* the version of the key's last write; the second tier's grant has a sum */
     uint64_t begun_mark_id;     /* the last mark known when it began, */
     uint64_t mark_id;           /* and when its function began; 0: none ran here */
     uint64_t channel_hash;

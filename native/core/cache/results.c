@@ -317,8 +317,10 @@ bool fail_flight(struct cache *s, struct flight *f, struct blob *error,
 {
     struct flight *hedged = takeover_hedged_by(s, f);
     bool first = !(hedged ? hedged : f)->failed && !f->registered && !f->is_expected && negative_ttl_ms == 0;
+    bool is_held = span_equal(span_of(error->at, error->bytes), span_of(ERROR_HELD, sizeof ERROR_HELD - 1));
 
-    s->stats.loads_failed += !f->is_expected;
+    s->stats.loads_failed += !f->is_expected && !is_held;
+    s->stats.loads_lost += is_held;
     s->stats.loads_finished += f->is_expected;
     if (hedged && first) {
         hedged->failed = true;

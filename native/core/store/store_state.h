@@ -93,6 +93,7 @@ struct store {
     store_evicted *on_eviction;     /* of a set value; may be NULL */
     void *eviction_context;
     struct tombstones lasting, brief;       /* versions.h */
+    uint64_t last_buried;
     uint64_t floors_since_ms, floors_until_ms;
     struct map bundled;         /* bundled.h */
     struct map decoded;         /* decoded.h; oldest first */

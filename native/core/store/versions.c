@@ -89,11 +89,14 @@ void store_forget(struct store *s, struct span key)
     forget_lasting(s, hash, UINT64_MAX);
 }
 
+uint64_t store_last_buried(const struct store *s) { return s->last_buried; }
+
 bool store_bury(struct store *s, const struct tombstone *t, bool lasting, uint64_t now_ms)
 {
     uint64_t hash = siphash_span(&s->hash_key, t->name), before = s->keys.items;
     struct entry *e = store_find(s, t->name, (uint32_t)hash);   /* of a channel: it may stand alone */
 
+    s->last_buried = max_u64(s->last_buried, t->version);
     if (e && e->version < t->version) {
         manifests_note(s, e, NULL);
         store_remove(s, e);

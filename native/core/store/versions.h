@@ -31,6 +31,8 @@ bool store_look_up(struct store *, const struct store_item *name, uint64_t now_m
 
 /* Remove the older entries of the key or channel, and remember the tombstone. True: there were some. */
 bool store_bury(struct store *, const struct tombstone *, bool lasting, uint64_t now_ms);
+/* The greatest version that store_bury has got. */
+uint64_t store_last_buried(const struct store *);
 /* Remove the key's entry, all trace of that entry's version, and its lasting tombstone. */
 void store_forget(struct store *, struct span key);
 struct tombstones *store_tombstones(struct store *, bool lasting);

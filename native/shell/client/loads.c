@@ -8,6 +8,7 @@
 #include "core/base/errors.h"
 #include "core/base/memory.h"
 #include "core/protocol/seal.h"
+#include "core/replication/outside_clock.h"
 #include "shell/client/client.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
@@ -495,6 +496,42 @@ int peerage_basis_holds(peerage *p, uint64_t load_id, const struct peerage_basis
     bool holds = cache_basis_holds(node_cache(p->node), load_id, &basis, hashed, t.now_ms);
     locked_end(p, &t);
     return holds;
+}
+
+/* The time in the versions that this node would make now. */
+static uint64_t clock_ms(peerage *p, const struct locked *t)
+{
+    return t->now_ms + replication_ahead_ms(node_replication(p->node));
+}
+
+uint64_t peerage_moment(peerage *p)
+{
+    struct locked t;
+
+    if (shell_is_foreign(p))
+        return 0;
+    locked_begin(p, &t);
+    struct cache *s = node_cache(p->node);
+    uint64_t moment = max_u64(cache_last_invalidation(s), replication_version_at(clock_ms(p, &t) - cache_unheard_ms(s)));
+    locked_end(p, &t);
+    return moment;
+}
+
+int peerage_invalidated_since(peerage *p, uint64_t moment, const struct peerage_ask *name, uint64_t load_id,
+                              const char *tags, size_t tags_bytes)
+{
+    struct span key = span_of(name->key, name->key_bytes);
+    struct since since = {.key = key, .channel = name->channel_bytes ? span_of(name->channel, name->channel_bytes) : key,
+                          .version = moment};
+    struct locked t;
+
+    if (shell_is_foreign(p) || !read_tags(p, &(struct peerage_item){.tags = tags, .tags_bytes = tags_bytes}, &since.tags))
+        return 1;
+    locked_begin(p, &t);
+    since.age_ms = clock_ms(p, &t) - min_u64(clock_ms(p, &t), replication_version_ms(moment));
+    bool is_invalidated = cache_invalidated_since(node_cache(p->node), &since, load_id, t.now_ms);
+    locked_end(p, &t);
+    return is_invalidated;
 }
 
 int peerage_fail(peerage *p, uint64_t load_id, const void *error, size_t bytes, void *object,

@@ -426,7 +426,7 @@ static void take_load(struct client_question *q, enum failover_step step, struct
     bool holds = false;
 
     if (permit)
-        cache_note_grant(s, q->load_id, (struct grant){q->delete_id, q->permit_mark_id});
+        cache_note_grant(s, q->load_id, (struct grant){q->delete_id, q->permit_mark_id}, q->delete_id);
     if (!permit && (q->gone || step == FAILOVER_PERMITTED))     /* or no memory: ask again */
         cache_lose(s, q->load_id, t->now_ms, &t->effects);
     else if (permit)

@@ -156,7 +156,8 @@ static void load(struct redis *r, struct ask *a, uint64_t now_ms)
 
     locked_begin(p, &t);
     cache_note_grant(node_cache(p->node), a->of_load.hash,
-                     (struct grant){a->delete_ids[0] + a->delete_ids[1], a->mark_id});      /* either may change */
+                     (struct grant){a->delete_ids[0] + a->delete_ids[1], a->mark_id},       /* either may change */
+                     max_u64(a->delete_ids[0], a->delete_ids[1]));
     bool loads = cache_tier_load(node_cache(p->node), a->of_load.hash, t.now_ms, &t.effects);
     locked_end(p, &t);
     if (loads && a->tier.leased) {

@@ -13,7 +13,7 @@ from .. import checks, tracing
 from .._changes import Change, Place
 from .._native import MISS, Hit, batch_keys, bypassing
 from .._values.signatures import POSITIONAL
-from ..asking import Report, achange, change
+from ..asking import Report, ainvalidate, invalidate
 from ..call_keys import VARIABLE, Arguments, Call
 from ..functions import BoundFunction, Definition
 from ..greenlets import run_to_end
@@ -149,7 +149,7 @@ class ManyDefinition(Definition):
         return _present(call.ids, entries)
 
     def _peek(self, keys: list[bytes]) -> list[Any]:
-        if bypassing.get() or Definition.verifier is not None:
+        if bypassing.get() or Definition.verifier is not None or self.invalidation.is_pending():
             return [MISS] * len(keys)
         entries = self._node.native.peek_batch(keys, self.terms.pickle)
         self.cached.hits += len(keys) - entries.count(MISS)
@@ -186,22 +186,18 @@ class ManyDefinition(Definition):
 
     def invalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """Delete the results of these ids on every node."""
-        return change(self._node, *self._deletions(ListCall(self, args, kwargs), self.versions.others())).report
+        changes = self._deletions(ListCall(self, args, kwargs), self.versions.others())
+        return invalidate(self._node, self.terms, changes).report
 
     async def ainvalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """`invalidate`, from an event loop."""
         changes = self._deletions(ListCall(self, args, kwargs), await self.versions.aothers())
-        return (await achange(self._node, *changes)).report
+        return (await ainvalidate(self._node, self.terms, changes)).report
 
     def _deletions(self, call: ListCall, others: list[bytes]) -> list[Change]:
         return deletions.of_keys(
             key for one in call.ids for key in self.invalidation.keys(*call.arguments(one), others)
         )
-
-    def repeatable(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments:
-        """These arguments for later, when the caller's iterator is used up or its list has changed."""
-        call = ListCall(self, args, kwargs)
-        return call.arguments(call.ids)
 
 
 def _find_list(function: Callable[..., Any], parameters: list[Parameter]) -> tuple[str, int | None]:

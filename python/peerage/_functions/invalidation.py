@@ -12,11 +12,14 @@ from .. import _deletions as deletions
 from .. import greenlets
 from .._changes import Change, Report, Verb
 from .._config.environment import warn_once
+from .._loading.callers import Caller
 from .._native import Error
-from ..asking import achange, change
-from ..call_keys import Signature
-from ..keys import MARKS, Key, Names
+from .._transactions.transaction import current, excused, invalidators, repeated
+from ..asking import ainvalidate, change, invalidate
+from ..call_keys import Call, Signature
+from ..keys import MARKS, Key
 from ..node import Node
+from ..terms import Terms
 from .arguments import Readings
 from .versions import Versions, mark_of
 
@@ -26,8 +29,8 @@ RELEASES_WITHOUT_FUNCTION_MARKS = b"0.0.", b"0.1.", b"0.2.", b"0.3."
 class Invalidation:
     """Of one function."""
 
-    def __init__(self, node: Node, names: Names, signature: Signature, readings: Readings, versions: Versions) -> None:
-        self._node, self._names, self._signature = node, names, signature
+    def __init__(self, node: Node, terms: Terms, signature: Signature, readings: Readings, versions: Versions) -> None:
+        self._node, self._terms, self._names, self._signature = node, terms, terms.names, signature
         self._readings, self._versions = readings, versions
 
     def warn_if_private(self) -> None:
@@ -48,41 +51,53 @@ class Invalidation:
 
     def delete(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Report:
         keys = self.keys(args, kwargs, self._versions.others())
-        return change(self._node, *deletions.of_keys(keys)).report
+        return invalidate(self._node, self._terms, deletions.of_keys(keys)).report
 
     async def adelete(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Report:
         keys = self.keys(args, kwargs, await self._versions.aothers())
-        return (await achange(self._node, *deletions.of_keys(keys))).report
+        return (await ainvalidate(self._node, self._terms, deletions.of_keys(keys))).report
 
     def delete_all(self) -> Report:
         self.warn_if_private()
-        return drop_all(self._node, self._versions)
+        node, prefixes = self._node, (self._versions.prefix, *self._versions.others())
+        return _with_older_workers(node, invalidate(node, self._terms, list(map(mark_of, prefixes))).report)
 
     async def adelete_all(self) -> Report:
         self.warn_if_private()
         node, prefixes = self._node, (self._versions.prefix, *await self._versions.aothers())
-        report = (await achange(node, *map(mark_of, prefixes))).report
+        report = (await ainvalidate(node, self._terms, list(map(mark_of, prefixes)))).report
         return await asyncio.to_thread(_name_older_workers, node, report) if node.enabled else report
 
-    def end_refresh(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any], begun: float) -> None:
-        """Drop the older copies of `key`, and the call's results under other versions, except for its neighbours. The
-        caller has its result, so a failure here is none of the refresh."""
+    async def end_refresh(self, caller: Caller, call: Call, key: Key, begun: float) -> None:
+        """Drop the older copies of `key`, and the call's results under other versions. The caller has its result, so a
+        failure here is none of the refresh."""
         with contextlib.suppress(Error):
             if self._node.enabled:
-                change(self._node, _renewal(key, begun))
-            change(self._node, *self._beside(key, args, kwargs, self._versions.others()))
+                await caller.change(_renewal(key, begun))
+            # A key that varies is deleted by its channel, which may hold the new result.
+            await caller.change(*deletions.of_keys(
+                one for one in await self._outdated_by_refresh(caller, call)
+                if (one.channel != key.channel if key.varies else one != key)))
 
-    async def aend_refresh(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any], begun: float) -> None:
-        with contextlib.suppress(Error):
-            if self._node.enabled:
-                await achange(self._node, _renewal(key, begun))
-            await achange(self._node, *self._beside(key, args, kwargs, await self._versions.aothers()))
+    async def end_private_refresh(self, caller: Caller, call: Call) -> None:
+        """Only a transaction has the new result, so the old one goes."""
+        changes = deletions.of_keys(await self._outdated_by_refresh(caller, call))
+        with repeated(self._node.native, self._terms, changes, is_wide=False):
+            await caller.change(*changes)
 
-    def _beside(self, key: Key, args: tuple[Any, ...], kwargs: dict[str, Any], others: list[bytes]) -> list[Change]:
-        """A key that varies is deleted by its channel, which may hold the new result."""
+    async def _outdated_by_refresh(self, caller: Caller, call: Call) -> list[Key]:
+        """The call's keys under all versions, except for its neighbours."""
+        others = await self._versions.aothers() if caller.is_async else self._versions.others()
         neighbours = self._versions.neighbours()
-        keys = self.keys(args, kwargs, [one for one in others if one not in neighbours])
-        return deletions.of_keys(one for one in keys if (one.channel != key.channel if key.varies else one != key))
+        return self.keys(call.args, call.kwargs, [one for one in others if one not in neighbours])
+
+    def own_deletes(self, call: Call) -> contextlib.AbstractContextManager[None]:
+        """Around those of a refresh."""
+        return excused(self._node.native, current(self._terms.transactions), [call.key])
+
+    def is_pending(self) -> bool:
+        """Has an open transaction of the caller invalidated something? Then a local hit may not be for it."""
+        return bool(invalidators(self._terms))
 
 
 def _renewal(key: Key, begun: float) -> Change:
@@ -92,7 +107,10 @@ def _renewal(key: Key, begun: float) -> Change:
 def drop_all(node: Node, versions: Versions) -> Report:
     """Mark all results of a function, under each of its versions."""
     prefixes = versions.prefix, *versions.others()
-    report = change(node, *map(mark_of, prefixes)).report
+    return _with_older_workers(node, change(node, *map(mark_of, prefixes)).report)
+
+
+def _with_older_workers(node: Node, report: Report) -> Report:
     return greenlets.run_blocking(_name_older_workers, node, report) if node.enabled else report
 
 

@@ -16,7 +16,7 @@ from typing import TypeVar
 
 from .. import _deletions as deletions
 from .._native import UnreachableError
-from ..asking import Report, change, get_many
+from ..asking import Report, get_many, invalidate
 from ..keys import KEY_BYTES_MAX, READABLE_BYTES, Key, channel_name
 from ..node import Node
 from ..processes import _roster
@@ -90,7 +90,8 @@ class Search:
                 "this process can't join the workers that use its PEER_STATE_DIR: their keys are left")
 
     def _delete(self, keys: list[str | bytes]) -> tuple[Report, int]:
-        done = change(self._node, *deletions.of_raw_keys(self._names, keys, self._channel))
+        changes = deletions.of_raw_keys(self._names, keys, self._channel)
+        done = invalidate(self._node, self._terms, changes, is_wide=False)
         return done.report, len(keys) if self._variant else done.existed        # nobody counts variants
 
     def _members(self) -> Iterator[pages.Source]:

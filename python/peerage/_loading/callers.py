@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Awaitable, Callable
+from itertools import chain, starmap
 from typing import Any, TypeVar
 
 from .. import _native, asking, greenlets
@@ -32,19 +33,29 @@ class Caller:
     def __init__(self, node: Node) -> None:
         self.node = node
 
-    async def ask(self, request: Request) -> Any:
-        """PASS if the node has closed: the caller goes on as without a cache."""
+    async def ask(self, request: Request, claims: list[Any]) -> Any:
+        """PASS if the node has closed: the caller goes on as without a cache.
+
+        A signal's handler may raise as soon as the engine returns. So the answer goes into `claims` without a step in
+        Python, and `lose` finds its load there."""
         try:
-            return self.node.ready().ask(*request)
+            claims[:] = starmap(self.node.ready().ask, (request,))
         except ClosedError:
             return PASS
+        return claims[0]
 
-    async def ask_batch(self, places: list[Place], common: Request) -> list[Any]:
-        """An answer for each key, as `peerage_ask_batch` gives them."""
+    def lose(self, claims: list[Any]) -> None:
+        """Give the loads among these answers to the next callers."""
+        while claims:
+            if type(answer := claims.pop()) is Load:
+                self.node.native.lose(answer.load_id)
+
+    async def ask_batch(self, places: list[Place], common: Request, claims: list[Any]) -> None:
+        """Add an answer for each key to `claims`, as `peerage_ask_batch` gives them."""
         native: Any = self.node.ready()
         if not isinstance(native, greenlets.HubNode):
-            answers: list[Any] = native.ask_batch(places, places, common)
-            return answers
+            claims.extend(chain.from_iterable(starmap(native.ask_batch, ((places, places, common),))))
+            return
         from gevent.event import Event  # type: ignore[import-untyped]
 
         event = Event()
@@ -53,7 +64,7 @@ class Caller:
             native.wait(event.wait, None if seconds == math.inf else seconds)
             event.clear()
 
-        return await _Requests(self.node.native, native.client, event.set, sleep).ask(places, common)
+        claims += await _Requests(self.node.native, native.client, event.set, sleep).ask(places, common)
 
     async def lookup(self, terms: Terms, place: Place, flags: int) -> Any:
         return asking.lookup(self.node, terms, *place, flags)
@@ -73,13 +84,14 @@ class Caller:
 class TaskCaller(Caller):
     is_async = True
 
-    async def ask(self, request: Request) -> Any:
-        return await asking.ask_from_loop(self.node, request)
+    async def ask(self, request: Request, claims: list[Any]) -> Any:
+        claims[:] = (await asking.ask_from_loop(self.node, request),)
+        return claims[0]
 
-    async def ask_batch(self, places: list[Place], common: Request) -> list[Any]:
+    async def ask_batch(self, places: list[Place], common: Request, claims: list[Any]) -> None:
         client, event = await self.node.loop_client(), asyncio.Event()
         requests = _Requests(self.node.native, client, event.set, lambda seconds: next_change(event, seconds))
-        return await requests.ask(places, common)
+        claims += await requests.ask(places, common)
 
     async def lookup(self, terms: Terms, place: Place, flags: int) -> Any:
         return await asking.alookup(self.node, terms, *place, flags)

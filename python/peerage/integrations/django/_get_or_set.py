@@ -69,7 +69,7 @@ class _Default:
 def _fill(cache: Cache, name: str, default: _Default) -> Any:
     if default.is_work and not in_loop():
         try:
-            return cache.get_or_load(name, default.load)
+            return _door.fill(cache, name, default.load)
         except RecursiveLoadError:
             if default.has_run:     # the cycle is further in
                 raise
@@ -83,7 +83,7 @@ def _fill(cache: Cache, name: str, default: _Default) -> Any:
 async def _afill(cache: Cache, name: str, default: _Default) -> Any:
     if default.is_work:
         try:
-            return await cache.aget_or_load(name, default.aload)
+            return await _door.afill(cache, name, default.aload)
         except RecursiveLoadError:
             if default.has_run:
                 raise

@@ -38,7 +38,6 @@ from ._digests import OPAQUE, UNREAD, digest
 from ._inputs import CONTEXT, URLCONF, VISITOR, Inputs, headers_among, without_address
 from ._page_reports import Reports, name_of
 from ._stored_pages import CHECKED, Page, attributes_of
-from ._transactions import has_invalidated, written_transactions
 from ._visitors import DECLARE, SPLIT, Watch, names_visitor
 from .results import results
 
@@ -99,7 +98,7 @@ def cache_page(
             with contextlib.suppress(Error):        # such as a ClosedError: this worker is leaving the others
                 while one.key:
                     one.take(_door.get_or_load(results(), one.key, one.load))
-                if one.is_public and not written_transactions():
+                if one.is_public and not _door.has_written(results()):
                     _door.share_again(results(), one.full_key)
             if one.is_hit and Definition.verifier is not None:
                 with one.unconditional():
@@ -175,7 +174,7 @@ class _Visit:
             self.reports.unstored("the request has an Authorization, an X-Api-Key or a REMOTE_USER. Cache the view's data "
                                   "with @cached instead")
             return False
-        return not (bypassing.get() or has_invalidated())
+        return not (bypassing.get() or _door.has_invalidated(results()))
 
     def declare(self, found: list[Any]) -> None:
         """Add the results of `vary` to the key."""
@@ -295,7 +294,7 @@ class _Visit:
         try:
             if response.status_code != 200:
                 self.reports.refused(response.status_code)
-            if response.status_code != 200 or has_invalidated():
+            if response.status_code != 200 or _door.has_invalidated(results()):
                 return Loaded(None, ttl=UNSTORED_S, shared=False)
             _check_response(response)
             varies = self._varies(names_read)

@@ -12,16 +12,16 @@ from typing import TYPE_CHECKING, Any, Concatenate, cast, overload
 
 from django.conf import settings
 from django.core.cache.backends.base import get_key_func
+from django.db import connections  # noqa: F401  (`watch` looks for it)
 from django.utils.timezone import get_current_timezone_name
 from django.utils.translation import get_language
 
 from ... import _door, checks
 from ... import default as of_process
+from ..._transactions import libraries
 from ...asking import Report
 from ...cache import Cache
-from ...keys import ALONE
 from ._definitions import defined
-from ._transactions import has_invalidated, now_and_on_commit, written_transactions
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -31,11 +31,11 @@ if TYPE_CHECKING:
     from ...cache import Decorator, P, R, T
     from ...options import Options
 
+libraries.watch()       # from now on, so that no transaction begins unseen
+
 
 def _scope() -> object:
     """A `KEY_FUNCTION` may tell tenants apart, as it does for Django's own `cache_page`."""
-    if has_invalidated():
-        return ALONE
     options = settings.CACHES.get(settings.CACHE_MIDDLEWARE_ALIAS, {})
     if function := options.get("KEY_FUNCTION"):
         return str(_key_function(function)("peerage", options.get("KEY_PREFIX", ""), options.get("VERSION", 1)))
@@ -52,7 +52,7 @@ def results() -> Cache:
 
 def _varying_by(*vary: Callable[[], object]) -> Cache:
     cache = of_process.cache("django.results", vary=vary)
-    _door.terms(cache).transactions = written_transactions
+    _door.follow_transactions(cache, libraries.DJANGO)
     return cache
 
 
@@ -86,17 +86,7 @@ def cached(template: Any = None, /, *, localized: bool = True, **options: Any) -
     `offers.invalidate(7)` deletes at once, and again on commit."""
     if callable(template) or isinstance(template, classmethod):
         return cached(localized=localized, **options)(cast("Any", template))
-    decorate = _cache_for(localized).cached(template, **options)
-
-    def decorated(function: Any) -> Any:
-        made: Any = decorate(function)
-        native = made.definition.cached
-        native.invalidate = now_and_on_commit(native.invalidate)
-        native.invalidate_all = now_and_on_commit(native.invalidate_all)
-        native.refresh = _unless_written(native.refresh, native)
-        return made
-
-    return decorated
+    return _cache_for(localized).cached(template, **options)
 
 
 @overload
@@ -104,41 +94,13 @@ def cached_many(function: Callable[P, ById], /) -> CachedMany[P, ById]: ...
 @overload
 def cached_many(template: str | None = None, /, *, localized: bool = True, **options: Any) -> ManyDecorator: ...
 def cached_many(template: Any = None, /, *, localized: bool = True, **options: Any) -> Any:
-    """Decorate a function of a list of ids, as `Cache.cached_many` does. It follows languages, time zones and transactions,
-    as `cached` does."""
+    """Decorate a function of a list of ids, as `Cache.cached_many` does. It follows languages, time zones and
+    transactions, as `cached` does."""
     if callable(template) or isinstance(template, classmethod):
         return cached_many(localized=localized, **options)(cast("Any", template))
-    decorate = _cache_for(localized).cached_many(template, **options)
-
-    def decorated(function: Any) -> Any:
-        made: Any = decorate(function)
-        many = made.definition.cached
-        twice = now_and_on_commit(many.invalidate)
-
-        @functools.wraps(twice)
-        def invalidate(*args: Any, **kwargs: Any) -> Report:
-            args, kwargs = made.definition.repeatable(args, kwargs)
-            return twice(*args, **kwargs)
-
-        many.invalidate, many.invalidate_all = invalidate, now_and_on_commit(many.invalidate_all)
-        return made
-
-    return decorated
+    return _cache_for(localized).cached_many(template, **options)
 
 
-def _unless_written(refresh: Callable[..., Any], function: Any) -> Callable[..., Any]:
-    """A transaction that has written can't replace a result yet. It invalidates it, and runs the function for itself."""
-    @functools.wraps(refresh)
-    def either(*args: Any, **kwargs: Any) -> Any:
-        if not (has_invalidated() or written_transactions()):
-            return refresh(*args, **kwargs)
-        function.invalidate(*args, **kwargs)
-        return function(*args, **kwargs)
-
-    return either
-
-
-@now_and_on_commit
 def invalidate_tag(tag: str) -> Report:
     """Delete all results of `cached` functions, and all pages of `cache_page`, that have this tag."""
     return results().invalidate_tag(tag)

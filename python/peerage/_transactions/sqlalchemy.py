@@ -1,0 +1,179 @@
+"""Reports SQLAlchemy's transactions, plain and async.
+
+A session's transaction is known from its first use, before it has a connection. It then stands for its first connection
+too. Each further connection, and one without a session, has a transaction of its own.
+
+The events of dialects are used, because those of connections slow every statement down. No event follows the real
+COMMIT: an engine's comes before it, and a session's also after a savepoint. So `do_commit` is wrapped.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+import sqlalchemy
+from sqlalchemy import event
+from sqlalchemy.engine import Engine
+from sqlalchemy.orm import Session
+from sqlalchemy.util import await_only
+
+from . import libraries
+from .statements import aborts, is_snapshot
+from .transaction import Moments, Savepoint, Transaction, note_query
+
+KEY = "peerage.transaction"     # in the `info` of connections and sessions
+
+
+class _Begun(Transaction):
+    library = libraries.SQLALCHEMY
+
+    def __init__(self, session: Session | None = None) -> None:
+        super().__init__()
+        self._session: Callable[[], Any] = weakref.ref(session) if session is not None else lambda: None
+        self._root: Callable[[], Any] | None = None     # of its connection
+        self._is_autocommit = False
+        self.loaded_since = self.began
+        self.nested: dict[int, Savepoint] = {}      # a session sends its SAVEPOINT only with the next statement
+
+    def connect(self, connection: Any) -> None:
+        self._root = weakref.ref(connection.get_transaction())
+        level = connection.get_execution_options().get("isolation_level") or connection.default_isolation_level
+        self.reads_snapshot = _is_snapshot(level)
+        self._is_autocommit = getattr(connection, "_is_autocommit_isolation", bool)()
+        connection.info[KEY] = self
+        if "do_commit" not in vars(connection.dialect):
+            _wrap_commits(connection.dialect)
+
+    @property
+    def is_connected(self) -> bool:
+        return self._root is not None
+
+    def leave_session(self) -> None:
+        """A connection that the session was given may go on."""
+        self._session = lambda: None
+        if not self.is_open():
+            self.end()
+
+    def is_open(self) -> bool:
+        if self._root is None:
+            return not self.has_ended and self._session() is not None
+        return not self.has_ended and getattr(self._root(), "is_active", False)
+
+    def _has_unflushed(self) -> bool:
+        session = self._session()
+        return session is not None and bool(session.new or session.deleted or session.dirty)
+
+    def has_written(self) -> bool:
+        return (self.writes > 0 and not self._is_autocommit) or self._has_unflushed()
+
+    def memory(self) -> Moments | None:
+        """A session answers `get` from its objects, and a query does not renew their attributes."""
+        session = self._session()
+        return self.loaded_since if session is not None and (len(session.identity_map) or session.new) else None
+
+    def keep(self, result: Any, *, is_dependent: bool) -> None:
+        if is_dependent and not self._is_autocommit and self._has_unflushed():
+            self.writes += 1        # a rollback to a savepoint may undo these too
+        super().keep(result, is_dependent=is_dependent)
+
+
+_is_snapshot = functools.cache(is_snapshot)
+
+
+def _open_on(connection: Any) -> _Begun | None:
+    one: _Begun | None = connection.info.get(KEY)
+    return one if one is not None and one.is_open() else None
+
+
+# -- connections -----------------------------------------------------------------------------------------
+
+
+def _on_statement(cursor: Any, statement: str, *rest: Any) -> None:
+    connection = getattr(rest[-1], "root_connection", None)
+    if connection is None or connection.get_transaction() is None:
+        return note_query(None)
+    if (one := _open_on(connection)) is None:
+        one = _Begun()
+        one.connect(connection)
+    one.note_statement(statement)
+
+
+def _on_error(context: Any) -> None:
+    connection = context.connection
+    if connection is None or connection.closed or connection.invalidated or (one := _open_on(connection)) is None:
+        return
+    error, dialect = context.original_exception, context.dialect
+    if context.is_disconnect:
+        one.note_failure(aborts=True)
+    elif context.execution_context is not None and isinstance(error, dialect.loaded_dbapi.Error):
+        one.note_failure(aborts=aborts(dialect.name, connection.connection.driver_connection, error))
+
+
+def _wrap_commits(dialect: Any) -> None:
+    def commit(do_commit: Callable[..., None], connection: Any, *args: Any, **kwargs: Any) -> None:
+        one = _open_on(connection) if isinstance(getattr(connection, "info", None), dict) else None
+        if one is None:
+            return do_commit(connection, *args, **kwargs)
+        is_certain = False
+        try:
+            do_commit(connection, *args, **kwargs)
+            is_certain = True
+        finally:
+            if dialect.is_async and one.has_work_at_commit:
+                await_only(asyncio.shield(asyncio.to_thread(one.commit, is_certain=is_certain)))
+            else:
+                one.commit(is_certain=is_certain)
+
+    dialect.do_commit_twophase = functools.partial(commit, dialect.do_commit_twophase)
+    dialect.do_commit = functools.partial(commit, dialect.do_commit)
+
+
+# -- sessions --------------------------------------------------------------------------------------------
+
+
+def _on_session_begin(session: Session, transaction: Any) -> None:
+    earlier: _Begun | None = session.info.get(KEY)
+    if transaction.parent is None:
+        one = session.info[KEY] = _Begun(session)
+        if earlier is not None and not session.expire_on_commit and len(session.identity_map):
+            one.loaded_since = earlier.loaded_since
+        one.enter()
+    elif transaction.nested and earlier is not None:
+        earlier.nested[id(transaction)] = earlier.savepoint()
+
+
+def _on_session_connect(session: Session, transaction: Any, connection: Any) -> None:
+    own: _Begun | None = session.info.get(KEY)
+    if own is None or not own.is_open() or (other := _open_on(connection)) is own:
+        return
+    if other is None:
+        other = _Begun() if own.is_connected else own
+        other.connect(connection)
+    for invalidation in own.invalidations if other is not own else ():
+        other.note_invalidation(invalidation)
+    other.enter()
+
+
+def _on_session_rollback(session: Session, transaction: Any) -> None:
+    own: _Begun | None = session.info.get(KEY)
+    if own is not None and transaction.nested and (savepoint := own.nested.pop(id(transaction), None)):
+        own.roll_back_to(savepoint)
+
+
+def _on_session_end(session: Session, transaction: Any) -> None:
+    if transaction.parent is None and (own := session.info.get(KEY)) is not None:
+        own.leave_session()
+
+
+if not sqlalchemy.__version__.startswith(("0.", "1.")):
+    for _name in "do_execute", "do_executemany", "do_execute_no_params":
+        event.listen(Engine, _name, _on_statement)
+    event.listen(Engine, "handle_error", _on_error)
+    event.listen(Session, "after_transaction_create", _on_session_begin)
+    event.listen(Session, "after_begin", _on_session_connect)
+    event.listen(Session, "after_soft_rollback", _on_session_rollback)
+    event.listen(Session, "after_transaction_end", _on_session_end)

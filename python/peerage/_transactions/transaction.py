@@ -1,0 +1,362 @@
+"""One transaction: what it has written and invalidated. Also which transactions a caller has.
+
+A transaction belongs to each context in which it has run a statement. Threads of an ASGI request get copies of its
+context, so a middleware gives them a `Request` in common.
+"""
+
+from __future__ import annotations
+
+import abc
+import collections
+import contextlib
+import contextvars
+import itertools
+import logging
+import weakref
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, ClassVar, NamedTuple, Protocol
+
+from .. import greenlets
+from .._changes import Change, Place, Verb
+from .._native import Error, Node
+from ..terms import Terms
+from . import libraries
+from .statements import READ, Effect, effect_of
+
+if TYPE_CHECKING:
+    from .results import Result
+
+log = logging.getLogger("peerage")
+
+RESULTS_MAX = 10_000            # of one transaction,
+RESULT_BYTES_MAX = 64 << 20     # and their bytes before the last one
+EARLY_MAX = 1000                # invalidations of a request before its transaction
+
+EVERYTHING = b""        # a name of every result
+
+numbers = itertools.count(1)        # they order the beginnings of transactions and runs, and invalidations
+
+# The transactions that have invalidated something. While there is one, Python looks whose each call is.
+invalidating: set[Transaction] = set()
+
+_nodes: list[weakref.ref[Node]] = []        # whose caches follow transactions
+_mine: contextvars.ContextVar[tuple[Transaction, ...]] = contextvars.ContextVar("peerage.transactions", default=())
+_request: contextvars.ContextVar[Request | None] = contextvars.ContextVar("peerage.request", default=None)
+
+
+class Watcher(Protocol):
+    def note_query(self, transaction: Transaction | None) -> None: ...
+    def note_result(self, result: Result) -> None: ...
+
+
+# The runs around this call.
+watchers: contextvars.ContextVar[tuple[Watcher, ...]] = contextvars.ContextVar("peerage.watchers", default=())
+
+
+class Invalidation(NamedTuple):
+    node: Node
+    changes: list[Change]
+    is_wide: bool       # it turns the cache off for all functions, and not only for what it deletes
+
+
+class Savepoint(NamedTuple):
+    writes: int
+    invalidations: int
+
+
+class Transaction(abc.ABC):
+    """An adapter reports its statements, and calls `end`. It need not see a rollback, if `is_open` tells."""
+
+    library: ClassVar[str]
+
+    def __init__(self, *, isolates: bool = True) -> None:
+        """`isolates`: others see its writes only after a commit."""
+        self.number, self.isolates = next(numbers), isolates
+        self.began = moments()
+        self.writes = 0         # that no rollback has undone
+        self.is_aborted = self.has_ended = self.has_committed = self.reads_snapshot = False
+        self._before = 0, False     # the last statement: `writes` and `is_aborted`
+        self._savepoints: dict[str, Savepoint] = {}
+        self.invalidations: list[Invalidation] = []
+        self._off: set[bytes] = set()                   # their names
+        self.invalidated: dict[bytes, int] = {}         # by name, the number of the last one, also if it was undone
+        self.excused: Moments = {}      # up to then, only the transaction itself has invalidated anything
+        self.results: dict[bytes, Result] = {}
+        self._dependent: list[tuple[int, Result]] = []  # results that may have read so many writes
+        self._result_bytes = 0
+
+    @abc.abstractmethod
+    def is_open(self) -> bool: ...
+
+    def has_written(self) -> bool:
+        return self.writes > 0
+
+    def has_changes(self) -> bool:
+        """Does it see something that others must not see yet?"""
+        return self.isolates and self.has_written()
+
+    def is_lost(self) -> bool:
+        """Can it no longer commit?"""
+        return not self.has_committed and (self.is_aborted or not self.is_open())
+
+    def snapshot(self) -> Moments | None:
+        """Since when its queries may miss the commits of others. None: they miss none."""
+        return self.began if self.reads_snapshot else None
+
+    def memory(self) -> Moments | None:
+        """Since when it has rows that it gives out without a query. None: it has none."""
+        return None
+
+    # -- statements ------------------------------------------------------------------------------
+
+    def enter(self) -> None:
+        """Become one of the caller's transactions."""
+        if self not in (mine := _mine.get()):
+            _mine.set((*(one for one in mine if one.is_open()), self))
+            if (request := _request.get()) is not None and request.is_open:
+                request.add(self)
+
+    def note_statement(self, sql: str) -> None:
+        """Call it before the statement runs."""
+        self.enter()
+        note_query(self)
+        self._before = self.writes, self.is_aborted
+        if (found := effect_of(sql)) is not READ:
+            self._apply(*found)
+
+    def _apply(self, effect: Effect, name: str) -> None:
+        if effect is Effect.WRITE:
+            self.writes += 1
+            if (request := _request.get()) is not None and request.early:
+                request.hand_over(self)
+        elif effect is Effect.SNAPSHOT:
+            self.reads_snapshot = True
+        elif effect is Effect.SAVEPOINT:
+            self._savepoints[name] = self.savepoint()
+        elif effect is Effect.RELEASE:
+            self._savepoints.pop(name, None)
+        elif name in self._savepoints or not name:
+            self.roll_back_to(self._savepoints.get(name, Savepoint(0, 0)))
+        else:       # the savepoint was not seen, so any write may be gone, or stay
+            self._drop_results(beyond=0)
+            self.is_aborted = False
+
+    def note_failure(self, *, aborts: bool) -> None:
+        """The last statement has failed."""
+        self.writes, was_aborted = min(self.writes, self._before[0]), self._before[1]
+        self.is_aborted = was_aborted or (aborts and self.writes > 0)
+
+    def savepoint(self) -> Savepoint:
+        return Savepoint(self.writes, len(self.invalidations))
+
+    def roll_back_to(self, savepoint: Savepoint) -> None:
+        self.writes, self.is_aborted = min(self.writes, savepoint.writes), False
+        self._drop_results(beyond=savepoint.writes)
+        if savepoint.invalidations < len(self.invalidations):
+            del self.invalidations[savepoint.invalidations :]
+            self._off = {name for one in self.invalidations for name in _turned_off(one)}
+
+    # -- invalidations -----------------------------------------------------------------------------
+
+    def note_invalidation(self, invalidation: Invalidation) -> None:
+        self.invalidations.append(invalidation)
+        self._off.update(_turned_off(invalidation))
+        self.invalidated.update(dict.fromkeys(_deleted(invalidation), next(numbers)))
+        invalidating.add(self)
+
+    @property
+    def runs_everything(self) -> bool:
+        return EVERYTHING in self._off
+
+    def runs_itself(self, names: Iterable[bytes]) -> bool:
+        """Must a call with these names keep away from the results of others?"""
+        return self.runs_everything or (not self._off.isdisjoint(names) and self.has_changes())
+
+    # -- results -----------------------------------------------------------------------------------
+
+    def keep(self, result: Result, *, is_dependent: bool) -> None:
+        if len(self.results) >= RESULTS_MAX or self._result_bytes > RESULT_BYTES_MAX:
+            self._forget()
+        self.results.update(dict.fromkeys(result.items, result))
+        self._result_bytes += sum(len(item.content) for item in result.items.values())
+        if is_dependent:
+            self._dependent.append((self.writes, result))
+
+    def _drop_results(self, beyond: int) -> None:
+        while self._dependent and self._dependent[-1][0] > beyond:
+            self._dependent.pop()[1].is_void = True
+
+    def _forget(self) -> None:
+        self.results, self._dependent, self._result_bytes = {}, [], 0
+
+    # -- the end -----------------------------------------------------------------------------------
+
+    @property
+    def has_work_at_commit(self) -> bool:
+        return bool(self.invalidations or self.results)
+
+    def commit(self, *, is_certain: bool = True) -> None:
+        """Call it after the COMMIT. Blocks. Not `is_certain`: that has raised, and may have taken effect or not."""
+        self.has_committed = is_certain and not self.is_aborted       # PostgreSQL takes it for a ROLLBACK then
+        invalidations = self.invalidations if self.writes or self.runs_everything else []
+        results = list(dict.fromkeys(self.results.values())) if self.has_committed else []
+        self.end()
+        if invalidations or results:
+            greenlets.run_blocking(self._publish, invalidations, results)
+
+    def _publish(self, invalidations: list[Invalidation], results: list[Result]) -> None:
+        """The commit has happened, so no failure here may reach its caller."""
+        try:
+            repeat(invalidations)
+        except Error as error:
+            log.warning("An invalidation was not repeated after its commit, so old results may stay: %s", error)
+        with contextlib.suppress(Error):
+            for result in results:
+                result.note_commit(self)
+
+    def end(self) -> None:
+        self.has_ended, self.invalidations = True, []
+        self._forget()
+        invalidating.discard(self)
+
+
+Moments = dict["weakref.ref[Node]", int]        # one point in time, as each node's `moment`
+Reads = dict[Transaction, Moments | None]       # the transactions that a run has read, each with the age of its rows
+
+
+def follow(node: Node, terms: Terms, of_libraries: frozenset[str]) -> set[Transaction]:
+    """From now on, a cache follows the transactions of these. Returns the `detours` for its hits."""
+    terms.transactions = of_libraries
+    if weakref.ref(node) not in _nodes:
+        _nodes[:] = *(one for one in _nodes if one()), weakref.ref(node)
+    return invalidating
+
+
+def moments() -> Moments:
+    found = {}
+    for reference in _nodes:
+        if (node := reference()) is not None:
+            found[reference] = node.moment()
+    return found
+
+
+def note_query(transaction: Transaction | None) -> None:
+    """Tell the runs around this call. None: the query is part of no transaction."""
+    for watcher in watchers.get():
+        watcher.note_query(transaction)
+
+
+# -- names and invalidations ---------------------------------------------------------------------------
+
+
+def names_of(terms: Terms, place: Place, tags: bytes) -> set[bytes]:
+    """Those by which an invalidation reaches a result: its key, channel, cache, function and tags."""
+    key = place[0]
+    return {*place, terms.names.prefix, b",".join(key.split(b":")[:2]), *tags.split(b",")} - {EVERYTHING}
+
+
+def _deleted(invalidation: Invalidation) -> list[bytes]:
+    return [bytes(name) for change in invalidation.changes for name, _ in change.places]
+
+
+def _turned_off(invalidation: Invalidation) -> list[bytes]:
+    return [EVERYTHING] if invalidation.is_wide else _deleted(invalidation)
+
+
+def repeat(invalidations: list[Invalidation]) -> None:
+    """Each key and tag once, and all keys in few messages. Blocks."""
+    places: dict[tuple[Node, Verb], dict[Place, None]] = {}
+    for node, changes, _ in invalidations:
+        for change in changes:
+            places.setdefault((node, change.verb), {}).update(dict.fromkeys(change.places))
+    for (node, verb), found in places.items():
+        if verb is Verb.DELETE:
+            for batch in Change(verb, list(found)).batches(quiet=True):
+                node.change_many(*batch)
+        else:
+            for place in found:
+                node.change(*Change(verb, [place]).single(quiet=True))
+
+
+@contextlib.contextmanager
+def repeated(node: Node, terms: Terms, changes: list[Change], *, is_wide: bool = True) -> Iterator[None]:
+    """Around an invalidation, which the caller's transactions carry out again at their commit."""
+    invalidation, mine = Invalidation(node, changes, is_wide), []
+    if any(change.places for change in changes):
+        libraries.watch()
+        mine = current(terms.transactions)
+        for one in mine:
+            one.note_invalidation(invalidation)
+        if not mine and libraries.SQLALCHEMY in terms.transactions and (request := _request.get()):
+            request.early.append(invalidation)
+    with excused(node, mine, []):
+        yield
+
+
+@contextlib.contextmanager
+def excused(node: Node, transactions: list[Transaction], names: list[bytes]) -> Iterator[None]:
+    """Around their own deletes, which don't make their snapshots too old. That is certain only while nobody else has
+    invalidated anything."""
+    reference = weakref.ref(node)
+    quiet = [one for one in transactions
+             if not node.invalidated_since(b"", b"", b"", (one.began | one.excused).get(reference, 0), 0)]
+    yield
+    for one in transactions:
+        one.invalidated.update(dict.fromkeys(names, next(numbers)))
+    for one in quiet:
+        one.excused[reference] = node.moment()
+
+
+# -- the caller's transactions -------------------------------------------------------------------------
+
+
+def current(of_libraries: frozenset[str]) -> list[Transaction]:
+    """The caller's open transactions."""
+    for find in libraries.finders if of_libraries else ():
+        find()
+    found = _mine.get()
+    if (request := _request.get()) is not None and request.is_open:
+        found = tuple(dict.fromkeys((*found, *request.transactions)))
+    return [one for one in found if one.library in of_libraries and one.is_open()]
+
+
+def invalidators(terms: Terms) -> list[Transaction]:
+    """Those of the caller's transactions that have invalidated something. Quick while this process has none."""
+    if not (invalidating and terms.transactions):
+        return []
+    invalidating.difference_update([one for one in tuple(invalidating) if not one.is_open()])
+    return [one for one in current(terms.transactions) if one.invalidations]
+
+
+class Request:
+    """What the threads and tasks of one request have in common."""
+
+    def __init__(self) -> None:
+        self.is_open = True     # a task that outlives the request is on its own
+        self.transactions: list[Transaction] = []
+        # Invalidations outside a transaction. A session has none before its first use, but its write may follow.
+        self.early: collections.deque[Invalidation] = collections.deque(maxlen=EARLY_MAX)
+
+    def add(self, transaction: Transaction) -> None:
+        for ended in [one for one in self.transactions if not one.is_open()]:
+            with contextlib.suppress(ValueError):       # another thread was faster
+                self.transactions.remove(ended)
+        self.transactions.append(transaction)
+
+    def hand_over(self, writer: Transaction) -> None:
+        with contextlib.suppress(IndexError):
+            while self.is_open:
+                writer.note_invalidation(self.early.popleft())
+
+
+@contextlib.contextmanager
+def request() -> Iterator[None]:
+    made = Request()
+    tokens = _request.set(made), _mine.set(())
+    try:
+        yield
+    finally:
+        made.is_open = False
+        with contextlib.suppress(ValueError):       # a dropped coroutine is closed in any context
+            _request.reset(tokens[0])
+            _mine.reset(tokens[1])

@@ -1,0 +1,34 @@
+"""For SQLAlchemy 2, plain and async: cached functions that follow its transactions.
+
+    cache = peerage.cache(transactions=True)
+
+That is all for Flask, Celery and scripts. An ASGI application also needs a middleware:
+
+    app.add_middleware(Transactions)
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import peerage._release  # noqa: F401
+
+from .._transactions import sqlalchemy as _listeners  # noqa: F401
+from .._transactions import transaction
+
+__all__ = ["Transactions"]
+
+
+class Transactions:
+    """ASGI middleware that ties a request's sessions to its cached calls and invalidations. FastAPI runs dependencies
+    and routes in different threads, so without it they don't know of each other."""
+
+    def __init__(self, app: Any) -> None:
+        self.app = app
+
+    async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        if scope["type"] == "lifespan":
+            await self.app(scope, receive, send)
+            return
+        with transaction.request():
+            await self.app(scope, receive, send)
