@@ -80,7 +80,29 @@ _DEPRECATED = {
 }  # fmt: skip
 
 
+class _Function:
+    """A function that has the name of a submodule. A lazy import would find the submodule before `__getattr__` is asked."""
+
+    def __set_name__(self, owner: type, name: str) -> None:
+        self._name = name
+
+    def __get__(self, package: Any, owner: type) -> Any:
+        if package is None:
+            return self
+        return globals()[self._name] if self._name in globals() else package.__getattr__(self._name)
+
+    def __set__(self, package: Any, value: Any) -> None:
+        """Importing the module `peerage.bus` must not replace the function `peerage.bus`."""
+        if not isinstance(value, ModuleType):
+            globals()[self._name] = value
+
+    def __delete__(self, package: Any) -> None:
+        globals().pop(self._name, None)
+
+
 class _Package(ModuleType):
+    bus, cache, owned, presence = _Function(), _Function(), _Function(), _Function()
+
     def __getattr__(self, name: str) -> Any:
         if name in _HOMES:
             home = importlib.import_module(f"{__name__}.{_HOMES[name]}")
@@ -93,15 +115,16 @@ class _Package(ModuleType):
             return importlib.import_module(f"{__name__}.{name}")
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
-    def __setattr__(self, name: str, value: Any) -> None:
-        """Importing the module `peerage.bus` must not replace the function `peerage.bus`."""
-        if not (name in __all__ and isinstance(value, ModuleType)):
-            super().__setattr__(name, value)
-
     def __dir__(self) -> list[str]:
         return sorted({*globals(), *__all__})
 
 
+if sys.version_info >= (3, 15) and sys.get_lazy_imports() == "all":
+    # Our modules register hooks when they are imported, and must not be imported in a fork hook or at exit.
+    def _may_be_lazy(importer: str, *imported: Any, former: Any = sys.get_lazy_imports_filter()) -> bool:
+        return str(importer).partition(".")[0] != __name__ and (former is None or former(importer, *imported))
+
+    sys.set_lazy_imports_filter(_may_be_lazy)
 sys.modules[__name__].__class__ = _Package
 __path__.append(os.path.join(os.path.dirname(__file__), "_deprecated", "modules"))      # import paths of 12028b4
 # What a cache needs is loaded now. But gunicorn's master must be able to import the hooks alone.
