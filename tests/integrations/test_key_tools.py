@@ -83,7 +83,9 @@ def templates():
 @pytest.mark.parametrize("make, use, change", [
     (markdown_it.MarkdownIt, lambda md: md.render("*a*"), lambda md: md.disable("emphasis")),
     (markdown_it.MarkdownIt, lambda md: md.render("*a*"), lambda md: md.add_render_rule("text", lambda *_: "")),
-    (markdown.Markdown, lambda md: md.convert("*a* <b>c</b>"), lambda md: md.inlinePatterns.deregister("link")),
+    pytest.param(
+        markdown.Markdown, lambda md: md.convert("*a* <b>c</b>"), lambda md: md.inlinePatterns.deregister("link"),
+        marks=pytest.mark.skipif(markdown.__version_info__ >= (3, 11, 5), reason="a use changes its private state")),
     (templates, lambda pages: pages.get_template("page").render(), setting("trim_blocks", True)),
     (templates, lambda pages: pages.get_template("page"), lambda pages: pages.add_extension("jinja2.ext.do")),
     (textwrap.TextWrapper, lambda wrapper: wrapper.wrap("a b"), setting("width", 3)),
@@ -105,6 +107,15 @@ def test_a_changed_helper_gets_its_own_result(cache):
     plain, strict = record_of(markdown_it.MarkdownIt), record_of(markdown_it.MarkdownIt)
     strict.tool.disable("emphasis")
     assert [render(plain), render(strict), render.lookup(plain).tier] == ["<em>a</em>", "*a*", "local"]
+
+
+@quick
+def test_a_helper_whose_use_may_change_its_key_gives_right_results(cache):
+    render = cache.cached(lambda record: record.tool.convert("[a](b)"))
+    plain, strict = record_of(markdown.Markdown), record_of(markdown.Markdown)
+    strict.tool.inlinePatterns.deregister("link")
+    assert [render(one) for one in (plain, strict) * 2] == ['<p><a href="b">a</a></p>', "<p>[a](b)</p>"] * 2
+    assert render.lookup(record_of(markdown.Markdown)).tier == "local"
 
 
 class Answer(http.server.BaseHTTPRequestHandler):

@@ -2,8 +2,12 @@
 
 import subprocess
 import sys
+from unittest import mock
 
+import pytest
 from environment import clean_environment
+
+import peerage
 
 MODULES_MAX = 50
 
@@ -42,3 +46,36 @@ assert all(hasattr(peerage, name) and name in dir(peerage) for name in peerage._
 
 def test_a_process_loads_only_what_it_uses():
     subprocess.run([sys.executable, "-c", PROGRAM], env=clean_environment(), check=True, timeout=120)
+
+
+FUNCTIONS = "bus, cache, owned, presence"
+
+
+@pytest.mark.quick
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="no lazy imports")
+@pytest.mark.parametrize("server", ["", "import gunicorn; gunicorn.__name__"])
+@pytest.mark.parametrize("mode, imports", [
+    ("normal", f"lazy from peerage import {FUNCTIONS}"),
+    ("normal", f"lazy import peerage.bus, peerage.cache, peerage.owned.owned\nlazy from peerage import {FUNCTIONS}"),
+    ("all", f"from peerage import {FUNCTIONS}"),
+])  # fmt: skip
+def test_lazy_imports_give_the_functions(server, mode, imports):
+    program = f"""{server}
+{imports}
+lazy from peerage.bus import Bus
+lazy from peerage.cache import Cache
+assert all(map(callable, ({FUNCTIONS}))) and type(bus("news")) is Bus and type(cache()) is Cache
+import sys, types
+for name, module in list(sys.modules.items()):
+    assert not name.startswith("peerage.") or types.LazyImportType not in map(type, vars(module).values()), name
+"""
+    subprocess.run([sys.executable, "-c", program], env=clean_environment() | {"PYTHON_LAZY_IMPORTS": mode},
+                   check=True, timeout=120)  # fmt: skip
+
+
+@pytest.mark.quick
+def test_a_function_with_the_name_of_a_module_can_be_patched():
+    function = peerage.bus
+    with mock.patch("peerage.bus") as patched:
+        assert peerage.bus is patched
+    assert peerage.bus is function
