@@ -162,7 +162,6 @@ def test_workers_of_an_earlier_release_may_own_the_ids(start, release):
 
 def test_processes_that_share_only_redis_do_not_wait_for_each_others_leases(start, ports, tmp_path):
     server = RedisServer(ports.base + 20, tmp_path)
-    server.start()
     try:
         workers = start(2, ENABLE_PEERS="false", PEER_REDIS_URL=server.url)
         assert ask_overlapping(workers, "list_squares", 100) <= 1.05
