@@ -44,7 +44,7 @@ say = $(if $(V),,@echo '  $(1)')
 ifneq ($(MAKECMDGOALS),clean)
 DEPS_MISSING := $(shell mkdir -p $(BUILD) && new=$(BUILD)/deps.mk.$$$$ && \
     if ./find-deps.sh '$(CC)' 2>&1 >$$new; then \
-        cmp -s $$new $(BUILD)/deps.mk || cp $$new $(BUILD)/deps.mk; \
+        cmp -s $$new $(BUILD)/deps.mk || mv $$new $(BUILD)/deps.mk; \
     fi; rm -f $$new)
 ifneq ($(DEPS_MISSING),)
 $(error $(DEPS_MISSING))

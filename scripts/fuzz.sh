@@ -7,16 +7,13 @@ set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=lib/setup.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 
-has_libfuzzer()
-{
-    compiles clang -fsanitize=fuzzer <<<'int LLVMFuzzerTestOneInput(const char *in, long bytes) { return 0; }'
-}
-
-lock_setup
 needs_build
-need "clang with libFuzzer" "clang libclang-rt-dev" has_libfuzzer
-install_packages
-unlock_setup
+needs_fuzz
+if [ ${#PACKAGES[@]} -gt 0 ]; then      # else it need not wait for a script that installs
+    lock_setup
+    install_packages
+    unlock_setup
+fi
 say "Fuzzing"
 quietly fuzz.log make -C "$ROOT/native" -j "$JOBS" fuzz "$@" || die "fuzzing failed, see above"
 say "No findings"

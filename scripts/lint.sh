@@ -2,12 +2,17 @@
 # Runs ruff on Python files, mypy on those outside tests/, import-linter on the package, and clang-tidy on C files.
 #
 #   scripts/lint.sh [FILE or FOLDER...]         without arguments, the whole tree
+#   scripts/lint.sh --c, --python               one language. C needs no Python package
 #
 # The files in .ci/lint-exempt.txt are left out. The rules are in pyproject.toml and native/.clang-tidy.
 set -euo pipefail
 # shellcheck source-path=SCRIPTDIR source=lib/setup.sh
 . "$(dirname "${BASH_SOURCE[0]}")/lib/setup.sh"
 
+languages="c python"
+case ${1:-} in
+    --c | --python) languages=${1#--} && shift ;;
+esac
 paths=()
 for path in "$@"; do
     [ -e "$path" ] || die "no such file: $path"
@@ -20,12 +25,18 @@ install_tools()
 {
     lock_setup
     needs_build
-    need cmocka libcmocka-dev has_cmocka
-    need clang-tidy clang-tidy has_command clang-tidy
+    needs_lint
     install_packages
-    make_venv
-    install_peerage test
+    if [ "$languages" != c ]; then
+        make_venv
+        install_peerage test
+    fi
     unlock_setup
+}
+
+has_tools()
+{
+    has_command clang-tidy && { [ "$languages" = c ] || "$VENV/bin/python" -c 'import importlinter, mypy, ruff'; }
 }
 
 # check NAME PATTERN COMMAND...: runs the command on the files that match the pattern, if there are any.
@@ -54,19 +65,21 @@ check_types()
 check_c()
 {
     local include flags
-    include=$("$VENV/bin/python" -c 'import sysconfig; print(sysconfig.get_path("include"))')
+    include=$("$PYTHON" -c 'import sysconfig; print(sysconfig.get_path("include"))')
     read -ra flags < <(make -s --no-print-directory -C native print-cflags)
     printf '%s\n' "$@" | xargs -P "$JOBS" -I{} clang-tidy --quiet {} -- -x c -std=c11 -D_GNU_SOURCE \
         -Xclang -analyzer-config -Xclang max-nodes=50000 \
         -fno-caret-diagnostics -Inative -Inative/include -isystem "$include" "${flags[@]}"
 }
 
-{ has_command clang-tidy && "$VENV/bin/python" -c 'import importlinter, mypy, ruff'; } >/dev/null 2>&1 || install_tools
+has_tools >/dev/null 2>&1 || install_tools
 failed=()
-check ruff '\.pyi?$' "$VENV/bin/python" -m ruff check --quiet
-check mypy '^(deploy|python|scripts)/.*\.pyi?$' check_types
-say "import-linter"
-PYTHONPATH=python quietly layers.log "$VENV/bin/lint-imports" --no-cache || failed+=(import-linter)
-check clang-tidy '\.[ch]$' check_c
+if [ "$languages" != c ]; then
+    check ruff '\.pyi?$' "$VENV/bin/python" -m ruff check --quiet
+    check mypy '^(deploy|python|scripts)/.*\.pyi?$' check_types
+    say "import-linter"
+    PYTHONPATH=python quietly layers.log "$VENV/bin/lint-imports" --no-cache || failed+=(import-linter)
+fi
+[ "$languages" = python ] || check clang-tidy '\.[ch]$' check_c
 [ ${#failed[@]} -eq 0 ] || die "failed: ${failed[*]}"
 say "No findings"

@@ -53,7 +53,7 @@ esac
 
 build_native()
 {
-    quietly "make-$1.log" make -C native -j"$JOBS" "build-$1" || die "the native tests could not be built, see above"
+    quietly "make-$1.log" nice make -C native -j"$JOBS" "build-$1" || die "the native tests could not be built, see above"
 }
 
 # Once, or each process of pytest would do it at the same time. The run itself reports a test that can't be imported.
@@ -81,7 +81,7 @@ prepare_all()
     install_packages
     make_venv
     say "Building the native tests, in the background"
-    # pip uses one processor, and often waits for the network.
+    # pip takes longer, uses one processor, and often waits for the network. So make yields to it.
     (
         trap end_started EXIT
         trap 'exit 143' TERM

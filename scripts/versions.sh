@@ -4,7 +4,7 @@
 #   scripts/versions.sh [TARGET ...] [-- arguments of pytest]
 #
 # A TARGET is a version of Python, with the newest packages, or `lowest`: the lowest declared version of each
-# package in the extras, on Python 3.11, the oldest that has them all. The default is `3.10 3.14 lowest`.
+# package in the extras, on Python 3.11, the oldest that has them all. The default is `3.10 3.15 lowest`.
 #
 # uv takes each Python from the PATH, or downloads it. The environments stay in build/versions.
 set -euo pipefail
@@ -19,7 +19,7 @@ while [ $# -gt 0 ] && [ "$1" != -- ]; do
     shift
 done
 [ $# -eq 0 ] || shift
-[ ${#targets[@]} -gt 0 ] || targets=(3.10 3.14 lowest)
+[ ${#targets[@]} -gt 0 ] || targets=(3.10 3.15 lowest)
 folder=$ROOT/build/versions
 uv=$folder/tools/bin/uv
 

@@ -1,4 +1,4 @@
-# Tests on the systems we support, and the two commands from a clean tree.
+# The steps of .ci/run on the systems we support, the oldest and newest Python, and the two commands from a clean tree.
 name: test
 on:
   push:
@@ -14,12 +14,14 @@ concurrency:
 
 jobs:
   tests:
+    name: ${{ matrix.steps }} on ${{ matrix.container }}
     strategy:
       fail-fast: false
       matrix:
         container: ["debian:12", "debian:13", "ubuntu:22.04", "ubuntu:24.04"]
+        steps: [lint fuzz, plain, sanitize, rest]
     runs-on: ubuntu-latest
-    timeout-minutes: 40
+    timeout-minutes: 60
     container:
       image: ${{ matrix.container }}
       # network namespaces and firewall rules of the tests' own
@@ -31,8 +33,22 @@ jobs:
         with:
           fetch-depth: 0      # tests/releases builds earlier releases
       - run: git config --global --add safe.directory "$PWD"
-      - run: .ci/run
-      - run: scripts/demo.sh --nodes 4 --seconds 8
+      - run: .ci/run ${{ matrix.steps }}
+      - if: matrix.steps == 'plain'
+        run: scripts/demo.sh --nodes 4 --seconds 8
+
+  versions:
+    strategy:
+      fail-fast: false
+      matrix:
+        target: ["3.10", "3.15", lowest]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - run: scripts/versions.sh ${{ matrix.target }}
 
   clean-room:
     runs-on: ubuntu-latest

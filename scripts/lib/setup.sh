@@ -136,6 +136,10 @@ has_cmocka()
 }
 has_compose() { docker compose version || docker-compose version; }
 has_sanitizers() { compiles cc "-fsanitize=address,undefined" <<<'int main(void) { return 0; }'; }
+has_libfuzzer()
+{
+    compiles clang -fsanitize=fuzzer <<<'int LLVMFuzzerTestOneInput(const char *in, long bytes) { return 0; }'
+}
 has_postgres() { has_command pg_ctl || [ -n "$(compgen -G '/usr/lib/postgresql/*/bin/pg_ctl')" ]; }
 has_nss_wrapper() { [ -n "$(compgen -G '/usr/lib/*/libnss_wrapper.so')" ]; }
 has_faketime() { [ -n "$(compgen -G '/usr/lib/*/faketime/libfaketime.so.1')" ]; }
@@ -203,6 +207,17 @@ needs_test()
     need ngircd ngircd has_command ngircd
     need irssi irssi has_command irssi
     need Chromium chromium has_chromium
+}
+
+needs_lint()
+{
+    need cmocka libcmocka-dev has_cmocka
+    need clang-tidy clang-tidy has_command clang-tidy
+}
+
+needs_fuzz()
+{
+    need "clang with libFuzzer" "clang libclang-rt-dev" has_libfuzzer
 }
 
 # Runs apt as root without questions. If another apt is running, waits for it.
