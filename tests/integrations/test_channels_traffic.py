@@ -159,7 +159,7 @@ def test_a_consumer_in_three_groups_hears_once_of_each_cause(consumers, peer_env
     assert worker("heard") == ["lost"]
 
     stop(worker)
-    guest = "import time, channels_worker as w; w.asyncio.run(w.send('a', 1)); time.sleep(2)"
+    guest = "import channels_worker as w; w.asyncio.run(w.send('a', 1))"
     assert spawn([sys.executable, "-c", guest], env=peer_env(PYTHONPATH=os.pathsep.join(sys.path))).wait(60) == 0
     os.kill(worker.pid, signal.SIGCONT)
     until(lambda: len(worker("heard")) > 1)

@@ -41,8 +41,8 @@ struct subscription;
 #define BUS_LOCAL "\0"
 /* Its subscribers get an empty message whenever bus_arrived has grown. */
 #define BUS_ARRIVALS BUS_LOCAL "arrivals"
-/* A guest waits so long for a node that is silent, and then sends without it. */
-#define BUS_STALL_MS 2000u
+/* A guest that finds nobody gives up after so long. A shorter stall loses no message. */
+#define BUS_STALL_MS 1000u
 
 enum bus_lost {
     BUS_LOST_LINK = 1,          /* this node was cut off, and there may have been messages */
@@ -126,8 +126,9 @@ void bus_joined(struct bus *, uint64_t now_ms);
 /* Membership says that this node has left in order, while it still joined. Call it before
  * bus_set_members. */
 void bus_left_early(struct bus *, uint64_t node_id);
-/* The loop thread has not run for BUS_STALL_MS. A bus that is in use is due every second. */
-void bus_woke(struct bus *, uint64_t now_ms);
+/* The loop thread has not run for `absent_ms`, at least BUS_STALL_MS. A bus that is in use is due four
+ * times in that time. */
+void bus_woke(struct bus *, uint64_t absent_ms, uint64_t now_ms);
 /* Another node has asked for a link (BUS_WAKE there). */
 void bus_asked(struct bus *, uint64_t node_id, uint64_t now_ms);
 /* This node closes. Its subscriptions end, and the others get BYE. Returns how long they may have to

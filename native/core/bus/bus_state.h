@@ -10,7 +10,7 @@
 #include "core/bus/queue.h"
 
 #define READY_MS_MAX 1000u      /* a subscription waits no longer for other nodes */
-#define KEEP_MS_MAX BUS_STALL_MS        /* a node that begins keeps its messages no longer */
+#define KEEP_MS_MAX 2000u       /* a node that begins keeps its messages no longer */
 #define SPREAD_MS 2000u         /* so subscribers don't all come back at once */
 #define SPREAD_STEP_MS 50u
 #define BEAT_EVERY_MS 1000u

@@ -56,9 +56,21 @@ void gaps_miss(struct bus *b, const struct link *k, struct topic *t, uint64_t no
     }
 }
 
-void bus_woke(struct bus *b, uint64_t now_ms)
+/* How long a guest waits for this node: longer if another worker tells it that there is one. */
+static uint64_t patience_of_guests_ms(const struct bus *b)
 {
-    if (!b->begun || now_ms < b->begun_ms + BUS_STALL_MS)       /* an unused bus lets the loop sleep */
+    LIST_FOREACH(&b->links.all, l) {
+        const struct link *k = MAP_ELEMENT(l, struct link, of_id);
+        if (k->listed && !k->to.guest)
+            return KEEP_MS_MAX;
+    }
+    return BUS_STALL_MS;
+}
+
+void bus_woke(struct bus *b, uint64_t absent_ms, uint64_t now_ms)
+{
+    /* An unused bus lets the loop sleep. */
+    if (!b->begun || min_u64(absent_ms, now_ms - b->begun_ms) < patience_of_guests_ms(b))
         return;
     begin_hold(b, now_ms);
     b->hold.tells_all = true;

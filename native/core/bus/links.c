@@ -522,7 +522,7 @@ void links_tick(struct bus *b, uint64_t now_ms)
     if (beats)
         b->beat_ms = now_ms + BEAT_EVERY_MS;
     if (b->begun)
-        bus_tick_by(b, b->beat_ms);     /* also without links, so that a stall shows */
+        bus_tick_by(b, min_u64(b->beat_ms, now_ms + BUS_STALL_MS / 4));     /* so that a stall shows */
     LIST_FOREACH(&b->links.all, l) {
         struct link *k = MAP_ELEMENT(l, struct link, of_id);
         if (k->connection)

@@ -311,7 +311,7 @@ static void notice_stall(struct loop *loop)
     if (!last_ms || now_ms < last_ms + BUS_STALL_MS)
         return;
     bus_lock(p);
-    bus_woke(p->bus, clock_now_ms());
+    bus_woke(p->bus, now_ms - last_ms, clock_now_ms());
     bus_unlock(p, true);
 }
 

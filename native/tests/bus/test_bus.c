@@ -505,8 +505,11 @@ static void a_node_that_was_cut_off_hears_of_a_guest_that_it_never_saw(void **st
     link_up(nodes, 1);
     assert_int_equal(next(&nodes[0])->number, BUS_LOST_LINK);
 
-    bus_woke(nodes[0].bus, 1 + BUS_STALL_MS);
-    exchange(nodes, 0, 1 + BUS_STALL_MS);
+    bus_woke(nodes[0].bus, 1500, 2500);        /* a guest still waits */
+    exchange(nodes, 0, 2500);
+    assert_null(next(&nodes[0]));
+    bus_woke(nodes[0].bus, 2000, 2500);
+    exchange(nodes, 0, 2500);
     assert_int_equal(next(&nodes[0])->number, BUS_LOST_LINK);
     assert_null(next(&nodes[0]));
     close_three(nodes);

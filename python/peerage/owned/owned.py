@@ -367,9 +367,9 @@ class Owned:
         ended = asyncio.run_coroutine_threadsafe(end, placement.loop)
         with contextlib.suppress(concurrent.futures.TimeoutError):
             ended.result(drain + 1)
-        while placement.closing and placement.loop.is_running() and shutdown.allows_waiting():
+        while placement.unsaved and placement.loop.is_running() and shutdown.allows_waiting():
             concurrent.futures.wait([ended], SAVE_CHECK_S)
-        if unsaved := placement.closing:
+        if unsaved := placement.unsaved:
             log.error("%s: this worker ends before `open` has closed %d names, such as %r", self.name, len(unsaved),
                       unsaved[0])
 

@@ -27,7 +27,7 @@ from ..processes._connections import job_connections, start_check
 from ._loop_watch import LoopWatch
 from .board import Board
 from .shares import TURN_S, Shares
-from .work import Phase, Work, run_apart
+from .work import Work, run_apart
 
 log = logging.getLogger("peerage")
 
@@ -255,9 +255,9 @@ class Placement:
         self.board.end()
 
     @property
-    def closing(self) -> list[str]:
-        """The names whose `open` runs what follows its `yield`."""
-        return [name for name, work in self.works.copy().items() if work.phase is Phase.CLOSING]
+    def unsaved(self) -> list[str]:
+        """Any thread may ask."""
+        return [name for name, work in self.works.copy().items() if work.is_unsaved]
 
     async def close(self, drain: float) -> None:
         self._patience, self.is_closing = drain, True

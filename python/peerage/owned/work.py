@@ -104,6 +104,11 @@ class Work:
     def takes_visits(self) -> bool:
         return self.phase is Phase.OPEN and not self.is_ending
 
+    @property
+    def is_unsaved(self) -> bool:
+        """Has `open` passed its `yield`, and not ended?"""
+        return self._opener is not None and self.phase is not Phase.OPENING
+
     def _begin(self) -> None:
         self.phase, self._has_begun = Phase.OPEN, self._run is None
         if self._run is not None:
