@@ -140,6 +140,8 @@ TABLES = {
         "under load: remote hit": "bus_load_owner_hit",
         "received per message wanted, 10,000 rooms": "bus_rooms",
         "subscriptions interrupted by replacing a node": "bus_restart"}),
+    "group_sends": Table("bus_group_sends", BASELINE, {
+        "1,000 sends": "bus_group_sends", "waited for a stalled worker": "bus_group_sends_stalled"}),
     "presence": Table("presence presence_", beside(), {
         "a visitor joins": "presence_join", "leaves": "presence_goodbye", "its worker is killed": "presence_killed",
         "its host vanishes": "presence_vanished",

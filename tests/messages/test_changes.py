@@ -12,8 +12,9 @@ import peerage
 
 ANNOUNCER = """
 import json, os, pathlib, bus_worker, peer_worker
-online = peer_worker.peers.presence("online", linger=2)
-announcers = peer_worker.peers.owned("announcers", ["a"])
+online = peer_worker.peers.presence("online", linger=0.2)
+rooms = []
+announcers = peer_worker.peers.owned("announcers", rooms)
 notes = pathlib.Path(os.environ["FOLDER"], "notes")
 
 @announcers.run
@@ -23,7 +24,11 @@ async def announce(room, epoch):
         with notes.open("a") as file:
             print(json.dumps(change), file=file)
 
-peer_worker.main(vars(bus_worker) | {"announces": lambda: bool(announcers.here)})
+def begin():
+    rooms.append("a")
+    announcers.refresh()
+
+peer_worker.main(vars(bus_worker) | {"begin": begin, "announces": lambda: bool(announcers.here)})
 """
 
 
@@ -93,13 +98,17 @@ def test_every_departure_is_reported_after_a_reload_and_after_kills(peer_env, tm
     notes.touch()
 
     def start(*visitors):
-        """A worker for each visitor."""
+        """A worker for each visitor. They are in time, however busy the machine is."""
         env = peer_env(PEER_ROLE="worker", PEER_ARBITER="host", FOLDER=tmp_path)
         new = [Worker(env, tmp_path / f"{len(made) + i}.log", [sys.executable, "-c", ANNOUNCER]) for i in range(len(visitors))]
         made.extend(new)
         for came in [worker.ask("come", "a", id) for worker, id in zip(new, visitors)]:
             came.result(60)
-        return joined(new)
+        for worker in joined(new):
+            until(lambda worker=worker: worker("keys", "a") == list(visitors))
+        for worker in new:
+            worker("begin")
+        return new
 
     def departures():
         return [int(line[1:].split(",")[0]) for line in notes.read_text().splitlines() if "false" in line]
