@@ -36,6 +36,7 @@ case ${SANITIZER:=address} in
         tests="tests/attacks/test_forged_frames.py tests/attacks/test_forged_members.py tests/cache/test_peers.py"
         tests+=" tests/cache/test_fork.py tests/cache/test_async_get.py tests/cache/test_async_answers.py"
         tests+=" tests/cache/test_values.py tests/cache/test_records.py tests/cache/test_native_hits.py"
+        tests+=" tests/cache/test_kept_results.py"
         tests+=" tests/fleet/test_unix_sockets.py tests/cache/test_patterns.py tests/processes/test_warm_restart.py"
         tests+=" --deselect tests/cache/test_fork.py::test_a_child_forked_while_threads_ask_does_not_hang"
         tests+=" --deselect tests/cache/test_async_answers.py::test_the_others_get_their_answers_although_one_task_forks"

@@ -2,12 +2,11 @@
  * counterpart of python/peerage/asking.py.
  *
  * Exact `bytes` are aliased, never copied: the store holds a reference to the object, and a hit is
- * that object again. A long `str` is decoded once, while the store has room to keep it. Every other
- * value is made anew for each hit (value.c), so nobody shares a mutable object.
+ * that object again. Any other value comes from its kept object if it is hot (kept.h), and else is
+ * decoded anew (value.c). Only readonly callers ever share a mutable object.
  */
 #include "binding.h"
-
-#include "shell/client/local_hits.h"
+#include "kept.h"
 
 /* Answers. */
 
@@ -56,44 +55,44 @@ int answer_types_add(PyObject *module)
                    PyModule_AddObjectRef(module, "PASS", state.pass) < 0 ? -1 : 0;
 }
 
-static void keep_text(struct native_node *native, struct span key, const struct peerage_answer *a, PyObject *text)
-{
-    size_t bytes = sizeof(PyCompactUnicodeObject) + ((size_t)PyUnicode_GET_LENGTH(text) + 1) * PyUnicode_KIND(text);
-
-    /* A str keeps its UTF-8 too, once any C library has asked for it. */
-    if (!PyUnicode_IS_ASCII(text))
-        bytes += a->bytes;
-    if (!local_hits_keep(native->p, key, &(struct decoded_value){a->at, Py_NewRef(text), bytes}))
-        Py_DECREF(text);
-}
-
 /* The Python value of an answer that holds one. A native copy of `bytes` in the store is replaced
- * by the object made here. Frees the answer's blob in every case. */
-static PyObject *take(struct native_node *native, const void *key, size_t key_bytes,
-                      struct peerage_answer *a, bool pickle)
+ * by the object made here. Frees the answer's blob and takes what the search has found, in every case. */
+static PyObject *take_searched(struct native_node *native, struct span key, struct peerage_answer *a,
+                               const struct kept_search *search)
 {
     /* Decoding may run Python code, and meanwhile the store may let go of the bytes. */
     PyObject *value, *object = Py_XNewRef((PyObject *)a->object);
 
-    if (object && (a->value_type == PEERAGE_BYTES || PyUnicode_CheckExact(object))) {
+    if (object && a->value_type == PEERAGE_BYTES) {
         value = Py_NewRef(object);
     } else if (answer_is_manifest(a)) {
         value = manifest_new(a->at, a->bytes);
+    } else if (search->found.object || search->found.is_wanted) {
+        value = kept_value(native, &(struct kept_source){key, span_of(a->at, a->bytes), (uint8_t)a->value_type}, search);
     } else {
-        value = value_decode(a->value_type, a->at, a->bytes, pickle);
+        value = value_decode(a->value_type, a->at, a->bytes, search->reader.may_unpickle);
         if (value && a->value_type == PEERAGE_BYTES && a->blob && a->bytes >= ALIAS_BYTES_MIN) {
             Py_INCREF(value);
-            if (peerage_swap(native->p, key, key_bytes, a->blob, PyBytes_AS_STRING(value), a->bytes,
+            if (peerage_swap(native->p, key.at, key.bytes, a->blob, PyBytes_AS_STRING(value), a->bytes,
                              value) != 1)
                 Py_DECREF(value);
         }
-        /* Only peerage_get sets the generation, and only it would find the text again. */
-        if (value && a->value_type == PEERAGE_STR && a->generation && a->bytes >= ALIAS_BYTES_MIN)
-            keep_text(native, span_of(key, key_bytes), a, value);
     }
     peerage_blob_free(a->blob);
     Py_XDECREF(object);
     return value;
+}
+
+/* The same for an answer that has not come from local_hits_get. */
+static PyObject *take(struct native_node *native, const void *key, size_t key_bytes,
+                      struct peerage_answer *a, unsigned reading)
+{
+    struct kept_source source = {span_of(key, key_bytes), span_of(a->at, a->bytes), (uint8_t)a->value_type};
+    struct kept_search search = kept_search_for(reading);
+
+    if (a->tier == PEERAGE_TIER_LOCAL)
+        local_hits_search(native->p, &source, &search);
+    return take_searched(native, source.key, a, &search);
 }
 
 /* After take returned NULL: can the value not be decoded in this process? Else memory ran out, or a
@@ -108,18 +107,25 @@ static bool is_whole_value(const struct peerage_answer *a)
     return a->value_type != PEERAGE_ERROR && a->value_type != PEERAGE_PASS && !answer_is_manifest(a);
 }
 
-PyObject *answer_here(struct native_node *native, const void *key, size_t key_bytes, bool pickle,
+/* NULL without an exception: the local store has no whole value. */
+static PyObject *take_here(struct native_node *native, struct span key, unsigned reading, struct peerage_answer *a)
+{
+    struct kept_search search = kept_search_for(reading);
+
+    /* The store's objects are freed under the GIL only, and this thread holds it. */
+    if (local_hits_get(native->p, key, a, &search) != 1)
+        return NULL;
+    if (is_whole_value(a))
+        return take_searched(native, key, a, &search);
+    peerage_blob_free(a->blob);
+    return NULL;
+}
+
+PyObject *answer_here(struct native_node *native, const void *key, size_t key_bytes, unsigned reading,
                       struct peerage_answer *a)
 {
-    /* The store's objects are freed under the GIL only, and this thread holds it. */
-    if (peerage_get(native->p, key, key_bytes, a) != 1)
-        return NULL;
-    if (!is_whole_value(a)) {
-        peerage_blob_free(a->blob);
-        return NULL;
-    }
-    PyObject *value = take(native, key, key_bytes, a, pickle);
-    if (!value && unreadable())
+    PyObject *value = take_here(native, span_of(key, key_bytes), reading, a);
+    if (!value && PyErr_Occurred() && unreadable())
         PyErr_Clear();
     return value;
 }
@@ -156,14 +162,14 @@ static int kind_of(const struct peerage_answer *a)
 
 /* An owner that did not answer in time costs its own keys alone. */
 PyObject *answer_value(struct native_node *native, const struct peerage_ask *question,
-                       struct peerage_answer *a, bool pickle)
+                       struct peerage_answer *a, unsigned reading)
 {
     if (kind_of(a) != PEERAGE_VALUE || a->value_type == PEERAGE_PASS) {
         peerage_blob_free(a->blob);
         return a->kind == PEERAGE_TROUBLE && a->error != PEERAGE_E_TIMEOUT
                    ? errors_raise(a->error, NULL) : Py_NewRef(state.miss);
     }
-    PyObject *value = take(native, question->key, question->key_bytes, a, pickle);
+    PyObject *value = take(native, question->key, question->key_bytes, a, reading);
     return value ? value : missed(native, question->key, question->key_bytes);
 }
 
@@ -227,7 +233,7 @@ static PyObject *hit_new(PyObject *value, const struct peerage_answer *a)
 }
 
 PyObject *answer_read(struct native_node *native, const void *key, size_t key_bytes,
-                      struct peerage_answer *a, bool pickle)
+                      struct peerage_answer *a, unsigned reading)
 {
     switch (kind_of(a)) {
     case PEERAGE_VALUE: {
@@ -235,7 +241,7 @@ PyObject *answer_read(struct native_node *native, const void *key, size_t key_by
             peerage_blob_free(a->blob);
             return Py_NewRef(state.pass);
         }
-        PyObject *value = take(native, key, key_bytes, a, pickle);
+        PyObject *value = take(native, key, key_bytes, a, reading);
         return value ? hit_new(value, a) : missed(native, key, key_bytes);
     }
     case PEERAGE_FAILED: {
@@ -285,16 +291,16 @@ static int read_chain(struct peerage_ask *ask, uint64_t chain[8])
 }
 
 /* `trace` stays with the tuple. It is empty, or has the bytes of four numbers. */
-int arguments_ask(PyObject *tuple, struct peerage_ask *ask, uint64_t chain[8], int *pickle)
+int arguments_ask(PyObject *tuple, struct peerage_ask *ask, uint64_t chain[8], unsigned *reading)
 {
     const char *trace;
     Py_ssize_t trace_bytes;
 
     *ask = (struct peerage_ask){0};
-    if (!PyArg_ParseTuple(tuple, "y#y#y#IIIIIpy#", &ask->key, &ask->key_bytes, &ask->channel,
+    if (!PyArg_ParseTuple(tuple, "y#y#y#IIIIIIy#", &ask->key, &ask->key_bytes, &ask->channel,
                           &ask->channel_bytes, &ask->loader, &ask->loader_bytes, &ask->ttl_ms,
                           &ask->stale_ms, &ask->load_timeout_ms, &ask->timeout_ms, &ask->flags,
-                          pickle, &trace, &trace_bytes))
+                          reading, &trace, &trace_bytes))
         return -1;
     if (trace_bytes == 4 * sizeof(uint64_t))
         ask->trace = (const uint64_t *)(const void *)trace;
@@ -317,28 +323,26 @@ int arguments_count(PyObject *tuple, struct peerage_counter *counter, uint64_t *
 
 /* Node's functions, for a thread that waits. */
 
-/* peek(key, pickle) -> Hit or MISS: the local store alone. A loader's error that is kept is no
+/* peek(key, reading) -> Hit or MISS: the local store alone. A loader's error that is kept is no
  * value. */
 PyObject *asking_peek(struct node_object *self, PyObject *args)
 {
     struct peerage_answer answer;
     const char *key;
     Py_ssize_t bytes;
-    int pickle;
+    unsigned reading;
 
-    if (!PyArg_ParseTuple(args, "y#p", &key, &bytes, &pickle))
+    if (!PyArg_ParseTuple(args, "y#I", &key, &bytes, &reading))
         return NULL;
-    release_check();
-    struct native_node *native = node_native(self);
+    struct native_node *native = node_enter(self);
     if (!native)
         return NULL;
-    if (peerage_get(native->p, key, (size_t)bytes, &answer) != 1)
-        return Py_NewRef(state.miss);
-    if (!is_whole_value(&answer)) {
-        peerage_blob_free(answer.blob);
-        return Py_NewRef(state.miss);
-    }
-    return answer_read(native, key, (size_t)bytes, &answer, pickle);
+    PyObject *value = take_here(native, span_of(key, (size_t)bytes), reading, &answer);
+    PyObject *out = value              ? hit_new(value, &answer)
+                    : PyErr_Occurred() ? missed(native, key, (size_t)bytes)
+                                       : Py_NewRef(state.miss);
+    node_leave(native);
+    return out;
 }
 
 int asking_interrupted(void *argument)
@@ -355,9 +359,9 @@ PyObject *asking_wait(struct node_object *self, PyObject *args, answer_reader *r
     struct peerage_ask question;
     struct peerage_answer answer;
     uint64_t chain[8];
-    int pickle;
+    unsigned reading;
 
-    if (arguments_ask(args, &question, chain, &pickle) < 0)
+    if (arguments_ask(args, &question, chain, &reading) < 0)
         return NULL;
     struct native_node *native = node_enter(self);
     if (!native)
@@ -365,12 +369,12 @@ PyObject *asking_wait(struct node_object *self, PyObject *args, answer_reader *r
     PyThreadState *saved = PyEval_SaveThread();
     peerage_ask(native->p, &question, &answer, asking_interrupted, &saved);
     PyEval_RestoreThread(saved);
-    PyObject *out = read(native, question.key, question.key_bytes, &answer, pickle);
+    PyObject *out = read(native, question.key, question.key_bytes, &answer, reading);
     node_leave(native);
     return out;
 }
 
-/* ask(key, channel, loader, ttl_ms, stale_ms, load_timeout_ms, timeout_ms, flags, pickle)
+/* ask(key, channel, loader, ttl_ms, stale_ms, load_timeout_ms, timeout_ms, flags, reading)
  * -> Hit, MISS, PASS, Load or Failed; the calling thread waits. */
 PyObject *asking_ask(struct node_object *self, PyObject *args) { return asking_wait(self, args, answer_read); }
 

@@ -45,14 +45,14 @@ PyObject *batches_keys(PyObject *module, PyObject *args)
     return keys;
 }
 
-/* peek_batch([key], pickle) -> [its value in the local store, or MISS] */
+/* peek_batch([key], reading) -> [its value in the local store, or MISS] */
 PyObject *batches_peek(struct node_object *self, PyObject *args)
 {
     struct peerage_answer answer;
     PyObject *keys;
-    int pickle;
+    unsigned reading;
 
-    if (!PyArg_ParseTuple(args, "O!p", &PyList_Type, &keys, &pickle))
+    if (!PyArg_ParseTuple(args, "O!I", &PyList_Type, &keys, &reading))
         return NULL;
     struct native_node *native = node_enter(self);
     if (!native)
@@ -64,7 +64,7 @@ PyObject *batches_peek(struct node_object *self, PyObject *args)
         Py_ssize_t bytes;
         char *key;
         if (PyBytes_AsStringAndSize(PyList_GET_ITEM(keys, i), &key, &bytes) == 0)
-            value = answer_here(native, key, (size_t)bytes, pickle, &answer);
+            value = answer_here(native, key, (size_t)bytes, reading, &answer);
         if ((!value && PyErr_Occurred()) || PyList_Append(values, value ? value : state.miss) < 0)
             Py_CLEAR(values);
         Py_XDECREF(value);

@@ -71,6 +71,16 @@ extern const struct value_rules value_message_rules;
 /* Encode a value: its type, and new `bytes` in *out. */
 int value_encode(PyObject *value, const struct value_rules *, PyObject **out);
 PyObject *value_decode(int type, const void *at, size_t bytes, bool pickle);
+/* An object of a class within a packed value. All are borrowed. */
+struct value_record {
+    PyObject *builders;         /* of shapes.py */
+    PyObject *fingerprint, *builder, *state;
+};
+typedef PyObject *value_record_maker(const struct value_record *);
+PyObject *value_build(const struct value_record *);     /* the object itself */
+/* Decode a PEERAGE_PLAIN, with what `make_record` returns in the place of each object. */
+PyObject *value_unpack(struct span packed, value_record_maker *make_record);
+PyObject *value_builders(void);                         /* a new reference */
 
 /* node.c: a native node, kept while anybody is inside a call of it */
 struct native_node {
@@ -97,6 +107,7 @@ static inline struct native_node *node_native(struct node_object *n)
 }
 /* The same, counted among its users until node_leave: for calls that let the GIL go. */
 struct native_node *node_enter(struct node_object *);
+static inline void node_hold(struct native_node *native) { native->users++; }    /* for one that is at hand */
 void node_leave(struct native_node *);
 /* False with an exception: that is more than the rules allow. */
 bool value_fits(const struct value_rules *, Py_ssize_t bytes);
@@ -106,25 +117,29 @@ int pickles_start(PyObject *module);
 PyObject *pickles_dump(PyObject *value, const struct value_rules *);    /* new bytes, or NULL */
 
 /* asking.c: questions and counts as Python asks them, and the answers as Python objects */
+enum reading {                  /* how a caller reads values: the bits of `reading` */
+    READING_PICKLE = 1,         /* it may unpickle. This bit equals Python's True */
+    READING_READONLY = 2,       /* it may get the same object as others */
+};
 int answer_types_add(PyObject *module);
 /* The value of a key in the local store. NULL without an exception: there is none that can be read
  * here, or a loader's error. *answer stays readable until the GIL is released. */
-PyObject *answer_here(struct native_node *, const void *key, size_t key_bytes, bool pickle,
+PyObject *answer_here(struct native_node *, const void *key, size_t key_bytes, unsigned reading,
                       struct peerage_answer *answer);
 /* A whole answer: Hit, MISS, PASS, LOADING, Load, Failed; trouble is raised. Frees the answer's blob. */
 PyObject *answer_read(struct native_node *, const void *key, size_t key_bytes,
-                      struct peerage_answer *, bool pickle);
+                      struct peerage_answer *, unsigned reading);
 /* The value of an answer, or MISS; trouble is raised. Frees the answer's blob. */
 PyObject *answer_value(struct native_node *, const struct peerage_ask *, struct peerage_answer *,
-                       bool pickle);
+                       unsigned reading);
 PyObject *answer_load(const struct peerage_load *);     /* a Load; does not free it */
 PyObject *answer_counted(int rc, uint64_t total);       /* (added, total); a negative rc is raised */
 
 /* These two read a tuple and borrow from it. */
 
-/* key, channel, loader, ttl_ms, stale_ms, load_timeout_ms, timeout_ms, flags, pickle. The caller's
+/* key, channel, loader, ttl_ms, stale_ms, load_timeout_ms, timeout_ms, flags, reading. The caller's
  * chain is copied to `chain`. */
-int arguments_ask(PyObject *tuple, struct peerage_ask *, uint64_t chain[8], int *pickle);
+int arguments_ask(PyObject *tuple, struct peerage_ask *, uint64_t chain[8], unsigned *reading);
 /* name, key, window_ms, amount, limit or None */
 int arguments_count(PyObject *tuple, struct peerage_counter *, uint64_t *amount, uint64_t *limit);
 
@@ -134,7 +149,7 @@ int asking_interrupted(void *argument);
 PyObject *asking_peek(struct node_object *, PyObject *args);
 /* Ask with the arguments of `ask`, wait, and return what `read` makes of the answer. */
 typedef PyObject *answer_reader(struct native_node *, const void *key, size_t key_bytes,
-                                struct peerage_answer *, bool pickle);
+                                struct peerage_answer *, unsigned reading);
 PyObject *asking_wait(struct node_object *, PyObject *args, answer_reader *read);
 PyObject *asking_ask(struct node_object *, PyObject *args);
 PyObject *asking_digest(PyObject *module, PyObject *value);

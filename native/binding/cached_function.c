@@ -35,7 +35,7 @@ struct cached_function {
     PyObject *dict, *weakrefs;
     struct recent *recent;      /* by the key's hash; NULL: no hit yet */
     unsigned long long hits;
-    bool pickle;
+    unsigned reading;
     char is_unprepared;         /* Python has something to do before the first hit */
 };
 
@@ -142,6 +142,16 @@ static struct span whole_key(const struct cached_function *f, PyObject *key, uin
     return span_of(room, (size_t)(prefix_bytes + bytes));
 }
 
+/* get_or_load takes the options of a cache. */
+static unsigned reading_of_call(const struct cached_function *f, PyObject *const *named, PyObject *kwnames)
+{
+    for (Py_ssize_t i = 0; kwnames && i < PyTuple_GET_SIZE(kwnames); i++) {
+        if (PyUnicode_CompareWithASCIIString(PyTuple_GET_ITEM(kwnames, i), "readonly") == 0)
+            return (f->reading & READING_PICKLE) | (named[i] == Py_True ? READING_READONLY : 0);
+    }
+    return f->reading;
+}
+
 static PyObject *call_method(PyObject *self, PyObject *const *args, size_t flagged,
                              PyObject *kwnames)
 {
@@ -162,7 +172,8 @@ static PyObject *call_method(PyObject *self, PyObject *const *args, size_t flagg
     }
     struct span key = whole_key(f, args[0], room);
     if (key.bytes) {
-        here = answer_here(native, key.at, key.bytes, f->pickle, &answer);
+        unsigned reading = reading_of_call(f, args + PyVectorcall_NARGS(flagged), kwnames);
+        here = answer_here(native, key.at, key.bytes, reading, &answer);
         if (here) {
             f->hits++;
             remember(f, args[0], &answer);
@@ -214,7 +225,7 @@ static PyObject *call_decorated(PyObject *self, PyObject *const *args, size_t fl
     if (!native)
         return NULL;
     PyObject *here = f->is_unprepared || skips_hits(f) ? NULL
-                                                      : answer_here(native, key, (size_t)bytes, f->pickle, &answer);
+                                                      : answer_here(native, key, (size_t)bytes, f->reading, &answer);
     if (here) {
         f->hits++;
         return give(f, here);
@@ -237,16 +248,16 @@ static PyObject *call_key(PyObject *self, PyObject *const *args, Py_ssize_t coun
 
 /* The type. */
 
-/* CachedFunction(node, plan or prefix, slow, found, bind, pickle). found is None for a sync
+/* CachedFunction(node, plan or prefix, slow, found, bind, reading). found is None for a sync
  * function, and bind for one that is no method. */
 static PyObject *new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
 {
     PyObject *node, *key, *slow, *found, *bind;
     struct call_key call_key = {0};
-    int pickle;
+    unsigned reading;
 
-    if (kwargs || !PyArg_ParseTuple(args, "O!OOOOp", state.node, &node, &key, &slow, &found, &bind,
-                                    &pickle))
+    if (kwargs || !PyArg_ParseTuple(args, "O!OOOOI", state.node, &node, &key, &slow, &found, &bind,
+                                    &reading))
         return NULL;
     bool decorated = PyTuple_Check(key);
     if (decorated ? call_key_read(key, &call_key) < 0 : !PyBytes_Check(key))
@@ -261,7 +272,7 @@ static PyObject *new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
     f->slow = Py_NewRef(slow);
     f->found = found == Py_None ? NULL : Py_NewRef(found);
     f->bind = bind == Py_None ? NULL : Py_NewRef(bind);
-    f->pickle = pickle;
+    f->reading = reading;
     return (PyObject *)f;
 }
 

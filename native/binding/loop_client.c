@@ -63,10 +63,10 @@ static void complete(struct loop_client *c, PyObject *future, PyObject *value)
 /* The answer to a question with these arguments. */
 static PyObject *answer_to(struct loop_client *c, PyObject *arguments, struct peerage_answer *a)
 {
-    PyObject *key = PyTuple_GET_ITEM(arguments, 0), *pickle = PyTuple_GET_ITEM(arguments, 8);
+    PyObject *key = PyTuple_GET_ITEM(arguments, 0), *reading = PyTuple_GET_ITEM(arguments, 8);
 
     return answer_read(c->node, PyBytes_AS_STRING(key), (size_t)PyBytes_GET_SIZE(key), a,
-                       pickle == Py_True);
+                       (unsigned)PyLong_AsUnsignedLongMask(reading));
 }
 
 /* A load for another node. If anything goes wrong, it is lost, and the next one who waits loads. */
@@ -174,11 +174,11 @@ static PyObject *ask(struct loop_client *c, PyObject *args)
     struct peerage_answer answer;
     uint64_t chain[8];
     PyObject *arguments, *future;
-    int pickle;
+    unsigned reading;
 
     if (!begin(c, args, &arguments, &future))
         return NULL;
-    if (arguments_ask(arguments, &question, chain, &pickle) < 0)
+    if (arguments_ask(arguments, &question, chain, &reading) < 0)
         return end_at_once(c, future, NULL);
     peerage_client_ask(c->native, &question, future, &answer);
     if (answer.kind == PEERAGE_PENDING)

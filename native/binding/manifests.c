@@ -17,7 +17,7 @@ PyObject *manifest_new(const void *at, size_t bytes)
 }
 
 static PyObject *read_manifest(struct native_node *native, const void *key, size_t key_bytes,
-                               struct peerage_answer *a, bool pickle)
+                               struct peerage_answer *a, unsigned reading)
 {
     bool has_value = a->kind == PEERAGE_VALUE && a->value_type != PEERAGE_ERROR && a->value_type != PEERAGE_PASS;
     PyObject *out = a->kind == PEERAGE_TROUBLE ? errors_raise(a->error, NULL)
@@ -25,7 +25,7 @@ static PyObject *read_manifest(struct native_node *native, const void *key, size
                     : answer_is_manifest(a)    ? manifest_new(a->at, a->bytes)
                                                : Py_NewRef(Py_None);
 
-    (void)native, (void)key, (void)key_bytes, (void)pickle;
+    (void)native, (void)key, (void)key_bytes, (void)reading;
     peerage_blob_free(a->blob);
     return out;
 }

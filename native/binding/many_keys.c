@@ -8,7 +8,7 @@
 struct many_keys {
     PyObject *keys, *places;    /* lists: as the caller names them, and (key, channel) */
     uint64_t chain[8];
-    int pickle;
+    unsigned reading;
     unsigned count;             /* of the keys, `asks` and `answers` */
     /* Keys and channels borrow from `places`. Loader and trace borrow from the call's arguments:
      * don't use them after it. */
@@ -110,7 +110,7 @@ PyObject *many_keys_new(PyObject *args)
         m->answers = PyMem_New(struct peerage_answer, room);
         if (!m->asks || !m->answers) {
             PyErr_NoMemory();
-        } else if (arguments_ask(arguments, &common, m->chain, &m->pickle) == 0) {
+        } else if (arguments_ask(arguments, &common, m->chain, &m->reading) == 0) {
             make_questions(m, &common);
             return capsule;
         }
@@ -132,7 +132,7 @@ PyObject *many_keys_read(struct native_node *native, PyObject *many)
     PyObject *found = PyDict_New();
 
     for (unsigned i = 0; found && i < m->count; i++) {
-        PyObject *value = answer_value(native, &m->asks[i], &m->answers[i], m->pickle);
+        PyObject *value = answer_value(native, &m->asks[i], &m->answers[i], m->reading);
         m->answers[i].blob = NULL;
         int rc = !value                ? -1
                  : value == state.miss ? 0
@@ -188,7 +188,7 @@ static PyObject *read_batch(struct native_node *native, struct many_keys *m)
     PyObject *out = PyErr_Occurred() ? NULL : PyList_New(0);    /* a signal's handler may have raised */
 
     for (unsigned i = 0; out && i < m->count; i++) {
-        PyObject *answer = answer_read(native, m->asks[i].key, m->asks[i].key_bytes, &m->answers[i], m->pickle);
+        PyObject *answer = answer_read(native, m->asks[i].key, m->asks[i].key_bytes, &m->answers[i], m->reading);
         m->answers[i].blob = NULL;
         if (!answer || PyList_Append(out, answer) < 0)
             Py_CLEAR(out);

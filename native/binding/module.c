@@ -5,6 +5,7 @@
  * older versions the module checks it itself.
  */
 #include "binding.h"
+#include "kept.h"
 #include "key_value.h"
 #include "lock_files.h"
 #include "redis_url.h"
@@ -75,7 +76,7 @@ static int add_constants(PyObject *module)
     } constants[] = {
         {"LOADS", PEERAGE_LOADS}, {"FRESH", PEERAGE_FRESH}, {"HERE", PEERAGE_HERE},
         {"NO_WAIT", PEERAGE_NO_WAIT}, {"STALE", PEERAGE_STALE}, {"PASS_TYPE", PEERAGE_PASS},
-        {"HAS_RESULT", PEERAGE_HAS_RESULT},
+        {"HAS_RESULT", PEERAGE_HAS_RESULT}, {"READING_PICKLE", READING_PICKLE}, {"READING_READONLY", READING_READONLY},
         {"SKIP_LOADS", PEERAGE_SKIP_LOADS}, {"VALUE_BYTES_MAX", FRAME_BYTES_MAX},
         {"WHOLE_BYTES_MAX", FRAME_BYTES_MAX - HEAD_BYTES_MAX}, {"MANIFEST_TAG", PEERAGE_MANIFEST_TAG},
         {"NOTICE_LOG", PEERAGE_NOTICE_LOG}, {"NOTICE_MEMBERS", PEERAGE_NOTICE_MEMBERS},
@@ -108,7 +109,7 @@ static int execute(PyObject *module)
         errors_add(module) < 0 || answer_types_add(module) < 0 || manifest_type_add(module) < 0 ||
         describe_types_add(module) < 0 || node_type_add(module) < 0 ||
         loop_client_type_add(module) < 0 || cached_function_type_add(module) < 0 ||
-        inbox_types_add(module) < 0 || relay_type_add(module) < 0)
+        inbox_types_add(module) < 0 || relay_type_add(module) < 0 || kept_start(module) < 0)
         return -1;
     release_start();
     first = Py_NewRef(module);

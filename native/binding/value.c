@@ -443,6 +443,7 @@ static PyObject *pack_plain(PyObject *value, const struct value_rules *rules)
 struct unpacking {
     const uint8_t *at, *end;
     uint64_t items_left;        /* that containers may still announce */
+    value_record_maker *make_record;
     PyObject *builders;         /* of shapes.py; NULL until the first object */
     PyObject *zone;             /* the last time zone, or NULL, */
     struct span zone_bytes;     /* and what it was made of */
@@ -679,41 +680,73 @@ static PyObject *unpack_by(struct unpacking *u, enum tag tag)
     return made;
 }
 
-/* `how` is a function of the state, or a shapes.Direct: (class, its __setstate__ or None, that function). */
-static PyObject *build(PyObject *how, PyObject *held)
+static bool has_just(PyObject *held, PyObject *names)
 {
+    Py_ssize_t at = 0, found = 0;
+    PyObject *name;
+
+    while (found < PyTuple_GET_SIZE(names) && PyDict_Next(held, &at, &name, NULL) && PyUnicode_CheckExact(name) &&
+           PyUnicode_Compare(name, PyTuple_GET_ITEM(names, found)) == 0)
+        found++;
+    return found == PyTuple_GET_SIZE(names) && found == PyDict_GET_SIZE(held);
+}
+
+/* As shapes.Direct says. -1 with an exception. */
+static int set_state(PyObject *made, PyObject *held, PyObject *function, PyObject *names)
+{
+    PyObject *item;
+    int rc = 0;
+
+    /* After PyObject_GenericSetDict, Python 3.13.0 would not find the attributes. */
+    if (function == Py_None)
+        return PyObject_GenericSetAttr(made, dict_name, held);
+    if (names != Py_None && has_just(held, names)) {
+        for (Py_ssize_t at = 0, i = 0; rc == 0 && PyDict_Next(held, &at, NULL, &item); i++)
+            rc = PyObject_GenericSetAttr(made, PyTuple_GET_ITEM(names, i), item);
+        return rc;
+    }
+    PyObject *done = PyObject_Vectorcall(function, (PyObject *[]){made, held}, 2, NULL);
+    rc = done ? 0 : -1;
+    Py_XDECREF(done);
+    return rc;
+}
+
+/* A builder is a function of the state, or a shapes.Direct. */
+PyObject *value_build(const struct value_record *record)
+{
+    enum { CLASS, SET_STATE, ATTRIBUTES, OTHERWISE };
+    PyObject *how = record->builder, *held = record->state;
+
     if (!PyTuple_Check(how))
         return PyObject_CallOneArg(how, held);
-    PyObject *set_state = PyTuple_GET_ITEM(how, 1);
     if (!PyDict_CheckExact(held))
-        return PyObject_CallOneArg(PyTuple_GET_ITEM(how, 2), held);
-    PyTypeObject *type = (PyTypeObject *)PyTuple_GET_ITEM(how, 0);
-    PyObject *nothing = PyTuple_New(0), *done = NULL;
+        return PyObject_CallOneArg(PyTuple_GET_ITEM(how, OTHERWISE), held);
+    PyTypeObject *type = (PyTypeObject *)PyTuple_GET_ITEM(how, CLASS);
+    PyObject *nothing = PyTuple_New(0);
     PyObject *made = nothing ? type->tp_new(type, nothing, NULL) : NULL;
     Py_XDECREF(nothing);
-    /* After PyObject_GenericSetDict, Python 3.13.0 would not find the attributes. */
-    if (made && set_state != Py_None)
-        done = PyObject_Vectorcall(set_state, (PyObject *[]){made, held}, 2, NULL);
-    else if (made && PyObject_GenericSetAttr(made, dict_name, held) == 0)
-        return made;
-    if (!done)
+    if (made && set_state(made, held, PyTuple_GET_ITEM(how, SET_STATE), PyTuple_GET_ITEM(how, ATTRIBUTES)) < 0)
         Py_CLEAR(made);
-    Py_XDECREF(done);
     return made;
+}
+
+PyObject *value_builders(void)
+{
+    static PyObject *shapes;
+
+    if (!shapes)
+        shapes = PyImport_ImportModule("peerage.shapes");
+    return shapes ? PyObject_GetAttr(shapes, builders_name) : NULL;
 }
 
 static PyObject *unpack_object(struct unpacking *u)
 {
-    if (!u->builders) {
-        static PyObject *shapes;
-        if (!shapes)
-            shapes = PyImport_ImportModule("peerage.shapes");
-        u->builders = shapes ? PyObject_GetAttr(shapes, builders_name) : NULL;
-    }
+    if (!u->builders)
+        u->builders = value_builders();
     PyObject *fingerprint = u->builders ? unpack_key(u) : NULL;
     PyObject *plain = fingerprint ? unpack(u) : NULL;
     PyObject *how = plain ? PyObject_GetItem(u->builders, fingerprint) : NULL;
-    PyObject *made = how ? build(how, plain) : NULL;
+    PyObject *made = how ? u->make_record(&(struct value_record){u->builders, fingerprint, how, plain}) : NULL;
     Py_XDECREF(fingerprint);
     Py_XDECREF(plain);
     Py_XDECREF(how);
@@ -761,9 +794,10 @@ static PyObject *unpack(struct unpacking *u)
     return value;
 }
 
-static PyObject *unpack_plain(const void *at, size_t bytes)
+PyObject *value_unpack(struct span packed, value_record_maker *make_record)
 {
-    struct unpacking u = {.at = at, .end = (const uint8_t *)at + bytes, .items_left = bytes};
+    struct unpacking u = {.at = packed.at, .end = packed.at + packed.bytes, .items_left = packed.bytes,
+                          .make_record = make_record};
     PyObject *value = unpack(&u);
     Py_XDECREF(u.builders);
     Py_XDECREF(u.zone);
@@ -820,7 +854,7 @@ PyObject *value_decode(int type, const void *at, size_t bytes, bool pickle)
     case PEERAGE_STR:
         return PyUnicode_DecodeUTF8(at, size, NULL);
     case PEERAGE_PLAIN:
-        return unpack_plain(at, bytes);
+        return value_unpack(span_of(at, bytes), value_build);
     case PEERAGE_PICKLE:
         if (!pickle) {
             PyErr_SetString(state.error, "the value is pickled, and this reader did not ask for "

@@ -17,6 +17,8 @@ HELD: bytes             # the error of a run whose result a transaction keeps
 PASS_TYPE: int
 chain: ContextVar[list[int]]
 bypassing: ContextVar[bool]
+READING_PICKLE: int
+READING_READONLY: int
 LOADS: int
 FRESH: int
 HERE: int

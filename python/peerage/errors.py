@@ -168,10 +168,14 @@ _hidden: dict[str, float] = {}      # when an error of this function was last lo
 HIDDEN_LOG_S = 60.0
 
 
+def _cache_of(key: bytes) -> str:
+    return unquote_to_bytes(re.split(b"[=:]", key.removeprefix(b"("), maxsplit=1)[0]).decode("utf-8", "replace")
+
+
 def log_unreadable(key: bytes, error: Exception) -> None:
     """A value could not be decoded, and was taken for a miss. Says so once for each cache and kind
     of error."""
-    cache = unquote_to_bytes(re.split(b"[=:]", key.removeprefix(b"("), maxsplit=1)[0]).decode("utf-8", "replace")
+    cache = _cache_of(key)
     if (cache, class_name(type(error))) in _logged:
         return
     _logged.add((cache, class_name(type(error))))
@@ -179,6 +183,16 @@ def log_unreadable(key: bytes, error: Exception) -> None:
         'Cache "%s" has a value that is unreadable here (%s: %s). It counts as a miss; another release '
         "may have written it. Further ones are only counted",
         checks.line(cache), type(error).__name__, checks.line(text_of(error)))
+
+
+def log_too_large_to_keep(key: bytes) -> None:
+    """A readonly caller expects the same object again. Says once for each cache that it will not get it."""
+    cache = _cache_of(key)
+    if (cache, "too large to keep") not in _logged:
+        _logged.add((cache, "too large to keep"))
+        log.warning(
+            'Cache "%s" has a readonly value that is too large to keep, so each hit unpacks it. Unpacked, it must fit into '
+            "an eighth of PEER_CACHE_BYTES, and packed into 8 MiB", checks.line(cache))
 
 
 def warn_too_big(key: str, error: TooBigError) -> None:

@@ -20,9 +20,12 @@ from enum import Enum
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
+from ._values.kept import Guard, guards_of_module, is_hashable, is_sealed
 from ._values.signatures import annotations_of
 
 Packed = tuple[str, Any]            # the fingerprint of a class, and a plain value: the object's state
+# After `__dict__`, in the order in which a Pydantic model's state has them.
+MODEL_SLOTS = ("__pydantic_extra__", "__pydantic_fields_set__", "__pydantic_private__")
 
 _unread: weakref.WeakSet[Returned] = weakref.WeakSet()
 
@@ -48,7 +51,7 @@ class Returned:
         for cls in search.found:
             name = fingerprint(cls)
             self._packers[cls] = functools.partial(pack, name)
-            builders[name] = builder(cls)
+            builders.add(name, cls)
         if not search.missing:
             _unread.discard(self)
 
@@ -168,6 +171,7 @@ class Direct(NamedTuple):
 
     cls: type
     set_state: Callable[[Any, Any], None] | None        # None: the state becomes the object's `__dict__`
+    attributes: tuple[str, ...] | None      # for a state with just these keys, `set_state` only sets such attributes
     otherwise: Callable[[Any], Any]
 
 
@@ -198,12 +202,49 @@ def builder(cls: type) -> Builder:
     sets_state = hasattr(cls, "__setstate__")
     set_state = inspect.getattr_static(cls, "__setstate__", None)
     is_ordinary = new is object.__new__ and (inspect.isfunction(set_state) or not sets_state)
-    return Direct(cls, set_state, build) if is_ordinary else build
+    return Direct(cls, set_state, _attributes_set_by(set_state), build) if is_ordinary else build
+
+
+def _attributes_set_by(set_state: Any) -> tuple[str, ...] | None:
+    """Pydantic's own `__setstate__` takes half of the time of a hit, only to set attributes. A trial shows whether the
+    installed version does that with each item of its state."""
+    model: Any = getattr(sys.modules.get("pydantic.main"), "BaseModel", None)
+    if model is None or set_state is not vars(model).get("__setstate__") or hasattr(set_state, "__wrapped__"):
+        return None
+    trial, state = object.__new__(model), {name: {"its own": name} for name in ("__dict__", *MODEL_SLOTS)}
+    with contextlib.suppress(Exception):
+        set_state(trial, state)
+        if set_state.__module__ == model.__module__ and all(getattr(trial, name) is state[name] for name in state):
+            return tuple(state)
+    return None
 
 
 class Builders(dict[str, Builder]):
     """The functions that make objects, by the fingerprint of the class. It knows the classes that annotations
     name, once these have been read."""
+
+    def __init__(self) -> None:
+        self._classes: dict[str, type] = {}
+        self._fingerprints: weakref.WeakKeyDictionary[type, str] = weakref.WeakKeyDictionary()
+
+    def add(self, name: str, cls: type) -> None:
+        self._classes[name], self._fingerprints[cls] = cls, name
+        self[name] = builder(cls)
+
+    def constant(self, name: str, state: Any, mutables: int) -> Any:
+        """For native/binding/template.c: the object if nobody can change it, so that all hits may share it. Else None.
+        `mutables`: how many lists, dicts, sets and unbuilt records its state has."""
+        build: Any = self[name]
+        if (cls := self._classes.get(name)) is None:
+            return _unannotated_constants()[name](state, mutables)
+        made = build(state) if is_sealed(cls) and not mutables else None
+        return made if is_hashable(made) else None
+
+    def guards(self, classes: list[type]) -> tuple[Guard, ...]:
+        """For native/binding/kept.c: they hold until decoding would find other classes in the place of these."""
+        found = [guard for cls in classes for guard in guards_of_module(cls)]
+        found += [(self._classes, name, self._classes[name]) for name in map(self._fingerprints.get, classes) if name]
+        return tuple({(id(names), name): (names, name, held) for names, name, held in found}.values())
 
     def __missing__(self, name: str) -> Builder:
         from ._values import library_types, subclasses
@@ -214,6 +255,13 @@ class Builders(dict[str, Builder]):
         if name not in self:
             raise LookupError(f"no cached function here returns such a class: {name}")
         return self[name]
+
+
+@functools.cache
+def _unannotated_constants() -> dict[str, Callable[[Any, int], Any]]:
+    from ._values import library_types, subclasses
+
+    return {subclasses.NAME: subclasses.constant, library_types.NAME: library_types.constant}
 
 
 builders = Builders()

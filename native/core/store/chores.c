@@ -2,6 +2,7 @@
 #include "core/store/chores.h"
 
 #include "core/ownership/view.h"
+#include "core/store/kept.h"
 #include "core/store/store_state.h"
 
 void store_report_chores(struct store *s, uint64_t *due_ms) { s->chores.due_ms = due_ms; }
@@ -11,7 +12,7 @@ static bool has_chores(const struct store *s)
     const struct chores *c = &s->chores;
 
     return c->view || !list_empty(&c->entries) || !list_empty(&c->blocks) || s->bytes_max > c->bytes_goal ||
-           s->lasting.is_overfull || s->brief.is_overfull || decoded_is_overfull(s);
+           s->lasting.is_overfull || s->brief.is_overfull || kept_is_overfull(s);
 }
 
 void chores_report(struct store *s)
@@ -151,7 +152,7 @@ static void lower_bound(struct store *s, uint64_t now_ms)
     unsigned n = 0;
 
     s->bytes_max = s->chores.bytes_goal;
-    decoded_trim(s);
+    kept_trim(s);
     while (n < CHORE_STEP && bytes_in_use(s) > s->bytes_max && store_evict(s, NULL, SETS, 0, now_ms))
         n++;
     if (n == CHORE_STEP)

@@ -13,6 +13,7 @@
 #include "core/base/errors.h"
 #include "core/base/limits.h"
 #include "core/base/memory.h"
+#include "core/store/kept.h"
 #include "core/store/manifests.h"
 #include "core/store/bundled.h"
 
@@ -88,7 +89,7 @@ struct store *store_new(size_t bytes_max, const uint8_t hash_key[16])
     marks_init(&s->marks);
     definitions_init(&s->definitions, s->hash_key);
     map_init(&s->bundled);
-    map_init(&s->decoded);
+    kept_init(s);
     tombstones_init(&s->lasting, HORIZON_MS, max_u64(bytes_max / TOMBSTONE_PART, TOMBSTONE_BYTES_MIN));
     tombstones_init(&s->brief, HORIZON_MS, TOMBSTONE_BYTES_MIN);
     bool ok = table_init(&s->keys, key_hash_of, s);
@@ -116,7 +117,7 @@ void store_free(struct store *s)
     marks_deinit(&s->marks);
     definitions_deinit(&s->definitions);
     bundled_free(s);
-    map_deinit(&s->decoded);
+    map_deinit(&s->kept.by_entry);
     tombstones_deinit(&s->lasting);
     tombstones_deinit(&s->brief);
     mem_wipe(&s->hash_key, sizeof s->hash_key);
@@ -166,8 +167,8 @@ static void leave_channel(struct store *s, struct entry *e)
 
 void store_release(struct store *s, struct entry *e)
 {
-    if (e->has_decoded)
-        decoded_drop(s, e);
+    if (e->has_kept)
+        kept_drop_all(s, e);
     s->bytes_freed += entry_bytes(e);
     s->entry_bytes -= entry_bytes(e);
     blob_unref_later(blob_of(e), &s->dropped);
@@ -276,7 +277,7 @@ static struct entry *make(const struct store_item *item, struct span value, bool
     e->value_bytes = has_blob ? 0 : (unsigned)value.bytes & 0x7ff;
     e->value_type = (unsigned)item->value_type & 15;
     e->visited = e->was_read = 0;
-    e->leads = e->has_decoded = 0;
+    e->leads = e->has_kept = 0;
     e->alone = item->alone;
     e->has_blob = has_blob;
     uint8_t *at = e->tail;
@@ -370,7 +371,7 @@ int store_put(struct store *s, const struct store_item *item, uint64_t now_ms)
     s->entry_bytes += bytes;
     s->set_bytes_written += queue == SETS ? bytes : 0;
     store_settle(s);
-    decoded_trim(s);
+    kept_trim(s);
     return ERR_OK;
 }
 

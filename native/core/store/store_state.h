@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 
 #include "core/base/limits.h"
+#include "core/base/random.h"
 #include "core/base/siphash.h"
 #include "core/store/store.h"
 #include "core/store/table.h"
@@ -27,7 +28,7 @@ struct entry {
     unsigned leads : 1;         /* it stands in `channels` for its ring */
     unsigned alone : 1;         /* its channel is not in `channels` */
     unsigned has_blob : 1;      /* the tail is {blob, key}, else {key, value} */
-    unsigned has_decoded : 1;   /* it is in store.decoded */
+    unsigned has_kept : 1;      /* it is in store.kept */
     uint64_t stored_ms : 44;
     uint64_t ttl_high : 11;     /* the bits above those of ttl_ms */
     uint64_t updated : 1;       /* store_item.updated */
@@ -76,6 +77,18 @@ struct chores {                 /* chores.h */
     uint64_t *due_ms;
 };
 
+struct kept_room {
+    struct list turns;          /* the first goes next */
+    uint64_t bytes;             /* not among bytes_in_use */
+};
+
+struct kept_objects {           /* kept.h */
+    struct map by_entry;        /* by its address */
+    struct kept_room beside, spare;
+    bool is_crowded;            /* `beside` has evicted, and has been over half full since */
+    struct prng draws;
+};
+
 struct store {
     bool is_hidden;
     struct siphash_key hash_key;
@@ -96,8 +109,7 @@ struct store {
     uint64_t last_buried;
     uint64_t floors_since_ms, floors_until_ms;
     struct map bundled;         /* bundled.h */
-    struct map decoded;         /* decoded.h; oldest first */
-    uint64_t decoded_bytes;     /* not among bytes_in_use */
+    struct kept_objects kept;
     uint64_t copies_dropped, bytes_freed;
     struct chores chores;
     struct marks marks;
@@ -216,10 +228,10 @@ bool chores_drop_copy(struct store *, struct entry *);
 bool chores_free_entry(struct store *);     /* False: store_clear has left none */
 void chores_finish_freeing(struct store *);
 
-/* decoded.c */
-void decoded_drop(struct store *, struct entry *);      /* which has_decoded */
-bool decoded_is_overfull(const struct store *);
-void decoded_trim(struct store *);          /* one step; the rest is a chore */
+/* kept.c */
+void kept_init(struct store *);
+void kept_drop_all(struct store *, struct entry *);
+bool kept_is_overfull(const struct store *);
 
 /* versions.c: remove an entry that has expired or is evicted. */
 void store_retire(struct store *, struct entry *, uint64_t now_ms);

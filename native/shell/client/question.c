@@ -1,4 +1,4 @@
-/* A question, from peerage_get(), peerage_ask() or peerage_client_ask() to its answer (see client.h).
+/* A question, from peerage_ask() or peerage_client_ask() to its answer (see client.h).
  *
  * Each question joins a flight as a waiter, even if it leads, that is, asks other nodes for
  * everybody who waits. So answers come one way: core completes the waiters, whichever thread
@@ -7,7 +7,6 @@
 #include "core/base/errors.h"
 #include "core/base/memory.h"
 #include "shell/client/client.h"
-#include "shell/client/local_hits.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
@@ -171,8 +170,6 @@ static void write_answer(struct peerage *p, struct answer *a, struct peerage_ans
     answer_deinit(a);
 }
 
-/* The local store. */
-
 void question_write_hit(struct peerage_answer *out, const struct store_hit *hit, uint64_t now_ms)
 {
     clear_answer(out);
@@ -181,84 +178,6 @@ void question_write_hit(struct peerage_answer *out, const struct store_hit *hit,
                         : memcpy(out->inline_bytes, hit->bytes.at, hit->bytes.bytes);
     out->bytes = hit->bytes.bytes;
     write_value(out, hit->value_type, hit->blob, hit->stored_ms, hit->expires_ms, now_ms);
-}
-
-int peerage_get(peerage *p, const void *key, size_t key_bytes, struct peerage_answer *out)
-{
-    struct store_hit hit;
-
-    if (shell_is_foreign(p))
-        return ERR_FORKED;
-    uint64_t now_ms = clock_coarse_ms();
-    pthread_mutex_lock(&p->lock);
-    bool found = now_ms < p->away_ms && cache_get(node_cache(p->node), span_of(key, key_bytes), now_ms, &hit);
-    if (found) {
-        question_write_hit(out, &hit, now_ms);
-        void *decoded = hit.blob ? decoded_find(&hit) : NULL;
-        if (decoded) {
-            out->object = decoded;
-            out->at = NULL;
-            out->bytes = 0;
-        }
-        if (out->object)
-            out->blob = NULL;
-        else
-            blob_ref(hit.blob);
-        out->generation = store_generation(cache_store(node_cache(p->node)));
-        /* Without copies, the next change of the members may end it. */
-        out->until_ms = key_has_copies(span_of(key, key_bytes)) && !hit.updated ? hit.expires_ms : 0;
-    }
-    pthread_mutex_unlock(&p->lock);
-    return found;
-}
-
-int peerage_hit_again(peerage *p, uint64_t generation, uint64_t until_ms)
-{
-    if (shell_is_foreign(p))
-        return 0;
-    uint64_t now_ms = clock_coarse_ms();
-    if (now_ms >= until_ms ||
-        now_ms >= atomic_load_explicit(&p->away_ms, memory_order_acquire) ||
-        generation != store_generation(cache_store(node_cache(p->node))))
-        return 0;
-    /* One thread at a time: a load and a store are enough, and take a quarter of the time. */
-    uint64_t hits = atomic_load_explicit(&p->hits_again, memory_order_relaxed);
-    atomic_store_explicit(&p->hits_again, hits + 1, memory_order_relaxed);
-    return 1;
-}
-
-int peerage_swap(peerage *p, const void *key, size_t key_bytes, peerage_blob *old_blob,
-                 const void *at, size_t bytes, void *object)
-{
-    struct blob *old = (struct blob *)old_blob, *fresh;
-
-    /* A blob with other bytes around these is not in the store (fetch_many.c). */
-    if (shell_is_foreign(p) || !old || old->bytes != bytes ||
-        !(fresh = blob_alias(span_of(at, bytes), object, item_release)))
-        return 0;
-    if (atomic_load_explicit(&old->digested, memory_order_acquire))
-        blob_remember(fresh, old->digest);
-    pthread_mutex_lock(&p->lock);
-    struct store *store = cache_store(node_cache(p->node));
-    bool swapped = store_swap(store, span_of(key, key_bytes), old, fresh);
-    struct blob *dropped = store_take_dropped(store);
-    pthread_mutex_unlock(&p->lock);
-    if (!swapped)
-        fresh->release = NULL;      /* nothing was taken */
-    blob_unref(fresh);
-    blob_free_all(dropped);
-    return swapped;
-}
-
-bool local_hits_keep(peerage *p, struct span key, const struct decoded_value *value)
-{
-    pthread_mutex_lock(&p->lock);
-    struct store *store = cache_store(node_cache(p->node));
-    bool is_kept = decoded_keep(store, key, value, item_release);
-    struct blob *dropped = store_take_dropped(store);
-    pthread_mutex_unlock(&p->lock);
-    blob_free_all(dropped);
-    return is_kept;
 }
 
 void peerage_blob_free(peerage_blob *b)

@@ -5,7 +5,7 @@
 #include "core/base/memory.h"
 #include "core/node/counter_exchange.h"
 #include "core/node/node.h"
-#include "core/store/decoded.h"
+#include "core/store/kept.h"
 #include "shell/runtime/inbox.h"
 #include "shell/runtime/key_pages.h"
 #include "shell/runtime/locked.h"
@@ -189,7 +189,7 @@ int peerage_stats(peerage *p, struct peerage_stat *out, int room)
     const struct member_list *v = cache_members(node_cache(p->node));
     put_cache(&k, cache_stats(node_cache(p->node)), read_total(&p->hits_again));
     store_stats(cache_store(node_cache(p->node)), &store);
-    store.bytes += decoded_bytes(cache_store(node_cache(p->node)));
+    struct kept_stats kept = kept_stats(cache_store(node_cache(p->node)));
     struct replication_stats replication = replication_stats(node_replication(p->node), clock_now_ms());
     put_replication(&k, &replication, cache_stats(node_cache(p->node)));
     struct journal_stats journal = p->journaling.core ? journal_stats(p->journaling.core) : (struct journal_stats){0};
@@ -205,8 +205,9 @@ int peerage_stats(peerage *p, struct peerage_stat *out, int room)
     pthread_mutex_unlock(&p->lock);
     put(&k, "state", (uint64_t)atomic_load(&p->state));
     put(&k, "entries", store.entries);
-    put(&k, "cache_bytes", store.bytes);
+    put(&k, "cache_bytes", store.bytes + kept.bytes_spare);
     put(&k, "cache_bytes_max", store.bytes_max);
+    put(&k, "kept_bytes", kept.bytes_beside);
     put(&k, "evicted", store.evicted);
     put(&k, "evicted_copies", store.evicted_copies);
     put(&k, "evicted_sets", store.evicted_sets + replication.sets_unstored);

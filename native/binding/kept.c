@@ -1,0 +1,161 @@
+/* See kept.h. Nothing in a `struct kept_result` changes once the store has it, so threads need no lock to use it. */
+#include "kept.h"
+
+#define GUARD_BYTES 96u
+
+struct kept_result {
+    PyObject_HEAD
+    PyObject *root;
+    PyObject *guards;           /* a tuple of (dict, key, what that must have under the key), or NULL */
+    struct template template;   /* without steps, a hit is the root itself */
+    struct census census;
+};
+
+static PyTypeObject *kept_type;
+
+static void free_kept(struct kept_result *k)
+{
+    census_deinit(&k->census);
+    template_deinit(&k->template);
+    Py_XDECREF(k->guards);
+    Py_XDECREF(k->root);
+    PyObject_Free(k);
+    Py_DECREF(kept_type);
+}
+
+int kept_start(PyObject *module)
+{
+    static PyType_Slot slots[] = {{Py_tp_dealloc, free_kept}, {0, NULL}};
+    static PyType_Spec spec = {"peerage._native.Kept", sizeof(struct kept_result), 0,
+                               Py_TPFLAGS_DEFAULT | Py_TPFLAGS_DISALLOW_INSTANTIATION, slots};
+
+    kept_type = type_add(module, &spec, NULL);
+    return kept_type && template_start(module) == 0 ? census_start() : -1;
+}
+
+static void retain(void *object) { Py_INCREF((PyObject *)object); }
+
+struct kept_search kept_search_for(unsigned reading)
+{
+    return (struct kept_search){
+        .reader = {.is_readonly = reading & READING_READONLY, .may_unpickle = reading & READING_PICKLE},
+        .retain = retain};
+}
+
+static PyObject *decode(const struct kept_source *source, struct kept_reader reader)
+{
+    return value_decode(source->value_type, source->bytes.at, source->bytes.bytes, reader.may_unpickle);
+}
+
+/* Hits. */
+
+static bool guards_hold(const struct kept_result *k)
+{
+    for (Py_ssize_t i = 0; k->guards && i < PyTuple_GET_SIZE(k->guards); i++) {
+        PyObject *guard = PyTuple_GET_ITEM(k->guards, i);
+        /* The keys are text, so this can't fail. What it borrows is only compared. */
+        if (PyDict_GetItemWithError(PyTuple_GET_ITEM(guard, 0), PyTuple_GET_ITEM(guard, 1)) != PyTuple_GET_ITEM(guard, 2))
+            return false;
+    }
+    return true;
+}
+
+static PyObject *value_of(const struct kept_result *k)
+{
+    return k->template.steps ? template_copy(&k->template) : Py_NewRef(k->root);
+}
+
+/* Making one. */
+
+static bool add_guards(struct kept_result *k)
+{
+    if (PyList_GET_SIZE(k->census.classes) == 0)
+        return true;
+    PyObject *builders = value_builders();
+    k->guards = builders ? PyObject_CallMethod(builders, "guards", "O", k->census.classes) : NULL;
+    Py_XDECREF(builders);
+    return k->guards;
+}
+
+/* Takes the root. NULL with an exception. */
+static struct kept_result *kept_new(PyObject *root, bool is_template, size_t packed_bytes)
+{
+    struct kept_result *k = (struct kept_result *)PyType_GenericAlloc(kept_type, 0);
+
+    if (!k) {
+        Py_DECREF(root);
+        return NULL;
+    }
+    k->root = root;
+    if (!census_init(&k->census, root, packed_bytes) || !add_guards(k) ||
+        (is_template && !template_init(&k->template, root)))
+        Py_CLEAR(k);
+    return k;
+}
+
+static bool report_too_large(const struct kept_source *source)
+{
+    PyObject *report = module_attribute("peerage.errors", "log_too_large_to_keep");
+    PyObject *done = report ? PyObject_CallFunction(report, "y#", source->key.at, (Py_ssize_t)source->key.bytes) : NULL;
+    bool is_reported = done;
+
+    Py_XDECREF(report);
+    Py_XDECREF(done);
+    return is_reported;
+}
+
+static PyObject *keep_text(peerage *p, const struct kept_source *source, struct kept_reader reader)
+{
+    PyObject *text = decode(source, reader);
+
+    if (!text)
+        return NULL;
+    size_t bytes = sizeof(PyCompactUnicodeObject) + ((size_t)PyUnicode_GET_LENGTH(text) + 1) * PyUnicode_KIND(text);
+    /* A str keeps its UTF-8 too, once any C library has asked for it. */
+    if (!PyUnicode_IS_ASCII(text))
+        bytes += source->bytes.bytes;
+    if (local_hits_keep(p, source, reader, Py_NewRef(text), bytes) != KEPT_TAKEN)
+        Py_DECREF(text);
+    return text;
+}
+
+static PyObject *keep_result(peerage *p, const struct kept_source *source, struct kept_reader reader)
+{
+    PyObject *root = reader.is_readonly ? decode(source, reader) : template_decode_root(source->bytes);
+    struct kept_result *k = root ? kept_new(root, !reader.is_readonly, source->bytes.bytes) : NULL;
+
+    if (!k && (reader.is_readonly || !PyErr_ExceptionMatches(PyExc_TypeError)))
+        return NULL;
+    if (!k) {                   /* only the template is impossible, or else decoding says what is wrong */
+        PyErr_Clear();
+        local_hits_keep(p, source, reader, NULL, 0);
+        return decode(source, reader);
+    }
+    size_t guards = k->guards ? (size_t)PyTuple_GET_SIZE(k->guards) : 0;
+    size_t bytes = sizeof *k + k->census.bytes + k->template.bytes + guards * GUARD_BYTES;
+    enum kept_verdict verdict = local_hits_keep(p, source, reader, Py_NewRef(k), bytes);
+    if (verdict != KEPT_TAKEN)
+        Py_DECREF(k);
+    bool failed = verdict == KEPT_TOO_LARGE && reader.is_readonly && !report_too_large(source);
+    PyObject *value = failed ? NULL : value_of(k);
+    Py_DECREF(k);
+    return value;
+}
+
+PyObject *kept_value(struct native_node *native, const struct kept_source *source, const struct kept_search *search)
+{
+    PyObject *found = search->found.object, *value;
+    bool is_text = source->value_type == PEERAGE_STR;
+
+    if (found && is_text)
+        return found;
+    if (found && guards_hold((struct kept_result *)found)) {
+        value = value_of((struct kept_result *)found);
+    } else {
+        node_hold(native);      /* decoding may run code that closes the node */
+        value = (is_text ? keep_text : keep_result)(native->p, source, search->reader);
+        node_leave(native);
+    }
+    Py_XDECREF(found);
+    return value;
+}

@@ -1,0 +1,48 @@
+/* Kept objects in Python: a hit of a hot value that does not decode it. core/store/kept.h says which values have one.
+ *
+ *   the reader is     what is kept                a hit
+ *   readonly          the decoded value           returns it
+ *   any other         a template (template.c)     copies what is mutable, and shares the rest
+ *
+ * A kept object holds on to the classes that it was made with. So it has guards, which notice that one of them has been
+ * defined again, as by a reload. The value is then decoded anew.
+ */
+#ifndef PEERAGE_BINDING_KEPT_H
+#define PEERAGE_BINDING_KEPT_H
+
+#include "binding.h"
+#include "shell/client/local_hits.h"
+
+/* kept.c */
+int kept_start(PyObject *module);
+struct kept_search kept_search_for(unsigned reading);
+/* The value of a hit whose search has found an object, or wants one. Takes that object. */
+PyObject *kept_value(struct native_node *, const struct kept_source *, const struct kept_search *);
+
+/* template.c. A `root` is a decoded value in which the records that can be changed are not built yet. */
+struct template {
+    struct step *steps;         /* NULL: the root is immutable */
+    size_t count;
+    size_t bytes;               /* the memory that it takes beside the root */
+};
+int template_start(PyObject *module);
+PyObject *template_decode_root(struct span packed);
+/* False with an exception. The template must be all zero, and needs template_deinit in either case. */
+bool template_init(struct template *, PyObject *root);
+void template_deinit(struct template *);
+/* A value of the caller's own, equal to what value_decode returns. Only if it has steps. */
+PyObject *template_copy(const struct template *);
+
+/* census.c */
+struct census {
+    size_t bytes;               /* the memory that the value takes, as far as a walk can tell */
+    PyObject *classes;          /* list: those of its objects that Python code has defined */
+    PyObject *hidden;           /* list: its containers, which the garbage collector no longer tracks */
+};
+int census_start(void);
+/* Walk a value that was just decoded from so many bytes. False with an exception. The census must be all zero, and
+ * needs census_deinit in either case, which gives the containers back to the collector. */
+bool census_init(struct census *, PyObject *value, size_t packed_bytes);
+void census_deinit(struct census *);
+
+#endif

@@ -1,0 +1,112 @@
+/* Hits in the node's own store, which need no client (see local_hits.h and peerage.h). */
+#include "shell/client/local_hits.h"
+
+#include "core/base/errors.h"
+#include "shell/client/client.h"
+#include "shell/runtime/runtime.h"
+#include "shell/system/clock.h"
+
+static struct store *store_of(peerage *p) { return cache_store(node_cache(p->node)); }
+
+static void hand_over(struct kept_search *search, struct kept_found found)
+{
+    search->found = found;
+    if (found.object)
+        search->retain(found.object);
+}
+
+int local_hits_get(peerage *p, struct span key, struct peerage_answer *out, struct kept_search *search)
+{
+    struct store_hit hit;
+
+    if (shell_is_foreign(p))
+        return ERR_FORKED;
+    uint64_t now_ms = clock_coarse_ms();
+    pthread_mutex_lock(&p->lock);
+    bool found = now_ms < p->away_ms && cache_get(node_cache(p->node), key, now_ms, &hit);
+    if (found) {
+        question_write_hit(out, &hit, now_ms);
+        if (search && kept_is_worthwhile(hit.value_type, hit.bytes.bytes, search->reader))
+            hand_over(search, kept_find(store_of(p), &hit, search->reader));
+        if (out->object)
+            out->blob = NULL;
+        else
+            blob_ref(hit.blob);
+        out->generation = store_generation(store_of(p));
+        /* Without copies, the next change of the members may end it. */
+        out->until_ms = key_has_copies(key) && !hit.updated ? hit.expires_ms : 0;
+    }
+    pthread_mutex_unlock(&p->lock);
+    return found;
+}
+
+int peerage_get(peerage *p, const void *key, size_t key_bytes, struct peerage_answer *out)
+{
+    return local_hits_get(p, span_of(key, key_bytes), out, NULL);
+}
+
+int peerage_hit_again(peerage *p, uint64_t generation, uint64_t until_ms)
+{
+    if (shell_is_foreign(p))
+        return 0;
+    uint64_t now_ms = clock_coarse_ms();
+    if (now_ms >= until_ms ||
+        now_ms >= atomic_load_explicit(&p->away_ms, memory_order_acquire) ||
+        generation != store_generation(store_of(p)))
+        return 0;
+    /* One thread at a time: a load and a store are enough, and take a quarter of the time. */
+    uint64_t hits = atomic_load_explicit(&p->hits_again, memory_order_relaxed);
+    atomic_store_explicit(&p->hits_again, hits + 1, memory_order_relaxed);
+    return 1;
+}
+
+int peerage_swap(peerage *p, const void *key, size_t key_bytes, peerage_blob *old_blob,
+                 const void *at, size_t bytes, void *object)
+{
+    struct blob *old = (struct blob *)old_blob, *fresh;
+
+    /* A blob with other bytes around these is not in the store (fetch_many.c). */
+    if (shell_is_foreign(p) || !old || old->bytes != bytes ||
+        !(fresh = blob_alias(span_of(at, bytes), object, item_release)))
+        return 0;
+    if (atomic_load_explicit(&old->digested, memory_order_acquire))
+        blob_remember(fresh, old->digest);
+    pthread_mutex_lock(&p->lock);
+    struct store *store = store_of(p);
+    bool swapped = store_swap(store, span_of(key, key_bytes), old, fresh);
+    struct blob *dropped = store_take_dropped(store);
+    pthread_mutex_unlock(&p->lock);
+    if (!swapped)
+        fresh->release = NULL;      /* nothing was taken */
+    blob_unref(fresh);
+    blob_free_all(dropped);
+    return swapped;
+}
+
+void local_hits_search(peerage *p, const struct kept_source *source, struct kept_search *search)
+{
+    if (!kept_is_worthwhile(source->value_type, source->bytes.bytes, search->reader) || shell_is_foreign(p))
+        return;
+    pthread_mutex_lock(&p->lock);
+    hand_over(search, kept_find_again(store_of(p), source, search->reader));
+    pthread_mutex_unlock(&p->lock);
+}
+
+enum kept_verdict local_hits_keep(peerage *p, const struct kept_source *source, struct kept_reader reader, void *object,
+                                  size_t bytes)
+{
+    if (shell_is_foreign(p))
+        return KEPT_MISSED;
+    pthread_mutex_lock(&p->lock);
+    enum kept_verdict verdict = kept_add(store_of(p), source, reader, &(struct kept_object){object, bytes, item_release});
+    /* Chores would not do: a process that only hits may never come to them. */
+    for (;;) {
+        bool has_more = kept_trim(store_of(p));
+        struct blob *dropped = store_take_dropped(store_of(p));
+        pthread_mutex_unlock(&p->lock);
+        blob_free_all(dropped);
+        if (!has_more)
+            return verdict;
+        pthread_mutex_lock(&p->lock);
+    }
+}
