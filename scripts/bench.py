@@ -40,8 +40,9 @@ from benching.rivals import Missing  # noqa: E402
 ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "local_hit": local.local_hit,
     "local_hit_decorated": local.local_hit_decorated,
-    "local_hit_json": local.local_hit_json,
     "ordinary_hit": local.ordinary_hit,
+    "result_hit": local.result_hit,
+    "table_route": local.table_route,
     "invalidate_all": invalidation.invalidate_all,
     "page_hit": page_hits.page_hit,
     "owner_hit_sync_56k": partial(owner.owner_hit_sync, label="56k"),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator
 
 from .measure import Row, Size, best_of, row_of, tight, time_tight
@@ -44,37 +43,26 @@ def local_hit(size: Size) -> Iterator[Row]:
               note="the same run")  # fmt: skip
 
 
-def _decorated(name: str, made, kept, decode: str, size: Size, loops: int, repeats: int = 9,
-               ) -> Iterator[Row]:  # fmt: skip
-    """Functions with one str and one int argument, cached by each library's own decorator. `made` is the
-    value for the application. The others store it as `kept` and decode it at each hit, as peerage does."""
+def local_hit_decorated(size: Size) -> Iterator[Row]:
+    """Functions with one str and one int argument, cached by each library's own decorator."""
     import cachebox
     import cachetools
 
-    cache = _alone().cache("pages", ttl=3600)
-    ours = cache.cached("{channel}/{before}")(lambda channel, before: made)
+    value = value_of("durov", KB56)
 
-    def theirs(channel, before):
-        return kept
+    def page(channel, before):
+        return value
 
-    box = cachebox.cached(cachebox.TTLCache(1000, 3600))(theirs)
-    tools = cachetools.cached(cachetools.TTLCache(1000, 3600))(theirs)
-    assert ours("durov", 3) == made
-    space = {"loads": json.loads}
-    statement = decode.format("f('durov', 3)")
-    timed = time_tight({
-        "ours": tight("f('durov', 3)", f=ours),
-        "cachebox": tight(statement, f=box, **space),
-        "cachetools": tight(statement, f=tools, **space),
-    }, size.calls(loops, 20), size, repeats)  # fmt: skip
-    row = row_of(name, "ns", timed, "cachebox", 1.0)
+    functions = {
+        "ours": _alone().cache("pages", ttl=3600).cached("{channel}/{before}")(page),
+        "cachebox": cachebox.cached(cachebox.TTLCache(1000, 3600))(page),
+        "cachetools": cachetools.cached(cachetools.TTLCache(1000, 3600))(page),
+    }
+    assert functions["ours"]("durov", 3) == value
+    timed = time_tight({who: tight("f('durov', 3)", f=f) for who, f in functions.items()}, size.calls(4000, 20), size)
+    row = row_of("local_hit_decorated", "ns", timed, "cachebox", 1.0)
     row.against = best_of(row.others)
     yield row
-
-
-def local_hit_decorated(size: Size) -> Iterator[Row]:
-    value = value_of("durov", KB56)
-    yield from _decorated("local_hit_decorated", value, value, "{}", size, 4000)
 
 
 def ordinary_hit(size: Size) -> Iterator[Row]:
@@ -83,9 +71,13 @@ def ordinary_hit(size: Size) -> Iterator[Row]:
     return ordinary_hits.rows(size)
 
 
-def local_hit_json(size: Size) -> Iterator[Row]:
-    page = [{"id": n, "text": f"post {n} " + "x" * 80, "views": n * 7} for n in range(440)]
-    kept = json.dumps(page, separators=(",", ":")).encode()
-    # Nearly all of the time goes into decoding, which is the same for all. So the differences are small, and
-    # only many short rounds show them.
-    yield from _decorated("local_hit_json", page, kept, "loads({})", size, 4, 90)
+def result_hit(size: Size) -> Iterator[Row]:
+    from . import result_hits
+
+    return result_hits.rows(size)
+
+
+def table_route(size: Size) -> Iterator[Row]:
+    from . import result_hits
+
+    return result_hits.table_route(size)

@@ -1,7 +1,6 @@
-"""The rows `ordinary_hit_*`: local hits with the arguments and results that applications have, in CPU time.
+"""The rows `ordinary_hit_*`: local hits with the arguments that applications have, in CPU time.
 
-The baseline is cachebox's decorator with a TTL. It keeps a mutable result as a pickle, so that there too each caller
-gets an object of its own.
+The baseline is cachebox's decorator with a TTL. result_hits.py has the rows about results.
 """
 
 from __future__ import annotations
@@ -9,12 +8,10 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import enum
-import pickle
 import secrets
 import uuid
 from collections.abc import Callable, Iterator
-from datetime import date, datetime, timezone
-from decimal import Decimal
+from datetime import date
 from itertools import repeat
 from typing import Any, NamedTuple
 
@@ -44,71 +41,39 @@ class SearchModel(pydantic.BaseModel, frozen=True):
     word: str
 
 
-@dataclasses.dataclass
-class Offer:
-    id: int
-    name: str
-    price: Decimal
-    made: datetime
-    labels: list[str]
-
-
-class OfferModel(pydantic.BaseModel):
-    id: int
-    name: str
-    price: Decimal
-    made: datetime
-    labels: list[str]
-
-
 class Case(NamedTuple):
     goal: float
     argument: Any = 7
-    result: Any = 1
-
-    @property
-    def is_mutable(self) -> bool:
-        return isinstance(self.result, list)
 
 
-OFFERS: list[dict[str, Any]] = [
-    {"id": n, "name": f"offer {n}", "price": Decimal(n) / 4, "made": datetime(2026, 1, 1, 0, n, tzinfo=timezone.utc),
-     "labels": [f"a{n}", f"b{n}"]} for n in range(50)]
 CASES = {
     "int": Case(0.4), "uuid": Case(1.0, uuid.uuid4()), "date": Case(1.0, date(2026, 1, 1)),
     "enum": Case(1.0, Colour.RED), "dataclass": Case(2.0, Search(1, "a")),
     "model": Case(3.0, SearchModel(shop=1, word="a")),
-    "text": Case(1.0, result="<li>Crème brûlée: 4 €</li>\n" * 1750),
-    "dicts": Case(0.8, result=OFFERS), "dataclasses": Case(0.8, result=[Offer(**one) for one in OFFERS]),
-    "models": Case(0.8, result=[OfferModel(**one) for one in OFFERS]),
 }
 
 
-def _function(kind: str, result: Any) -> Function:
+def _function(kind: str) -> Function:
     """It fails at its second run, so that only hits are measured."""
-    once = [result]
+    once = [1]
 
     async def coroutine(argument: Any) -> Any:
         return once.pop()
 
     kinds: dict[str, Function] = {
         "function": lambda argument: once.pop(), "async": coroutine, "method": lambda self, argument: once.pop()}
-    kinds[kind].__annotations__["return"] = list[Offer | OfferModel]
     return kinds[kind]
 
 
-def _calling(kind: str, function: Function, argument: Any, unpickles: bool) -> Callable[[int], None]:
+def _calling(kind: str, function: Function, argument: Any) -> Callable[[int], None]:
     async def awaiting(loops: int) -> None:
         for _ in repeat(None, loops):
-            found = await function(argument)
-            if unpickles:
-                pickle.loads(found)
+            await function(argument)
 
     if kind == "async":
         return lambda loops: asyncio.get_event_loop().run_until_complete(awaiting(loops))
     call = "shop.offers(argument)" if kind == "method" else "offers(argument)"
-    return tight(f"loads({call})" if unpickles else call, offers=function, argument=argument, loads=pickle.loads,
-                 shop=type("Shop", (), {"offers": function})())
+    return tight(call, offers=function, argument=argument, shop=type("Shop", (), {"offers": function})())
 
 
 def _boxed(function: Function) -> Function:
@@ -128,18 +93,17 @@ def _rows_of(kind: str, cache: peerage.Cache, size: Size) -> Iterator[Row]:
 
     ignore = ("self",) if kind == "method" else ()
     for name, case in CASES.items():
-        ours = cache.cached(name=f"{kind} {name}", ignore=ignore)(_function(kind, case.result))
-        theirs = _boxed(_function(kind, pickle.dumps(case.result) if case.is_mutable else case.result))
-        subjects = {"ours": _calling(kind, ours, case.argument, False),
-                    "cachebox": _calling(kind, theirs, case.argument, case.is_mutable)}
-        yield _row(f"{kind}_{name}", subjects, 20 if case.is_mutable else 2000, case.goal, size)
+        ours = cache.cached(name=f"{kind} {name}", ignore=ignore)(_function(kind))
+        theirs = _boxed(_function(kind))
+        subjects = {"ours": _calling(kind, ours, case.argument), "cachebox": _calling(kind, theirs, case.argument)}
+        yield _row(f"{kind}_{name}", subjects, 2000, case.goal, size)
 
-    box = _boxed(_function(kind, 1))
+    box = _boxed(_function(kind))
     in_scope: Function = (
         (lambda self, argument: box(self, (argument, get_language(), get_current_timezone_name()))) if kind == "method"
         else lambda argument: box((argument, get_language(), get_current_timezone_name())))
-    ours = cached(name=secrets.token_hex(4), ttl=3600, ignore=ignore)(_function(kind, 1))       # new in each run
-    subjects = {"ours": _calling(kind, ours, 7, False), "cachebox": _calling(kind, in_scope, 7, False)}
+    ours = cached(name=secrets.token_hex(4), ttl=3600, ignore=ignore)(_function(kind))       # new in each run
+    subjects = {"ours": _calling(kind, ours, 7), "cachebox": _calling(kind, in_scope, 7)}
     yield _row(f"{kind}_django", subjects, 200, 1.3, size)
 
     if kind == "function":

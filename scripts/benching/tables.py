@@ -71,16 +71,23 @@ TABLES = {
     "soak": Table("write_soak", BASELINE, {
         "writes in the slowest later minute": "write_soak_rate", "largest growth of a worker": "write_soak_memory"}),
     "local": Table("local_", beside("cachebox", "cachetools", "dict"), {
-        "`get`": "local_hit", "decorated, bytes": "local_hit_decorated", "decorated, list of dicts": "local_hit_json"}),
+        "`get`": "local_hit", "decorated, bytes": "local_hit_decorated"}),
     "ordinary_hit": Table("ordinary_hit", {
         "peerage": "ordinary_hit_function_{}:ours", "cachebox": "ordinary_hit_function_{}:cachebox",
         "ratio": "ordinary_hit_function_{}:ratio", "ratio, async": "ordinary_hit_async_{}:ratio",
         "ratio, method": "ordinary_hit_method_{}:ratio"
     }, {**{f"argument: {name}": name.lower() for name in ("int", "UUID", "date", "enum", "dataclass", "model")},
-        "result: text of 56 KB": "text", **{f"result: 50 {name}": name for name in ("dicts", "dataclasses", "models")},
         "Django's `cached`": "django"}),
     "unlocalized": Table("ordinary_hit", {"`localized=False`": "ours", "default": "localized", "ratio": "ratio"}, {
         "Django's `cached`": "ordinary_hit_unlocalized"}),
+    "result_hit": Table("result_hit", {
+        **{heading: f"result_hit_{{}}:{who}" for heading, who in (BASELINE | {"ratio": "ratio"}).items()},
+        "ratio, full cache": "result_hit_full_{}:ratio"
+    }, {**{f"{label}{', readonly' * bool(suffix)}": name + suffix for suffix in ("", "_readonly") for label, name in (
+            ("50 dicts", "dicts"), ("50 dataclasses", "dataclasses"), ("50 models", "models"), ("a dict of 10,000", "table"))},
+        "a frozenset of 10,000": "frozenset", "50 tuples": "tuples", "text of 56 KB": "text"}),
+    "table_route": Table("table_route", {"peerage, readonly": "ours", "peerage": "ours default"} | {
+        who: who for who in ("cachebox", "cachetools", "a constant")}, {"a request": "table_route"}),
     "invalidate_all": Table("invalidate_all", {"a million results": "ours", "1,000 results": "against"}, {
         "one call": "invalidate_all"}),
     "cached_many": Table("cached_many", BASELINE, {

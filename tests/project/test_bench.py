@@ -50,7 +50,7 @@ def test_the_benchmark_prints_the_rows_of_one_process():
     for needed in ("cachebox", "cachetools", "theine"):
         pytest.importorskip(needed)
     rows = rows_of("--only", "local_hit", "--only", "hit_ratio", "--only", "ordinary_hit", "--only", "page_hit")
-    assert {"ordinary_hit_async_models", "ordinary_hit_method_django", "page_hit"} <= set(rows)
+    assert {"ordinary_hit_async_model", "ordinary_hit_method_django", "page_hit"} <= set(rows)
     assert {"local_hit", "hit_ratio_zipf", "hit_ratio_scan", "hit_ratio_loop"} <= set(rows)
     for row in rows.values():
         check_row(row)
@@ -58,6 +58,16 @@ def test_the_benchmark_prints_the_rows_of_one_process():
     for trace in "zipf", "scan", "loop":
         hits = rows[f"hit_ratio_{trace}"]
         assert hits["others"]["LRU"] < hits["ours"] < 100, hits
+
+
+def test_the_benchmark_compares_results_with_rivals_as_their_manuals_show():
+    for needed in ("cachebox", "cachetools", "fastapi"):
+        pytest.importorskip(needed)
+    rows = rows_of("--only", "result_hit", "--only", "table_route")
+    for row in rows.values():
+        check_row(row)
+    assert len(rows) == 23 and rows["result_hit_models"]["against"] == "unpickling"
+    assert set(rows["result_hit_full_table_readonly"]["others"]) == {"cachebox", "cachetools"}
 
 
 def test_the_benchmark_compares_a_hit_at_the_owner_with_redis(native_build):
