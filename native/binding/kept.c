@@ -33,6 +33,15 @@ int kept_start(PyObject *module)
     return kept_type && template_start(module) == 0 ? census_start() : -1;
 }
 
+PyObject *kept_rules(void)
+{
+    static PyObject *rules;
+
+    if (!rules)
+        rules = PyImport_ImportModule("peerage._values.kept");
+    return rules;
+}
+
 static void retain(void *object) { Py_INCREF((PyObject *)object); }
 
 struct kept_search kept_search_for(unsigned reading)
@@ -71,8 +80,8 @@ static bool add_guards(struct kept_result *k)
 {
     if (PyList_GET_SIZE(k->census.classes) == 0)
         return true;
-    PyObject *builders = value_builders();
-    k->guards = builders ? PyObject_CallMethod(builders, "guards", "O", k->census.classes) : NULL;
+    PyObject *rules = kept_rules(), *builders = rules ? value_builders() : NULL;
+    k->guards = builders ? PyObject_CallMethod(rules, "guards", "OO", builders, k->census.classes) : NULL;
     Py_XDECREF(builders);
     return k->guards;
 }
@@ -119,18 +128,23 @@ static PyObject *keep_text(peerage *p, const struct kept_source *source, struct 
     return text;
 }
 
+/* Keeping has failed. Either decoding says what is wrong, or this value can only be decoded. */
+static PyObject *refuse(peerage *p, const struct kept_source *source, struct kept_reader reader)
+{
+    PyErr_Clear();
+    PyObject *value = decode(source, reader);
+    if (value)
+        local_hits_keep(p, source, reader, NULL, 0);
+    return value;
+}
+
 static PyObject *keep_result(peerage *p, const struct kept_source *source, struct kept_reader reader)
 {
     PyObject *root = reader.is_readonly ? decode(source, reader) : template_decode_root(source->bytes);
     struct kept_result *k = root ? kept_new(root, !reader.is_readonly, source->bytes.bytes) : NULL;
 
-    if (!k && (reader.is_readonly || !PyErr_ExceptionMatches(PyExc_TypeError)))
-        return NULL;
-    if (!k) {                   /* only the template is impossible, or else decoding says what is wrong */
-        PyErr_Clear();
-        local_hits_keep(p, source, reader, NULL, 0);
-        return decode(source, reader);
-    }
+    if (!k)
+        return PyErr_ExceptionMatches(PyExc_Exception) ? refuse(p, source, reader) : NULL;
     size_t guards = k->guards ? (size_t)PyTuple_GET_SIZE(k->guards) : 0;
     size_t bytes = sizeof *k + k->census.bytes + k->template.bytes + guards * GUARD_BYTES;
     enum kept_verdict verdict = local_hits_keep(p, source, reader, Py_NewRef(k), bytes);

@@ -15,6 +15,7 @@
 
 /* kept.c */
 int kept_start(PyObject *module);
+PyObject *kept_rules(void);     /* the module peerage._values.kept, borrowed, or NULL with an exception */
 struct kept_search kept_search_for(unsigned reading);
 /* The value of a hit whose search has found an object, or wants one. Takes that object. */
 PyObject *kept_value(struct native_node *, const struct kept_source *, const struct kept_search *);

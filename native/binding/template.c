@@ -98,8 +98,9 @@ static PyObject *make_constant(const struct value_record *record)
     if (PyTuple_Check(record->builder))
         Py_RETURN_NONE;
     Py_ssize_t count = count_mutables(record->state);
-    PyObject *mutables = count < 0 ? NULL : PyLong_FromSsize_t(count);
-    PyObject *made = mutables ? PyObject_CallMethodObjArgs(record->builders, constant_name, record->fingerprint,
+    PyObject *rules = count < 0 ? NULL : kept_rules();
+    PyObject *mutables = rules ? PyLong_FromSsize_t(count) : NULL;
+    PyObject *made = mutables ? PyObject_CallMethodObjArgs(rules, constant_name, record->builders, record->fingerprint,
                                                            record->state, mutables, NULL) : NULL;
     Py_XDECREF(mutables);
     return made;

@@ -98,14 +98,16 @@ static PyObject *encode_text(PyObject *text)
     return bytes;
 }
 
-/* Python encodes into a block for the worst case, and then shrinks it. The hole that an evicted text leaves is too
- * small for the next such block, and a full cache would take 1.7 times its bound. A copy fits into it. */
+/* A value is encoded into a larger block, which is then shrunk. The hole that an evicted value leaves is too small for
+ * the next such block, and a full cache would take up to 1.7 times its bound. A copy fits into it. */
+static bool is_stored_as_copy(Py_ssize_t bytes) { return bytes >= ALIAS_BYTES_MIN && bytes <= FRAME_BYTES_MAX; }
+
 static PyObject *encode_stored_text(PyObject *text)
 {
     PyObject *bytes = encode_text(text);
     Py_ssize_t size = bytes ? PyBytes_GET_SIZE(bytes) : 0;
 
-    if (size >= ALIAS_BYTES_MIN && size <= FRAME_BYTES_MAX && !PyUnicode_IS_ASCII(text))
+    if (is_stored_as_copy(size) && !PyUnicode_IS_ASCII(text))
         Py_SETREF(bytes, PyBytes_FromStringAndSize(PyBytes_AS_STRING(bytes), size));
     return bytes;
 }
@@ -432,7 +434,9 @@ static PyObject *pack_plain(PyObject *value, const struct value_rules *rules)
     struct packing p = {.rules = rules, .out = PyBytes_FromStringAndSize(NULL, 256)};
     if (p.out && !pack(&p, value))
         Py_CLEAR(p.out);
-    if (p.out)
+    if (p.out && is_stored_as_copy(p.bytes))
+        Py_SETREF(p.out, PyBytes_FromStringAndSize(PyBytes_AS_STRING(p.out), p.bytes));
+    else if (p.out)
         _PyBytes_Resize(&p.out, p.bytes);
     Py_XDECREF(p.seen);
     return p.out;

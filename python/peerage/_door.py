@@ -94,7 +94,7 @@ def get_or_load(cache: Cache, key: str, loader: Callable[[], Any]) -> Any:
     """For a cache with `vary`, whose own method prepares a load even for a local hit."""
     full, may_peek = cache._names.key(key), tracing.tracer is None and not transaction.invalidators(cache._terms)
     try:
-        hit = cache._node.ready().peek(full, cache._terms.pickle) if may_peek else MISS
+        hit = cache._node.ready().peek(full, cache._terms.reading) if may_peek else MISS
     except ClosedError:
         hit = MISS
     return cache.get_or_load(full, loader) if hit is MISS else cache._usage.count(hit).value

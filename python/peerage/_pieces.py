@@ -23,6 +23,7 @@ from ._native import (
     FRESH,
     LOADS,
     MANIFEST_TAG,
+    READING_READONLY,
     MISS,
     NO_WAIT,
     SKIP_LOADS,
@@ -274,6 +275,8 @@ def _fetch(node: Node, pieces: Pieces, terms: Terms | None) -> bytes | None:
 
 
 def _decoded(terms: Terms, key: bytes, hit: Hit, value_type: int, content: bytes) -> Any:
+    if terms.reading & READING_READONLY:
+        errors.log_too_large_to_keep(key)
     try:
         fields: Any = decode(value_type, content, terms.pickle), *hit[1:], hit.ttl_ms
         return Hit(fields)

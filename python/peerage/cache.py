@@ -7,7 +7,7 @@ import contextlib
 import functools
 import inspect
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
 
 from . import _deletions as deletions
 from . import _native, checks
@@ -101,7 +101,7 @@ class Cache:
 
     def _quick(self, slow: Callable[..., Any], found: Any = None) -> CachedFunction[..., Any]:
         return _native.CacheMethod(
-            self._node.native, self._names.prefix + b"=", slow, found, None, self._terms.pickle)
+            self._node.native, self._names.prefix + b"=", slow, found, None, self._terms.reading)
 
     def __repr__(self) -> str:
         return f"<peerage.Cache {self.name!r}>"
@@ -131,7 +131,7 @@ class Cache:
     def cached(
         self, template: Any = None, /, *, channel: str | None = None, ignore: Iterable[str] = (),
         name: str | None = None, version: int | str | None = None, at_owner: bool | None = None,
-        around: Callable[[], Any] | None = None, tags: Iterable[str] = (), **options: Unpack[Options],
+        around: Callable[[], Any] | None = None, tags: Iterable[str] = (), readonly: bool | None = None, **options: Any,
     ) -> Any:  # fmt: skip
         """Decorate a function, `def` or `async def`. Calls with equal arguments share a result.
 
@@ -158,10 +158,13 @@ class Cache:
           of the function starts anew.
         - `at_owner`: run the function at the key's owner, like a background job, inside `around()`, a context
           manager. Without it, the function runs where it was called, for one caller at a time.
+        - `readonly`: callers may get the same object, and must not change it. By default, as the cache says.
         - For the other options, which replace those of the cache, see `Options`."""
+        if readonly is not None:
+            options["readonly"] = readonly
         if template is None and "template" in options:
             warn("cached(template=...)", "pass the template as the first argument")
-            template = cast("dict[str, Any]", options).pop("template")
+            template = options.pop("template")
         if callable(template) or isinstance(template, classmethod):
             return self.cached(
                 channel=channel, ignore=ignore, name=name, version=version, at_owner=at_owner, around=around, tags=tags,

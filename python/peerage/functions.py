@@ -193,7 +193,7 @@ class Definition:
     def _make_callable(self) -> CachedFunction[..., Any]:
         return CachedFunction(
             self._node.native, self.signature.plan, self._amiss if self.is_async else self._miss,
-            cached_result if self.is_async else None, _bind, self.terms.pickle)
+            cached_result if self.is_async else None, _bind, self.terms.reading)
 
     def _dress(self) -> None:
         """Make the native object look like the function and give it its methods."""
@@ -309,7 +309,7 @@ class Definition:
     def _peek(self, key: bytes) -> Hit | None:
         if self.cached.is_unprepared or bypassing.get() or (self._detours and self.invalidation.is_pending()):
             return None
-        hit = self._node.native.peek(key, self.terms.pickle)
+        hit = self._node.native.peek(key, self.terms.reading)
         return None if hit is MISS else self.usage.count(hit)
 
     def refresh(self, /, *args: Any, **kwargs: Any) -> Any:

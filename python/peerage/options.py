@@ -25,7 +25,9 @@ class Options(TypedDict, total=False):
     - `load_timeout`: how long a function may take while others wait. Then one more caller runs it too; with
       `at_owner`, the others get a LoadTimeout, and the function goes on. The default is `PEER_LOAD_TIMEOUT`, 10 s.
     - `timeout`: how long a caller waits for others. Then it gets a LoadTimeout. By default it has no limit.
-    - `pickle`: share objects of any class. All nodes must trust each other."""
+    - `pickle`: share objects of any class. All nodes must trust each other.
+    - `readonly`: callers may get the same object, also in other threads, and must not change it. A hit then costs the same
+      for a value of any size."""
 
     ttl: Seconds | None
     jitter: Seconds
@@ -36,11 +38,12 @@ class Options(TypedDict, total=False):
     load_timeout: Seconds | None
     timeout: Seconds | None
     pickle: bool
+    readonly: bool
 
 
 STANDARD: dict[str, Any] = {
     "ttl": None, "jitter": 0.0, "stale": 0.0, "early": 0.0, "negative_ttl": 0.0,
-    "load_timeout": None, "timeout": None, "pickle": False, "expected": (),
+    "load_timeout": None, "timeout": None, "pickle": False, "readonly": False, "expected": (),
 }  # fmt: skip
 
 
@@ -56,7 +59,7 @@ def check(given: Options, standard: dict[str, Any]) -> dict[str, Any]:
         if name == "expected":
             found[name] = _exception_classes(value)
             continue
-        is_plain = name == "pickle" or (value is None and STANDARD[name] is None)
+        is_plain = name in ("pickle", "readonly") or (value is None and STANDARD[name] is None)
         found[name] = value if is_plain else checks.seconds(name, value)
     if "ttl" in given:      # what the cache says must fit to the function's own ttl
         for name in {"jitter", "early"} - given.keys():

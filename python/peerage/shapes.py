@@ -20,7 +20,6 @@ from enum import Enum
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
-from ._values.kept import Guard, guards_of_module, is_hashable, is_sealed
 from ._values.signatures import annotations_of
 
 Packed = tuple[str, Any]            # the fingerprint of a class, and a plain value: the object's state
@@ -224,27 +223,12 @@ class Builders(dict[str, Builder]):
     name, once these have been read."""
 
     def __init__(self) -> None:
-        self._classes: dict[str, type] = {}
-        self._fingerprints: weakref.WeakKeyDictionary[type, str] = weakref.WeakKeyDictionary()
+        self.classes: dict[str, type] = {}
+        self.fingerprints: weakref.WeakKeyDictionary[type, str] = weakref.WeakKeyDictionary()
 
     def add(self, name: str, cls: type) -> None:
-        self._classes[name], self._fingerprints[cls] = cls, name
+        self.classes[name], self.fingerprints[cls] = cls, name
         self[name] = builder(cls)
-
-    def constant(self, name: str, state: Any, mutables: int) -> Any:
-        """For native/binding/template.c: the object if nobody can change it, so that all hits may share it. Else None.
-        `mutables`: how many lists, dicts, sets and unbuilt records its state has."""
-        build: Any = self[name]
-        if (cls := self._classes.get(name)) is None:
-            return _unannotated_constants()[name](state, mutables)
-        made = build(state) if is_sealed(cls) and not mutables else None
-        return made if is_hashable(made) else None
-
-    def guards(self, classes: list[type]) -> tuple[Guard, ...]:
-        """For native/binding/kept.c: they hold until decoding would find other classes in the place of these."""
-        found = [guard for cls in classes for guard in guards_of_module(cls)]
-        found += [(self._classes, name, self._classes[name]) for name in map(self._fingerprints.get, classes) if name]
-        return tuple({(id(names), name): (names, name, held) for names, name, held in found}.values())
 
     def __missing__(self, name: str) -> Builder:
         from ._values import library_types, subclasses
@@ -255,13 +239,6 @@ class Builders(dict[str, Builder]):
         if name not in self:
             raise LookupError(f"no cached function here returns such a class: {name}")
         return self[name]
-
-
-@functools.cache
-def _unannotated_constants() -> dict[str, Callable[[Any, int], Any]]:
-    from ._values import library_types, subclasses
-
-    return {subclasses.NAME: subclasses.constant, library_types.NAME: library_types.constant}
 
 
 builders = Builders()

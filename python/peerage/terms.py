@@ -13,7 +13,7 @@ from . import checks, tracing
 from ._changes import Item as Item
 from ._changes import new_tuple
 from ._config.environment import warn_once
-from ._native import LOADS, PASS_TYPE, VALUE_BYTES_MAX, Node, TooBigError, decode, encode
+from ._native import LOADS, PASS_TYPE, READING_PICKLE, READING_READONLY, VALUE_BYTES_MAX, Node, TooBigError, decode, encode
 from .checks import Seconds
 from .errors import text_of
 from ._values.modules import module_name
@@ -93,14 +93,14 @@ class Terms:
 
     __slots__ = (
         "names", "ttl", "asked_ttl_ms", "jitter", "negative_ms", "load_timeout_ms", "timeout_ms",
-        "pickle", "ttl_ms", "stale_ms", "early_ms", "function_name", "classes", "usage", "lookup_flags", "expected",
+        "pickle", "reading", "ttl_ms", "stale_ms", "early_ms", "function_name", "classes", "usage", "lookup_flags", "expected",
         "transactions",
     )  # fmt: skip
 
     def __init__(
         self, names: Names, ttl: float | None, jitter: float, stale: float, negative_ttl: float,
         load_timeout: float | None, timeout: float | None, pickle: bool,
-        early: float = 0.0, expected: tuple[type[Exception], ...] = (),
+        early: float = 0.0, expected: tuple[type[Exception], ...] = (), readonly: bool = False,
     ) -> None:  # fmt: skip
         for what, value in (("ttl", ttl), ("load_timeout", load_timeout), ("timeout", timeout)):
             if value is not None and not value > 0:
@@ -115,8 +115,9 @@ class Terms:
             raise ValueError("jitter, early and stale need a ttl: without one, a value does not end")
         if ttl is not None and max(jitter, early) >= ttl:
             raise ValueError("jitter and early are parts of the ttl, and must be less than it")
-        if not isinstance(pickle, bool):
-            raise TypeError(f"pickle: True or False, not {checks.kind(pickle)}")
+        for what, value in (("pickle", pickle), ("readonly", readonly)):
+            if not isinstance(value, bool):
+                raise TypeError(f"{what}: True or False, not {checks.kind(value)}")
         self.names = names
         self.ttl, self.jitter = ttl, jitter
         self.ttl_ms, self.stale_ms, self.early_ms = to_ttl_ms(ttl), to_ms(stale, "stale"), to_ms(early, "early")
@@ -125,6 +126,7 @@ class Terms:
         self.load_timeout_ms = to_ms(load_timeout, "load_timeout") if load_timeout is not None else 0
         self.timeout_ms = to_ms(timeout, "timeout") if timeout is not None else 0
         self.pickle, self.expected = pickle, expected
+        self.reading = READING_PICKLE * pickle | READING_READONLY * readonly      # both, as the engine takes them
         self.transactions: frozenset[str] = frozenset()     # the libraries whose transactions it follows
         self.lookup_flags = 0       # of every question without a loader
         self.usage = Usage(names)
@@ -232,14 +234,14 @@ class Request(NamedTuple):
     load_timeout_ms: int
     timeout_ms: int
     flags: int
-    pickle: bool
+    reading: int
     trace: bytes
 
     @classmethod
     def of(cls, terms: Terms, flags: int, key: bytes = b"", channel: bytes = b"", loader: bytes = b"") -> Request:
         return new_tuple(cls, (
             key, channel, loader, terms.asked_ttl_ms, terms.stale_ms, terms.load_timeout_ms, terms.timeout_ms,
-            flags if flags & LOADS else flags | terms.lookup_flags, terms.pickle,
+            flags if flags & LOADS else flags | terms.lookup_flags, terms.reading,
             tracing.trace_here() if tracing.tracer is not None else b""))
 
     def at(self, key: bytes, channel: bytes) -> Request:

@@ -42,7 +42,8 @@ def advance(by: Seconds) -> None:
 @contextmanager
 def verify() -> Iterator[None]:
     """While this lasts, each call that finds a cached result runs its function all the same. An AssertionError says
-    which function returned something else than before. Stale results are not compared."""
+    which function returned something else than before. So it also notices that a caller has changed a readonly
+    result. Stale results are not compared."""
     Definition.verifier = _compare
     _native.bypass_hits(True)
     try:
@@ -59,7 +60,8 @@ def _compare(work: Work, hit: Hit, result: Any) -> None:
     given = [*map(checks.shown, work.args), *(f"{name}={checks.shown(work.kwargs[name])}" for name in work.kwargs)]
     raise AssertionError(
         f"{work.terms.function_name.removesuffix('()')}({', '.join(given)}) has {checks.shown(hit.value)} in the "
-        f"cache, and returned {checks.shown(now)} when it ran again")
+        f"cache, and returned {checks.shown(now)} when it ran again"
+        + (". It is readonly: has a caller changed it?" if work.terms.reading & _native.READING_READONLY else ""))
 
 
 def _written(work: Work, value: Any) -> Any:

@@ -8,6 +8,7 @@ import os
 import sys
 import threading
 import time
+from datetime import timedelta, timezone
 from decimal import Decimal
 
 import pytest
@@ -238,6 +239,18 @@ def test_the_collector_does_not_visit_kept_results(peers, cache):
         while models.lookup(n).value[0].a[0] is not models(n)[0].a[0]:
             pass
     assert tracked() - before < 100 and kept_bytes(peers) > 500_000
+
+
+def test_a_value_without_a_template_is_unpacked_at_each_hit(peers, cache):
+    class Name(str): ...
+
+    def zones():
+        return [timezone(timedelta(0), Name("home"))] * 20
+
+    zones.__annotations__["return"] = list[Name]
+    cached = cache.cached(zones)
+    heat(cached)
+    assert type(cached()[0].tzname(None)) is Name and cached.cache_info().load == 1 and 0 < kept_bytes(peers) < 200
 
 
 def test_a_copy_is_collected_in_a_cycle(cache):

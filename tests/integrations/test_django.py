@@ -197,6 +197,21 @@ def test_a_transaction_that_is_undone_leaves_no_trace(table):
     assert site.runs == ["price"] * 2
 
 
+def test_readonly_results_are_shared_but_not_before_the_commit(table):
+    from peerage.integrations.django import cached, cached_many
+
+    one = cached(name="readonly", readonly=True)(lambda: [price()] * 20)
+    many = cached_many(name="readonly many", readonly=True)(lambda ids: {n: [n] * 20 for n in ids})
+    one(), many([1])
+    assert one() is one() and many([1])[1] is many([1])[1]
+    with transaction.atomic():
+        change(2)
+        price.invalidate()
+        one.invalidate()
+        assert one() == [2] * 20 and elsewhere(one) == [1] * 20
+    assert one() == [2] * 20 and one() is one()
+
+
 def test_invalidations_run_before_other_commit_hooks(table):
     def hook():
         raise LookupError(elsewhere(price))

@@ -151,7 +151,7 @@ class ManyDefinition(Definition):
     def _peek(self, keys: list[bytes]) -> list[Any]:
         if bypassing.get() or Definition.verifier is not None or self.invalidation.is_pending():
             return [MISS] * len(keys)
-        entries = self._node.native.peek_batch(keys, self.terms.pickle)
+        entries = self._node.native.peek_batch(keys, self.terms.reading)
         self.cached.hits += len(keys) - entries.count(MISS)
         return entries
 

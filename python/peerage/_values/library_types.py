@@ -20,8 +20,6 @@ from types import SimpleNamespace
 from typing import Any, NamedTuple
 from zoneinfo import ZoneInfo
 
-from .kept import is_hashable
-
 NAME = "library.1"      # in place of a fingerprint; the number is the version of the state
 
 State = tuple[str, str, Any]        # module, class, contents
@@ -79,9 +77,3 @@ def build(state: State) -> Any:
     if form is None:
         raise LookupError(f"this process has no such class: {module}.{name}")
     return form.build(cls, contents)
-
-
-def constant(state: State, mutables: int) -> Any:
-    """The object if nobody can change it, else None."""
-    made = None if mutables else build(state)
-    return made if is_hashable(made) and not hasattr(made, "__dict__") else None

@@ -12,7 +12,6 @@ from collections import OrderedDict, defaultdict
 from enum import Enum
 from typing import Any
 
-from .kept import is_sealed
 from .plain import CONTENTS, attributes_of, base_of
 
 NAME = "subclass.1"     # in place of a fingerprint; the number is the version of the state
@@ -57,13 +56,6 @@ def build(state: State) -> Any:
     for attribute, value in attributes.items():
         object.__setattr__(made, attribute, value)
     return made
-
-
-def constant(state: State, mutables: int) -> Any:
-    """The object if nobody can change it, else None. The dict of its attributes is one of the `mutables`."""
-    module, name, _, _, attributes = state
-    cls = _find(module, name)
-    return build(state) if mutables == 1 and attributes == {} and isinstance(cls, type) and is_sealed(cls) else None
 
 
 def _filled(cls: type, contents: Any) -> Any:
