@@ -8,6 +8,7 @@
  * with a full room. A hidden container merely looks like an outside reference to its items. The census holds each one,
  * and tracks it again at the end. So a cycle is still collected, also one that a readonly caller has made meanwhile.
  */
+#include "frozendict.h"
 #include "kept.h"
 
 #define DEPTH_MAX 1000
@@ -24,12 +25,13 @@ struct walk {
     unsigned shared_depth;      /* so many of the containers around this place have several references */
 };
 
-static PyObject *dict_sizeof;
+static PyObject *dict_sizeof, *frozendict_sizeof;
 
 int census_start(void)
 {
     dict_sizeof = PyObject_GetAttrString((PyObject *)&PyDict_Type, "__sizeof__");
-    return dict_sizeof ? 0 : -1;
+    frozendict_sizeof = dict_sizeof ? PyObject_GetAttrString((PyObject *)FROZENDICT_TYPE, "__sizeof__") : NULL;
+    return frozendict_sizeof ? 0 : -1;
 }
 
 static bool is_defined_in_python(PyTypeObject *type)
@@ -47,8 +49,8 @@ static Py_ssize_t own_bytes(PyObject *o)
         return PyUnicode_IS_COMPACT_ASCII(o) ? (Py_ssize_t)sizeof(PyASCIIObject) + length
                                              : type->tp_basicsize + length * (PyUnicode_KIND(o) + 1);
     }
-    if (PyDict_Check(o)) {
-        PyObject *size = PyObject_CallOneArg(dict_sizeof, o);
+    if (frozendict_is_any_dict(o)) {
+        PyObject *size = PyObject_CallOneArg(PyDict_Check(o) ? dict_sizeof : frozendict_sizeof, o);
         Py_ssize_t bytes = size ? PyLong_AsSsize_t(size) : -1;
         Py_XDECREF(size);
         return bytes;
@@ -135,7 +137,7 @@ static int visit(PyObject *o, void *walk)
         return is_new;
     w->depth++;
     w->shared_depth += is_shared;
-    bool failed = charge(w, o, 1) < 0 || (PyDict_Check(o) && charge_names(w, o) < 0) ||
+    bool failed = charge(w, o, 1) < 0 || (frozendict_is_any_dict(o) && charge_names(w, o) < 0) ||
                   Py_TYPE(o)->tp_traverse(o, visit, w) < 0 || hide(w, o) < 0;
     w->shared_depth -= is_shared;
     w->depth--;

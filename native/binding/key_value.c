@@ -7,6 +7,8 @@
 
 #include <datetime.h>
 
+#include "frozendict.h"
+
 #define DEPTH_MAX 16u
 #define SORTED_MAX 64           /* members of a set or dict */
 
@@ -206,7 +208,7 @@ static int compare_texts(const void *one, const void *other)
     return order ? order : (a->bytes > b->bytes) - (a->bytes < b->bytes);
 }
 
-/* Takes the list, which may be NULL. It has the members of a set, or for the letter 'm' the items of a dict. */
+/* Takes the list, which may be NULL. It has the members of a set, or for the letters 'm' and 'M' the items of a dict. */
 static bool put_sorted(struct writer *w, uint8_t letter, PyObject *list, unsigned depth)
 {
     uint8_t room[KEY_MAX];
@@ -218,7 +220,7 @@ static bool put_sorted(struct writer *w, uint8_t letter, PyObject *list, unsigne
     for (size_t i = 0; is_written && i < count; i++) {
         PyObject *member = PyList_GET_ITEM(list, i);
         const uint8_t *from = unsorted.at;
-        if (letter == 'm') {
+        if (letter == 'm' || letter == 'M') {
             is_written = put_member(&unsorted, Py_NewRef(PyTuple_GET_ITEM(member, 0)), depth);
             put_u8(&unsorted, ',');
             member = PyTuple_GET_ITEM(member, 1);
@@ -349,8 +351,9 @@ static bool put_any(struct writer *w, PyObject *value, unsigned depth)
     }
     if (type == &PyTuple_Type || type == &PyList_Type)
         return put_row(w, value, depth);
-    if (type == &PyDict_Type)
-        return PyDict_GET_SIZE(value) <= SORTED_MAX && put_sorted(w, 'm', PyDict_Items(value), depth);
+    if (type == &PyDict_Type || frozendict_is_exactly(value))
+        return PyDict_GET_SIZE(value) <= SORTED_MAX &&
+               put_sorted(w, type == &PyDict_Type ? 'm' : 'M', PyDict_Items(value), depth);
     if (PyAnySet_CheckExact(value))
         return PySet_GET_SIZE(value) <= SORTED_MAX &&
                put_sorted(w, type == &PySet_Type ? 'S' : 'F', PySequence_List(value), depth);

@@ -11,6 +11,7 @@
  * A hit copies each container as a whole, and replaces the items that are steps. It builds each record from a copy of
  * its state, by the builder that decoding would use. So private attributes, slots and __setstate__ need no rule here.
  */
+#include "frozendict.h"
 #include "kept.h"
 
 struct recipe {
@@ -24,6 +25,7 @@ enum step_kind {
     RECORD,
     /* A record is a key or a member, which must be hashed anew. The source is a tuple of all keys and values. */
     DICT_OF_ITEMS, SET_OF_ITEMS, FROZENSET_OF_ITEMS,
+    FROZENDICT_OF_ITEMS,        /* also if only a value can be changed */
 };
 
 struct place {                  /* of an item in its parent */
@@ -77,12 +79,23 @@ static bool is_unknown(PyTypeObject *type)
     return PyType_IS_GC(type) && !PyType_HasFeature(type, Py_TPFLAGS_HEAPTYPE);
 }
 
+static PyObject *keys_and_values(PyObject *dict)
+{
+    PyObject *items = PyTuple_New(2 * PyDict_GET_SIZE(dict)), *key, *value;
+
+    for (Py_ssize_t at = 0, i = 0; items && PyDict_Next(dict, &at, &key, &value); i += 2) {
+        PyTuple_SET_ITEM(items, i, Py_NewRef(key));
+        PyTuple_SET_ITEM(items, i + 1, Py_NewRef(value));
+    }
+    return items;
+}
+
 /* The outermost lists, dicts, sets and recipes in it. -1 with an exception. */
 static Py_ssize_t count_mutables(PyObject *o)
 {
-    if (!PyTuple_CheckExact(o) && !PyFrozenSet_CheckExact(o))
+    if (!PyTuple_CheckExact(o) && !PyFrozenSet_CheckExact(o) && !frozendict_is_exactly(o))
         return Py_IS_TYPE(o, recipe_type) || is_unknown(Py_TYPE(o));
-    PyObject *items = PySequence_Tuple(o);
+    PyObject *items = frozendict_is_exactly(o) ? keys_and_values(o) : PySequence_Tuple(o);
     Py_ssize_t count = items ? 0 : -1;
     for (Py_ssize_t i = 0; count >= 0 && i < PyTuple_GET_SIZE(items); i++) {
         Py_ssize_t more = count_mutables(PyTuple_GET_ITEM(items, i));
@@ -179,17 +192,6 @@ static Py_ssize_t add_step_of_items(struct planning *p, enum step_kind kind, PyO
     return steps;
 }
 
-static PyObject *keys_and_values(PyObject *dict)
-{
-    PyObject *items = PyTuple_New(2 * PyDict_GET_SIZE(dict)), *key, *value;
-
-    for (Py_ssize_t at = 0, i = 0; items && PyDict_Next(dict, &at, &key, &value); i += 2) {
-        PyTuple_SET_ITEM(items, i, Py_NewRef(key));
-        PyTuple_SET_ITEM(items, i + 1, Py_NewRef(value));
-    }
-    return items;
-}
-
 static Py_ssize_t plan_dict(struct planning *p, PyObject *dict, struct place place)
 {
     PyObject *key;
@@ -229,6 +231,10 @@ static Py_ssize_t plan(struct planning *p, PyObject *o, struct place place)
     if (type == &PyTuple_Type) {
         Py_ssize_t mutables = count_mutables(o);
         return mutables > 0 ? add_step(p, ROW, o, place) : mutables;
+    }
+    if (frozendict_is_exactly(o)) {
+        Py_ssize_t mutables = count_mutables(o);
+        return mutables > 0 ? add_step_of_items(p, FROZENDICT_OF_ITEMS, keys_and_values(o), place) : mutables;
     }
     return is_unknown(type) ? (PyErr_Format(PyExc_TypeError, "a template can't copy a %s", type->tp_name), -1) : 0;
 }
@@ -317,6 +323,7 @@ static PyObject *copy_by_items(const struct step *s, const struct step **next)
     if (!items)
         return NULL;
     PyObject *made = s->kind == DICT_OF_ITEMS ? dict_of(items)
+                     : s->kind == FROZENDICT_OF_ITEMS ? frozendict_of(dict_of(items))
                      : s->kind == SET_OF_ITEMS ? PySet_New(items) : PyFrozenSet_New(items);
     Py_DECREF(items);
     return made;

@@ -17,6 +17,7 @@
 
 #include "core/base/bytes.h"
 #include "core/base/limits.h"
+#include "frozendict.h"
 
 #define DEPTH_MAX 200
 #define COUNT_BYTES_MAX 10
@@ -82,7 +83,7 @@ static Py_ssize_t bytes_min(PyObject *value)
         return PyUnicode_GET_LENGTH(value);
     if (PyBytes_Check(value) || PyByteArray_Check(value) || PyList_Check(value) || PyTuple_Check(value))
         return Py_SIZE(value);
-    if (PyDict_Check(value))
+    if (frozendict_is_any_dict(value))
         return PyDict_GET_SIZE(value) * 2;
     return PyMemoryView_Check(value) ? PyMemoryView_GET_BUFFER(value)->len : 0;
 }
@@ -220,11 +221,19 @@ static bool pack_row(struct packing *p, enum tag tag, PyObject *row)
     return packed;
 }
 
+/* A frozendict is a dict whose count has one byte more than it needs. A tag of its own would make it a lost message
+ * or session for earlier releases. This way they read a dict, as a Python without frozendict does. */
+static bool mark_frozen(struct packing *p)
+{
+    ((uint8_t *)PyBytes_AS_STRING(p->out))[p->bytes - 1] |= 128U;
+    return pack_bytes(p, &(char){0}, 1);
+}
+
 static bool pack_dict(struct packing *p, PyObject *dict)
 {
     PyObject *key, *value;
     Py_ssize_t at = 0, count = PyDict_GET_SIZE(dict);
-    bool packed = pack_tag(p, DICT) && pack_count(p, (uint64_t)count);
+    bool packed = pack_tag(p, DICT) && pack_count(p, (uint64_t)count) && (PyDict_CheckExact(dict) || mark_frozen(p));
     for (; packed && count > 0 && PyDict_Next(dict, &at, &key, &value); count--) {
         Py_INCREF(value);
         packed = pack(p, key) && pack(p, value);
@@ -372,7 +381,7 @@ static bool pack_any(struct packing *p, PyObject *value)
         return pack_str(p, value);
     if (type == &PyLong_Type)
         return pack_int(p, value);
-    if (type == &PyDict_Type)
+    if (type == &PyDict_Type || frozendict_is_exactly(value))
         return pack_dict(p, value);
     if (type == &PyList_Type)
         return pack_row(p, LIST, value);
@@ -573,8 +582,10 @@ static PyObject *unpack_key(struct unpacking *u)
 
 static PyObject *unpack_dict(struct unpacking *u)
 {
+    const uint8_t *from = u->at;
     uint64_t count;
     PyObject *dict = unpack_items(u, &count, 2) ? PyDict_New() : NULL;
+    bool is_frozen = u->at - from > 1 && u->at[-1] == 0;        /* see mark_frozen */
 
     for (uint64_t i = 0; dict && i < count; i++) {
         PyObject *key = unpack_key(u);
@@ -584,7 +595,7 @@ static PyObject *unpack_dict(struct unpacking *u)
         Py_XDECREF(key);
         Py_XDECREF(value);
     }
-    return dict;
+    return is_frozen ? frozendict_of(dict) : dict;
 }
 
 /* The moments of a value mostly have one zone: it is made once. */

@@ -18,7 +18,7 @@ from . import checks
 from ._native import key_text
 from ._values import variants
 from ._values.modules import is_made, module_name
-from ._values.plain import zone_name
+from ._values.plain import FROZENDICT, zone_name
 from ._values.variants import VARIANT, UncachedError
 
 if TYPE_CHECKING:
@@ -88,6 +88,7 @@ _READ: dict[bytes, Callable[[str], Any]] = {
 CONSTANTS = {None: b"n", True: b"t", False: b"f"}
 SEQUENCES: dict[type, bytes] = {tuple: b"(", list: b"l("}
 SETS: dict[type, bytes] = {set: b"S(", frozenset: b"F("}
+MAPPINGS: dict[type, bytes] = {FROZENDICT: b"M(", dict: b"m("}
 
 
 def text(value: Any, infers: bool = True) -> bytes:
@@ -131,7 +132,7 @@ def has_oversized(texts: bytes) -> bool:
 def for_templates(written: bytes) -> bytes:
     """The text of an argument that a tag or channel names, unless `spoken` would take too long for it."""
     if len(written) <= SORTED_BYTES_MAX or written.startswith((b"s", b"b")) or not any(
-            sign in written for sign in (b"m(", *SETS.values(), b"{", escaped(" at 0x"))):
+            sign in written for sign in (*MAPPINGS.values(), *SETS.values(), b"{", escaped(" at 0x"))):
         return written
     return TOO_BIG + VARIANT + variants.unknown(
         f"a tag or channel names an argument with sets or dicts of more than {SORTED_BYTES_MAX >> 20} MiB. Name its id there")
@@ -208,9 +209,9 @@ class _Writer:
             return SEQUENCES[kind] + b",".join(self._write_each(value, len(value))) + b")"
         if kind in SETS:
             return SETS[kind] + b",".join(sorted(self._write_each(value, len(value)))) + b")"
-        if kind is dict:
+        if kind in MAPPINGS:
             texts = self._write_each(itertools.chain.from_iterable(value.items()), 2 * len(value))
-            return b"m(" + b",".join(sorted(key + b"," + next(texts) for key in texts)) + b")"
+            return MAPPINGS[kind] + b",".join(sorted(key + b"," + next(texts) for key in texts)) + b")"
         from ._values import arguments
 
         if issubclass(kind, type):      # `isinstance` would evaluate a lazy object
@@ -287,6 +288,7 @@ _ITEM = re.compile(rb"([a-zA-Z]?)([^(),/]*)(\(?)")
 _MEMBERS: dict[bytes, Callable[[list[Any]], Any]] = {
     b"": tuple, b"l": list, b"S": set, b"F": frozenset,
     b"m": lambda members: dict(zip(members[::2], members[1::2], strict=True)),
+    b"M": lambda members: FROZENDICT(zip(members[::2], members[1::2], strict=True)),
 }  # fmt: skip
 _READ_CONSTANT = {letter: value for value, letter in CONSTANTS.items()}
 

@@ -27,7 +27,7 @@ from .._native import TooBigError, encode
 from .._values import variants
 from .._values.arguments import Record
 from .._values.modules import is_made, is_named, is_of_application, module_name, package_of
-from .._values.plain import CONTENTS, SCALARS, WRITTEN, attributes_of, base_of
+from .._values.plain import CONTENTS, DICTS, SCALARS, WRITTEN, attributes_of, base_of
 from ..checks import KEY_TEXT_MAX
 from . import constructors, tools
 from .held_parts import (
@@ -46,7 +46,7 @@ from .held_parts import (
 from .made_classes import has_variables, may_change, traits
 from .memos import unexplained
 
-COLLECTIONS = (list, tuple, set, frozenset, dict, deque, SimpleNamespace)
+COLLECTIONS = (list, tuple, set, frozenset, *DICTS, deque, SimpleNamespace)
 OWN_KEY = operator.methodcaller("__cache_key__")
 TABLE_MIN = 100     # members of a collection in a module's variable that are too many for each call
 FEW = 8             # members of a sequence that is read at once, if all are scalars
@@ -276,7 +276,7 @@ class Reader:
             return [self._read(contents, place)]
         if len(contents) >= PACKED_MIN and (packed := self._packed(contents)):
             return [packed]
-        if base in (dict, OrderedDict):
+        if base in (*DICTS, OrderedDict):
             return self._pairs(contents.items(), place)
         found = self._members(list(contents), place)
         return sorted(found) if base in (set, frozenset) else found

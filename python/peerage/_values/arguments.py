@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 from .library_types import form_of
 from .modules import is_made
-from .plain import BOOKKEEPING, CONTENTS, DATA, attributes_of, base_of
+from .plain import BOOKKEEPING, CONTENTS, DATA, DICTS, attributes_of, base_of
 from .variants import UncachedError
 
 # Python's own classes whose text says all about their objects.
@@ -107,6 +107,6 @@ def _contents(value: Any, base: type) -> Any:
     held = CONTENTS[base](value)
     if base is OrderedDict:
         return list(held.items())
-    if base in (dict, list, tuple) and (shown := base(value)) != held:      # it overrides how it is read
+    if base in (*DICTS, list, tuple) and (shown := base(value)) != held:      # it overrides how it is read
         return held, shown
     return held

@@ -6,6 +6,7 @@ native/binding/value.c calls `stand_in` for each object whose type it does not k
 
 from __future__ import annotations
 
+import builtins
 import contextlib
 import functools
 import zoneinfo
@@ -23,6 +24,8 @@ Moment = TypeVar("Moment", datetime, time)
 SCALARS = {type(None), bool, str, bytes, int, float}
 WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)      # their text says all about them
 DATA = (*SCALARS, *WRITTEN, Enum)      # a key spells them out
+FROZENDICT: Any = getattr(builtins, "frozendict", dict)     # from Python 3.15 on
+DICTS = (dict, FROZENDICT)
 # What the base type holds, whatever a subclass overrides: `str(member)` of an enum is not its value.
 CONTENTS: dict[type, Callable[[Any], Any]] = {
     str: str.__str__,
@@ -33,6 +36,7 @@ CONTENTS: dict[type, Callable[[Any], Any]] = {
     tuple: lambda value: tuple(tuple.__iter__(value)),
     set: set,
     frozenset: frozenset,
+    FROZENDICT: lambda value: FROZENDICT(FROZENDICT.items(value)),
     dict: lambda value: dict(dict.items(value)),
     OrderedDict: lambda value: dict(OrderedDict.items(value)),
 }

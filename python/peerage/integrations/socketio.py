@@ -24,7 +24,7 @@ import peerage._release  # noqa: F401
 
 from .. import checks
 from .._native import TooBigError, encode
-from .._values.plain import AS_JSON
+from .._values.plain import AS_JSON, DICTS
 from ..bus import LostError
 from ..default import get_peers
 from ._parts import MESSAGE_BYTES_MAX, MISSED, Joiner
@@ -41,8 +41,8 @@ def _check_size(data: Any, options: dict[str, Any]) -> None:
 
 
 def _binary_bytes(data: Any) -> int:
-    if isinstance(data, list | tuple | dict):
-        return sum(map(_binary_bytes, data.values() if isinstance(data, dict) else data))
+    if isinstance(data, (list, tuple, *DICTS)):
+        return sum(map(_binary_bytes, data.values() if isinstance(data, DICTS) else data))
     return len(data) if isinstance(data, bytes | bytearray) else 0
 
 

@@ -9,6 +9,7 @@ from typing import Any
 from django.db.models import Model, QuerySet
 from django.utils.functional import LazyObject, Promise
 
+from ..._values.plain import DICTS
 from ..._values.variants import why_unknown
 from ...key_values import text
 
@@ -30,8 +31,8 @@ def _identity(value: Any, evaluates: bool) -> Any:
     cls: Any = type(value)
     if cls in (str, int):
         return value
-    if cls is dict:
-        return {name: _identity(one, evaluates) for name, one in value.items()}
+    if cls in DICTS:
+        return cls({name: _identity(one, evaluates) for name, one in value.items()})
     if cls in (list, tuple):
         return cls(_identity(one, evaluates) for one in value)
     if is_lazy(cls) and not evaluates:
