@@ -111,7 +111,7 @@ def bus_group_sends(size: Size) -> Iterator[Row]:
     Then one of them stalls."""
     import channels_redis  # noqa: F401     if it is missing, this row is left out
 
-    sends, rounds = size.calls(1000, 10), size.calls(7, 2)
+    sends, rounds = size.calls(1000, 10), size.calls(5, 2)
     took: dict[str, list[float]] = {"ours": [], "channels_redis": [], "channels_redis core": []}
     with contextlib.ExitStack() as stack:
         server = rivals.Redis()

@@ -82,6 +82,15 @@ def test_two_workers_have_one_room_and_nothing_is_lost_with_a_worker(chat):
     assert anna.texts == ["Hello", "Are you there?"]
 
 
+def test_a_departure_is_announced_once(chat):
+    anna, bob = chat("Anna"), chat("Bob")
+    bob.socket.close()
+    assert anna.wait("left")["name"] == "Bob"
+    anna.say("Bye")
+    while (said := json.loads(anna.socket.recv(timeout=60)))["op"] != "said":
+        assert said["op"] != "left"
+
+
 def test_a_message_that_a_page_sends_again_is_said_once(chat):
     anna = chat("Anna")
     anna.say("Hello")
