@@ -32,7 +32,7 @@ sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
     application, batches, bus, chart, django_application, figures, first_request, fleet, holder, invalidation, journal,
-    kept, leases, local, lock, owner, page_hits, patterns, pieces, redis_load, relays, repair, restarts, tables, verbs,
+    kept, leases, local, lock, owner, page_hits, patterns, pieces, redis_load, relays, repair, restarts, tables, transactions, verbs,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
 from benching.rivals import Missing  # noqa: E402
@@ -63,6 +63,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "first_request": first_request.first_request,
     "load_overhead": fleet.load_overhead,
     "cached_many": batches.cached_many,
+    "transactions": transactions.transactions,
     "hit_ratio": kept.hit_ratio,
     "hit_ratio_public": kept.hit_ratio_public,
     "shared_memory": kept.shared_memory,

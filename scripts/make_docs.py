@@ -28,7 +28,7 @@ from benching import tables  # noqa: E402
 from peerage import dashboard, functions, health, help_texts, metrics, testing  # noqa: E402
 from peerage.dashboard import django as django_dashboard, flask as flask_dashboard  # noqa: E402
 from peerage.integrations import (  # noqa: E402
-    asgi, cachelib, celery, channels, django, dogpile, fastapi, gunicorn, limits, responses, socketio,
+    asgi, cachelib, celery, channels, django, dogpile, fastapi, gunicorn, limits, responses, socketio, sqlalchemy,
 )  # fmt: skip
 
 OPENING = """# API reference
@@ -53,6 +53,7 @@ MODULES = {
     metrics: (metrics.text, metrics.Collector), health: (health.health,), asgi: (asgi.Lifespan,),
     responses: (responses.ResponseCache,), fastapi: (fastapi.shared,), gunicorn: (), celery: (celery.connect,),
     django: (django.PeerageCache, django.cache_page, django.cached, django.cached_many, django.invalidate_tag),
+    sqlalchemy: (sqlalchemy.Transactions,),
     cachelib: (cachelib.PeerageCache,), dogpile: (dogpile.PeerageBackend,), limits: (limits.PeerageStorage,),
     dashboard: (dashboard.Dashboard,), flask_dashboard: (flask_dashboard.dashboard,),
     django_dashboard: (django_dashboard.dashboard,),

@@ -164,8 +164,8 @@ class Running:
             return
         if isinstance(error, self._terms.expected) and self._node.has_older(self._load_id):
             await self._run_blocking(withdraw, self._node, [place])
-        self._told = True
         fail(self._node, self._terms, {self._load_id: tags}, error)
+        self._told = True
 
     def _pack(self, result: Any) -> list[Item] | None:
         """The entries that finish the load. None: there is no load, or a transaction has kept them."""
@@ -176,8 +176,8 @@ class Running:
         return None if self._told else items
 
     def _finish(self, items: list[Item]) -> None:
-        self._told = True
         finish(self._node, self._terms, self._load_id, items)
+        self._told = True
 
     def lose_unless_begun(self, _: object = None) -> None:
         """A task that is cancelled before its first step never enters its function."""

@@ -57,7 +57,8 @@ T = TypeVar("T")
 class Loaded(Generic[T]):
     """A cached function may return this to say more than its result. Its caller gets `value`.
 
-    - `ttl` and `stale` replace those of the function, for this result.
+    - `ttl` and `stale` replace those of the function, for this result. With `ttl=0`, it goes to those who wait, and is
+      not stored.
     - `tags` are for `Cache.invalidate_tag`, beside those of the function.
     - `shared=False`: the result is for its caller alone. All others run the function themselves, and for the `ttl`
       (a minute, if there is none) nobody waits for anybody else.

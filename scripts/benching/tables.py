@@ -93,6 +93,9 @@ TABLES = {
     "cached_many": Table("cached_many", BASELINE, {
         "100 ids that this worker has": "cached_many_hit", "100 ids that nobody has": "cached_many_miss",
         "10,000 ids that nobody has": "cached_many_tenfold"}),
+    "transactions": Table("transactions", BASELINE | {"ratio": "ratio"}, {
+        "a hit outside a transaction": "transactions_hit", "a query by primary key": "transactions_query",
+        "the same in a new session": "transactions_session"}),
     "page_hit": Table("page_hit", beside("Django"), {"a hit": "page_hit"}),
     "remote_sync": Table("owner_hit_sync get_many", remote_reads("redis-py"), {
         "1 KB": "owner_hit_sync_1k", "56 KB": "owner_hit_sync_56k", "56 KB, encrypted": "owner_hit_sync_56k_encrypted",

@@ -43,6 +43,21 @@ def test_values_and_invalidations_work_as_ever(cache, count):
     assert count("a") == 2
 
 
+def test_a_refresh_works_as_ever(count):
+    count("a")
+    with peerage.bypass():
+        assert count.refresh("a") == 2
+    assert count("a") == 2
+
+
+def test_loaders_run_too(cache):
+    load = itertools.count(1).__next__
+    assert cache.get_or_load("warm", load) == cache.get_or_load("warm", load) == 1
+    with peerage.bypass():
+        assert [cache.get_or_load("warm", load), asyncio.run(cache.aget_or_load("warm", load))] == [2, 3]
+        assert (cache.get_or_load("cold", load), cache.get("cold"), cache.get("warm")) == (4, None, 1)
+
+
 def test_only_its_own_task_bypasses(cache):
     runs = itertools.count(1)
 

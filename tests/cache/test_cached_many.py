@@ -2,9 +2,12 @@
 
 import asyncio
 import collections
+import contextlib
 import contextvars
 import dataclasses
 import inspect
+import itertools
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -261,6 +264,46 @@ def test_a_run_that_hangs_holds_nobody_beyond_the_timeouts(table, option):
         error = pool.submit(rows, [2]).exception()
         gate.set()
     assert isinstance(error, peerage.LoadTimeout) if option == "timeout" else error is None
+
+
+def test_a_long_list_behind_a_run_that_hangs_is_run_in_one_go(table):
+    rows, may_end = table(load_timeout=1), threading.Event()
+    rows.answer = lambda ids: (len(rows.runs) > 1 or may_end.wait(DEADLINE_S)) and dict.fromkeys(ids, len(rows.runs))
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(rows, range(5000))
+        until(lambda: rows.runs)
+        found = rows(range(5000))
+        runs = len(rows.runs)
+        assert (len(found), rows(range(5000)), len(rows.runs)) == (5000, found, runs)
+        may_end.set()
+    assert runs <= 3        # a batch waits for 1,024 ids at a time
+
+
+@pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")
+@pytest.mark.parametrize("is_list", [True, False])
+def test_an_exception_at_any_step_of_a_miss_leaves_no_load_behind(cache, is_list):
+    """A signal's handler may raise at any call of a function, and when one of C returns."""
+    one = cache.cached(name="one", timeout=5)(lambda shop: 1)
+    many = cache.cached_many(name="many", timeout=5)(lambda ids, shop: dict.fromkeys(ids))
+    call = (lambda shop: many([1, 2, 3], shop)) if is_list else one
+
+    def interrupt(frame, event, _):
+        is_ours = frame.f_globals.get("__name__", "").startswith("peerage.")
+        if event in ("call", "c_return") and is_ours and next(events) == step:
+            raise KeyboardInterrupt
+
+    call(-1)
+    with ThreadPoolExecutor(1) as other:
+        for step in itertools.count():
+            events = itertools.count()
+            with contextlib.suppress(KeyboardInterrupt):
+                sys.setprofile(interrupt)
+                contextvars.copy_context().run(call, step)
+            sys.setprofile(None)
+            assert other.submit(call, step).result()
+            if next(events) <= step:
+                break
+    assert step > 30
 
 
 def test_a_run_may_ask_for_ids_that_it_holds(cache):

@@ -116,3 +116,34 @@ def test_a_cached_result_that_is_not_awaited_warns():
     asyncio.run(page(1))
     with pytest.warns(RuntimeWarning, match="'cached_result' was never awaited"):
         page(1)
+
+
+def test_a_function_may_be_passed_with_its_options(cache):
+    def price(db, pk):
+        return pk
+
+    cached = cache.cached(price, ttl="5m", ignore=["db"], tags=["prices"])
+    assert cached("one", 7) == 7 and 60_000 < cached.lookup("other", 7).ttl_ms < 400_000
+    cache.invalidate_tag("prices")
+    assert cached.lookup("one", 7).tier == "load"
+
+
+def test_a_ttl_of_0_keeps_one_result_out_of_the_cache(cache):
+    answers = [[], ["found"]]
+
+    def next_answer():
+        answer = answers.pop(0)
+        return peerage.Loaded(answer, ttl=None if answer else 0)
+
+    search = cache.cached(name="search", stale="1h")(next_answer)
+    assert [search(), cache.get(search.key()), search(), search()] == [[], None, ["found"], ["found"]]
+    answers += [[], ["found"]]
+    many = cache.cached_many(name="many")(lambda ids: {1: next_answer()})
+    assert [many([1])[1] for _ in range(3)] == [[], ["found"], ["found"]]
+
+
+def test_a_function_s_stop_iteration_stays_one(cache):
+    one = cache.cached(name="one")(lambda: next(iter(())))
+    for call in one, one.lookup, one.refresh, lambda: cache.get_or_load("k", iter(()).__next__):
+        with pytest.raises(StopIteration):
+            call()

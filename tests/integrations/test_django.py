@@ -235,6 +235,11 @@ def test_a_result_waits_for_the_commit_unless_it_is_outdated(table, meanwhile, r
     assert (elsewhere(price), len(site.runs)) == (2, runs)
 
 
+def test_get_or_set_stores_also_in_a_bypass():
+    with peerage.bypass():
+        assert cache.get_or_set("token", lambda: 1) == asyncio.run(cache.aget_or_set("token", lambda: 2)) == 1
+
+
 def test_a_transaction_that_only_reads_shares_at_once(table):
     with transaction.atomic(), transaction.atomic():
         assert (price(), elsewhere(price), len(site.runs)) == (1, 1, 1)

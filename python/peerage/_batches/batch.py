@@ -293,8 +293,8 @@ class Batch:
                 await self._caller.run_blocking(load_ends.withdraw, native, outdated[at : at + CHANGES_AT_ONCE])
         if is_ambiguous:
             self._lose()
-        held, self._held = self._held, {}
-        load_ends.fail(native, self._terms, {load_id: tags(one) for one, load_id in held.items()}, error)
+        load_ends.fail(native, self._terms, {load_id: tags(one) for one, load_id in self._held.items()}, error)
+        self._held.clear()
 
     async def _finish(self, made: dict[Any, Any]) -> None:
         native, terms = self._node.native, self._terms

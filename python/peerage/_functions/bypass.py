@@ -10,9 +10,9 @@ from .._native import bypassing
 
 @contextlib.contextmanager
 def bypass() -> Iterator[None]:
-    """Inside `with peerage.bypass():`, cached functions and pages run at each call, and neither read nor store results.
-    It holds for this thread or task, and for the tasks that it starts there. Set values and invalidations work as
-    ever."""
+    """Inside `with peerage.bypass():`, cached functions, pages and the loaders of `get_or_load` run at each call, and
+    neither read nor store results. It holds for this thread or task, and for the tasks that it starts there. Set
+    values, invalidations and `refresh` work as ever."""
     token = bypassing.set(True)
     try:
         yield

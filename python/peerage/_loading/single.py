@@ -44,7 +44,7 @@ async def load(caller: Caller, work: Work, flags: int = LOADS) -> Hit:
         flags |= NO_WAIT
         warn_of_loop(work.function)
     with UNTRACED if tracing.tracer is None else tracing.trace_question(terms.usage, terms.expected) as answered:
-        attempt = _Attempt(caller, work, flags)
+        attempt, running = _Attempt(caller, work, flags), None
         try:
             answer = await attempt.acquire()
             if answer is PASS:
@@ -55,19 +55,20 @@ async def load(caller: Caller, work: Work, flags: int = LOADS) -> Hit:
                     answer = (await asyncio.shield(node.loops.run(work, answer)) if caller.is_async
                               else run_apart(node.native, work, answer))
                 elif answer is None or type(answer) is Load:
-                    run = Running(node.native, work, answer, attempt.draft, is_async=caller.is_async).run()
+                    running = Running(node.native, work, answer, attempt.draft, is_async=caller.is_async)
                     attempt.claims.clear()
-                    answer = await run
+                    answer = await running.run()
                 elif type(answer) is not Hit:
                     raise answer
             except Exception as error:      # a stale result hides the failure of this caller's run, or of another's
+                attempt.end(running)
                 answer = await caller.lookup(terms, work.place, STALE) if attempt.falls_back(error) else MISS
                 if answer is MISS:
                     raise
                 errors.log_hidden(terms.function_name, error)
         except BaseException:
             answer = None       # an exception of another's run must not keep this frame
-            caller.lose(attempt.claims)
+            attempt.end(running)
             raise
         hit: Hit = answered(answer)
         return hit
@@ -120,6 +121,12 @@ class _Attempt:
         if type(answer) is Hit and type(answer[0]) is Manifest:
             return await self._caller.read_pieces(work.terms, work.place, flags, answer) or answer[0]
         return answer
+
+    def end(self, running: Running | None) -> None:
+        """After an exception: a load whose run has not begun goes to the next caller."""
+        self._caller.lose(self.claims)
+        if running is not None:
+            running.give_up()
 
     def falls_back(self, error: Exception) -> bool:
         """Not if the caller has invalidated that result, or if the error has cost it a write."""

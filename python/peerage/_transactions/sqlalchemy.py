@@ -23,45 +23,57 @@ from sqlalchemy.util import await_only
 
 from . import libraries
 from .statements import aborts, is_snapshot
-from .transaction import Moments, Savepoint, Transaction, note_query
+from .transaction import Invalidation, Moments, Savepoint, Transaction, note_query
 
 KEY = "peerage.transaction"     # in the `info` of connections and sessions
 
 
+def _nothing() -> Any:
+    """Stands in for a weak reference."""
+
+
 class _Begun(Transaction):
+    """A session may begin one for a single query, so this does as little as it can until a cached function asks."""
+
     library = libraries.SQLALCHEMY
+    _is_autocommit = False
 
     def __init__(self, session: Session | None = None) -> None:
         super().__init__()
-        self._session: Callable[[], Any] = weakref.ref(session) if session is not None else lambda: None
-        self._root: Callable[[], Any] | None = None     # of its connection
-        self._is_autocommit = False
+        self._session: Callable[[], Any] = _nothing if session is None else weakref.ref(session)
+        self.root: Callable[[], Any] | None = None      # SQLAlchemy's own transaction of its connection
         self.loaded_since = self.began
         self.nested: dict[int, Savepoint] = {}      # a session sends its SAVEPOINT only with the next statement
 
-    def connect(self, connection: Any) -> None:
-        self._root = weakref.ref(connection.get_transaction())
-        level = connection.get_execution_options().get("isolation_level") or connection.default_isolation_level
-        self.reads_snapshot = _is_snapshot(level)
-        self._is_autocommit = getattr(connection, "_is_autocommit_isolation", bool)()
-        connection.info[KEY] = self
-        if "do_commit" not in vars(connection.dialect):
+    def connect(self, connection: Any, info: dict[str, Any]) -> None:
+        self.root, info[KEY] = weakref.ref(connection.get_transaction()), self
+        if type(connection.dialect.do_commit) is not _Commit:
             _wrap_commits(connection.dialect)
-
-    @property
-    def is_connected(self) -> bool:
-        return self._root is not None
 
     def leave_session(self) -> None:
         """A connection that the session was given may go on."""
-        self._session = lambda: None
+        self._session = _nothing
         if not self.is_open():
             self.end()
 
     def is_open(self) -> bool:
-        if self._root is None:
+        if self.root is None:
             return not self.has_ended and self._session() is not None
-        return not self.has_ended and getattr(self._root(), "is_active", False)
+        return not self.has_ended and getattr(self.root(), "is_active", False)
+
+    def _connection(self) -> Any:
+        return getattr((self.root or _nothing)(), "connection", None)
+
+    def note_write(self) -> None:
+        if not self.writes and (connection := self._connection()) is not None:
+            self._is_autocommit = getattr(connection, "_is_autocommit_isolation", bool)()
+        super().note_write()
+
+    def snapshot(self) -> Moments | None:
+        connection = self._connection()
+        level = connection and (connection.get_execution_options().get("isolation_level")
+                                or connection.default_isolation_level)
+        return self.began if self.reads_snapshot or is_snapshot(level) else None
 
     def _has_unflushed(self) -> bool:
         session = self._session()
@@ -77,11 +89,18 @@ class _Begun(Transaction):
 
     def keep(self, result: Any, *, is_dependent: bool) -> None:
         if is_dependent and not self._is_autocommit and self._has_unflushed():
-            self.writes += 1        # a rollback to a savepoint may undo these too
+            self.note_write()       # a rollback to a savepoint may undo these too
         super().keep(result, is_dependent=is_dependent)
 
 
-_is_snapshot = functools.cache(is_snapshot)
+class _Idle(_Begun):
+    """A session between two transactions. Without `expire_on_commit`, it still has its objects."""
+
+    def is_open(self) -> bool:
+        return super().is_open() and self.memory() is not None
+
+    def note_invalidation(self, invalidation: Invalidation) -> None:
+        pass
 
 
 def _open_on(connection: Any) -> _Begun | None:
@@ -93,12 +112,15 @@ def _open_on(connection: Any) -> _Begun | None:
 
 
 def _on_statement(cursor: Any, statement: str, *rest: Any) -> None:
-    connection = getattr(rest[-1], "root_connection", None)
-    if connection is None or connection.get_transaction() is None:
+    if (context := rest[-1]) is None:
         return note_query(None)
-    if (one := _open_on(connection)) is None:
+    connection = context.root_connection
+    if connection.get_transaction() is None:
+        return note_query(None)
+    one = (info := connection.connection.info).get(KEY)
+    if one is None or not one.is_open():
         one = _Begun()
-        one.connect(connection)
+        one.connect(connection, info)
     one.note_statement(statement)
 
 
@@ -111,6 +133,10 @@ def _on_error(context: Any) -> None:
         one.note_failure(aborts=True)
     elif context.execution_context is not None and isinstance(error, dialect.loaded_dbapi.Error):
         one.note_failure(aborts=aborts(dialect.name, connection.connection.driver_connection, error))
+
+
+class _Commit(functools.partial[None]):
+    """In place of a method of a dialect."""
 
 
 def _wrap_commits(dialect: Any) -> None:
@@ -128,8 +154,8 @@ def _wrap_commits(dialect: Any) -> None:
             else:
                 one.commit(is_certain=is_certain)
 
-    dialect.do_commit_twophase = functools.partial(commit, dialect.do_commit_twophase)
-    dialect.do_commit = functools.partial(commit, dialect.do_commit)
+    dialect.do_commit_twophase = _Commit(commit, dialect.do_commit_twophase)
+    dialect.do_commit = _Commit(commit, dialect.do_commit)
 
 
 # -- sessions --------------------------------------------------------------------------------------------
@@ -139,8 +165,9 @@ def _on_session_begin(session: Session, transaction: Any) -> None:
     earlier: _Begun | None = session.info.get(KEY)
     if transaction.parent is None:
         one = session.info[KEY] = _Begun(session)
-        if earlier is not None and not session.expire_on_commit and len(session.identity_map):
-            one.loaded_since = earlier.loaded_since
+        if isinstance(earlier, _Idle):
+            one.loaded_since = earlier.memory() or one.began
+            earlier.end()
         one.enter()
     elif transaction.nested and earlier is not None:
         earlier.nested[id(transaction)] = earlier.savepoint()
@@ -148,14 +175,16 @@ def _on_session_begin(session: Session, transaction: Any) -> None:
 
 def _on_session_connect(session: Session, transaction: Any, connection: Any) -> None:
     own: _Begun | None = session.info.get(KEY)
-    if own is None or not own.is_open() or (other := _open_on(connection)) is own:
+    other: _Begun | None = (info := connection.connection.info).get(KEY)
+    if own is None or own is other:
         return
-    if other is None:
-        other = _Begun() if own.is_connected else own
-        other.connect(connection)
-    for invalidation in own.invalidations if other is not own else ():
-        other.note_invalidation(invalidation)
-    other.enter()
+    if other is None or not other.is_open():
+        other = own if own.root is None else _Begun()
+        other.connect(connection, info)
+    if other is not own:
+        for invalidation in own.invalidations:
+            other.note_invalidation(invalidation)
+        other.enter()
 
 
 def _on_session_rollback(session: Session, transaction: Any) -> None:
@@ -167,13 +196,21 @@ def _on_session_rollback(session: Session, transaction: Any) -> None:
 def _on_session_end(session: Session, transaction: Any) -> None:
     if transaction.parent is None and (own := session.info.get(KEY)) is not None:
         own.leave_session()
+        if not session.expire_on_commit and len(session.identity_map):
+            idle = session.info[KEY] = _Idle(session)
+            idle.loaded_since = own.loaded_since
+            idle.enter()
 
+
+LISTENERS: list[tuple[Any, str, Callable[..., None]]] = [
+    *((Engine, name, _on_statement) for name in ("do_execute", "do_executemany", "do_execute_no_params")),
+    (Engine, "handle_error", _on_error),
+    (Session, "after_transaction_create", _on_session_begin),
+    (Session, "after_begin", _on_session_connect),
+    (Session, "after_soft_rollback", _on_session_rollback),
+    (Session, "after_transaction_end", _on_session_end),
+]
 
 if not sqlalchemy.__version__.startswith(("0.", "1.")):
-    for _name in "do_execute", "do_executemany", "do_execute_no_params":
-        event.listen(Engine, _name, _on_statement)
-    event.listen(Engine, "handle_error", _on_error)
-    event.listen(Session, "after_transaction_create", _on_session_begin)
-    event.listen(Session, "after_begin", _on_session_connect)
-    event.listen(Session, "after_soft_rollback", _on_session_rollback)
-    event.listen(Session, "after_transaction_end", _on_session_end)
+    for _listener in LISTENERS:
+        event.listen(*_listener)

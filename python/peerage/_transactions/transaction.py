@@ -6,7 +6,6 @@ context, so a middleware gives them a `Request` in common.
 
 from __future__ import annotations
 
-import abc
 import collections
 import contextlib
 import contextvars
@@ -64,7 +63,7 @@ class Savepoint(NamedTuple):
     invalidations: int
 
 
-class Transaction(abc.ABC):
+class Transaction:
     """An adapter reports its statements, and calls `end`. It need not see a rollback, if `is_open` tells."""
 
     library: ClassVar[str]
@@ -85,8 +84,8 @@ class Transaction(abc.ABC):
         self._dependent: list[tuple[int, Result]] = []  # results that may have read so many writes
         self._result_bytes = 0
 
-    @abc.abstractmethod
-    def is_open(self) -> bool: ...
+    def is_open(self) -> bool:
+        raise NotImplementedError
 
     def has_written(self) -> bool:
         return self.writes > 0
@@ -112,23 +111,28 @@ class Transaction(abc.ABC):
     def enter(self) -> None:
         """Become one of the caller's transactions."""
         if self not in (mine := _mine.get()):
-            _mine.set((*(one for one in mine if one.is_open()), self))
+            _mine.set((*[one for one in mine if not one.has_ended and one.is_open()], self))
             if (request := _request.get()) is not None and request.is_open:
                 request.add(self)
 
     def note_statement(self, sql: str) -> None:
         """Call it before the statement runs."""
-        self.enter()
-        note_query(self)
+        if self not in _mine.get():
+            self.enter()
+        for watcher in watchers.get():
+            watcher.note_query(self)
         self._before = self.writes, self.is_aborted
         if (found := effect_of(sql)) is not READ:
             self._apply(*found)
 
+    def note_write(self) -> None:
+        self.writes += 1
+        if (request := _request.get()) is not None and request.early:
+            request.hand_over(self)
+
     def _apply(self, effect: Effect, name: str) -> None:
         if effect is Effect.WRITE:
-            self.writes += 1
-            if (request := _request.get()) is not None and request.early:
-                request.hand_over(self)
+            self.note_write()
         elif effect is Effect.SNAPSHOT:
             self.reads_snapshot = True
         elif effect is Effect.SAVEPOINT:
@@ -215,9 +219,11 @@ class Transaction(abc.ABC):
                 result.note_commit(self)
 
     def end(self) -> None:
-        self.has_ended, self.invalidations = True, []
-        self._forget()
-        invalidating.discard(self)
+        self.has_ended = True
+        if self.results or self.invalidated:
+            self.invalidations = []
+            self._forget()
+            invalidating.discard(self)
 
 
 Moments = dict["weakref.ref[Node]", int]        # one point in time, as each node's `moment`
@@ -287,7 +293,8 @@ def repeated(node: Node, terms: Terms, changes: list[Change], *, is_wide: bool =
         mine = current(terms.transactions)
         for one in mine:
             one.note_invalidation(invalidation)
-        if not mine and libraries.SQLALCHEMY in terms.transactions and (request := _request.get()):
+        is_early = libraries.SQLALCHEMY in terms.transactions and not any(one.invalidations for one in mine)
+        if is_early and (request := _request.get()):
             request.early.append(invalidation)
     with excused(node, mine, []):
         yield

@@ -1,0 +1,139 @@
+"""A worker for test_transactions_in_a_fleet.py. A command is a line of Python, and the number of the request in whose
+thread it runs."""
+
+import collections
+import contextlib
+import json
+import os
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import django
+from asgiref.sync import async_to_sync, sync_to_async
+from django.conf import settings
+from shops import SHOPS
+
+import peerage
+
+settings.configure(CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}})
+django.setup()
+peers = peerage.get_peers().start()
+shop = SHOPS[os.environ["TEST_LIBRARY"]](port=int(os.environ["TEST_PORT"]))
+PRODUCTS = 1, 2, 3
+
+
+def row(pk):
+    """With SQLAlchemy, the request keeps its objects, so that `get` answers without a query."""
+    if not (hasattr(shop, "session") and shop.blocks):
+        return None
+    found = shop.session.get(shop.Product, pk)
+    vars(shop.own).setdefault("rows", {})[pk] = found
+    return found
+
+
+def read(pk):
+    return found.price if (found := row(pk)) else shop.read(pk)
+
+
+def write(pk, value):
+    shop.sql(f"INSERT INTO sale VALUES ({value})")
+    if found := row(pk):
+        found.price = value
+    else:
+        shop.change(pk, value)
+
+
+@shop.cached(ttl="1h", tags=["product:{pk}"])
+def price(pk):
+    return read(pk)
+
+
+@shop.cached_many(ttl="1h", tags=["product:{pks}"])
+def prices(pks):
+    return {pk: read(pk) for pk in pks}
+
+
+@shop.cached(ttl="1h", tags=["product:{pk}"])
+async def aprice(pk):
+    return await sync_to_async(read)(pk)
+
+
+@shop.cached(ttl="1h", tags=["product:{pk}"])
+def nested(pk):
+    return price(pk)
+
+
+@shop.cached(ttl="1ms", stale="1h", ignore=["fails", "has_savepoint"])
+def banner(fails=False, has_savepoint=False):
+    with shop.transaction() if has_savepoint else contextlib.nullcontext():
+        return shop.sql("SELECT 1 / 0" if fails else "SELECT 1")
+
+
+@async_to_sync
+async def awaited(call, pk):
+    return await call(pk)
+
+
+def ask(kind, pk):
+    if kind == "prices":
+        return prices(PRODUCTS)[pk]
+    return awaited(aprice, pk) if kind == "aprice" else globals()[kind](pk)
+
+
+def invalidate(how, pk):
+    if how in ("tag", "clear"):
+        shop.invalidate_tag(f"product:{pk}") if how == "tag" else shop.clear()
+    elif how == "all":
+        for function in price, prices, aprice, nested:
+            function.invalidate_all()
+    else:
+        price.refresh(pk) if how == "refresh" else price.invalidate(pk)
+        prices.invalidate([pk]), awaited(aprice.ainvalidate, pk), nested.invalidate(pk)
+
+
+def note(file):
+    with open(file, "a") as notes:
+        notes.write("x")
+        return notes.tell()
+
+
+def report_once(folder):
+    """Run N ends when the test has made the file `go-N`, or `go`."""
+    shop.read(1)
+    number = note(f"{folder}/runs")
+    while not (Path(folder, f"go-{number}").exists() or Path(folder, "go").exists()):
+        time.sleep(0.05)
+    return "report"
+
+
+report = shop.cached(ttl="1h")(report_once)
+
+
+@shop.cached_many(ttl="1h")
+def reports(folders):
+    return {folder: report_once(folder) for folder in folders}
+
+
+def writing_request(sale, kind, folder, commits):
+    with contextlib.closing(shop), shop.transaction(commits):
+        shop.sql(f"INSERT INTO sale VALUES ({sale})")
+        note(f"{folder}/calls")
+        return report(folder) if kind == "plain" else reports([folder])[folder]
+
+
+def carry_out(asked):
+    try:
+        said = {"value": eval(asked["do"])}
+    except Exception as error:
+        said = {"error": "database" if isinstance(error, shop.Error) else type(error).__name__, "text": repr(error)}
+    with printing:
+        print(json.dumps({"id": asked["id"], **said}, default=repr), flush=True)
+
+
+printing, requests = threading.Lock(), collections.defaultdict(lambda: ThreadPoolExecutor(1))
+print(json.dumps({"id": 0, "value": os.getpid()}), flush=True)
+for asked in map(json.loads, sys.stdin):
+    requests[asked["kwargs"].get("request")].submit(carry_out, asked)
