@@ -32,7 +32,8 @@ sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
 
 from benching import (  # noqa: E402
     application, batches, bus, chart, django_application, figures, first_request, fleet, holder, invalidation, journal,
-    kept, leases, local, lock, owner, page_hits, patterns, pieces, redis_load, relays, repair, restarts, tables, transactions, verbs,
+    kept, leases, local, lock, owner, page_hits, page_requests, patterns, pieces, redis_load, relays, repair, restarts,
+    tables, transactions, verbs,
 )  # fmt: skip
 from benching.measure import Row, Size  # noqa: E402
 from benching.rivals import Missing  # noqa: E402
@@ -45,6 +46,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "table_route": local.table_route,
     "invalidate_all": invalidation.invalidate_all,
     "page_hit": page_hits.page_hit,
+    "page_request": page_requests.page_request,
     "owner_hit_sync_56k": partial(owner.owner_hit_sync, label="56k"),
     "owner_hit_sync_1k": partial(owner.owner_hit_sync, label="1k"),
     "owner_hit_sync_56k_encrypted": partial(owner.owner_hit_sync, label="56k", encrypted=True),

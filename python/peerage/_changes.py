@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from contextvars import ContextVar
 from enum import IntEnum
 from typing import Any, NamedTuple
 
@@ -11,6 +12,9 @@ from .keys import MARKS
 CHANGES_AT_ONCE = 1024      # the node holds its lock for those that it owns
 
 Place = tuple[bytes, bytes]     # key and channel
+
+# Is told the name of each mark that is made in this context.
+on_mark: ContextVar[Callable[[bytes], None] | None] = ContextVar("on_mark", default=None)
 
 
 class Item(NamedTuple):
@@ -51,6 +55,8 @@ class Change(NamedTuple):
     @classmethod
     def mark(cls, name: bytes) -> Change:
         """Drops all values of a tag, a function or a cache."""
+        if tell := on_mark.get():
+            tell(name)
         return cls(Verb.DELETE_CHANNEL, [(name, MARKS)])
 
     def single(self, quiet: bool = False) -> tuple[Any, ...]:

@@ -6,23 +6,25 @@ stored, and its key does not keep the old one.
 
 from __future__ import annotations
 
+import contextlib
 import copy
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from . import _deletions as deletions
 from . import asking, tracing
-from ._changes import Change, Verb
+from ._changes import Change, Verb, on_mark
 from ._loading.callers import Caller, TaskCaller
 from ._loading.single import load
-from ._native import MISS, ClosedError, Hit, TooBigError, digest
+from ._native import LOADS, MISS, NO_WAIT, PASS, ClosedError, Hit, TooBigError, digest
 from ._transactions import transaction
 from .cache import UNSET, Cache
 from .errors import warn_too_big
 from .greenlets import run_to_end
-from .keys import Key
+from .keys import FullTag, Key, shortened
 from .loads import Work
-from .terms import Terms
+from .options import STANDARD
+from .terms import Loaded, Request, Terms
 from .usage import Uncached, Usage
 
 
@@ -129,15 +131,89 @@ async def aload(cache: Cache, key: Key, work: Work) -> Hit:
     return hit
 
 
-def share_again(cache: Cache, key: Key) -> None:
-    """After a page that may be stored: if it was not, because of an earlier one, let requests wait again."""
-    if peek(cache, key) is MISS:
-        asking.change(cache._node, Change(Verb.DELETE, [(key, key.channel)]))
+def local_hit(cache: Cache, key: bytes) -> Any:
+    """A fresh Hit of this process, or MISS. It never waits, and counts as no request of the application."""
+    node = cache._node
+    if tracing.tracer is not None or not node._running or node.native.inherited() or (
+            node.role.is_guest and node._restart.is_due()) or transaction.invalidators(cache._terms):
+        return MISS
+    start = cache._names._start if type(key) is bytes and len(key) < 512 else b""       # as in `Names.place`
+    try:
+        return node.native.peek(start + key if start else cache._names.key(key), cache._terms.reading)
+    except ClosedError:
+        return MISS
 
 
-async def ashare_again(cache: Cache, key: Key) -> None:
-    if await apeek(cache, key) is MISS:
-        await asking.achange(cache._node, Change(Verb.DELETE, [(key, key.channel)]))
+def note_key(cache: Cache, name: bytes, copies: bool = True) -> Key:
+    """A key that is the same whatever the cache's `vary` returns."""
+    prefix = cache._names.prefix
+    return Key(shortened(b"%s=%s" % (prefix if copies else b"(" + prefix.lstrip(b"("), name)))
+
+
+async def anote(cache: Cache, key: Key, note: Loaded[Any], flags: int = 0) -> Hit:
+    """What the key has, or else the note, which is stored as a result. It counts as no request of the application."""
+    return await load(TaskCaller(cache._node), _giving(cache, key, note), LOADS | flags)
+
+
+def _giving(cache: Cache, key: Key, note: Loaded[Any]) -> Work:
+    return Work(Terms(cache._names, **STANDARD), lambda: note, place=(key, key.channel))
+
+
+def share_again(cache: Cache, key: Key, instead: Loaded[Any] | None) -> None:
+    """After a page that may be stored: if it was not, because of an earlier one, let requests wait again. `instead`
+    takes the earlier one's place."""
+    run_to_end(_share_again(Caller(cache._node), cache, key, instead))
+
+
+async def ashare_again(cache: Cache, key: Key, instead: Loaded[Any] | None) -> None:
+    await _share_again(TaskCaller(cache._node), cache, key, instead)
+
+
+async def _share_again(caller: Caller, cache: Cache, key: Key, instead: Loaded[Any] | None) -> None:
+    if await caller.ask(Request.of(cache._terms, NO_WAIT, key, key.channel), []) is PASS:
+        await caller.change(Change(Verb.DELETE, [(key, key.channel)]))
+        if instead is not None:
+            await load(caller, _giving(cache, key, instead), LOADS | NO_WAIT)
+
+
+def delete_where(cache: Cache, matches: Callable[[bytes], bool]) -> int:
+    """`delete_pattern`, with a function of the key in place of a pattern."""
+    from ._listing.search import Search
+
+    return sum(Search(cache._node, cache._terms, b"*", None, where=matches).delete())
+
+
+class Invalidations:
+    """Whether a block has cleared a cache, and which of its tags it has invalidated that begin with `tags_from`."""
+
+    def __init__(self, cache: Cache, tags_from: str) -> None:
+        self._whole, self._start = cache._names.prefix, cache._names.tag(tags_from)
+        self.tags: set[FullTag] = set()
+        self.has_cleared = False
+
+    def __bool__(self) -> bool:
+        return self.has_cleared or bool(self.tags)
+
+    @contextlib.contextmanager
+    def noted(self) -> Iterator[None]:
+        listeners = [self._note, *filter(None, [on_mark.get()])]
+
+        def tell(name: bytes) -> None:
+            for listener in listeners:
+                listener(name)
+
+        token = on_mark.set(tell)
+        try:
+            yield
+        finally:
+            listeners.clear()       # a task that the block began, and that goes on, has a copy of the context
+            with contextlib.suppress(ValueError):       # a dropped coroutine is closed in any context
+                on_mark.reset(token)
+
+    def _note(self, name: bytes) -> None:
+        self.has_cleared |= name == self._whole
+        if name.startswith(self._start):
+            self.tags.add(FullTag(name.decode("latin-1")))
 
 
 def define_pages(cache: Cache, *starts: bytes) -> None:

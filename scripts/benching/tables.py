@@ -97,6 +97,10 @@ TABLES = {
         "a hit outside a transaction": "transactions_hit", "a query by primary key": "transactions_query",
         "the same in a new session": "transactions_session"}),
     "page_hit": Table("page_hit", beside("Django"), {"a hit": "page_hit"}),
+    "page_request": Table("page_request", {"a hit": "ours", "a constant": "constant", "ratio": "ratio"}, {
+        "`cache_page`": "page_request_django", "with `vary=()`": "page_request_declared",
+        "with `vary=()`, `anonymous=True`": "page_request_anonymous",
+        "`ResponseCache` on FastAPI": "page_request_fastapi"}),
     "remote_sync": Table("owner_hit_sync get_many", remote_reads("redis-py"), {
         "1 KB": "owner_hit_sync_1k", "56 KB": "owner_hit_sync_56k", "56 KB, encrypted": "owner_hit_sync_56k_encrypted",
         "100 keys of 1 KB": "get_many_1k"}),

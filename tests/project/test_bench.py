@@ -49,7 +49,8 @@ def check_row(row):
 def test_the_benchmark_prints_the_rows_of_one_process():
     for needed in ("cachebox", "cachetools", "theine"):
         pytest.importorskip(needed)
-    rows = rows_of("--only", "local_hit", "--only", "hit_ratio", "--only", "ordinary_hit", "--only", "page_hit")
+    rows = rows_of("--only", "local_hit", "--only", "hit_ratio", "--only", "ordinary_hit", "--only", "page_")
+    assert {"page_request_anonymous", "page_request_fastapi"} <= set(rows)
     assert {"ordinary_hit_async_model", "ordinary_hit_method_django", "page_hit"} <= set(rows)
     assert {"local_hit", "hit_ratio_zipf", "hit_ratio_scan", "hit_ratio_loop"} <= set(rows)
     for row in rows.values():

@@ -11,7 +11,7 @@ import contextlib
 import logging
 import re
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from typing import TypeVar
 
 from .. import _deletions as deletions
@@ -35,13 +35,13 @@ T = TypeVar("T")
 
 class Search:
     """`of_all_variants`: list what any caller has stored in a cache that varies, not only what this one would find.
-    `without`: no key that contains these bytes matches."""
+    `without`: no key that contains these bytes matches. `where`: a further condition for keys."""
 
     def __init__(
         self, node: Node, terms: Terms, pattern: str | bytes, channel: str | bytes | None,
-        of_all_variants: bool = False, without: bytes = b"",
+        of_all_variants: bool = False, without: bytes = b"", where: Callable[[bytes], bool] = bool,
     ) -> None:
-        self._without = without
+        self._without, self._where = without, where
         self._node, self._terms, self._names = node, terms, terms.names
         self._glob, self._as_text = Glob(pattern), isinstance(pattern, str)
         self._channel = channel_name(channel) if channel else b""
@@ -132,7 +132,7 @@ class Search:
             return key
 
     def _matches(self, key: bytes) -> bool:
-        return bool(self._glob.matches(key)) and not (self._without and self._without in key)
+        return bool(self._glob.matches(key)) and not (self._without and self._without in key) and self._where(key)
 
     def _match_hashed(self, full: bytes, beginning: bytes) -> Key | None:
         if self._glob.is_open and self._matches(beginning) and not self._variant:

@@ -22,6 +22,7 @@ HOP_BY_HOP = {
     b"connection", b"keep-alive", b"proxy-connection", b"te", b"transfer-encoding", b"upgrade",
     b"proxy-authenticate", b"proxy-authentication-info", b"proxy-authorization",
 }  # fmt: skip
+CONDITIONS = {b"if-none-match", b"if-modified-since"}
 _DIRECTIVE = re.compile(rb'([^\s,=]+)(?:=("(?:[^"\\]|\\.)*"|[^\s,]*))?')
 _NONCE = re.compile(rb"""<(?:script|style|link)\b[^<>]*\snonce=["']?[\w+/-]""", re.IGNORECASE)
 
@@ -32,13 +33,15 @@ def headers_of(start: Message) -> Headers:
 
 def value_of(headers: Headers, name: bytes, separator: bytes = b", ") -> bytes:
     """All values of this header, as one."""
-    return separator.join(value for found, value in headers if found == name)
+    return separator.join([value for found, value in headers if found == name])
 
 
 def selected(headers: Headers, names: Iterable[bytes]) -> Headers:
     """The values of these headers in a request. An empty one is not the same as none (4.1)."""
-    given = {name for name, _ in headers}
-    return [(name, value_of(headers, name) if name in given else b"\0") for name in names]
+    given = dict(headers)
+    if len(given) < len(headers):
+        given = {name: value_of(headers, name) for name in given}
+    return [(name, given.get(name, b"\0")) for name in names]
 
 
 def names_in(headers: Headers, name: bytes) -> list[bytes]:
@@ -59,6 +62,10 @@ def directives(headers: Headers) -> dict[bytes, bytes]:
 
 def _number(text: bytes) -> int | None:
     return int(min(float(text), NUMBER_MAX)) if text.strip().isdigit() else None
+
+
+def shared_max_age(cache_control: bytes) -> int:
+    return _number(directives([(b"cache-control", cache_control)]).get(b"s-maxage", b"")) or 0
 
 
 def length_of(headers: Headers) -> int | None:
@@ -110,9 +117,13 @@ def lifetime(start: Message) -> tuple[int, int] | None:
     ):  # fmt: skip
         return None
     ttl = (_number(said.get(b"s-maxage", said.get(b"max-age", b""))) or 0) - initial_age(headers)
+    return (ttl, stale_s(headers)) if ttl > 0 else None
+
+
+def stale_s(headers: Headers) -> int:
+    said = directives(headers)
     must_revalidate = said.keys() & {b"must-revalidate", b"proxy-revalidate"}
-    stale = 0 if must_revalidate else _number(said.get(b"stale-while-revalidate", b"")) or 0
-    return (ttl, stale) if ttl > 0 else None
+    return 0 if must_revalidate else _number(said.get(b"stale-while-revalidate", b"")) or 0
 
 
 def is_unmodified(request: Headers, response: Headers) -> bool:

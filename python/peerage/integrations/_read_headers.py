@@ -89,10 +89,19 @@ def _within(reads: tuple[int, ...]) -> Iterator[None]:
             _inside.reset(token)
 
 
-def with_client(scope: Mapping[str, Any]) -> Headers:
-    """The headers of a request, and its client's address."""
-    client = scope.get("client")
-    return [*scope["headers"], (CLIENT, str(client[0]).encode())] if client else scope["headers"]
+def values_for(scope: Mapping[str, Any], names: list[bytes], ignored: Iterable[str]) -> Headers:
+    """The values that a request has for these names, among which may be its address and the list of its headers."""
+    headers = scope["headers"]
+    if (CLIENT in names or ALL_NAMES in names) and (client := scope.get("client")):
+        headers = [*headers, (CLIENT, str(client[0]).encode())]
+    if ALL_NAMES in names:
+        present = sorted({name for name, _ in headers if not _is_among(name, ignored)})
+        headers = [*headers, (ALL_NAMES, b",".join(present))]
+    return selected(headers, names)
+
+
+def _is_among(name: bytes, patterns: Iterable[str]) -> bool:
+    return any(fnmatchcase(name.decode("latin-1"), pattern) for pattern in patterns)
 
 
 class ReadHeaders:
@@ -119,25 +128,18 @@ class ReadHeaders:
 
     def watch_client(self, client: Iterable[Any]) -> tuple[Any, ...]:
         watched = _Client(client)
-        watched.read = set() if self._is_ignored(CLIENT) else self._names
+        watched.read = set() if _is_among(CLIENT, self._ignored) else self._names
         return watched
 
     def with_vary(self, headers: Headers) -> Headers:
         """A response's headers, whose `Vary` also names what was looked up."""
         stated = list(names_in(headers, b"vary"))
         unstated = self._names.difference(stated, [ALL_NAMES, CLIENT])
-        further = sorted(name for name in unstated if not self._is_ignored(name))
+        further = sorted(name for name in unstated if not _is_among(name, self._ignored))
         if not further:
             return headers
         return [*(header for header in headers if header[0] != b"vary"), (b"vary", b", ".join(stated + further))]
 
-    def varied(self, headers: Headers, names: Iterable[bytes]) -> Headers:
+    def varied(self, scope: Mapping[str, Any], names: Iterable[bytes]) -> Headers:
         """The values that a request has for these names, and for its address and the list of its headers if read."""
-        wanted = sorted({*names, *self._names & {ALL_NAMES, CLIENT}})
-        if ALL_NAMES in wanted:
-            present = sorted({name for name, _ in headers if not self._is_ignored(name)})
-            headers = [*headers, (ALL_NAMES, b",".join(present))]
-        return selected(headers, wanted)
-
-    def _is_ignored(self, name: bytes) -> bool:
-        return any(fnmatchcase(name.decode("latin-1"), pattern) for pattern in self._ignored)
+        return values_for(scope, sorted({*names, *self._names & {ALL_NAMES, CLIENT}}), self._ignored)

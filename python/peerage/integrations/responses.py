@@ -10,7 +10,7 @@ In FastAPI and Starlette, write `app.add_middleware(ResponseCache, cache=peerage
 It stores a response only if its `Cache-Control` says for how long: `max-age`, or `s-maxage`, which browsers ignore. If
 many ask for a page at the same time, one request renders it, and the others wait. If its response may not be stored, the
 others render their own at once, and for two minutes no request for this URL waits for another (Varnish calls it
-hit-for-miss).
+hit-for-miss). If the application fails while a stale response is stored, that one is served and stays.
 
 Requests with a cookie, or with a header `Range`, `Authorization` or `X-Api-Key`, go to the application and get an
 answer of their own.
@@ -20,60 +20,46 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import functools
 import hashlib
 import math
+import re
 from collections.abc import Iterable
-from fnmatch import fnmatchcase
+from fnmatch import translate
 from typing import Any, NamedTuple
-from urllib.parse import quote, unquote
 
 import peerage._release  # noqa: F401
 
 from .. import _door, checks
-from .._native import MISS, STALE, Error, bypassing
+from .._native import MISS, NO_WAIT, STALE, Error, bypassing
 from ..cache import Cache
 from ..default import cache as cache_named
-from ..keys import Key
+from ..errors import log_hidden
 from ..loads import Running, Work
 from ..terms import Loaded
 from ..usage import STREAK
 from ._http_caching import (
-    BODY_BYTES_MAX, Headers, directives, end_to_end, headers_of, initial_age, is_for_one_visitor, is_unmodified,
-    length_of, lifetime, names_in, stated_age, value_of, with_age,
+    BODY_BYTES_MAX, CONDITIONS, Headers, directives, end_to_end, headers_of, initial_age, is_for_one_visitor,
+    length_of, lifetime, names_in, stale_s, value_of, with_age,
 )  # fmt: skip
-from ._read_headers import TRACING, ReadHeaders, with_client
+from ._ignored_query import IgnoredQuery
+from ._read_headers import TRACING, ReadHeaders, values_for
+from ._responses.paths import PathNotes
+from ._responses.stored import KEY_STARTS, SIGNPOST, Response, key_of, raw_key, tags_of
+from ._responses.writes import Write
 from .asgi import Application, Message, Receive, Scope, Send
 
 IS_SHARED = "peerage.shared"    # in the scope of a request whose response others may get
 UNSTORED_S = 120
 STREAM_S = 2.0                  # a body without a length that takes longer is a stream
 SETTLE_S = 0.05                 # an application that goes on for longer after its response runs background tasks
-LOOKUP_S = 0.05                 # a lookup that takes longer may wait for a page that is being rendered
 VARIANTS_MAX = 3                # each response may name other headers in `Vary` than the one before it
 
 # A request with one of these has an answer of its own.
 PERSONAL = {
     b"authorization", b"x-api-key", b"range", b"content-length", b"transfer-encoding", b"if-match", b"if-unmodified-since"}
 SAFE_METHODS = {"GET", "HEAD", "OPTIONS", "TRACE"}
-CONDITIONS = {b"if-none-match", b"if-modified-since"}
 # The cache looks after these by itself, so the application may read them.
 HANDLED = [name.decode() for name in (*PERSONAL, *CONDITIONS, b"if-range", b"host", b"origin", b"cookie")]
-# Those that a 304 repeats (RFC 9110, 15.4.5).
-OF_304 = {b"cache-control", b"content-location", b"date", b"etag", b"expires", b"vary"}
-
-
-class Response(NamedTuple):
-    """`varied`: the request's headers that it depends on, and what they were."""
-
-    status: int
-    headers: Headers
-    body: bytes
-    varied: Headers
-
-    @property
-    def is_whole(self) -> bool:
-        return length_of(self.headers) in (None, len(self.body))
 
 
 class ResponseCache:
@@ -86,36 +72,74 @@ class ResponseCache:
       answer of its own.
     - `ignore_headers`: names of request headers that the application reads, but that change no page, such as
       "User-Agent" for a log. Any other that it looks up through Starlette or FastAPI is added to `Vary`. A page also
-      varies on the client's address if that was read, unless ":client" is among these names."""
+      varies on the client's address if that was read, unless ":client" is among these names.
+    - `ignore_query`: names of parameters that change no page, such as "utm_*". Once a path has a stored response,
+      they are removed from its shareable requests. Other routes always get them."""
 
     def __init__(
         self, app: Application, cache: Cache | None = None, *, ignore_cookies: Iterable[str] = (),
-        ignore_headers: Iterable[str] = (),
+        ignore_headers: Iterable[str] = (), ignore_query: Iterable[str] = (),
     ) -> None:
         self.app = app
         self.cache = cache_named("responses") if cache is None else cache
-        _door.define_pages(self.cache, b"http\n", b"https\n")        # see key_of
+        _door.define_pages(self.cache, *KEY_STARTS)
         self.ignore_cookies = tuple(checks.several("names of cookies", ignore_cookies))
+        self._is_ignored_cookie = re.compile("|".join(map(translate, ("", *self.ignore_cookies)))).match
+        self._ignored_query, self._notes = IgnoredQuery(ignore_query), PathNotes(self.cache)
         self.name = f"ResponseCache({self.cache.name!r})"
-        self._uncached = _door.uncached(self.cache)
+        self._uncached, self._usage = _door.uncached(self.cache), _door.terms(self.cache).usage
         self._unvaried = (*HANDLED, *TRACING, *map(str.lower, checks.several("names of headers", ignore_headers)))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "http":
             scope["headers"] = list(scope["headers"])       # any iterable is allowed
             if scope["method"] not in SAFE_METHODS:
-                send = functools.partial(self._invalidate_and_send, dict(scope), send)
-            elif scope["method"] == "GET" and not self._is_personal(scope) and await self._serve(scope, receive, send):
-                return
+                return await Write(self.cache, self._notes, scope, send).run(self.app, scope, receive)
+            if scope["method"] == "GET" and not self._is_personal(scope):
+                shared = await self._without_query(scope) if self._ignored_query.patterns else scope
+                if messages := self._at_hand(shared):
+                    await send(messages[0])
+                    return await send(messages[1])
+                if await self._serve(Exchange(scope, shared, receive, send)):
+                    return
         await self.app(scope, receive, send)
 
-    async def _serve(self, scope: Scope, receive: Receive, send: Send) -> bool:
+    async def _without_query(self, scope: Scope) -> Scope:
+        """Only where responses are stored: this middleware also wraps the routes that record campaigns, or redirect."""
+        if (kept := self._ignored_query.removed_from_bytes(scope["query_string"])) != scope["query_string"]:
+            with contextlib.suppress(Error):
+                if await self._notes.is_known(scope):
+                    return {**scope, "query_string": kept}
+        return scope
+
+    def _at_hand(self, scope: Scope) -> tuple[Message, Message] | None:
+        """The usual hit, from this process. It takes half the time that `_serve` needs for it."""
+        varied: Headers = []
+        for _ in range(VARIANTS_MAX):
+            hit = _door.local_hit(self.cache, raw_key(scope, varied))
+            if hit is MISS or not (response := Response._make(hit.value)).is_whole:
+                return None
+            varied = self._varied(scope, response)
+            if varied == response.varied:
+                if scope["query_string"] and not self._notes.is_stored_here(scope):
+                    return None
+                self._usage.count(hit)
+                self._uncached.note_hit(self.name, scope["path"])
+                return response.messages(scope["headers"], hit.age_ms // 1000)
+        return None
+
+    def _varied(self, scope: Scope, response: Response) -> Headers:
+        """What this request has in the headers that the response varies on."""
+        return values_for(scope, [name for name, _ in response.varied], self._unvaried)
+
+    async def _serve(self, exchange: Exchange) -> bool:
         """False: the request is still to be answered."""
+        scope = exchange.shared
         varied: Headers = []
         ttl_max = math.inf      # a POST finds the variants by the first one, so they end with that
         misfit: list[str] = []
         for _ in range(VARIANTS_MAX):
-            request = Request(self, scope, receive, send, varied, ttl_max)
+            request = Request(self, exchange, varied, ttl_max)
             try:
                 hit = await _door.aload(self.cache, request.key, request)
             except Error:
@@ -132,41 +156,43 @@ class ResponseCache:
             if not response.is_whole:       # an older release stored it
                 await self.cache.adelete(request.key)
                 continue
-            varied = ReadHeaders(self._unvaried).varied(with_client(scope), [name for name, _ in response.varied])
+            varied = self._varied(scope, response)
             if varied == response.varied:
                 self._uncached.note_hit(self.name, scope["path"])
+                if scope["query_string"] and hit.ttl_ms:        # its note may be evicted, or at another worker
+                    with contextlib.suppress(Error):
+                        await self._notes.note_stored(scope, hit.ttl_ms / 1000 + stale_s(response.headers))
                 await request.answer(response, hit.age_ms // 1000)
                 return True
-            misfit = [name.decode("latin-1") for name, value in varied if (name, value) not in response.varied]
+            misfit = [name.decode("latin-1") for name, value in varied
+                      if (name, value) not in response.varied and name != SIGNPOST]
             ttl_max = hit.ttl_ms / 1000 if hit.ttl_ms else ttl_max
         return False
 
-    async def _invalidate_and_send(self, scope: Scope, send: Send, message: Message) -> None:
-        """A successful POST, PUT or DELETE ends what is stored for its URL (RFC 9111, 4.4). Mostly nothing is, and a
-        lookup costs less than a tag, which reaches all workers."""
-        if message["type"] == "http.response.start" and message["status"] < 400:
-            with contextlib.suppress(Error):
-                if await self._is_stored(key_of(self.cache, scope, [])):
-                    await self.cache.ainvalidate_tag(scope["path"] or "/")
-        await send(message)
-
-    async def _is_stored(self, key: Key) -> bool:
-        """A page that is being rendered may have read the old data, so it is kept from being stored."""
-        cache = self.cache
-        try:
-            return await asyncio.wait_for(_door.apeek(cache, key, STALE), LOOKUP_S) is not MISS
-        except asyncio.TimeoutError:
-            return (await cache.adelete(key)).existed
+    async def _find_stale(self, scope: Scope, varied: Headers) -> tuple[bool, Any]:
+        """Has the key of `varied` an entry? And the Hit that fits this request, or MISS."""
+        has_entry = False
+        with contextlib.suppress(Error):
+            for _ in range(VARIANTS_MAX):
+                hit = await _door.apeek(self.cache, key_of(self.cache, scope, varied), STALE | NO_WAIT)
+                if hit is MISS or not (response := Response._make(hit.value)).is_whole:
+                    break
+                has_entry, varied = True, self._varied(scope, response)
+                if varied == response.varied:
+                    return True, hit
+        return has_entry, MISS
 
     def _is_personal(self, scope: Scope) -> bool:
         headers = scope["headers"]
-        if any(name in PERSONAL for name, _ in headers) or has_user(scope) or bypassing.get():
+        given = dict(headers)
+        if not PERSONAL.isdisjoint(given) or has_user(scope) or bypassing.get():
             return True
-        if directives(headers).keys() & {b"no-store", b"no-cache"}:
+        if b"cache-control" in given and directives(headers).keys() & {b"no-store", b"no-cache"}:
             return True
-        cookies = value_of(headers, b"cookie", b";").decode("latin-1").split(";")
-        names = [cookie.partition("=")[0].strip() for cookie in cookies]
-        if not any(name and not any(fnmatchcase(name, known) for known in self.ignore_cookies) for name in names):
+        for cookie in value_of(headers, b"cookie", b";").decode("latin-1").split(";") if b"cookie" in given else ():
+            if not self._is_ignored_cookie(cookie.partition("=")[0].strip()):
+                break
+        else:
             return False
         if self._uncached.count_unhit(self.name) >= STREAK:
             self._uncached.report(self.name, f"{self.name} is passed by, because the requests have cookies. Name those that "
@@ -174,17 +200,13 @@ class ResponseCache:
         return True
 
 
-def key_of(cache: Cache, scope: Scope, varied: Headers) -> Key:
-    def quoted(path: str) -> bytes:
-        return quote(path, errors="surrogatepass").encode()
+class Exchange(NamedTuple):
+    """A request as the server has passed it. `shared`: its scope, or a copy without the ignored parameters."""
 
-    path = scope.get("raw_path") or quoted(scope["path"])
-    # None of these can have a line break, so no host passes for the beginning of a path.
-    lines = [scope.get("scheme", "http").encode(), value_of(scope["headers"], b"host"),
-             b"%s?%s" % (path, scope["query_string"]), *(b"%s: %s" % pair for pair in varied)]
-    if scope.get("root_path") or unquote(path) != scope["path"]:        # mounted, or rewritten by middleware
-        lines.append(b"%s %s" % (quoted(scope.get("root_path", "")), quoted(scope["path"])))
-    return cache.key(b"\n".join(lines))
+    scope: Scope
+    shared: Scope
+    receive: Receive
+    send: Send
 
 
 class Request(Work):
@@ -195,21 +217,21 @@ class Request(Work):
     other, and raises afterwards. So the response is shared when the application has returned, or else after SETTLE_S,
     or STREAM_S if no length shows that it is whole."""
 
-    __slots__ = ("cache", "key", "has_run", "has_answered", "_asgi", "_headers", "_running", "_start", "_body", "_length",
-                 "_whole", "_timer", "_read", "_ttl_max", "_inputs")
+    __slots__ = ("cache", "key", "has_run", "has_answered", "_of", "_exchange", "_scope", "_asked", "_varied",
+                 "_running", "_start", "_body", "_length", "_whole", "_timer", "_read", "_ttl_max", "_token",
+                 "_is_replaced")
 
-    def __init__(
-        self, of: ResponseCache, scope: Scope, receive: Receive, send: Send, varied: Headers, ttl_max: float = math.inf
-    ) -> None:
-        route = scope["path"].removeprefix(scope.get("root_path", "").rstrip("/"))
-        super().__init__(_door.terms(of.cache), of.app, tags=(scope["path"] or "/", route or "/"))
-        self._ttl_max = ttl_max
-        self.cache, self._asgi = of.cache, (scope, receive, send)
-        self.key = key_of(of.cache, scope, varied)
-        self._headers: Headers = scope["headers"]       # as they came: the application may change its own
+    def __init__(self, of: ResponseCache, exchange: Exchange, varied: Headers, ttl_max: float = math.inf) -> None:
+        super().__init__(_door.terms(of.cache), of.app, tags=tags_of(exchange.shared))
+        self._of, self._exchange, self._varied, self._ttl_max = of, exchange, varied, ttl_max
+        self.cache, self.key = of.cache, key_of(of.cache, exchange.shared, varied)
+        self._scope = exchange.shared                   # the application's, which it may change
+        self._asked = dict(exchange.shared)             # as it came
         self._read = ReadHeaders(of._unvaried)
         self.has_run = self.has_answered = False
+        self._is_replaced = False                       # the application has failed, and a stale response was sent
         self._running: Running | None = None            # those who wait, until they are told
+        self._token: str | None = None                  # see _responses/paths.py
         self._start: Message | None = None              # while it records
         self._body = bytearray()
         self._length: int | None = None
@@ -219,18 +241,23 @@ class Request(Work):
     async def acall(self, running: Running | None = None) -> None:
         """Renders the page, and answers this request. The requests that wait get the response too, or render their own
         if it may not be stored."""
-        self.has_run, self._running = True, running
-        scope = self._asgi[0]
+        self._running = running
+        if running is None:         # nobody else gets this response, so it may have all parameters
+            self._scope = self._exchange.scope
+        else:
+            self._token = await self._of._notes.before_rendering(self._asked)
+        self.has_run, scope = True, self._scope
         scope[IS_SHARED] = True
-        self._inputs = with_client(scope)
         # The others need the whole response, even if this client has it already.
-        scope["headers"] = [self._read.watch(name, value) for name, value in self._headers if name not in CONDITIONS]
+        scope["headers"] = [self._read.watch(*header) for header in self._asked["headers"] if header[0] not in CONDITIONS]
         if scope.get("client"):
             scope["client"] = self._read.watch_client(scope["client"])
         try:
             with self.terms.usage.run(), self._read.in_application():
                 await self.function(scope, self.receive, self.send)
-        except Exception:
+        except Exception as error:
+            if self._is_replaced or await self._fall_back():
+                return log_hidden(self._endpoint(), error)
             if self._whole is not None and running is not None and self._running is None:       # shared too early
                 with contextlib.suppress(Error):
                     await self.cache.adelete(self.key)
@@ -239,21 +266,49 @@ class Request(Work):
             raise
         finally:
             self._stop_timer()
+            self._update_outer_scope()
         self._tell(self._whole)     # if its client has left, an application may end without a whole response
         if running is None and self._whole is not None:
             # An earlier response could not be stored, so nobody waits. This one can be.
             with contextlib.suppress(Error):
-                await _door.ashare_again(self.cache, self.key)
+                await _door.ashare_again(self.cache, self.key, self._signpost(self._whole))
+
+    def _signpost(self, whole: Loaded[Any]) -> Loaded[Any] | None:
+        """Gives each kind of visitor a key of its own, so that one can't keep the page of another from being stored."""
+        response = Response._make(whole.value)
+        if set(response.varied) <= set(self._varied):
+            return None
+        return Loaded(tuple(response.signpost()), ttl=whole.ttl, stale=whole.stale, tags=self.tags)
+
+    def _update_outer_scope(self) -> None:
+        """Outer middleware reads what the router has added. It keeps its own query."""
+        if (outer := self._exchange.scope) is not self._scope:
+            outer.update(self._scope, query_string=outer["query_string"])
+
+    async def _fall_back(self) -> bool:
+        """The application has failed. What is stale stays, and answers this request if it fits."""
+        if self._running is None or self.has_answered:
+            return False
+        has_entry, hit = await self._of._find_stale(self._asked, self._varied)
+        if has_entry:
+            self._tell(None)
+        if hit is not MISS:
+            self._is_replaced = True
+            await self.answer(Response._make(hit.value), hit.age_ms // 1000)
+        return self._is_replaced
 
     async def receive(self) -> Message:
-        message = await self._asgi[1]()
+        message = await self._exchange.receive()
         if message["type"] == "http.disconnect" and self._whole is None and self._length is None:
             self._tell(None)        # the application may cut the body short, and no length would show it
         return message
 
     async def send(self, message: Message) -> None:
+        if self._is_replaced:
+            return
         if message["type"] == "http.response.start":
-            await self._begin({**message, "headers": headers_of(message)})
+            if message["status"] < 500 or not await self._fall_back():
+                await self._begin({**message, "headers": headers_of(message)})
         elif self._start is None:
             await self._pass_on(message)
         elif message["type"] != "http.response.body" or len(self._body) + len(message.get("body", b"")) > BODY_BYTES_MAX:
@@ -280,15 +335,18 @@ class Request(Work):
         await self._pass_on({**start, "headers": list(start["headers"])})       # outer middleware changes them in place
 
     def _knows_visitor(self) -> bool:
-        return was_accessed(self._asgi[0].get("session")) or has_user(self._asgi[0])
+        return was_accessed(self._scope.get("session")) or has_user(self._scope)
+
+    def _endpoint(self) -> str:
+        endpoint = self._scope.get("endpoint") or self.function
+        return f"{getattr(endpoint, '__module__', '')}.{getattr(endpoint, '__qualname__', type(endpoint).__name__)}"
 
     def _report(self, headers: Headers, body: bytes = b"") -> None:
         """Only if the response asks to be shared: the middleware also wraps the routes that don't."""
         said = directives(headers)
         if said.keys() & {b"public", b"s-maxage"} and not said.keys() & {b"private", b"no-store", b"no-cache"} and (
                 self._knows_visitor() or is_for_one_visitor(headers, body)):
-            endpoint = self._asgi[0].get("endpoint") or self.function
-            name = f"{getattr(endpoint, '__module__', '')}.{getattr(endpoint, '__qualname__', type(endpoint).__name__)}"
+            name = self._endpoint()
             _door.uncached(self.cache).report(name, (
                 f"ResponseCache does not store the responses of {name}: they use the session, the user, a cookie or a "
                 "nonce. Serve the personal part by another request"))
@@ -304,10 +362,11 @@ class Request(Work):
             headers.append((b"content-length", b"%d" % len(body)))
         # All cookies that could matter are absent here. Middleware for CORS may not name the origin if there is none.
         names = {*names_in(headers, b"vary"), b"origin"} - {b"cookie"}
-        response = Response(start["status"], headers, body, self._read.varied(self._inputs, names))
+        response = Response(start["status"], headers, body, self._read.varied(self._asked, names))
         if not response.is_whole:
-            self._tell(None)
-            await self._release(start, more_body=False)
+            if not await self._fall_back():
+                self._tell(None)
+                await self._release(start, more_body=False)
             return
         if is_for_one_visitor(headers, body) or self._knows_visitor():
             self._report(headers, body)
@@ -315,11 +374,25 @@ class Request(Work):
         else:
             fresh_s, stale = lifetime(start) or (0, 0)
             ttl = min(fresh_s, self._ttl_max)
-            self._whole = Loaded(tuple(response._replace(headers=end_to_end(headers))), ttl=ttl, stale=stale)
+            if self._running is not None and not await self._note_path(response.status, ttl + stale):
+                self._tell(None)
+            else:
+                self._whole = Loaded(tuple(response._replace(headers=end_to_end(headers))), ttl=ttl, stale=stale)
             settle_s = STREAM_S if self._length is None else SETTLE_S
             self._timer = asyncio.get_running_loop().call_later(settle_s, self._tell, self._whole)
         if self._length is not None:
             await self.answer(response)
+
+    async def _note_path(self, status: int, seconds: float) -> bool:
+        """False: the response must not be stored, because a write has missed it, or later ones would."""
+        notes = self._of._notes
+        try:
+            await notes.note_stored(self._asked, seconds)
+            if status == 200 and self._of._ignored_query.patterns:
+                await notes.note_known(self._asked, seconds)
+            return not await notes.was_written(self._asked, self._token)
+        except Error:
+            return False
 
     async def _release(self, start: Message, more_body: bool = True) -> None:
         """Send what was held back."""
@@ -347,18 +420,14 @@ class Request(Work):
     async def _pass_on(self, message: Message) -> None:
         self.has_answered = True
         if not self.has_run:
-            return await self._asgi[2](message)
+            return await self._exchange.send(message)
+        self._update_outer_scope()
         with self._read.in_server():
-            await self._asgi[2](message)
+            await self._exchange.send(message)
 
     async def answer(self, response: Response, stored_s: int = 0) -> None:
-        """Send the response, or a 304 if the client has it. `stored_s`: for how long it has been in the cache."""
-        status, headers, body, _ = response
-        age = stated_age(headers) + stored_s
-        if status == 200 and is_unmodified(self._headers, headers):
-            status, headers, body = 304, [header for header in headers if header[0] in OF_304], b""
-        await self._pass_on({"type": "http.response.start", "status": status, "headers": with_age(headers, age)})
-        await self._pass_on({"type": "http.response.body", "body": body})
+        for message in response.messages(self._asked["headers"], stored_s):
+            await self._pass_on(message)
 
 
 def has_user(scope: Scope) -> bool:

@@ -1,4 +1,4 @@
-"""What a view and its site declare about their pages: `vary` and `ignore`."""
+"""What a view and its site declare about their pages: `vary`, `ignore` and `anonymous`."""
 
 from __future__ import annotations
 
@@ -26,20 +26,23 @@ ADDRESS = frozenset({"REMOTE_ADDR", "REMOTE_HOST", "REMOTE_PORT", "HTTP_X_FORWAR
 class Declaration(NamedTuple):
     vary: tuple[Function, ...] | None       # None: nothing is declared, so the safety net searches
     ignored: frozenset[str]
+    is_anonymous: bool = False              # only visitors without a login, a session or a message ask the cache
 
     @classmethod
-    def of(cls, vary: Vary | None, ignore: Iterable[str]) -> Declaration:
+    def of(cls, vary: Vary | None, ignore: Iterable[str], anonymous: bool = False) -> Declaration:
+        if not isinstance(anonymous, bool):
+            raise TypeError(f"anonymous: True or False, not {checks.kind(anonymous)}")
         ignored = frozenset(checks.several("names to ignore", ignore))
         if not all(isinstance(name, str) for name in ignored):
             raise TypeError('ignore: keys of request.META, such as "REMOTE_ADDR", or attributes of the request')
         ignored |= ADDRESS if "REMOTE_ADDR" in ignored else frozenset()
         if vary is None:
-            return cls(None, ignored)
+            return cls(None, ignored, anonymous)
         given = vary if isinstance(vary, Iterable) and not isinstance(vary, str) else [vary]
         functions = tuple(import_string(one) if isinstance(one, str) else one for one in given)
         for function in functions:
             checks.function("vary: functions of the request", function)
-        return cls(functions, ignored)
+        return cls(functions, ignored, anonymous)
 
     def with_site(self) -> Declaration:
         """Both count: a view's `vary` must not mix the site's tenants."""
@@ -47,7 +50,7 @@ class Declaration(NamedTuple):
         if site.vary is None and not site.ignored:
             return self
         vary = self.vary if site.vary is None else site.vary + (self.vary or ())
-        return Declaration(vary, site.ignored | self.ignored)
+        return Declaration(vary, site.ignored | self.ignored, self.is_anonymous)
 
     def results(self, request: Any) -> list[Any]:
         return [async_to_sync(one)(request) if iscoroutinefunction(one) else one(request) for one in self.vary or ()]

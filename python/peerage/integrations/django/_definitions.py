@@ -52,8 +52,8 @@ def _warn_of_other_backend() -> None:
                       "clear() does not reach them. In tests, call peerage.testing.clean() or use peerage.bypass()")
 
 
-def view_definition(tags: Iterable[str], seconds: float) -> str:
-    described = ascii([sorted(map(str, tags)), seconds < math.inf])
+def view_definition(tags: Iterable[str], seconds: float, max_age: float | None = None) -> str:
+    described = ascii([sorted(map(str, tags)), seconds < math.inf, *([] if max_age is None else [int(max_age)])])
     return VIEW + hashlib.sha256(described.encode()).hexdigest()[:12]
 
 

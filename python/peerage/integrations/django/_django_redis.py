@@ -14,6 +14,7 @@ from ..._config.environment import warn_once
 from ..._listing.glob import checked, escape
 from ...cache import Cache
 from ._open_locks import OpenLocks
+from ._page_patterns import delete_pages
 
 if TYPE_CHECKING:
     from ._lock import Lock
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
 class DjangoRedisMethods(BaseCache):
     _cache: Cache
     _locks: OpenLocks
+    _has_pages: bool
 
     def __init__(self, params: dict[str, Any]) -> None:
         super().__init__(params)
@@ -55,7 +57,7 @@ class DjangoRedisMethods(BaseCache):
     ) -> int:  # fmt: skip
         pattern = self._pattern(pattern, version, prefix)
         self._locks.release_matching(pattern)
-        return self._cache.delete_pattern(pattern)
+        return self._cache.delete_pattern(pattern) + (delete_pages(pattern, self.make_key) if self._has_pages else 0)
 
     def pttl(self, key: Any, version: int | None = None, client: Any = None) -> int | None:
         """Milliseconds left. 0: there is no value. None: it does not expire."""

@@ -20,7 +20,7 @@ from django.utils.functional import SimpleLazyObject, empty
 from .._read_headers import TRACING
 from ._declarations import ADDRESS, Declaration
 from ._digests import OPAQUE, UNREAD, digest, is_lazy
-from ._noting import ALL, Headers, Meta, noting_attributes, unwatched, write_back
+from ._noting import ALL, Headers, Meta, noting_attributes, unwatched, unwrapped, write_back
 
 ALL_BUT_ADDRESS = "meta **"
 VISITOR = "visitor known"
@@ -43,6 +43,12 @@ OF_VISITOR = "user", "_user", "auth", "_auth", "session"
 # A page that found nobody in one of these is not for a visitor who has it.
 MAY_BE_ABSENT = {"request": ("user", "auth", "session"), "api": ("auth", "successful_authenticator")}
 OF_VIEWS = {"request", "_negotiator", "_peerage_read"}
+OF_SESSIONS = {
+    "accessed", "modified", "serializer", "model", "_cache", "_session_cache", "_SessionBase__session_key",
+    "_peerage_read"}
+# The attributes that are no inputs, by their holder.
+NO_INPUTS = {"request": OF_FRAMEWORKS, "api": OF_FRAMEWORKS, "view": OF_VIEWS, "session": OF_SESSIONS,
+             "user": {"_peerage_read"}}
 OF_ASGI = {
     "type", "asgi", "http_version", "method", "scheme", "path", "raw_path", "query_string", "root_path", "server",
 }  # fmt: skip
@@ -68,6 +74,11 @@ class Inputs:
         if type(view).__module__.partition(".")[0] in ("ninja", "ninja_extra"):     # all requests share an operation
             view = None
         holders = {"request": self._plain, "api": None if request is self._plain else request, "view": view}
+        self._of_nobody: list[Any] = []
+        if declared.is_anonymous:       # what middleware has put on the AnonymousUser or the empty session is an input
+            lazy = {name: getattr(request, name, None) for name in ("user", "session")}
+            holders |= {name: unwrapped(one) for name, one in lazy.items()}
+            self._of_nobody = [*lazy.values(), holders["user"], holders["session"]]
         self._holders = {kind: one for kind, one in holders.items() if isinstance(getattr(one, "__dict__", 0), dict)}
         self._before = {kind: dict(vars(one)) for kind, one in self._holders.items()}
         self._before["meta"] = unwatched(request.META)
@@ -95,6 +106,8 @@ class Inputs:
         session = getattr(self._plain, "session", None)
         for name, value in page_context.variables(self._module):
             if value is self._request or (value is self._lazy_user and _is_pending(value)):
+                continue
+            if self._of_nobody and any(value is one for one in self._of_nobody):
                 continue
             if value is session and hasattr(type(session), "session_key"):
                 self._kept_session = session
@@ -220,7 +233,7 @@ class Inputs:
             return name not in OF_ASGI and not (name == "client" and "REMOTE_ADDR" in self._declared.ignored)
         of_class = getattr(type(self._holders[kind]), name, None)
         is_code = type(of_class) in (FunctionType, MethodType, property) and name not in self._before[kind]
-        return not is_code and not name.startswith("__") and name not in (OF_VIEWS if kind == "view" else OF_FRAMEWORKS)
+        return not is_code and not name.startswith("__") and name not in NO_INPUTS[kind]
 
     def keep_cookies(self) -> None:
         """Call it before the view gets a copy, which it may change."""
@@ -260,6 +273,8 @@ class Inputs:
                 getattr(self._plain, "scope", {}).get(name)
             elif kind == "request":
                 getattr(self._plain, name, None)
+            elif kind in ("user", "session"):
+                getattr(self._holders.get(kind), name, None)
 
 
 def _is_pending(value: Any) -> bool:

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from django.http.request import HttpHeaders
+from django.utils.functional import LazyObject, empty
 
 from ..._values.modules import is_of_application
 
@@ -18,6 +19,15 @@ ALL = "*"       # in place of a name: whoever lists them may also miss one
 def unwatched(meta: Any) -> dict[str, Any]:
     """A copy, which an outer `cache_page` does not take for a read."""
     return dict(dict.items(meta)) if type(meta) is Meta else dict(meta)
+
+
+def unwrapped(value: Any) -> Any:
+    """The object behind a lazy one, which this evaluates."""
+    while issubclass(type(value), LazyObject):
+        if value._wrapped is empty:
+            value._setup()
+        value = value._wrapped
+    return value
 
 
 def _reading_all(method: Any) -> Any:

@@ -52,6 +52,12 @@ class Reports:
         if status < 400 and self._uncached.count_unhit(self.name, self.url) >= STREAK:
             self.unstored(f"the view answers {status}, and only a 200 is stored. Cache its data with @cached instead")
 
+    def gave_session(self) -> None:
+        """Middleware has, to a visitor who came without one."""
+        if self._uncached.count_unhit(self.name) >= STREAK:
+            self.unstored("middleware writes to the session of each new visitor, so nobody is anonymous. Let it write "
+                          "only when there is something to keep")
+
     def stored(self, misfit: list[str], context: list[tuple[str, str]]) -> None:
         """`misfit`: the inputs for which the URL got another page. `context`: the digests of its thread-locals."""
         if not misfit:

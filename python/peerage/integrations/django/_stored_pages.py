@@ -13,6 +13,8 @@ from django.http import HttpResponse
 CHECKED = "peerage-page-2"
 # In `varies`, since older releases read six fields. No request has this input, so they render such a page themselves.
 ATTRIBUTES = "response attributes"
+# In the `varies` of a signpost. No request has this input, so in all releases each goes on to a key of its own.
+SIGNPOST = "page signpost"
 # The other fields of a page say what these do.
 OF_RESPONSES = {
     "headers", "cookies", "closed", "status_code", "text", "_container", "_charset", "_reason_phrase", "_handler_class",
@@ -34,6 +36,11 @@ class Page(NamedTuple):
             varies = varies | {ATTRIBUTES: attributes}
         return cls(response.status_code, response.reason_phrase, dict(response.items()), response.content, varies,
                    int(time.time()))
+
+    @classmethod
+    def signpost(cls, inputs: dict[str, str | None]) -> Page:
+        """An entry that only says what the pages of its URL vary on."""
+        return cls(200, "OK", {}, b"", inputs | {SIGNPOST: "yes"}, int(time.time()))
 
     @property
     def inputs(self) -> dict[str, str | None]:

@@ -23,6 +23,8 @@ VISIBLE_AUTHENTICATORS = {
 CSRF_FLAG = "CSRF_COOKIE_NEEDS_UPDATE"      # set whenever a token is made
 DECLARE = "Declare what they depend on by cache_page(vary=...) or PEERAGE_PAGE_VARY"
 SPLIT = "Serve the personal part by another request, or remove cache_page"
+READS_VISITOR = ("the view reads the user or the session. Pass anonymous=True to share the page among visitors who "
+                 "have neither, or serve the personal part by another request")
 
 
 class _Cookies(WatchedDict):
@@ -47,7 +49,7 @@ class Watch:
 
     def __init__(self, request: Any, view: Callable[..., Any], is_declared: bool) -> None:
         self._request, self._view, self._is_declared = request, view, is_declared
-        self._has_looked = False
+        self._has_looked = self.has_called_auser = False
         self._of_middleware: set[str] = set()       # the flags that were set before the view ran,
         self._of_view: set[str] = set()             # and while it ran
         self._session = getattr(request, "session", None)
@@ -56,7 +58,7 @@ class Watch:
             if found is not None:
                 setattr(request, name, SimpleLazyObject(functools.partial(self._look, found)))
         if auser := getattr(request, "auser", None):
-            request.auser = lambda: self._look(auser)()
+            request.auser = lambda: self._call_auser(auser)
         self._user = getattr(request, "user", None)
         self._plain = getattr(request, "_request", request)     # REST framework wraps Django's
         self._cookies = self._plain.COOKIES = _Cookies(request.COOKIES)
@@ -93,12 +95,17 @@ class Watch:
         self._has_looked = True
         return found
 
+    def _call_auser(self, auser: Callable[[], Any]) -> Any:
+        self.has_called_auser = True
+        return self._look(auser)()
+
     def who_has_looked(self) -> str:
         """The reason and the cure if the user or the session was read, else nothing."""
         if self._has_looked or "accessed" in self._of_view:
-            return f"the view reads the user or the session. {SPLIT}"
+            return READS_VISITOR
         if "accessed" in self._of_middleware and not self._is_declared:
-            return f"middleware reads the user or the session. {DECLARE}; vary=() if on nothing"
+            return (f"middleware reads the user or the session. {DECLARE}; vary=() if on nothing. Or pass "
+                    "anonymous=True to share them among visitors who have neither")
         return ""
 
     def missed_cookies(self) -> list[str]:
@@ -154,6 +161,11 @@ class Watch:
                 api.get_authenticators(), VISIBLE_AUTHENTICATORS)
         except AttributeError:      # no view of REST framework, or one that needs its request to say
             return False
+
+
+def has_credentials(request: Any) -> bool:
+    meta = request.META
+    return bool(meta.get("REMOTE_USER")) or "HTTP_AUTHORIZATION" in meta or "HTTP_X_API_KEY" in meta
 
 
 def names_visitor(headers: Iterable[tuple[str, str]], body: bytes) -> bool:

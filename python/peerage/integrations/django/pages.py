@@ -5,7 +5,8 @@ request has other values, it asks again, under the URL and its own values.
 
 If a response may not be stored, the requests that wait run their views at once. For two minutes, no request for that
 URL waits for another: private pages would render one after the other. (Varnish calls this hit-for-miss.) It ends
-earlier if a response may be stored again.
+earlier if a response may be stored again. A signpost then takes the mark's place and sends each request on to the key
+of its own inputs, so that one kind of visitor can't keep the page of another from being stored.
 """
 
 from __future__ import annotations
@@ -18,10 +19,7 @@ from typing import Any
 
 from asgiref.sync import iscoroutinefunction, sync_to_async
 from django.http import HttpRequest
-from django.utils.cache import (
-    get_conditional_response, get_max_age, has_vary_header, patch_response_headers, patch_vary_headers,
-)  # fmt: skip
-from django.utils.http import parse_http_date_safe
+from django.utils.cache import get_max_age, has_vary_header, patch_vary_headers
 
 from ... import _door, checks
 from ..._config.environment import warn_once
@@ -32,29 +30,34 @@ from ...checks import Seconds
 from ...functions import Definition
 from ...keys import TAGS_MAX
 from ...terms import Loaded, warn_of_full_tags
+from .._ignored_query import IgnoredQuery
+from ._anonymous import for_anonymous, has_session
 from ._declarations import Declaration, Vary
 from ._definitions import PAGES, is_of_other_view, view_definition
 from ._digests import OPAQUE, UNREAD, digest
+from ._freshness import Freshness, proxies_only_s
+from ._hidden_query import without_query
 from ._inputs import CONTEXT, URLCONF, VISITOR, Inputs, headers_among, without_address
 from ._page_reports import Reports, name_of
-from ._stored_pages import CHECKED, Page, attributes_of
-from ._visitors import DECLARE, SPLIT, Watch, names_visitor
+from ._stored_pages import CHECKED, SIGNPOST, Page, attributes_of
+from ._visitors import DECLARE, READS_VISITOR, SPLIT, Watch, has_credentials, names_visitor
 from .results import results
 
 UNSTORED_S = 120
 FAILED_S = 1            # an exception may be a passing trouble
-CREDENTIALS = "HTTP_AUTHORIZATION", "HTTP_X_API_KEY"
+ANONYMOUS = " anonymous"        # in keys. A worker without the option would serve such a page to everybody
 # Without these, a view with Django's @condition answers with the whole page.
 CONDITIONS = ("HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH", "HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE")
 
 
 def cache_page(
     timeout: Seconds, *, key_prefix: str | None = None, tags: Iterable[str] = (), vary: Vary | None = None,
-    ignore: Iterable[str] = (),
+    ignore: Iterable[str] = (), ignore_query: Iterable[str] = (), anonymous: bool = False,
+    max_age: Seconds | None = None,
 ) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
     """Decorate a view, `def` or `async def`, as with Django's `cache_page`:
 
-        @cache_page("10m", tags=["article:{pk}"], vary=lambda request: request.get_host())
+        @cache_page("10m", tags=["article:{pk}"], max_age=0)
         def article(request, pk): ...
 
     While one request renders the page, all others that want it wait. If the view reads the user, the session or a
@@ -65,12 +68,22 @@ def cache_page(
       the request, such as a thread-local's tenant. `()` declares that there is nothing.
     - `ignore`: keys of `request.META` and attributes of the request that the view reads, but that change no page.
       "REMOTE_ADDR" stands for the client's address.
+    - `ignore_query`: names of parameters that change no page, such as "utm_*". They are removed from the request while
+      the view runs.
+    - `anonymous`: visitors without a login, a session or a message share the page, although the view looks for these.
+      All others run the view, and their response is `private`.
+    - `max_age`: for how long browsers and CDNs may keep the page without asking. The page then has an ETag, so asking
+      costs a 304. By default they keep it for `timeout`; with `anonymous`, the default is 0.
 
     The settings `PEERAGE_PAGE_VARY` and `PEERAGE_PAGE_IGNORE` add to these for all views."""
     seconds = checks.duration("timeout", timeout)
     tags = tuple(checks.several("tags", tags))
-    of_view = Declaration.of(vary, ignore)
-    definition = view_definition(tags, seconds)
+    of_view = Declaration.of(vary, ignore, anonymous)
+    ignored_query = IgnoredQuery(ignore_query)
+    if max_age is None and anonymous:
+        max_age = 0     # a browser must ask again after a login
+    freshness = Freshness(seconds, None if max_age is None else checks.duration("max_age", max_age))
+    definition = view_definition(tags, *freshness)
 
     def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
         signature = callers_signature(view).signature if tags else None
@@ -87,7 +100,7 @@ def cache_page(
                 return None
             run = functools.partial(view, request, *args, **kwargs)
             filled = _fill_tags(tags, signature, run) if signature else []
-            return _Visit(request, run, key_prefix or "", seconds, filled, of_view.with_site(), reports, definition)
+            return _Visit(request, run, key_prefix or "", freshness, filled, of_view.with_site(), reports, definition)
 
         @functools.wraps(view)
         def respond(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
@@ -99,7 +112,7 @@ def cache_page(
                 while one.key:
                     one.take(_door.get_or_load(results(), one.key, one.load))
                 if one.is_public and not _door.has_written(results()):
-                    _door.share_again(results(), one.full_key)
+                    _door.share_again(results(), one.full_key, one.signpost)
             if one.is_hit and Definition.verifier is not None:
                 with one.unconditional():
                     one.compare(one.rendered(one.run()))
@@ -117,13 +130,17 @@ def cache_page(
                 while one.key:
                     one.take(await results().aget_or_load(one.key, one.aload))
                 if one.is_public:
-                    await _door.ashare_again(results(), one.full_key)
+                    await _door.ashare_again(results(), one.full_key, one.signpost)
             if one.is_hit and Definition.verifier is not None:
                 with one.unconditional():
                     one.compare(await one.arendered(await one.run()))
             return one.end() if one.is_over else await one.run()
 
         made: Any = arespond if iscoroutinefunction(view) else respond
+        if anonymous:
+            made = for_anonymous(made, view)
+        if ignored_query.patterns:
+            made = without_query(made, ignored_query)
         made.cached_view = name     # for `Peers.explain`
         return made  # type: ignore[no-any-return]
 
@@ -144,14 +161,15 @@ class _Visit:
     """One request for a page. While it has a key, it asks the cache."""
 
     def __init__(
-        self, request: HttpRequest, run: functools.partial[Any], prefix: str, seconds: float, tags: list[str],
+        self, request: HttpRequest, run: functools.partial[Any], prefix: str, freshness: Freshness, tags: list[str],
         declared: Declaration, reports: Reports, definition: str,
     ) -> None:  # fmt: skip
-        self.request, self.run, self.seconds, self.tags = request, run, seconds, tags
+        self.request, self.run, self.freshness, self.tags = request, run, freshness, tags
         self.declared, self.reports, self.definition = declared, reports, definition
         self.response: Any = None
         self.error: Exception | None = None
         self.is_public = self.is_hit = False
+        self.signpost: Loaded[Any] | None = None
         self.key = ""
         self._misfit: list[str] = []        # the inputs in which this request differs from the URL's first page
         if not self._may_share():
@@ -163,14 +181,14 @@ class _Visit:
             reports.unstored("they depend on an argument that does not come from the URL, which has no __cache_key__(). "
                              "Give it one, or put cache_page above the decorator that adds it")
         else:
-            self.key = f"{url} {arguments}".rstrip()
+            self.key = f"{url} {arguments}".rstrip() + (ANONYMOUS if declared.is_anonymous else "")
 
     def _may_share(self) -> bool:
         meta = self.request.META
         if self.request.method != "GET" or "HTTP_RANGE" in meta or "HTTP_TRANSFER_ENCODING" in meta or (
                 meta.get("CONTENT_LENGTH") not in (None, "", "0")):
             return False
-        if meta.get("REMOTE_USER") or CREDENTIALS[0] in meta or CREDENTIALS[1] in meta:
+        if has_credentials(self.request):
             self.reports.unstored("the request has an Authorization, an X-Api-Key or a REMOTE_USER. Cache the view's data "
                                   "with @cached instead")
             return False
@@ -203,8 +221,9 @@ class _Visit:
         elif (own := self.inputs.values(inputs)) == inputs:
             self.inputs.report_to_outer(inputs)
             self.key, self.response, self.is_hit = "", page.response(), True
+            self.freshness.renew(self.response)
             self.reports.hit()
-        elif self.key.endswith(variant := f" {sorted(own.items())}"):
+        elif self.key.endswith(variant := _variant(own)):
             self.key = ""
             self.reports.unstored(f"the view changes {self.reports.named(_differing(own, inputs))}, on which they vary. "
                                   "Let it change a copy")
@@ -230,11 +249,7 @@ class _Visit:
     def end(self) -> Any:
         if self.error is not None:
             raise self.error
-        etag, modified = self.response.get("ETag"), self.response.get("Last-Modified")
-        if not etag and not modified:
-            return self.response
-        return get_conditional_response(
-            self.request, etag, parse_http_date_safe(modified) if modified else None, self.response)
+        return self.freshness.conditional(self.request, self.response)
 
     # -- running the view ------------------------------------------------------------------------
 
@@ -301,13 +316,16 @@ class _Visit:
         except _UnstoredError as error:
             self.reports.unstored(str(error))
             return Loaded(None, ttl=UNSTORED_S, shared=False)
-        self.is_public = self.seconds > 0       # cache_page(0) stores nothing
+        ttl = self.freshness.ttl(response)
+        self.is_public = ttl > 0        # cache_page(0) stores nothing
         if self.is_public:
             self.reports.stored(self._misfit, self.inputs.context)
-        patch_response_headers(response, int(self.seconds))
+        self.freshness.add_headers(response)
         if headers := headers_among(names_read):
             patch_vary_headers(response, headers)
-        return Loaded(tuple(Page.of(response, varies)), ttl=self.seconds, tags=self.tags)
+        if not self.key.endswith((_variant(varies), _variant(varies | {SIGNPOST: None}))):
+            self.signpost = Loaded(tuple(Page.signpost(varies)), ttl=ttl, tags=self.tags)
+        return Loaded(tuple(Page.of(response, varies)), ttl=ttl, tags=self.tags)
 
     def _varies(self, names_read: list[str]) -> dict[str, str | None]:
         """Raises _UnstoredError if the page may be for this visitor alone."""
@@ -316,8 +334,9 @@ class _Visit:
         is_method = hasattr(self.request, "accepted_renderer")      # of REST framework
         if is_method and not hasattr(response, "accepted_renderer"):
             names.append("accept")      # its view adds this to `Vary` later
-        looked = f"the view reads the user or the session. {SPLIT}" if self.inputs.has_read_visitor() else ""
-        if looked := looked or self.watch.who_has_looked():
+        if self.declared.is_anonymous:
+            self._check_still_anonymous()
+        elif looked := READS_VISITOR if self.inputs.has_read_visitor() else self.watch.who_has_looked():
             # REST framework asks for the user of every request. Strangers still share their pages.
             is_api = is_method or hasattr(response, "accepted_renderer") or hasattr(self.run.func, "cls")
             if not is_api or self.inputs.knows_visitor():
@@ -334,6 +353,12 @@ class _Visit:
                                          f"{DECLARE}")
             names.append(CONTEXT)
         return self.inputs.values([*names, URLCONF, CHECKED, self.definition]) | read
+
+    def _check_still_anonymous(self) -> None:
+        if has_session(self.request):
+            raise _UnstoredError(f"the view writes to the session. {SPLIT}")
+        if self.watch.has_called_auser and not iscoroutinefunction(self.run.func):
+            raise _UnstoredError("a sync view calls request.auser(), which only an async one can check. Read request.user")
 
     def _with_keys(self, read: dict[str, str | None], unusable: tuple[str, ...]) -> dict[str, str | None]:
         """Without the inputs that have no key, if `vary` reads them too."""
@@ -356,8 +381,12 @@ def _lack(value: str | None) -> str:
     return "which has no __cache_key__()" if value == OPAQUE else "which is lazy or can't be read"
 
 
+def _variant(inputs: dict[str, str | None]) -> str:
+    return f" {sorted(inputs.items())}"
+
+
 def _differing(own: dict[str, str | None], inputs: dict[str, str | None]) -> list[str]:
-    return [name for name in own if own[name] != inputs[name]]
+    return [name for name in own if own[name] != inputs[name] and name != SIGNPOST]
 
 
 def _is_unrendered(response: Any) -> bool:
@@ -371,7 +400,7 @@ def _check_response(response: Any) -> None:
         raise _UnstoredError("the response is a stream. Return an HttpResponse")
     if response.cookies:
         raise _UnstoredError("the view sets a cookie. Set it in a decorator above cache_page")
-    if has_vary_header(response, "*") or get_max_age(response) == 0 or any(
+    if has_vary_header(response, "*") or (get_max_age(response) == 0 and not proxies_only_s(response)) or any(
             word in control for word in ("private", "no-cache", "no-store", "s-maxage=0")):
         raise _UnstoredError("the response's Cache-Control or Vary forbids it. Remove that header, or cache_page")
     for name, value in attributes_of(response).items():

@@ -1,0 +1,28 @@
+"""`ignore_query`: parameters such as `utm_source`, which change no page."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from fnmatch import translate
+from urllib.parse import unquote_plus
+
+from .. import checks
+
+
+class IgnoredQuery:
+    """`patterns`: names, in which `*` stands for any text."""
+
+    def __init__(self, patterns: Iterable[str]) -> None:
+        self.patterns = tuple(checks.several("names of parameters", patterns))
+        for pattern in self.patterns:
+            if not isinstance(pattern, str):
+                raise TypeError(f'ignore_query: names of parameters, such as "utm_*", not {checks.kind(pattern)}')
+        self.matches = re.compile("|".join(map(translate, self.patterns)) or "(?!)").match
+
+    def removed_from(self, query: str) -> str:
+        """The other parameters keep their order and their spelling."""
+        return "&".join([one for one in query.split("&") if not self.matches(unquote_plus(one.partition("=")[0]))])
+
+    def removed_from_bytes(self, query: bytes) -> bytes:
+        return self.removed_from(query.decode(errors="surrogateescape")).encode(errors="surrogateescape")

@@ -1,0 +1,98 @@
+"""Notes on paths, by which a write knows whether there are responses to delete.
+
+A path's tag deletes its responses, but that reaches all workers, and most writes go to paths that have none. A write
+can't look for the responses themselves, since it does not know their queries. So each path has small entries, which
+are loaded and not set: that reaches no other workers, and pushes no set value out of a full cache.
+
+`stored` exists while the path may have responses. It has the path's tag, so of many writes only the first finds it.
+
+`rendered` is a token for the time before, when nobody knows whether the response will be one to store:
+
+    a request with a query              a write
+    1. takes the token                  a. changes the data
+    2. renders                          b. deletes the token
+    3. makes `stored`                   c. invalidates the tag, if it finds `stored`
+    4. stores, if the token is the same
+
+Either 4 comes after b, or c comes after 3. The token has no copies, so b reaches only its two replicas. A URL without
+a query needs no token, because the write looks for that URL itself.
+
+`known` says that a 200 was stored lately, for `ignore_query`. It has no tag, so it outlives writes.
+"""
+
+from __future__ import annotations
+
+import secrets
+
+from ... import _door
+from ..._native import FRESH, MISS
+from ...cache import Cache
+from ...keys import Key
+from ...terms import Loaded
+from ..asgi import Scope
+from .stored import key_of, path_of
+
+RENDER_S = 300      # a first rendering that takes longer is not stored
+
+
+class PathNotes:
+    def __init__(self, cache: Cache) -> None:
+        self._cache = cache
+
+    def _stored(self, scope: Scope) -> Key:
+        return _door.note_key(self._cache, b"stored\n" + path_of(scope).encode(errors="surrogatepass"))
+
+    def _rendered(self, scope: Scope) -> Key:
+        return _door.note_key(self._cache, b"rendered\n" + path_of(scope).encode(errors="surrogatepass"), copies=False)
+
+    def _known(self, scope: Scope) -> Key:
+        return key_of(self._cache, {**scope, "query_string": b""}, [(b":known", b"")])
+
+    # -- for reads -------------------------------------------------------------------------------
+
+    async def before_rendering(self, scope: Scope) -> str | None:
+        """The token, if one is needed."""
+        if not scope["query_string"]:
+            return None
+        stored = await _door.apeek(self._cache, self._stored(scope))
+        if stored is not MISS and stored.ttl_ms > RENDER_S * 1000:
+            return None
+        new = Loaded(secrets.token_hex(8), ttl=RENDER_S)
+        token: str = (await _door.anote(self._cache, self._rendered(scope), new)).value
+        return token
+
+    async def was_written(self, scope: Scope, token: str | None) -> bool:
+        """Since the token was taken. Call `note_stored` first."""
+        if token is None:
+            return False
+        now = await _door.apeek(self._cache, self._rendered(scope))
+        return now is MISS or now.value != token
+
+    async def note_stored(self, scope: Scope, seconds: float) -> None:
+        await self._keep(self._stored(scope), seconds + RENDER_S, (path_of(scope),))
+
+    def is_stored_here(self, scope: Scope) -> bool:
+        """Each hit asks, so that a full cache keeps the note as long as the response."""
+        return _door.local_hit(self._cache, self._stored(scope)) is not MISS
+
+    async def note_known(self, scope: Scope, seconds: float) -> None:
+        await self._keep(self._known(scope), seconds, ())
+
+    async def is_known(self, scope: Scope) -> bool:
+        key = self._known(scope)
+        return _door.local_hit(self._cache, key) is not MISS or await _door.apeek(self._cache, key) is not MISS
+
+    async def _keep(self, key: Key, seconds: float, tags: tuple[str, ...]) -> None:
+        """Let the note last for at least so long. It gets twice that, so that the next response finds enough."""
+        note = Loaded(True, ttl=2 * seconds, stale=0, tags=tags)
+        found = await _door.anote(self._cache, key, note)
+        if found.ttl_ms is not None and found.ttl_ms < seconds * 1000:
+            await _door.anote(self._cache, key, note, FRESH)
+
+    # -- for writes ------------------------------------------------------------------------------
+
+    async def note_write(self, scope: Scope) -> bool:
+        """May the path have responses?"""
+        if await _door.apeek(self._cache, token := self._rendered(scope)) is not MISS:
+            await self._cache.adelete(token)
+        return await _door.apeek(self._cache, self._stored(scope)) is not MISS

@@ -1,0 +1,79 @@
+"""A response as it is stored, its key, and the messages that are made of it."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+from urllib.parse import quote, unquote
+
+from ...cache import Cache
+from ...keys import Key
+from .._http_caching import CONDITIONS, Headers, is_unmodified, length_of, stated_age, value_of, with_age
+from ..asgi import Message, Scope
+
+KEY_STARTS = b"http\n", b"https\n"
+ALL_PAGES = "all pages"     # a tag of each response. Its other tags are paths
+# Those that a 304 repeats (RFC 9110, 15.4.5).
+OF_304 = {b"cache-control", b"content-location", b"date", b"etag", b"expires", b"vary"}
+# No request has this header, so each goes on to the key of its own headers, in all releases.
+SIGNPOST = b":signpost"
+
+
+class Response(NamedTuple):
+    """`varied`: the request's headers that it depends on, and what they were."""
+
+    status: int
+    headers: Headers
+    body: bytes
+    varied: Headers
+
+    @property
+    def is_whole(self) -> bool:
+        length = len(self.body)
+        return (b"content-length", b"%d" % length) in self.headers or length_of(self.headers) in (None, length)
+
+    def signpost(self) -> Response:
+        """An entry that only says what the responses of its URL vary on."""
+        return Response(200, [], b"", sorted([*self.varied, (SIGNPOST, b"yes")]))
+
+    def messages(self, asked: Headers, stored_s: int = 0) -> tuple[Message, Message]:
+        """The response, or a 304 if the client has it. `stored_s`: for how long it has been in the cache."""
+        status, headers, body, _ = self
+        age = stored_s + (stated_age(headers) if b"age" in dict(headers) else 0)
+        if status == 200 and not CONDITIONS.isdisjoint(dict(asked)) and is_unmodified(asked, headers):
+            status, headers, body = 304, [header for header in headers if header[0] in OF_304], b""
+        return ({"type": "http.response.start", "status": status, "headers": with_age(headers, age)},
+                {"type": "http.response.body", "body": body})
+
+
+def key_of(cache: Cache, scope: Scope, varied: Headers) -> Key:
+    return cache.key(raw_key(scope, varied))
+
+
+def raw_key(scope: Scope, varied: Headers) -> bytes:
+    path = scope.get("raw_path") or _quoted(scope["path"])
+    # None of these can have a line break, so no host passes for the beginning of a path.
+    lines = [scope.get("scheme", "http").encode(), value_of(scope["headers"], b"host"),
+             b"%s?%s" % (path, scope["query_string"])]
+    for pair in varied:
+        lines.append(b"%s: %s" % pair)
+    if scope.get("root_path") or _unquoted(path) != scope["path"]:      # mounted, or rewritten by middleware
+        lines.append(b"%s %s" % (_quoted(scope.get("root_path", "")), _quoted(scope["path"])))
+    return b"\n".join(lines)
+
+
+def _quoted(path: str) -> bytes:
+    return quote(path, errors="surrogatepass").encode()
+
+
+def _unquoted(path: bytes) -> str:
+    return unquote(path) if b"%" in path else path.decode(errors="replace")
+
+
+def path_of(scope: Scope) -> str:
+    path: str = scope["path"]
+    return path or "/"
+
+
+def tags_of(scope: Scope) -> tuple[str, ...]:
+    route = scope["path"].removeprefix(scope.get("root_path", "").rstrip("/"))
+    return path_of(scope), route or "/", ALL_PAGES
