@@ -100,9 +100,9 @@ def test_every_departure_is_reported_after_a_reload_and_after_kills(peer_env, tm
     def start(*visitors):
         """A worker for each visitor. They are in time, however busy the machine is."""
         env = peer_env(PEER_ROLE="worker", PEER_ARBITER="host", FOLDER=tmp_path)
-        new = [Worker(env, tmp_path / f"{len(made) + i}.log", [sys.executable, "-c", ANNOUNCER]) for i in range(len(visitors))]
+        new = [Worker(env, tmp_path / f"{len(made)}-{id}.log", [sys.executable, "-c", ANNOUNCER]) for id in visitors]
         made.extend(new)
-        for came in [worker.ask("come", "a", id) for worker, id in zip(new, visitors)]:
+        for came in [worker.ask("come", "a", id) for worker, id in zip(new, visitors, strict=True)]:
             came.result(60)
         for worker in joined(new):
             until(lambda worker=worker: worker("keys", "a") == list(visitors))

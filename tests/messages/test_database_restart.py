@@ -15,8 +15,9 @@ from django.conf import settings
 from peerage import _native
 from peerage.owned import placement
 
-settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres",
-                                          "HOST": "127.0.0.1", "PORT": sys.argv[1], "CONN_MAX_AGE": None}})
+settings.configure(DATABASES={"default": {
+    "ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres",
+    "HOST": "127.0.0.1", "PORT": sys.argv[1], "CONN_MAX_AGE": None}})
 django.setup()
 from django.db import connection
 
@@ -80,7 +81,8 @@ async def main():
         await after_a_drop("plain", lambda: call(bus.publish, "plain", "plain"))
         await after_a_drop("async", lambda: call(bus.publish, "async", None))
         await after_a_drop("on_change", lambda: online.here("a", done["on_change"]).__aenter__())
-        await after_a_drop("on_members", lambda: call(notices.submit, peers._node._notice, _native.NOTICE_MEMBERS, 0, "", None))
+        notice = peers._node._notice, _native.NOTICE_MEMBERS, 0, "", None
+        await after_a_drop("on_members", lambda: call(notices.submit, *notice))
         await after_a_drop("names", lambda: call(plain.refresh))
         await after_a_drop("async names", lambda: call(awaited.refresh))
         await after_a_drop("run", lambda: call(lambda: (names.append(str(len(names))), documents.refresh())))
@@ -93,5 +95,6 @@ asyncio.run(main())
 
 def test_callbacks_get_a_new_connection(servers):  # noqa: F811
     server = servers("postgresql")
-    done = subprocess.run([sys.executable, "-c", PROGRAM, str(server.port), server.url], capture_output=True, text=True, timeout=200)
+    done = subprocess.run([sys.executable, "-c", PROGRAM, str(server.port), server.url],
+                          capture_output=True, text=True, timeout=200)
     assert (done.stdout, done.stderr) == ("2 2 2\n", "")

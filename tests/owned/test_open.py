@@ -1,4 +1,4 @@
-"""`open`: what a name loads before its work, and saves after it. The layer is off, and the same code works in a fleet."""
+"""`open`: what a name loads before its work, and saves after it. The layer is off here."""
 
 import asyncio
 import contextlib

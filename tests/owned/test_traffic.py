@@ -62,7 +62,8 @@ def test_only_event_streams_of_a_get_end_when_their_name_moves(nodes, monkeypatc
         if path == "/late events":
             begun.append(path)
             await until(lambda: any(len(events) > 2 for (_, path), events in got.items() if path == "/events"))
-        await send({"type": "http.response.start", "status": 200, "headers": iter([] if path == "/download" else EVENTS)})
+        headers = iter([] if path == "/download" else EVENTS)
+        await send({"type": "http.response.start", "status": 200, "headers": headers})
         await send({"type": "http.response.body", "body": b"data: 1\n\n", "more_body": path != "/finished events"})
         await (asyncio.Event() if path in ("/events", "/late events") else may_end).wait()
         if path != "/finished events":      # that one has done a background task

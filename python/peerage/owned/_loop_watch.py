@@ -38,8 +38,9 @@ class LoopWatch:
             return
         self._has_told = True
         if frame := sys._current_frames().get(self._thread):
+            stack = BlockedError("it stands here").with_traceback(_traceback_of(frame))
             log.error("%s: the event loop has been blocked for %.0f s, so %d names answer nobody", self._title,
-                      self._blocked_s, names, exc_info=BlockedError("it stands here").with_traceback(_traceback_of(frame)))
+                      self._blocked_s, names, exc_info=stack)
 
 
 def _traceback_of(innermost: FrameType) -> TracebackType | None:

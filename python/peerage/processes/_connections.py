@@ -3,8 +3,8 @@
 Django keeps a connection for each thread, and replaces a broken one only between requests. Nothing here imports Django
 unless the application has.
 
-A job has an end, so it gets connections of its own. Callbacks are too many for that, and an owned name runs for days. They
-share a thread, whose connections are checked before them.
+A job has an end, so it gets connections of its own. Callbacks are too many for that, and an owned name runs for days.
+They share a thread, whose connections are checked before them.
 """
 
 from __future__ import annotations
