@@ -34,6 +34,9 @@ from .processes._connections import check_connections, doubt_connections, start_
 log = logging.getLogger("peerage")
 
 TURN = 100                  # after so many messages in a row, other tasks on the event loop run
+# A web server learns only in a turn of the loop that a client has gone, and asyncio logs each write from the fifth on.
+# So a subscriber takes short turns, until it has been behind for a while.
+SHORT_TURN, SHORT_TURNS_S = 4, 1.0
 QUIET_S = 60.0              # after a failure, in which those of the same subscription are not logged
 Item = tuple[str, Any]      # ("message", value) or ("lost", reason)
 
@@ -130,7 +133,8 @@ class Subscription:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._task: asyncio.Task[None] | None = None
         self._subscribed: Any = None                    # a future or an event, set when it has begun
-        self._called = 0                                # how often a callback was called
+        self._called = 0                                # how often a callback was called in this turn
+        self._hurries_from = 0.0
         self._quiet_until = 0.0
         self._items: deque[Item] = deque()              # of an iteration
         self._waiter: asyncio.Future[None] | None = None
@@ -236,6 +240,7 @@ class Subscription:
             work = argument if kind == "result" else self._call(kind, argument)
             if inspect.isawaitable(work) and self._loop is not None and self._native is not None:
                 self._native.hold()     # nothing else is delivered until it has ended
+                self._called, self._hurries_from = 0, time.monotonic() + SHORT_TURNS_S
                 self._await(work)
 
     def _await(self, work: Awaitable[Any]) -> None:
@@ -273,7 +278,8 @@ class Subscription:
         """Call the callbacks for what has come meanwhile. Returns the first result that must be awaited."""
         while True:
             self._called += 1
-            if self._called % TURN == 0:
+            if self._called >= (TURN if time.monotonic() >= self._hurries_from else SHORT_TURN):
+                self._called = 0
                 return asyncio.sleep(0)
             if (item := self._take()) is None:
                 return None

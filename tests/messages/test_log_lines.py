@@ -1,6 +1,8 @@
 """Users' text in the log."""
 
 import asyncio
+import socket
+import sys
 
 from workers import until
 
@@ -52,3 +54,28 @@ def test_clients_that_vanish_during_a_burst_cost_one_line(peers, caplog):
 
     asyncio.run(main())
     assert [record.exc_info[0] for record in caplog.records] == [ConnectionResetError, KeyError]
+
+
+def test_a_burst_lets_asyncio_notice_a_closed_socket(peers, caplog, monkeypatch):
+    rooms, calls = peers.bus("rooms"), []
+    monkeypatch.setattr(sys.modules["peerage.bus"], "SHORT_TURNS_S", 600.0)
+
+    async def main():
+        here, there = socket.socketpair()
+        reader, writer = await asyncio.open_connection(sock=here)
+
+        async def send(message):
+            calls.append(message)
+            if message == 10:
+                there.close()
+            if not reader.exception():      # as a web server, it hears of that from the loop
+                writer.write(b"news")
+
+        await rooms.subscribe("room", send, lost=print)
+        for number in range(100):
+            rooms.publish("room", number)
+        await asyncio.to_thread(until, lambda: len(calls) == 100)
+        writer.close()
+
+    asyncio.run(main())
+    assert not caplog.records
