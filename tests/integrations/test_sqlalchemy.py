@@ -236,7 +236,8 @@ def run(code):
 
 
 def test_the_option_needs_one_of_the_libraries():
-    done = run("import sys, peerage; sys.modules.update(django=None, sqlalchemy=None); peerage.cache(transactions=True)")
+    done = run("import sys, peerage; sys.modules.update(django=None, sqlalchemy=None)\n"
+               "peerage.cache(transactions=True)")
     assert "ImportError: transactions=True follows" in done.stderr
 
 

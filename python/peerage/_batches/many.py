@@ -136,19 +136,19 @@ class ManyDefinition(Definition):
         if self.is_async:
             return self._named(self._acall(call, keys))
         self.prepare()
-        entries = self._peek(keys)
+        entries = self._peek_all(keys)
         if MISS in entries:
             run_to_end(self._load(call, keys, entries))
         return _present(call.ids, entries)
 
     async def _acall(self, call: ListCall, keys: list[bytes]) -> dict[Any, Any]:
         await self.aprepare()
-        entries = self._peek(keys)
+        entries = self._peek_all(keys)
         if MISS in entries:
             await self._load(call, keys, entries)
         return _present(call.ids, entries)
 
-    def _peek(self, keys: list[bytes]) -> list[Any]:
+    def _peek_all(self, keys: list[bytes]) -> list[Any]:
         if bypassing.get() or Definition.verifier is not None or self.invalidation.is_pending():
             return [MISS] * len(keys)
         entries = self._node.native.peek_batch(keys, self.terms.reading)
