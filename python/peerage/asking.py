@@ -211,12 +211,13 @@ def invalidate(node: Node, terms: Terms, deletes: list[Change], *, is_wide: bool
 
 
 async def ainvalidate(node: Node, terms: Terms, deletes: list[Change], *, is_wide: bool = True) -> Outcome:
-    """`invalidate`, from an event loop."""
+    """`invalidate`, from an event loop. With Django's decorators, it leaves other functions their hits, as it always has."""
     if not terms.transactions:
         return await achange(node, *deletes)
+    from ._transactions.libraries import DJANGO
     from ._transactions.transaction import repeated
 
-    with repeated(node.native, terms, deletes, is_wide=is_wide):
+    with repeated(node.native, terms, deletes, is_wide=is_wide and terms.transactions != {DJANGO}):
         return await achange(node, *deletes)
 
 

@@ -124,6 +124,16 @@ def writing_request(sale, kind, folder, commits):
         return report(folder) if kind == "plain" else reports([folder])[folder]
 
 
+def reading_request(kind, folder, isolation=None):
+    """With an isolation level, its snapshot begins before the test makes the file `ask`."""
+    with contextlib.closing(shop), shop.transaction(isolation=isolation):
+        shop.sql("SELECT 1")
+        note(f"{folder}/readers")
+        while isolation and not Path(folder, "ask").exists():
+            time.sleep(0.05)
+        return report(folder) if kind == "plain" else reports([folder])[folder]
+
+
 def carry_out(asked):
     try:
         said = {"value": eval(asked["do"])}

@@ -22,19 +22,22 @@ KINDS = "price", "prices", "aprice", "nested"
 INVALIDATIONS = "tag", "tag", "call", "call", "refresh", "all", "clear"
 
 
-@pytest.fixture(params=SHOPS)
-def workers(request, peer_env, servers, tmp_path):
-    env = peer_env(TEST_LIBRARY=request.param, TEST_PORT=servers("postgresql").port, PEER_LOAD_TIMEOUT=3600,
-                   PEER_ROLE="worker")
-    code = f"import runpy; runpy.run_path({str(Path(__file__).with_name('shop_worker.py'))!r}, run_name='shop')"
-    command = releases.python(os.environ.get("PEERAGE_TEST_CANDIDATE", releases.PRESENT), code)
-    made = []
-    for _ in range(3):
-        made.append(Worker(env, tmp_path / "log", command))
-        request.addfinalizer(made[-1].end)
-    settled = "sum(one.owns and not one.joining for one in peers.members()) == 3 and not peers.stats()['rebalancing']"
-    until(lambda: all(worker(settled) for worker in made))
-    return made
+@pytest.fixture
+def start(request, peer_env, servers, tmp_path):
+    def start(library, **settings):
+        env = peer_env(TEST_LIBRARY=library, TEST_PORT=servers("postgresql").port, PEER_LOAD_TIMEOUT=3600,
+                       PEER_ROLE="worker", **settings)
+        code = f"import runpy; runpy.run_path({str(Path(__file__).with_name('shop_worker.py'))!r}, run_name='shop')"
+        command = releases.python(os.environ.get("PEERAGE_TEST_CANDIDATE", releases.PRESENT), code)
+        made = []
+        for _ in range(3):
+            made.append(Worker(env, tmp_path / "log", command))
+            request.addfinalizer(made[-1].end)
+        settled = "sum(m.owns and not m.joining for m in peers.members()) == 3 and not peers.stats()['rebalancing']"
+        until(lambda: env["ENABLE_PEERS"] == "false" or all(worker(settled) for worker in made))
+        return made
+
+    return start
 
 
 class Request:
@@ -152,7 +155,9 @@ class History:
             self.check(found == [expected] * 5, f"in the end, the database and the functions say {found}")
 
 
-def test_seeded_requests_lose_and_leak_nothing(workers):
+@pytest.mark.parametrize("library", SHOPS)
+def test_seeded_requests_lose_and_leak_nothing(start, library):
+    workers = start(library)
     for seed, isolation in itertools.product(range(SEEDS), ["READ COMMITTED", "REPEATABLE READ"]):
         history = History(workers, seed, isolation)
         for _ in range(STEPS):
@@ -160,33 +165,87 @@ def test_seeded_requests_lose_and_leak_nothing(workers):
         history.finish()
 
 
-def crowd(workers, folder, kind, commits):
-    """Fifty writing requests call a cold function. Returns when all wait for its first run."""
-    folder.mkdir()
-    workers[0]("shop.create()")
-    before = sum(worker("peers.stats()['loads_joined']") for worker in workers)
-    asked = [workers[n % 3].ask(f"writing_request({n}, {kind!r}, {str(folder)!r}, {commits})", request=n + 2)
-             for n in range(50)]
-    until(lambda: count(folder / "calls") == 50)
-    until(lambda: sum(worker("peers.stats()['loads_joined']") for worker in workers) >= before + 47)
-    return asked
+class Crowd:
+    """Concurrent requests for one cold function, whose runs end when the test says so."""
+
+    def __init__(self, workers, folder, kind):
+        self.workers, self.folder, self.kind, self.asked = workers, folder / kind, kind, []
+        self.folder.mkdir(parents=True)
+        workers[0]("shop.create()")
+        self.before = self.joined()
+
+    def joined(self):
+        return sum(worker("peers.stats()['loads_joined']") for worker in self.workers)
+
+    def send(self, count, line):
+        """`line` is filled with the request's number, the kind of function and the folder."""
+        for number in range(len(self.asked), len(self.asked) + count):
+            self.asked.append(self.workers[number % 3].ask(
+                line.format(number, repr(self.kind), repr(str(self.folder))), request=number))
+
+    def until_all_wait(self, noted):
+        until(lambda: self.count("calls") + self.count("readers") == noted)
+        until(lambda: self.joined() >= self.before + noted - 3)
+
+    def count(self, name):
+        return (self.folder / name).stat().st_size if (self.folder / name).exists() else 0
+
+    def allow(self, *names):
+        for name in names:
+            (self.folder / name).touch()
+
+    def end(self):
+        self.allow("go")
+        assert [one.result(60) for one in self.asked] == ["report"] * len(self.asked)
+        return self.count("runs")
 
 
-def count(file):
-    return file.stat().st_size if file.exists() else 0
+def check_commits(crowd):
+    crowd.send(50, "writing_request({0}, {1}, {2}, True)")
+    crowd.until_all_wait(50)
+    crowd.allow("go-1")
+    until(lambda: any(one.done() for one in crowd.asked))       # the first has committed, while the second runs
+    assert crowd.end() <= 2
 
 
-def test_fifty_writers_run_a_function_twice_or_side_by_side(workers, tmp_path):
-    for kind in "plain", "list":
-        asked = crowd(workers, folder := tmp_path / f"{kind}-commits", kind, commits=True)
-        (folder / "go-1").touch()
-        until(lambda: any(one.done() for one in asked))     # the first has committed, while the second runs
-        (folder / "go").touch()
-        assert [one.result(60) for one in asked] == ["report"] * 50
-        assert count(folder / "runs") <= 2
+def check_rollbacks(crowd):
+    crowd.send(50, "writing_request({0}, {1}, {2}, False)")
+    crowd.until_all_wait(50)
+    crowd.allow("go-1", "go-2")
+    until(lambda: crowd.count("runs") > 25, what="the third runs are not side by side")
+    crowd.end()
 
-        asked = crowd(workers, folder := tmp_path / f"{kind}-rolls-back", kind, commits=False)
-        (folder / "go-1").touch(), (folder / "go-2").touch()
-        until(lambda: count(folder / "runs") > 25, what="the third runs are not side by side")
-        (folder / "go").touch()
-        assert [one.result(60) for one in asked] == ["report"] * 50
+
+def check_readers(crowd):
+    """Behind two writers that roll back, one of them runs the function for all."""
+    for number in 1, 2:
+        crowd.asked.append(crowd.workers[0].ask(
+            f"writing_request({number}, {crowd.kind!r}, {str(crowd.folder)!r}, False)", request=number - 1))
+        until(lambda: crowd.count("runs") and crowd.joined() >= crowd.before + number - 1)
+    crowd.send(20, "reading_request({1}, {2})")
+    crowd.until_all_wait(22)
+    assert crowd.end() <= 3
+
+
+def check_old_snapshots(crowd):
+    crowd.send(24, "reading_request({1}, {2}, 'REPEATABLE READ')")
+    until(lambda: crowd.count("readers") == 24)
+    crowd.workers[0]("report.invalidate_all(), reports.invalidate_all()", request="other")
+    crowd.allow("ask")
+    crowd.until_all_wait(24)
+    crowd.allow("go-1", "go-2")
+    until(lambda: crowd.count("runs") > 12, what="the third runs are not side by side")
+    crowd.end()
+
+
+@pytest.mark.parametrize("library", SHOPS)
+def test_writers_run_a_function_twice_and_then_side_by_side(start, library, tmp_path):
+    workers = start(library)
+    for check, kind in itertools.product([check_commits, check_rollbacks, check_readers, check_old_snapshots],
+                                         ["plain", "list"]):
+        check(Crowd(workers, tmp_path / check.__name__, kind))
+
+
+def test_writers_that_share_only_redis_run_a_function_twice(start, servers, tmp_path):
+    workers = start("django", ENABLE_PEERS="false", REDIS_URL=servers("redis").url)
+    check_commits(Crowd(workers, tmp_path, "plain"))

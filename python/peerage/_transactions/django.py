@@ -54,9 +54,10 @@ class _Atomic(Transaction):
         connection: Any = self._connection()
         if self._depth and invalidation.is_wide:
             connection.on_commit(functools.partial(repeat, [invalidation]))
-        # Without autocommit, a program that only reads need never commit.
-        if connection.in_atomic_block or self.writes:
+        if connection.in_atomic_block:
             super().note_invalidation(invalidation)
+        elif self.writes:       # without autocommit, a program that only reads need never commit
+            super().note_invalidation(invalidation._replace(is_wide=False))
 
 
 def _reads_snapshots(connection: Any) -> bool:

@@ -77,7 +77,7 @@ class Transaction:
         self._before = 0, False     # the last statement: `writes` and `is_aborted`
         self._savepoints: dict[str, Savepoint] = {}
         self.invalidations: list[Invalidation] = []
-        self._off: set[bytes] = set()                   # their names
+        self._off: dict[bytes, int] = {}                # what they have turned off, with the index of the first
         self.invalidated: dict[bytes, int] = {}         # by name, the number of the last one, also if it was undone
         self.excused: Moments = {}      # up to then, only the transaction itself has invalidated anything
         self.results: dict[bytes, Result] = {}
@@ -156,16 +156,18 @@ class Transaction:
     def roll_back_to(self, savepoint: Savepoint) -> None:
         self.writes, self.is_aborted = min(self.writes, savepoint.writes), False
         self._drop_results(beyond=savepoint.writes)
-        if savepoint.invalidations < len(self.invalidations):
-            del self.invalidations[savepoint.invalidations :]
-            self._off = {name for one in self.invalidations for name in _turned_off(one)}
+        del self.invalidations[savepoint.invalidations :]
+        while self._off and next(reversed(self._off.values())) >= savepoint.invalidations:
+            self._off.popitem()
 
     # -- invalidations -----------------------------------------------------------------------------
 
     def note_invalidation(self, invalidation: Invalidation) -> None:
+        deleted = [bytes(name) for change in invalidation.changes for name, _ in change.places]
+        for name in [EVERYTHING] if invalidation.is_wide else deleted:
+            self._off.setdefault(name, len(self.invalidations))
         self.invalidations.append(invalidation)
-        self._off.update(_turned_off(invalidation))
-        self.invalidated.update(dict.fromkeys(_deleted(invalidation), next(numbers)))
+        self.invalidated.update(dict.fromkeys(deleted, next(numbers)))
         invalidating.add(self)
 
     @property
@@ -174,7 +176,7 @@ class Transaction:
 
     def runs_itself(self, names: Iterable[bytes]) -> bool:
         """Must a call with these names keep away from the results of others?"""
-        return self.runs_everything or (not self._off.isdisjoint(names) and self.has_changes())
+        return self.runs_everything or (not self._off.keys().isdisjoint(names) and self.has_changes())
 
     # -- results -----------------------------------------------------------------------------------
 
@@ -241,8 +243,11 @@ def follow(node: Node, terms: Terms, of_libraries: frozenset[str]) -> set[Transa
 def moments() -> Moments:
     found = {}
     for reference in _nodes:
-        if (node := reference()) is not None:
-            found[reference] = node.moment()
+        try:
+            if (node := reference()) is not None:
+                found[reference] = node.moment()
+        except Error:       # a statement must not fail for that. The transaction then counts as old
+            continue
     return found
 
 
@@ -259,14 +264,6 @@ def names_of(terms: Terms, place: Place, tags: bytes) -> set[bytes]:
     """Those by which an invalidation reaches a result: its key, channel, cache, function and tags."""
     key = place[0]
     return {*place, terms.names.prefix, b",".join(key.split(b":")[:2]), *tags.split(b",")} - {EVERYTHING}
-
-
-def _deleted(invalidation: Invalidation) -> list[bytes]:
-    return [bytes(name) for change in invalidation.changes for name, _ in change.places]
-
-
-def _turned_off(invalidation: Invalidation) -> list[bytes]:
-    return [EVERYTHING] if invalidation.is_wide else _deleted(invalidation)
 
 
 def repeat(invalidations: list[Invalidation]) -> None:
