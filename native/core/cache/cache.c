@@ -315,6 +315,8 @@ void cache_ask(struct cache *s, const struct question *q, struct waiter *w, uint
         list_add_tail(&s->parked, &w->link);
         return;
     }
+    if (ask->flags & MESSAGE_HAS_RESULT)
+        tier_yield_lease(s, ask->key, fx);
     struct flight *f = q->here ? to_join_here(s, ask->key) : to_join(s, ask, true);
     if (f && !is_fresh(ask) && answer_stale(s, ask, now_ms, out))
         return;

@@ -208,6 +208,8 @@ bool can_load(const struct cache *, const struct flight *);
 /* True: the flight asks the second tier now, and goes on to choose_loader by itself. */
 bool tier_first(struct cache *, struct flight *, enum tier_want, uint64_t now_ms,
                 struct effects *);
+/* A caller that has its result supersedes the key's load, and must not wait for that load's lease. */
+void tier_yield_lease(struct cache *, struct span key, struct effects *);
 void put_behind(struct cache *, const struct flight *, const struct loaded *, struct span key,
                 uint64_t now_ms, struct effects *);
 

@@ -65,6 +65,16 @@ bool tier_first(struct cache *s, struct flight *f, enum tier_want want, uint64_t
     return true;
 }
 
+void tier_yield_lease(struct cache *s, struct span key, struct effects *fx)
+{
+    struct flight *f = flights_find(s->flights, key, FLIGHT_OWNS);
+
+    if (!f || !f->tiered || f->state != FLIGHT_RUNNING)
+        return;
+    effects_add(fx, &(struct effect){.kind = EFFECT_TIER_END, .load_id = f->id});
+    f->tiered = false;
+}
+
 /* The flight that the tier has answered, or NULL. If a recovery has begun meanwhile, the files know better, and its
  * lookups ask again. */
 static struct flight *take_answered(struct cache *s, uint64_t load_id, uint64_t now_ms, struct effects *fx)
