@@ -1,0 +1,152 @@
+"""A Django site: its cache, its pages, and functions that read its database."""
+
+import contextlib
+
+import django
+from asgiref.sync import async_to_sync, sync_to_async
+from django.conf import settings
+from django.core.cache import cache
+from django.db import IntegrityError, connection, transaction
+from django.http import HttpResponse
+from django.test import RequestFactory
+from django.utils import translation
+
+import peerage.testing
+from peerage.integrations.django import cache_page, cached, invalidate_tag
+
+settings.configure(ALLOWED_HOSTS=["*"], DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db"}},
+                   CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}})
+django.setup()
+runs = []
+
+
+def sql(text):
+    with connection.cursor() as cursor:
+        return cursor.execute(text).fetchall()
+
+
+def set_up():
+    sql("DROP TABLE IF EXISTS product"), sql("CREATE TABLE product (id INTEGER PRIMARY KEY, price)")
+    sql("INSERT INTO product VALUES (1, 10)"), sql("CREATE TABLE IF NOT EXISTS audit (what)")
+    cache.clear()
+
+
+def read_price(error=None):
+    runs.append(1)
+    ((found,),) = sql("SELECT price FROM product")
+    if error:
+        raise error
+    return found
+
+
+def outcome(function):
+    try:
+        return function()
+    except OSError as error:
+        return repr(error)
+
+
+@contextlib.contextmanager
+def writing_request():
+    with transaction.atomic():
+        sql("INSERT INTO audit VALUES ('a visit')")
+        yield
+
+
+@cached(ttl="1h", tags=["prices"])
+def price():
+    return read_price()
+
+
+def case_the_cache():
+    cache.set_many({"a": 1, "b": [2]}, 60)
+    loaded = [cache.get_or_set("c", read_price, 30) for _ in range(2)]
+    peerage.testing.advance("45s")
+    return loaded, cache.incr("a"), cache.add("b", 0), cache.get_many("abc"), cache.delete("b"), cache.get("b", "gone")
+
+
+def case_a_page_in_two_languages():
+    @cache_page(60, tags=["prices"])
+    def page(request):
+        return HttpResponse(f"{translation.get_language()} {price()}")
+
+    def visit(language, query=""):
+        with translation.override(language):
+            response = page(RequestFactory().get(f"/?{query}"))
+        return response.content, response["Cache-Control"]
+
+    before = [visit("cs"), visit("de"), visit("cs"), visit("cs", "page=2"), visit("de")]
+    sql("UPDATE product SET price = 20"), invalidate_tag("prices")
+    return before, visit("cs"), visit("cs")
+
+
+def case_an_update_commits_and_another_rolls_back():
+    found = [price()]
+    for amount in 20, 30:
+        with transaction.atomic():
+            sql(f"UPDATE product SET price = {amount}"), price.invalidate()
+            found.append(price())
+            transaction.set_rollback(amount == 30)
+        found += [price(), price()]
+    return found
+
+
+def case_requests_that_write():
+    found = []
+    for _ in range(5):
+        with writing_request():
+            found += [price(), price()]
+    return found
+
+
+def case_an_import_skips_duplicates():
+    found = []
+    with writing_request():
+        for _ in range(5):
+            found.append(price())
+            with contextlib.suppress(IntegrityError), transaction.atomic():
+                sql("INSERT INTO product VALUES (1, 10)")
+    return found
+
+
+def case_an_async_function_after_a_write():
+    @cached(ttl="1h")
+    async def awaited():
+        return await sync_to_async(read_price)()
+
+    async def view():
+        return await awaited()
+
+    with writing_request():
+        return [async_to_sync(view)() for _ in range(5)]
+
+
+def case_further_entries_after_a_write():
+    @cached(ttl="1h")
+    def one_of_all(number):
+        return peerage.Loaded(read_price(), also={one_of_all.key(other): 10 for other in range(5) if other != number})
+
+    with writing_request():
+        return [one_of_all(number) for number in range(5)]
+
+
+def case_negative_ttl_after_a_write():
+    @cached(ttl="1h", negative_ttl="1m")
+    def shipping():
+        return read_price(OSError("the carrier is down"))
+
+    found = []
+    for _ in range(5):
+        with writing_request():
+            found.append(outcome(shipping))
+    return found
+
+
+def case_a_refresh_fails_after_a_write():
+    errors = [None]
+    rate = cached(name="rate", ttl="1h")(lambda: read_price(errors[-1]))
+    before = rate()
+    errors.append(OSError("the bank is down"))
+    with writing_request():
+        refreshed = outcome(rate.refresh)
+    return before, refreshed, [outcome(rate) for _ in range(3)]
