@@ -5,6 +5,7 @@ import contextlib
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 from typing import Annotated
 
 import httpx
@@ -42,9 +43,38 @@ def test_a_change_that_get_returns_without_a_query_is_not_shared(shop):
         assert (shop.price(db, 1), shop.others(1)) == (11, 10)
         shop.price.invalidate(pk=1)
         assert shop.price(db, 1) == 11
-        db.expunge_all()
+        db.flush()
         assert doubled(db) == 22
     assert shop.elsewhere(lambda: doubled(shop.session())) == 20
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("undo", ["refresh", "expire", "expunge", "assign", None])
+def test_an_unflushed_change_is_shared_only_if_it_is_committed(shop, undo):
+    with Session(shop.engine) as db, db.begin():
+        product = db.get(shop.Product, 1)
+        product.price = 11
+        assert shop.price(db, 1) == 11
+        if undo:
+            setattr(product, "price", 10) if undo == "assign" else getattr(db, undo)(product)
+    assert (shop.others(1), shop.price.cache_info().load) == ((10, 2) if undo else (11, 1))
+
+
+@pytest.mark.quick
+def test_a_session_may_be_used_in_another_thread(shop):
+    with Session(shop.engine) as db, ThreadPoolExecutor(1) as thread:
+        product = db.get(shop.Product, 1)
+        product.price = 11
+        db.flush()
+        assert thread.submit(shop.price, db, 1).result() == 11
+    assert shop.others(1) == 10
+
+    with Session(shop.engine) as db, ThreadPoolExecutor(1) as thread:
+        thread.submit(db.execute, sa.text("UPDATE product SET price = 12")).result()
+        shop.price.invalidate(pk=1)
+        assert shop.others(1) == 10
+        db.commit()
+    assert shop.others(1) == 12
 
 
 @pytest.mark.quick

@@ -328,6 +328,19 @@ def test_stale_hides_the_failure_of_a_function_s_own_transaction(make_shop, data
 
 
 @pytest.mark.quick
+@pytest.mark.parametrize("queries", [True, False])
+def test_after_an_invalidation_stale_hides_only_errors_without_a_query(shop, queries):
+    rate = shop.cached(name="rate", ignore=["body"], ttl="1ms", stale="1h")(lambda body: body())
+    rate(lambda: "old")
+    time.sleep(0.02)
+    with shop.transaction():
+        shop.sell()
+        shop.invalidate_tag("other")
+        with pytest.raises(ZeroDivisionError) if queries else contextlib.nullcontext():
+            assert rate(lambda: (queries and shop.read(1), 1 / 0)) == "old"
+
+
+@pytest.mark.quick
 def test_stale_hides_no_error_after_which_sqlite_has_rolled_back(shop):
     function = outdated(shop, "plain", lambda: shop.sql("INSERT OR ROLLBACK INTO sale VALUES (1)"))
     with pytest.raises(shop.Error), shop.transaction():

@@ -240,12 +240,12 @@ class Batch:
                 raise error
         return unreadable
 
-    def _is_shared(self, one: Any) -> bool:
-        return one in self._places and not self._draft.runs_itself(self._places[one], self._call.tags(one))
+    def _may_be_stale(self, one: Any) -> bool:
+        return one in self._places and self._draft.may_fall_back(self._places[one], self._call.tags(one))
 
     async def _falls_back(self, ids: list[Any], error: Exception) -> bool:
         """The error ends the call, unless each of these ids has a stale result."""
-        if self._terms.falls_back(error) and not self._draft.has_lost_write() and all(map(self._is_shared, ids)):
+        if self._terms.falls_back(error) and not self._draft.has_lost_write() and all(map(self._may_be_stale, ids)):
             answers = await self._request(ids, STALE | SKIP_LOADS, math.inf)
             taken = [await self._take_whole(one, answer, STALE) for one, answer in zip(ids, answers, strict=True)]
             if all(taken):

@@ -77,10 +77,10 @@ async def load(caller: Caller, work: Work, flags: int = LOADS) -> Hit:
 class _Attempt:
     """One caller's requests for one key."""
 
-    __slots__ = ("_caller", "_flags", "_runs_itself", "_work", "claims", "draft")
+    __slots__ = ("_caller", "_flags", "_work", "claims", "draft")
 
     def __init__(self, caller: Caller, work: Work, flags: int) -> None:
-        self._caller, self._work, self._flags, self._runs_itself = caller, work, flags, False
+        self._caller, self._work, self._flags = caller, work, flags
         self.claims: list[Any] = []     # the engine's last answer, until its load has a run
         self.draft = draft_for(caller.node.native, work.terms)
 
@@ -89,10 +89,10 @@ class _Attempt:
         draft, work, flags = self.draft, self._work, self._flags
         if draft.is_watching:
             draft.is_refresh = bool(flags & FRESH)
-            self._runs_itself = draft.runs_itself(work.place, work.tags)
+            runs_itself = draft.runs_itself(work.place, work.tags)
             if not draft.is_refresh and (answer := draft.recall(work.place)) is not MISS:
                 return answer
-            if self._runs_itself:
+            if runs_itself:
                 return None
         answer = await self._ask(flags)
         if answer is HELD and not (draft.is_in_transaction and draft.stops_waiting(work.place, work.tags)):
@@ -129,8 +129,8 @@ class _Attempt:
             running.give_up()
 
     def falls_back(self, error: Exception) -> bool:
-        """Not if the caller has invalidated that result, or if the error has cost it a write."""
-        return self._work.terms.falls_back(error) and not (self._runs_itself or self.draft.has_lost_write())
+        work, draft = self._work, self.draft
+        return work.terms.falls_back(error) and not draft.has_lost_write() and draft.may_fall_back(work.place, work.tags)
 
 
 def error_of(answer: Failed, at_owner: bool) -> Any:

@@ -111,9 +111,10 @@ class Draft:
         is_followed = transaction.library in self._terms.transactions
         self._read[transaction] = transaction.snapshot() if is_older and is_followed else None
 
-    def note_result(self, result: Result) -> None:
-        self.has_queried |= result.has_queried
-        self._read = result.read | self._read
+    def note_reads(self, reads: Reads, *, has_queried: bool) -> None:
+        """Of a remembered result, or of a session's objects."""
+        self.has_queried |= has_queried
+        self._read = reads | self._read
 
     # -- after the run -------------------------------------------------------------------------------
 
@@ -121,6 +122,10 @@ class Draft:
         """Can a write of the caller no longer commit?"""
         return any(one.is_lost() and (one in self._writers or one.has_written()) and self._is_callers(one)
                    for one in {*self._all, *self._read})
+
+    def may_fall_back(self, place: Place, tags: Sequence[str]) -> bool:
+        """May a stale result hide the run's error? Not if the caller has to see its own rows."""
+        return not (self.has_queried and self.runs_itself(place, tags))
 
     def _is_callers(self, one: Transaction) -> bool:
         """A transaction that began and ended within the run is the function's own business."""

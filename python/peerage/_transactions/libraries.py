@@ -33,6 +33,7 @@ def require() -> None:
     with contextlib.suppress(ImportError):
         if not importlib.import_module("sqlalchemy").__version__.startswith(("0.", "1.")):
             watch()
+            importlib.import_module(f"{__package__}.{SQLALCHEMY}").watch_get()
             return
     if importlib.util.find_spec("django") is None:
         raise ImportError("transactions=True follows the transactions of SQLAlchemy 2 or Django, and neither is "

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import time
+from collections.abc import Callable
 from typing import Any
 
 from .. import _load_ends as load_ends
@@ -35,6 +36,7 @@ class Result:
     moment: int                     # and up to when the node knows of no invalidation
     made: float = dataclasses.field(default_factory=time.monotonic)
     is_void: bool = False           # a rollback to a savepoint has undone what it read
+    conditions: list[Callable[[], bool]] = dataclasses.field(default_factory=list)      # it is good while they hold
 
     def _aged(self) -> list[Item]:
         """With the ttl that they have left."""
@@ -44,7 +46,9 @@ class Result:
 
     def _is_usable(self, by: Transaction, place: Place) -> bool:
         item = self.items[place[0]]
-        return not self.is_void and item.ttl_ms > (time.monotonic() - self.made) * 1000 and all(
+        if self.is_void or item.ttl_ms <= (time.monotonic() - self.made) * 1000:
+            return False
+        return all(holds() for holds in self.conditions) and all(
             by.invalidated.get(name, 0) < self.number for name in names_of(self.terms, place, item.tags))
 
     def recall(self, by: Transaction, place: Place) -> Any:
@@ -63,7 +67,7 @@ class Result:
         if len(self.items) == 1:
             self.moment = moment        # the node forgets old invalidations
         for watcher in watchers.get():
-            watcher.note_result(self)
+            watcher.note_reads(self.read, has_queried=self.has_queried)
         return MISS if answer is None else answer
 
     def renew(self) -> None:

@@ -18,12 +18,12 @@ from typing import Any
 import sqlalchemy
 from sqlalchemy import event
 from sqlalchemy.engine import Engine
-from sqlalchemy.orm import Session
+from sqlalchemy.orm import Session, was_deleted
 from sqlalchemy.util import await_only
 
 from . import libraries
 from .statements import aborts, is_snapshot
-from .transaction import Invalidation, Moments, Savepoint, Transaction, note_query
+from .transaction import Invalidation, Moments, Savepoint, Transaction, note_query, strays, watchers
 
 KEY = "peerage.transaction"     # in the `info` of connections and sessions
 
@@ -37,6 +37,7 @@ class _Begun(Transaction):
 
     library = libraries.SQLALCHEMY
     _is_autocommit = False
+    _unflushed: tuple[int, Callable[[], bool]] = 0, bool        # for the run of this number
 
     def __init__(self, session: Session | None = None) -> None:
         super().__init__()
@@ -88,9 +89,35 @@ class _Begun(Transaction):
         return self.loaded_since if session is not None and (len(session.identity_map) or session.new) else None
 
     def keep(self, result: Any, *, is_dependent: bool) -> None:
-        if is_dependent and not self._is_autocommit and self._has_unflushed():
-            self.note_write()       # a rollback to a savepoint may undo these too
+        if is_dependent and self._has_unflushed():
+            if self._unflushed[0] != result.number:     # once for a list of ids
+                self._unflushed = result.number, _unflushed_stay(self._session())
+            result.conditions.append(self._unflushed[1])
+            if not self._is_autocommit:
+                self.note_write()       # a rollback to a savepoint may undo these too
         super().keep(result, is_dependent=is_dependent)
+
+    def adopt_strays(self) -> None:
+        if self.writes and strays and strays[-1][0] > self.number:
+            self.invalidations += [invalidation for number, invalidation in tuple(strays) if number > self.number]
+
+
+def _modified(row: Any) -> dict[str, Any]:
+    """A flush may set the other attributes, such as a time of change."""
+    unmodified = sqlalchemy.inspect(row).unmodified
+    return {name: value for name, value in vars(row).items() if name not in unmodified}
+
+
+def _unflushed_stay(session: Session) -> Callable[[], bool]:
+    """Returns whether the changes that the session has not yet flushed still stand. `refresh` undoes them, for one."""
+    changed = [(one, _modified(one)) for one in (*session.new, *session.dirty)]
+    deleted = list(session.deleted)
+
+    def stay() -> bool:
+        return all(one in session and all(vars(one).get(name, stay) is value for name, value in then.items())
+                   for one, then in changed) and all(was_deleted(one) or one in session.deleted for one in deleted)
+
+    return stay
 
 
 class _Idle(_Begun):
@@ -149,6 +176,7 @@ def _wrap_commits(dialect: Any) -> None:
             do_commit(connection, *args, **kwargs)
             is_certain = True
         finally:
+            one.adopt_strays()
             if dialect.is_async and one.has_work_at_commit:
                 await_only(asyncio.shield(asyncio.to_thread(one.commit, is_certain=is_certain)))
             else:
@@ -200,6 +228,21 @@ def _on_session_end(session: Session, transaction: Any) -> None:
             idle = session.info[KEY] = _Idle(session)
             idle.loaded_since = own.loaded_since
             idle.enter()
+
+
+@functools.cache
+def watch_get() -> None:
+    """`Session.get` may answer from the session's objects, in any thread, and no event tells."""
+    get = Session.get
+
+    @functools.wraps(get)
+    def watched(session: Session, *args: Any, **kwargs: Any) -> Any:
+        for watcher in watchers.get():
+            if (one := session.info.get(KEY)) is not None and (since := one.memory()) is not None:
+                watcher.note_reads({one: since}, has_queried=False)
+        return get(session, *args, **kwargs)
+
+    Session.get = watched  # type: ignore[method-assign,assignment]
 
 
 LISTENERS: list[tuple[Any, str, Callable[..., None]]] = [

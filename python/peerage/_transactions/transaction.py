@@ -1,7 +1,9 @@
 """One transaction: what it has written and invalidated. Also which transactions a caller has.
 
 A transaction belongs to each context in which it has run a statement. Threads of an ASGI request get copies of its
-context, so a middleware gives them a `Request` in common.
+context, so a middleware gives them a `Request` in common. Without one, a session may have been used only in other
+threads or tasks than its invalidation. So an invalidation that finds no transaction is a *stray*, and all sessions that
+are open at that time repeat it.
 """
 
 from __future__ import annotations
@@ -29,7 +31,7 @@ log = logging.getLogger("peerage")
 
 RESULTS_MAX = 10_000            # of one transaction,
 RESULT_BYTES_MAX = 64 << 20     # and their bytes before the last one
-EARLY_MAX = 1000                # invalidations of a request before its transaction
+UNCLAIMED_MAX = 1000            # invalidations that wait for a transaction: strays, or those of one request
 
 EVERYTHING = b""        # a name of every result
 
@@ -38,6 +40,8 @@ numbers = itertools.count(1)        # they order the beginnings of transactions 
 # The transactions that have invalidated something. While there is one, Python looks whose each call is.
 invalidating: set[Transaction] = set()
 
+strays: collections.deque[tuple[int, Invalidation]] = collections.deque(maxlen=UNCLAIMED_MAX)      # with their numbers
+
 _nodes: list[weakref.ref[Node]] = []        # whose caches follow transactions
 _mine: contextvars.ContextVar[tuple[Transaction, ...]] = contextvars.ContextVar("peerage.transactions", default=())
 _request: contextvars.ContextVar[Request | None] = contextvars.ContextVar("peerage.request", default=None)
@@ -45,7 +49,7 @@ _request: contextvars.ContextVar[Request | None] = contextvars.ContextVar("peera
 
 class Watcher(Protocol):
     def note_query(self, transaction: Transaction | None) -> None: ...
-    def note_result(self, result: Result) -> None: ...
+    def note_reads(self, reads: Reads, *, has_queried: bool) -> None: ...
 
 
 # The runs around this call.
@@ -290,9 +294,12 @@ def repeated(node: Node, terms: Terms, changes: list[Change], *, is_wide: bool =
         mine = current(terms.transactions)
         for one in mine:
             one.note_invalidation(invalidation)
-        is_early = libraries.SQLALCHEMY in terms.transactions and not any(one.invalidations for one in mine)
-        if is_early and (request := _request.get()):
-            request.early.append(invalidation)
+        if libraries.SQLALCHEMY in terms.transactions and not any(one.invalidations for one in mine):
+            request = _request.get()
+            if request is not None and request.is_open:
+                request.early.append(invalidation)
+            else:
+                strays.append((next(numbers), invalidation))
     with excused(node, mine, []):
         yield
 
@@ -339,7 +346,7 @@ class Request:
         self.is_open = True     # a task that outlives the request is on its own
         self.transactions: list[Transaction] = []
         # Invalidations outside a transaction. A session has none before its first use, but its write may follow.
-        self.early: collections.deque[Invalidation] = collections.deque(maxlen=EARLY_MAX)
+        self.early: collections.deque[Invalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
 
     def add(self, transaction: Transaction) -> None:
         for ended in [one for one in self.transactions if not one.is_open()]:
