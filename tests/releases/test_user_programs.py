@@ -35,7 +35,8 @@ BROKEN_IN_0_4 = {
     "functions": {"a_quoted_annotation", "two_versions_are_refreshed"},
     "fleet": {"six_versions_side_by_side"},
     "django_site": {"an_import_skips_duplicates", "an_async_function_after_a_write", "further_entries_after_a_write",
-                    "negative_ttl_after_a_write", "a_refresh_fails_after_a_write"},
+                    "negative_ttl_after_a_write", "a_refresh_fails_after_a_write",
+                    "a_refresh_after_a_write_leaves_other_functions_alone"},
 }
 
 

@@ -150,3 +150,70 @@ def case_a_refresh_fails_after_a_write():
     with writing_request():
         refreshed = outcome(rate.refresh)
     return before, refreshed, [outcome(rate) for _ in range(3)]
+
+
+def case_an_import_after_a_clear():
+    found = []
+    with writing_request():
+        cache.clear()
+        for _ in range(5):
+            sql("INSERT INTO audit VALUES ('a row')")
+            found.append(price())
+    return found
+
+
+def case_a_clear_in_a_request_that_only_reads():
+    with transaction.atomic():
+        cache.clear()
+        found = [price(), price()]
+    return found, price()
+
+
+def case_a_refresh_after_a_write_leaves_other_functions_alone():
+    rate = cached(name="other rate", ttl="1h")(lambda: read_price())
+    found = [price()]
+    with writing_request():
+        found += [rate.refresh(), rate(), rate(), price(), price()]
+    return found
+
+
+def case_an_async_invalidation_leaves_other_functions_alone():
+    @cached(ttl="1h")
+    async def banner():
+        return "sale"
+
+    found = [price()]
+    with writing_request():
+        async_to_sync(banner.ainvalidate)()
+        found += [price(), price()]
+    return found
+
+
+def case_an_invalidation_lets_every_function_see_the_write():
+    doubled = cached(name="doubled", ttl="1h")(lambda: 2 * read_price())
+    found = [doubled()]
+    with transaction.atomic():
+        for amount in 20, 30:
+            sql(f"UPDATE product SET price = {amount}"), price.invalidate()
+            found.append(doubled())
+        transaction.set_rollback(True)
+    return found, doubled()
+
+
+def case_a_request_directly_after_an_invalidation():
+    found = []
+    for _ in range(5):
+        price.invalidate()
+        with transaction.atomic():
+            sql("SELECT 1")
+            found.append(price())
+        found.append(price())
+    return found
+
+
+def case_a_recursive_function():
+    @cached(name="depth", ttl="1h")
+    def depth(number):
+        return depth(number - 1) + 1 if number else read_price()
+
+    return depth(120)
