@@ -164,3 +164,8 @@ def test_a_request_that_got_no_answer_is_not_repeated(start, secret):
     with pytest.raises(peerage.UnreachableError, match="may have done"):
         codes.put(7)
     assert b"total_connections_received:%d\r" % (connections + 1) in server("INFO", "stats")
+
+
+def test_an_error_says_if_nothing_was_sent(base_port, secret):
+    with pytest.raises(peerage.UnreachableError, match="refused.*: it has done nothing"):
+        users_of(f"redis://127.0.0.1:{base_port}?", secret)[1].put(7)

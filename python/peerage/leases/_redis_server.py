@@ -62,12 +62,15 @@ class RedisServer:
         try:
             return self._call_once(request)
         except self._redis.TimeoutError as error:       # a second wait is of use only for another server
-            if not (self._pools.has_not_run(error) and (self._sentinels or self._cluster_nodes)):
+            if not (self.has_not_run(error) and (self._sentinels or self._cluster_nodes)):
                 raise
         except Exception as error:
-            if not self._pools.has_not_run(error):
+            if not self.has_not_run(error):
                 raise
         return self._call_once(request)
+
+    def has_not_run(self, error: Exception) -> bool:
+        return self._pools.has_not_run(error)
 
     def _call_once(self, request: Callable[[Any], T]) -> T:
         try:

@@ -115,13 +115,15 @@ class RedisStore:
         # The two lie in different slots. The first caller is the one who wins both.
         if not self._ask(lambda client: client.set(key, "", px=ttl_ms, nx=True)):
             return False
-        if self._ask(lambda client: run_script(client, REDIS_FIRST, [ends], name, ttl_ms)):
+        if _ask(self._server, self._turns, lambda client: run_script(client, REDIS_FIRST, [ends], name, ttl_ms)):
             return True
-        self._ask(lambda client: client.delete(key))        # it had been evicted, and must not last a second ttl
+        # It had been evicted, and must not last a second ttl.
+        _ask(self._server, self._turns, lambda client: client.delete(key))
         return False
 
     def _ask(self, request: Callable[[Any], T]) -> T:
-        return _ask(self._server, self._turns, request)
+        """For a call that has changed nothing yet."""
+        return _ask(self._server, self._turns, request, self._server.has_not_run)
 
 
 def _first_at_once(client: Any, keys: list[str], name: str, ttl_ms: int) -> bool | None:
@@ -173,7 +175,10 @@ class PostgresStore:
         return _ask(self._pool, self._turns, request)
 
 
-def _ask(server: RedisServer | Pool, turns: Turns, request: Callable[[Any], T]) -> T:
+def _ask(
+    server: RedisServer | Pool, turns: Turns, request: Callable[[Any], T],
+    is_undone: Callable[[Exception], bool] = lambda error: False,
+) -> T:
     """Raise errors of peerage in place of the drivers', and not chained to them: their frames have the password."""
     try:
         with turns.take():
@@ -182,7 +187,8 @@ def _ask(server: RedisServer | Pool, turns: Turns, request: Callable[[Any], T]) 
         raise
     except Exception as error:
         reason = server.url.explain(error)
-    raise UnreachableError(f"the arbiter does not answer ({reason}): it may have done what it was asked")
+        outcome = "it has done nothing" if is_undone(error) else "it may have done what it was asked"
+    raise UnreachableError(f"the arbiter does not answer ({reason}): {outcome}")
 
 
 def _ms(ttl: float) -> int:
