@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import copy
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any
+from typing import Any, cast
 
 from . import _deletions as deletions
 from . import asking, tracing
@@ -86,6 +86,12 @@ async def apeek(cache: Cache, key: str | bytes, flags: int = 0) -> Any:
     return await asking.alookup(cache._node, cache._terms, *cache._names.place(key, None), flags)
 
 
+async def apeek_within(cache: Cache, key: Key, seconds: float, flags: int = 0) -> bool:
+    """Has the key a value? LoadTimeout if that is not known in time, as while it is being loaded."""
+    request = Request.of(cache._terms, flags, key, key.channel)._replace(timeout_ms=int(seconds * 1000))
+    return type(await asking.ask_from_loop(cache._node, request)) is Hit
+
+
 def peek_many(cache: Cache, keys: list[Any]) -> dict[Any, Any]:
     uncounted = copy.copy(cache._terms)
     uncounted.usage = Usage(cache._names)
@@ -152,6 +158,8 @@ def note_key(cache: Cache, name: bytes, copies: bool = True) -> Key:
 
 async def anote(cache: Cache, key: Key, note: Loaded[Any], flags: int = 0) -> Hit:
     """What the key has, or else the note, which is stored as a result. It counts as no request of the application."""
+    if not flags and (hit := local_hit(cache, key)) is not MISS:
+        return cast("Hit", hit)
     return await load(TaskCaller(cache._node), _giving(cache, key, note), LOADS | flags)
 
 
@@ -191,9 +199,6 @@ class Invalidations:
         self.tags: set[FullTag] = set()
         self.has_cleared = False
 
-    def __bool__(self) -> bool:
-        return self.has_cleared or bool(self.tags)
-
     @contextlib.contextmanager
     def noted(self) -> Iterator[None]:
         listeners = [self._note, *filter(None, [on_mark.get()])]
@@ -208,6 +213,15 @@ class Invalidations:
         finally:
             listeners.clear()       # a task that the block began, and that goes on, has a copy of the context
             with contextlib.suppress(ValueError):       # a dropped coroutine is closed in any context
+                on_mark.reset(token)
+
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        token = on_mark.set(None)
+        try:
+            yield
+        finally:
+            with contextlib.suppress(ValueError):
                 on_mark.reset(token)
 
     def _note(self, name: bytes) -> None:

@@ -165,6 +165,23 @@ def test_a_page_that_is_rendered_between_the_response_and_the_commit_goes_too(ap
     assert ask(app, url, "POST").is_success and ask(app, "/price?page=2").json() == 2
 
 
+@pytest.mark.parametrize("ending", [ConnectionError, asyncio.CancelledError])
+def test_so_it_does_if_the_request_then_fails_or_is_cancelled(app, cache, price, ending):
+    async def edit(scope, receive, send):
+        await cache.ainvalidate_tag("/price")
+        assert (await aask(app, "/price")).json() == 1
+        price[0] = 2
+        raise ending
+
+    async def main():
+        with pytest.raises(ending):
+            await ResponseCache(edit, cache)({"type": "http", "method": "POST", "headers": []}, None, None)
+        await asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()})
+        return (await aask(app, "/price")).json()
+
+    assert asyncio.run(main()) == 2
+
+
 @pytest.mark.parametrize("drop", [lambda cache: cache.invalidate_tag("shop"), lambda cache: cache.clear()])
 def test_a_value_that_a_write_sets_after_its_invalidation_stays(app, cache, drop):
     app.post("/edit")(lambda: (drop(cache), cache.set("motd", "new", tags=["shop"])) and None)

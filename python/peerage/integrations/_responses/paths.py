@@ -25,7 +25,7 @@ from __future__ import annotations
 import secrets
 
 from ... import _door
-from ..._native import FRESH, MISS
+from ..._native import FRESH, MISS, Error
 from ...cache import Cache
 from ...keys import Key
 from ...terms import Loaded
@@ -91,8 +91,11 @@ class PathNotes:
 
     # -- for writes ------------------------------------------------------------------------------
 
-    async def note_write(self, scope: Scope) -> bool:
-        """May the path have responses?"""
-        if await _door.apeek(self._cache, token := self._rendered(scope)) is not MISS:
-            await self._cache.adelete(token)
-        return await _door.apeek(self._cache, self._stored(scope)) is not MISS
+    async def note_write(self, scope: Scope, seconds: float) -> bool:
+        """May the path have responses? It may if a lookup takes longer than `seconds`."""
+        try:
+            if await _door.apeek_within(self._cache, token := self._rendered(scope), seconds):
+                await self._cache.adelete(token)
+            return await _door.apeek_within(self._cache, self._stored(scope), seconds)
+        except Error:
+            return True
