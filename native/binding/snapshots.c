@@ -128,8 +128,8 @@ PyObject *snapshots_custody(struct node_object *self, PyObject *unused)
     if (!native)
         return NULL;
     struct custody c = stats_custody(native->p);
-    return Py_BuildValue("KKKiNN", peerage_heir_epoch(native->p), c.writes, c.pushes_taken, c.journal,
-                         PyBool_FromLong(c.has_recovered), PyBool_FromLong(c.has_access));
+    return Py_BuildValue("KKKiNNKK", peerage_heir_epoch(native->p), c.writes, c.pushes_taken, c.journal,
+                         PyBool_FromLong(c.has_recovered), PyBool_FromLong(c.has_access), c.writes_stranded, c.sets);
 }
 
 /* caught_up(epoch) */

@@ -79,27 +79,25 @@ void fleet_gossip_set_roster(struct fleet *f, unsigned i, const struct addr *add
 
 /* Faults. */
 
-void fleet_boot(struct fleet *f, uint32_t nodes)
+static void boot_as(struct fleet *f, uint32_t nodes, uint8_t flags)
 {
     uint32_t seeds[FLEET_NODES_MAX];
 
     for (unsigned i = 0; i < f->config.nodes; i++)
         seeds[i] = i;
-    FLEET_EACH(i, nodes)
-        sim_start(&f->gossip->sim, i, seeds, fleet_roster_has(f, i) ? 0 : f->config.nodes);
+    FLEET_EACH(i, nodes) {
+        bool has_directory = fleet_roster_has(f, i);
+        f->gossip->sim.nodes[i].flags = has_directory ? flags & (uint8_t)~SWIM_WAIVES_ZONE : flags;
+        sim_start(&f->gossip->sim, i, seeds, has_directory ? 0 : f->config.nodes);
+    }
 }
 
-static void boot_as(struct fleet *f, uint32_t nodes, enum swim_flags flag)
-{
-    FLEET_EACH(i, nodes)
-        f->gossip->sim.nodes[i].flags = flag;
-    fleet_boot(f, nodes);
-    FLEET_EACH(i, nodes)
-        f->gossip->sim.nodes[i].flags = 0;
-}
+void fleet_boot(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, SWIM_WAIVES_ZONE); }
+void fleet_boot_new_hosts(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, SWIM_WAIVES_ZONE | SWIM_NEW_HOST); }
+void fleet_boot_guests(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, SWIM_WAIVES_ZONE | SWIM_GUEST); }
+void fleet_boot_keeping_zones(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, 0); }
 
-void fleet_boot_new_hosts(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, SWIM_NEW_HOST); }
-void fleet_boot_guests(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, SWIM_GUEST); }
+void fleet_set_zone(struct fleet *f, unsigned node, uint32_t zone) { f->gossip->sim.nodes[node].zone = zone; }
 
 void fleet_step_clocks(struct fleet *f, uint32_t nodes, int64_t by_ms)
 {

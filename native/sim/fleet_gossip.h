@@ -16,6 +16,8 @@ struct fleet *fleet_on_hosts(const struct fleet_config *, const unsigned *hosts,
 
 void fleet_boot(struct fleet *, uint32_t nodes);
 void fleet_boot_guests(struct fleet *, uint32_t nodes);
+void fleet_boot_keeping_zones(struct fleet *, uint32_t nodes);      /* without SWIM_WAIVES_ZONE, as release 0.4.0 */
+void fleet_set_zone(struct fleet *, unsigned node, uint32_t zone);  /* from its next start on */
 void fleet_shut_down(struct fleet *, uint32_t nodes);   /* they drain, then leave */
 void fleet_crash(struct fleet *, uint32_t nodes);
 void fleet_vanish(struct fleet *, uint32_t nodes);      /* with their host: nothing is refused */

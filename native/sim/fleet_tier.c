@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "core/replication/outside_clock.h"
 #include "core/replication/tier.h"
 #include "core/store/versions.h"
 
@@ -32,6 +33,7 @@ struct fleet_tier {
     struct store *store;
     struct rendezvous hash;
     struct tier_client clients[FLEET_NODES_MAX];
+    uint64_t clock;             /* the greatest version that was written */
     uint64_t down_ms;           /* when the outage began; 0: there is none */
     struct tier_outage last_outage;
 };
@@ -86,6 +88,7 @@ static bool write_key(struct fleet *f, const struct effect *e, uint64_t version,
     struct store_hit hit;
     bool existed = store_get(store, m->key, f->now_ms, false, &hit);
 
+    f->tier->clock = max_u64(f->tier->clock, version);
     if (span_equal(m->channel, MARKS_CHANNEL)) {
         store_mark(store, (struct mark){rendezvous_channel(&f->tier->hash, m->key), version, 0});
         return false;
@@ -206,6 +209,8 @@ void fleet_tier_follow(struct fleet *f, unsigned i)
     }
     if (has_stranger(f, i))
         tier_note_shared(node_replication(fleet_node(f, i)), f->now_ms);
+    if (!c->was_up)
+        replication_hear_clock(node_replication(fleet_node(f, i)), t->clock, f->now_ms);
     if (must_raise_epoch(f, i))
         store_clear(t->store);
     LIST_FOREACH_SAFE(&c->queue, l) {

@@ -49,6 +49,7 @@ struct sim_node {
     uint32_t life;                      /* counts starts; events of an earlier life are dropped */
     int64_t skew_ms;                    /* of its wall clock, beside its host's steps */
     uint8_t flags;                      /* enum swim_flags, at its next start */
+    uint32_t zone;                      /* the same */
     uint64_t started_us;
     uint64_t tick_us;                   /* its pending tick event, 0: none */
     uint64_t stalled_until_us;

@@ -22,6 +22,7 @@ static void draw_settings(struct write_run *r)
     c->skew_ms = r->host_count > 1 ? skews_ms[run_below(r, ARRAY_COUNT(skews_ms))] : 0;
     r->has_journal = run_below(r, r->host_count > 1 ? 2 : 5);
     r->batches = run_below(r, 6) == 0;
+    r->zone_count = r->host_count > 1 && run_below(r, 2) ? 1 + run_below(r, 2) : 0;
 }
 
 static void draw_nodes(struct write_run *r)
@@ -61,6 +62,8 @@ bool site_has(const struct write_run *r, enum site_need need)
         return count_bits(r->workers) > 1;
     case NEEDS_NETWORK:
         return count_bits(r->workers) > 1 && !site_has(r, NEEDS_JOURNAL);
+    case NEEDS_HOSTS_AND_DISK:
+        return r->has_journal && r->host_count > 1;
     case NEEDS_JOURNAL:
         return r->has_journal && r->host_count == 1;
     case NEEDS_CONTAINERS:
@@ -87,6 +90,8 @@ void site_build(struct write_run *r, enum site_need need, FILE *trace)
     r->timeline = (struct timeline){.skew_ms = r->config.skew_ms, .horizon_ms = RUN_HORIZON_MS,
                                     .has_tier = r->config.tier, .guests = r->guest};
     r->fleet = fleet_on_hosts(&r->config, r->hosts, trace);
+    for (unsigned i = 0; r->zone_count && i < r->config.nodes; i++)
+        fleet_set_zone(r->fleet, i, 1 + r->hosts[i] % r->zone_count);
     if (!r->has_journal)
         return;
     uint32_t last_host = run_host_of(r, count_bits(r->workers)) | r->guest;
@@ -103,8 +108,9 @@ void site_print(const struct write_run *r, FILE *out)
 {
     const struct fleet_config *c = &r->config;
 
-    fprintf(out, "   %s Redis, %s journal, PEER_LOAD_TIMEOUT=%u, PEER_BACKUP=%d, skew up to %u ms, workers:",
-            c->tier ? "with" : "no", r->has_journal ? "with" : "no", c->load_timeout_ms / 1000, c->backup, c->skew_ms);
+    fprintf(out, "   %s Redis, %s journal, PEER_LOAD_TIMEOUT=%u, PEER_BACKUP=%d, skew up to %u ms, %u zones, workers:",
+            c->tier ? "with" : "no", r->has_journal ? "with" : "no", c->load_timeout_ms / 1000, c->backup, c->skew_ms,
+            r->zone_count);
     FLEET_EACH(i, r->workers)
         fprintf(out, "%s n%u", i && r->hosts[i] != r->hosts[i - 1] ? " |" : "", i);
     fputs(r->has_containers ? ", in containers\n" : "\n", out);

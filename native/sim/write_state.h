@@ -1,4 +1,4 @@
-/* One seed of write_chaos.h, shared by the write_*.c files and journal_faults.c. */
+/* One seed of write_chaos.h, shared by the write_*.c and *_faults.c files. */
 #ifndef PEERAGE_SIM_WRITE_STATE_H
 #define PEERAGE_SIM_WRITE_STATE_H
 
@@ -33,6 +33,7 @@ struct write_run {
     struct fleet *fleet;
     struct fleet_config config;
     unsigned hosts[FLEET_NODES_MAX], host_count;
+    unsigned zone_count;        /* the hosts take turns in them; 0: no PEER_ZONE */
     uint32_t workers, guest;    /* nodes, as bits */
     uint32_t visitor;           /* a worker on a further host */
     bool has_journal;
@@ -74,6 +75,7 @@ enum site_need {
     NEEDS_NOTHING,
     NEEDS_PEERS,
     NEEDS_NETWORK,              /* peers that can be cut off: they don't all share a journal */
+    NEEDS_HOSTS_AND_DISK,       /* several hosts, of which the last keeps a journal once it is alone */
     NEEDS_JOURNAL,              /* one host that keeps one */
     NEEDS_CONTAINERS,
 };
@@ -108,6 +110,10 @@ extern const unsigned fault_kind_count;
 /* Let the clients work until the running nodes agree on the members. */
 void faults_await_members(struct write_run *);
 void faults_shut_down(struct write_run *, uint32_t nodes);
+
+/* restart_faults.c */
+extern const struct fault_kind restart_faults[];
+extern const unsigned restart_fault_count;
 
 /* journal_faults.c */
 extern const struct fault_kind journal_faults[];

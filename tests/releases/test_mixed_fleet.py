@@ -1,6 +1,7 @@
 """Rolls under continuous writes: an upgrade and its rollback, a change of PEER_ENCRYPTION, a rotation of the secret."""
 
 import concurrent.futures
+import contextlib
 import itertools
 import os
 import random
@@ -8,6 +9,7 @@ import secrets
 import threading
 
 import pytest
+from hosts import Hosts, why_not
 from releases import PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, python
 from workers import Worker, joined, until
 
@@ -129,7 +131,7 @@ def start(hosts, peer_env, tmp_path, request):
 
 def roll(start, stages, check, workers=WORKERS, writes=50):
     """Start a fleet as the first stage says. Then replace its workers one by one for each further stage, and call
-    check(serving, step) after each."""
+    check(serving, step) after each. Returns the traffic."""
     serving = joined([start(*stages[0]) for _ in range(workers)], 60)
     traffic = Traffic(serving)
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
@@ -157,6 +159,7 @@ def roll(start, stages, check, workers=WORKERS, writes=50):
             traffic.stop.set()
         client.result()
     traffic.check()
+    return traffic
 
 
 @pytest.mark.parametrize("hosts", [1, 2], ids=["one host", "two hosts, encrypted"])
@@ -171,6 +174,35 @@ def test_a_rolling_upgrade_and_a_rollback_lose_nothing(earlier, hosts, start):
         check_leases(serving, epochs)
 
     roll(start, [(release, {"PEER_ENCRYPTION": hosts > 1}) for release in (earlier, PRESENT, earlier)], check)
+
+
+@pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
+@pytest.mark.parametrize("zones", [1, 2])
+def test_zones_are_rolled_back_and_forth_and_then_survive_the_loss_of_a_host(zones, peer_env, tmp_path):
+    """Four workers, on two hosts for each zone. Release 0.4.0 keeps a zone that all workers share."""
+    numbers = itertools.count()
+    with contextlib.ExitStack() as stack:
+        machines = stack.enter_context(contextlib.closing(Hosts(2 * zones)))
+
+        def start(release):
+            number = next(numbers)
+            host = number % (2 * zones)
+            env = peer_env(PEER_LISTEN=machines.address(host), PEER_ADVERTISE_ADDR=machines.address(host), PEERS=machines.peers,
+                           PEER_ZONE=f"node-{host % zones}", PEER_TIMEOUT=3, PEER_LOAD_TIMEOUT=10)
+            command = machines.container(host, *python(release, "import release_worker; release_worker.main()"))
+            worker = Worker(env, tmp_path / f"{number}-{release}.log", command)
+            stack.callback(worker.end)
+            worker.name, worker.host = f"{number}-{release}", host
+            worker("start")
+            return worker
+
+        traffic = roll(start, [(V0_4,), (PRESENT,), (V0_4,), (PRESENT,)], lambda *_: None, workers=4, writes=15)
+        until(lambda: not any(worker("stats")["rebalancing"] for worker in traffic.serving))
+        for worker in [worker for worker in traffic.serving if worker.host == 0]:
+            worker.process.kill()
+            traffic.serving.remove(worker)
+        joined(traffic.serving, 60)
+        traffic.check()
 
 
 def check_nothing_is_refused(serving, step):

@@ -165,6 +165,10 @@ size_t cache_waiters(const struct cache *, uint64_t load_id);
  * fine: the flight was closed meanwhile. */
 void cache_finish(struct cache *, uint64_t load_id, const struct loaded *items, unsigned count,
                   uint64_t now_ms, struct effects *);
+/* The clock of versions is so far ahead of now_ms. The pointer is borrowed. */
+void cache_set_clock(struct cache *, const uint64_t *ahead_ms);
+/* That clock, for a frame with a result whose times count from now_ms. 0 if a member could not read it. */
+uint64_t cache_clock(const struct cache *, uint64_t now_ms);
 /* The function failed, or its caller is gone. True: another caller, here or on another node, runs
  * its own now, under the same id. */
 bool cache_fail(struct cache *, uint64_t load_id, struct blob *error, uint32_t negative_ttl_ms,

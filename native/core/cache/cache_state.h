@@ -26,6 +26,7 @@ struct cache {
     struct flights *flights;
     struct view view;
     struct map early;               /* struct early by its key (early_refresh.c) */
+    const uint64_t *clock_ahead_ms;     /* cache_set_clock */
     bool tier;                      /* there is a second tier */
     struct list queue_sync, queue_async;        /* flights QUEUED, oldest first */
     struct load_wait {

@@ -274,8 +274,9 @@ void peek_answered(struct cache *s, uint64_t flight_id, const struct message *m,
         return;
     if (m && (m->kind == MESSAGE_ACCEPTED || m->kind == MESSAGE_WORKING)) {
         /* A load runs there, and everyone who waits here is told so. If that node falls silent, this
-         * one must notice before they lose patience. They wait one timeout longer. */
-        f->started_ms = now_ms;
+         * one must notice before they lose patience. They wait one timeout longer. After a stall of this node,
+         * several of these frames come at once, and each stands for the time when it was sent. */
+        f->started_ms = min_u64(now_ms, f->started_ms + WORKING_EVERY_MS);
         f->until_ms = now_ms + min_u64(load_timeout_of(s, f), WORKING_SILENCE_MS);
         due_by(s, f->until_ms);
         told_waits(s, f, m, now_ms, fx);

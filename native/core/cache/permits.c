@@ -127,8 +127,12 @@ void permit_frame(struct cache *s, struct waiter *w, const struct message *m, st
             forget_remote(s, w);    /* it has its value */
             s->stats.loads_finished++;
             f = takeover_merge(s, f, now_ms, fx);
+            /* It has expired on its way, perhaps before some of those who wait had asked. */
+            bool is_overdue = m->ttl_ms == 1 && m->age_ms > s->config.timeout_ms;
+            if (is_overdue)
+                cache_retry_latecomers(s, f, true, now_ms, fx);
             finish_flight(s, f, bundle_at(all, 0), bundle_count(all), max_u64(m->delete_id, f->renewed_version),
-                          TIER_LOAD, now_ms, now_ms, fx);
+                          TIER_LOAD, is_overdue ? now_ms - m->ttl_ms : now_ms, now_ms, fx);
             bundle_unref(all);
             return;
         }

@@ -121,6 +121,13 @@ static void keep(struct cache *s, const struct flight *f, const struct loaded *i
     s->stats.too_big += rc == ERR_TOO_BIG;
 }
 
+void cache_set_clock(struct cache *s, const uint64_t *ahead_ms) { s->clock_ahead_ms = ahead_ms; }
+
+uint64_t cache_clock(const struct cache *s, uint64_t now_ms)
+{
+    return s->clock_ahead_ms && s->view.list && !s->view.list->legacy ? (*s->clock_ahead_ms + now_ms) << VERSION_TIME_SHIFT : 0;
+}
+
 void send_loaded(struct cache *s, struct span key, uint64_t channel_hash, uint64_t now_ms,
                  struct effects *fx)
 {
@@ -134,6 +141,7 @@ void send_loaded(struct cache *s, struct span key, uint64_t channel_hash, uint64
     struct blob *value = hit.blob ? blob_ref(hit.blob) : blob_copy(hit.bytes);
     m.flags = bundled_has(s->store, channel_hash, now_ms) ? MESSAGE_BUNDLED : 0;
     describe_hit(&m, &hit, now_ms);
+    m.clock = cache_clock(s, now_ms);
     early_describe(s, &m);
     for (unsigned i = 0; value && i < count; i++) {
         const struct listed_member *to = &s->view.list->members[at[i]];

@@ -135,6 +135,11 @@ struct swim {
     uint64_t rejoin_ms, alone_ms, alone_since_ms;
     uint64_t rejoin_below;              /* dead addresses tried, as a place in their order */
     uint32_t rejoin_newest_s;
+    struct {
+        unsigned count, logged;
+        uint64_t counted_ms;
+        uint64_t since_ms;              /* `count` has been above `logged` since then */
+    } missing;                          /* hosts */
     struct addr replaced;               /* send a join to the node that took this address... */
     uint64_t replaced_ms;               /* ...then */
     struct admission *admissions;
@@ -226,6 +231,10 @@ void swim_ask_all_seeds(struct swim *);
 void swim_table_shared(struct swim *, const struct addr *);     /* this node has all that this member has */
 void swim_seeds_tick(struct swim *);
 uint64_t swim_seeds_due_ms(const struct swim *);
+bool swim_seed_names_host(const struct seed *, const struct addr *host);
+
+/* missing_hosts.c */
+void swim_missing_tick(struct swim *);
 
 /* join.c: phases, admission */
 void swim_join_tick(struct swim *);

@@ -23,7 +23,7 @@ struct node {
     uint64_t pulled_from;           /* loop: node id of the pull under way */
     struct prng prng;               /* lock */
     struct replication *replication;        /* lock */
-    bool ignores_zones;             /* RULE_ZONES is broken */
+    bool ignores_zones, keeps_only_zone;    /* RULE_ZONES or RULE_ONLY_ZONE is broken */
     struct counter_exchange *counters;      /* lock */
     struct list stats_rounds;       /* lock: struct stats_round */
     uint64_t stats_calls;           /* lock */

@@ -93,7 +93,7 @@ bool view_owes_files(const struct view *v, uint64_t node_id, uint64_t now_ms)
         return false;
     for (unsigned i = 0; v->list && v->list->self >= 0 && i < v->list->count; i++) {
         if (v->list->members[i].node_id == node_id)
-            return !addr_same_host(&v->list->members[i].addr, &v->list->members[v->list->self].addr);
+            return v->list->members[i].guest || member_list_is_elsewhere(v->list, &v->list->members[i]);
     }
     return true;
 }

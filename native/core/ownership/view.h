@@ -72,7 +72,7 @@ bool view_has_moved(const struct view *, uint64_t channel_hash);
 /* In how many of the `moves` placements was this node a replica of the channel? */
 unsigned view_times_kept(const struct view *, uint64_t channel_hash, uint64_t node_id);
 
-/* Must this node tell the member to wait for its recovery? One of the same host sees the files itself. */
+/* Must this node tell the member to wait for its recovery? A worker of the same host sees the files itself. */
 bool view_owes_files(const struct view *, uint64_t node_id, uint64_t now_ms);
 
 /* Is no member a source for the channel, whatever its handoff? */

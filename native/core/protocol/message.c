@@ -89,3 +89,16 @@ bool message_decode(struct span fields, bool newer, struct message *out)
     }
     return newer ? !r.failed : take_done(&r);
 }
+
+void message_age(struct message *m, uint32_t by_ms)
+{
+    uint64_t ttl_ms = m->ttl_ms + 1000 * (uint64_t)m->ttl_more_s;
+
+    m->age_ms = (uint32_t)min_u64((uint64_t)m->age_ms + by_ms, UINT32_MAX);
+    if (m->ttl_ms == 0 || m->ttl_ms == UINT32_MAX)
+        return;
+    uint64_t spent_ms = min_u64(by_ms, ttl_ms - 1);
+    m->ttl_ms = message_split_ttl(ttl_ms - spent_ms, &m->ttl_more_s);
+    if (m->stale_ms != UINT32_MAX)
+        m->stale_ms -= (uint32_t)min_u64(by_ms - spent_ms, m->stale_ms);
+}

@@ -80,7 +80,7 @@ enum message_flags {
     MESSAGE_LOADS = 2,          /* ASK: the caller has a loader, a permit is welcome */
     MESSAGE_NO_COPY = 2,        /* VALUE: it is being updated atomically, so keep no copy */
     MESSAGE_MISSES = 2,         /* FETCH: also say which keys are surely missing */
-    MESSAGE_NOT_YET = 2,        /* MISS after a PEEK: my files may have it, so ask again */
+    MESSAGE_NOT_YET = 2,        /* MISS after a PEEK, NOT_ME after a COLLECT: my files may have it, so ask again */
     MESSAGE_ATOMIC = 2,         /* COLLECT, REPLICATE: for an atomic write */
     MESSAGE_APPEND = 2,         /* with DELEGATE. WRITE: I can append it to the journal. WRITTEN: do so */
     MESSAGE_STAND_IN = 4,       /* WRITE, REPLICATE, HANDOFF: you stand in for a silent replica */
@@ -117,6 +117,8 @@ enum value_type {
     VALUE_TYPE_COUNT
 };
 
+#define VERSION_TIME_SHIFT 20u  /* a version or a clock has its milliseconds above so many bits */
+
 struct message {
     uint8_t kind, flags, value_type, chain_count, waits_count;
     uint64_t request_id, sender_id;     /* from, and to, the fixed part */
@@ -140,7 +142,8 @@ struct message {
     struct span channel;        /* empty: equals the key */
     struct span loader;         /* registered loader's name, empty: a closure, or none. PUSH: it
                                    loads the entry again before its end (cache/early_refresh.c) */
-    uint64_t clock;             /* replication: the sender's (replication/clock.c) */
+    uint64_t clock;             /* replication: the sender's (replication/clock.c). LOADED, PUSH: the times
+                                   count from then, not from the arrival; or 0 */
     uint64_t placement;         /* replication: member_list.placement of the sender */
     uint32_t ttl_more_s;        /* added to ttl_ms, which ends at 49 days */
     uint32_t value_bytes;       /* of the value in the clear */
@@ -165,6 +168,9 @@ static inline uint32_t message_split_ttl(uint64_t ttl_ms, uint32_t *more_s)
     *more_s = more > UINT32_MAX ? 0 : (uint32_t)more;
     return more > UINT32_MAX ? UINT32_MAX : (uint32_t)(ttl_ms - more * 1000);
 }
+
+/* Let the times of its value count from so much later. An expired one keeps 1 ms, because 0 means no ttl. */
+void message_age(struct message *, uint32_t by_ms);
 
 #define TAGS_MAX (CHAIN_MAX - 1)
 

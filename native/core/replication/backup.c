@@ -118,7 +118,9 @@ void backup_collect(struct replication *r, struct asker asker, const struct mess
         if (m->flags & MESSAGE_KEEP)
             store_keep(r->store, name.item.key);
     }
-    if (agrees && page.blob && !view_owes_files(r->view, m->sender_id, r->now_ms))
+    if (view_owes_files(r->view, m->sender_id, r->now_ms))
+        requests_answer(r, asker, &(struct message){.kind = MESSAGE_NOT_ME, .flags = MESSAGE_NOT_YET}, NULL);
+    else if (agrees && page.blob)
         requests_answer(r, asker, &(struct message){.kind = MESSAGE_COLLECT}, page_take(&page));
     else
         requests_answer_kind(r, asker, MESSAGE_NOT_ME);

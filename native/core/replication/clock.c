@@ -25,6 +25,8 @@ uint64_t versions_now(const struct replication *r)
     return max_u64((r->ahead_ms + r->now_ms) << VERSION_TIME_SHIFT, r->last_version);
 }
 
+const uint64_t *replication_clock_ahead_ms(const struct replication *r) { return &r->ahead_ms; }
+
 /* Marks also reach the store in bulk, past replica_merge. */
 static void hear_marks(struct replication *r) { versions_hear(r, store_marks(r->store)->last_id); }
 
@@ -65,7 +67,7 @@ static void catch_up(struct replication *r, uint64_t time_ms)
         *life = (struct lifetime){life->saved_ms + step_ms, life->started_ms + step_ms};
 }
 
-static bool is_credible(const struct replication *r, uint64_t time_ms)
+bool versions_is_credible(const struct replication *r, uint64_t time_ms)
 {
     return time_ms <= r->wall_ahead_ms + r->now_ms + CLOCK_ERROR_MS_MAX && keeps_rule(r, RULE_CLOCK);
 }
@@ -74,7 +76,7 @@ void versions_hear_clock(struct replication *r, uint64_t clock)
 {
     uint64_t time_ms = clock >> VERSION_TIME_SHIFT;
 
-    if (!is_credible(r, time_ms))
+    if (!versions_is_credible(r, time_ms))
         return;
     r->last_version = max_u64(r->last_version, clock);
     catch_up(r, time_ms);
@@ -87,7 +89,7 @@ void versions_resume(struct replication *r, uint64_t version, uint64_t age_ms)
     uint64_t time_ms = (version >> VERSION_TIME_SHIFT) + min_u64(age_ms, CLOCK_ERROR_MS_MAX);
 
     versions_hear(r, version);
-    if (is_credible(r, time_ms))
+    if (versions_is_credible(r, time_ms))
         catch_up(r, time_ms);
 }
 

@@ -65,6 +65,9 @@ struct partner {
     uint64_t listed, told;      /* the last list that had it, and the last round of a write that it was in */
     uint64_t first_listed;      /* all three are values of replication.last_id */
     uint64_t wrote_ms;          /* its last WRITE or REPLICATE came then; 0: none has */
+    struct {                    /* transit.c: of its fastest recent frame */
+        uint64_t time_ms, heard_ms;     /* on its clock, 0: none has come; and on this node's */
+    } clock;
     struct {                    /* writes that did not reach it */
         uint64_t times, told;   /* how often that happened, and how often it knows of */
         uint64_t since_ms;      /* the first of this node's that it was not told of; or NEVER_MS */

@@ -138,9 +138,11 @@ bool replication_frame(struct replication *r, uint64_t conn_id, const struct mes
 
     enter(r, now_ms, fx);
     versions_hear_clock(r, m->clock);
-    struct partner *writer = m->kind == MESSAGE_WRITE || m->kind == MESSAGE_REPLICATE ? partners_find(r, m->sender_id) : NULL;
-    if (writer)
-        writer->wrote_ms = now_ms;
+    struct partner *sender = handler ? partners_find(r, m->sender_id) : NULL;
+    if (sender)
+        transit_hear(r, sender, m->clock);
+    if (sender && (m->kind == MESSAGE_WRITE || m->kind == MESSAGE_REPLICATE))
+        sender->wrote_ms = now_ms;
     if (handler && is_late(r, m))
         refuse_late(r, asker, m);
     else if (handler && (!r->view->list || r->has_left))

@@ -45,6 +45,10 @@ enum replication_rule {
     RULE_TIER_CONFIRMED = 1 << 23,  /* it gets an atomic write only when the backup has confirmed it */
     RULE_FILED_SIDES = 1 << 24,     /* files carry their side */
     RULE_FILED_FENCE = 1 << 25,     /* a superseded owner's record replaces no write of its successor */
+    RULE_DOUBT_RESTORED = 1 << 26,  /* entries from before the first member list may be outdated */
+    RULE_DOUBT_NEW_HOST = 1 << 27,  /* a new host's settled view says nothing about the files of another */
+    RULE_ARRIVAL_MARKS = 1 << 28,   /* a worker asks for the marks until it has arrived */
+    RULE_ONLY_ZONE = 1 << 29,       /* a zone that all workers share counts as unset */
 };
 
 struct replication_config {
@@ -93,6 +97,10 @@ bool replication_frame(struct replication *, uint64_t conn_id, const struct mess
 /* NULL message: the call failed. */
 void replication_reply(struct replication *, uint64_t call_id, const struct message *, struct blob *,
                        uint64_t now_ms, struct effects *);
+/* How long this frame has been on its way at least, if it has its sender's clock (transit.c). */
+uint32_t replication_transit_ms(struct replication *, const struct message *, uint64_t now_ms);
+/* By how much the clock of versions is ahead of now_ms, for as long as the replication lives. */
+const uint64_t *replication_clock_ahead_ms(const struct replication *);
 /* The view has a new list. */
 void replication_members(struct replication *, uint64_t now_ms);
 /* This process has stalled, or others had declared it dead. */
@@ -120,6 +128,7 @@ struct blob *replication_take_journal(struct replication *);    /* NULL: nothing
 
 struct replication_stats {
     uint64_t writes_applied, writes_unconfirmed;
+    uint64_t writes_stranded;       /* that this guest has run without a worker, until workers have taken over */
     uint64_t stored, handed_off, taken, pushes_refused, repairs, entries_repaired;
     uint64_t sets_unstored, sets_emptied, times_emptied, replica_pairs_lost;
     uint64_t under_replicated, rebalancing, tombstones, horizon_ms;

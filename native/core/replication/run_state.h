@@ -40,6 +40,7 @@ enum run_answers {
     ANSWERS_GOOD,
     ANSWERS_MISSING,            /* a REPLICATE has failed, and another round may succeed */
     ANSWERS_REFUSED,            /* a source or the backup does not vouch for this node as the owner */
+    ANSWERS_NOT_YET,            /* a source has yet to read its files */
 };
 
 /* Where an answer goes. conn_id 0: to a request of this node. */
@@ -74,6 +75,7 @@ struct run {
         enum { RUN_TIER_UNASKED, RUN_TIER_UNAVAILABLE, RUN_TIER_READ, RUN_TIER_WRITTEN } stage;
         struct replica found;   /* with a reference to its blob */
         uint64_t read_id, mark_id;      /* of that state, and the last mark there */
+        uint64_t overtaken;     /* the version of a set or delete of its key since; 0: none */
     } tier;
     struct {
         bool broadcasts;        /* all members get a notice */

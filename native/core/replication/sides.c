@@ -382,12 +382,14 @@ void sides_empty(struct replication *r)
     partners_doubt(r);
 }
 
-/* A new node may tell its start before it has caught up with the clock. Its age tells it too. */
+/* A new node may tell its start before it has caught up with the clock. Its age tells it too, but late by
+ * the SYNC's trip. Nodes must keep the same numbers, so that estimate counts only if it differs by more. */
 static struct lifetime lifetime_here(const struct replication *r, const struct side *s)
 {
-    uint64_t started_ms = max_u64(s->lifetime.started_ms, before(clock_ms(r), age_ms(r, s->born_ms)));
+    uint64_t started_ms = before(clock_ms(r), age_ms(r, s->born_ms));
+    bool is_too_early = !lifetime_down_ms(s->lifetime) && s->lifetime.started_ms + r->config.timeout_ms < started_ms;
 
-    return lifetime_down_ms(s->lifetime) ? s->lifetime : (struct lifetime){started_ms, started_ms};
+    return is_too_early ? (struct lifetime){started_ms, started_ms} : s->lifetime;
 }
 
 /* Who came later is known by the monotonic clocks, but only roughly. */
@@ -440,6 +442,9 @@ bool sides_meet(struct replication *r, struct partner *p, const struct side *the
     if ((us.objects || them.objects) && keeps_rule(r, RULE_HORIZON)) {
         if (stays(&us, &them))
             return false;
+        /* The other side may have started on a clock that was set back, and the marks of old files would hit its values. */
+        if (them.outdates)
+            marks_forget_before(store_marks(r->store), before(clock_ms(r), r->config.horizon_ms) << VERSION_TIME_SHIFT);
         sides_empty(r);
     }
     if (first && us.news && them.news)      /* a third side may come just after the horizon */

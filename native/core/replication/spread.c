@@ -390,8 +390,11 @@ static void enter_spreading(struct replication *r, struct run *w)
     w->spread.rounds = 0;
     w->spread.backed_up = false;
     r->stats.writes_applied += w->count;
-    if (list && list->self >= 0)
-        report_note(&w->report, &list->members[list->self].addr, true);
+    if (!list || list->self < 0)
+        return;
+    report_note(&w->report, &list->members[list->self].addr, true);
+    if (list->members[list->self].guest && !member_list_has_worker(list))
+        r->stats.writes_stranded += w->count;
 }
 
 void spread_begin(struct replication *r, struct run *w)

@@ -159,11 +159,31 @@ struct replica tier_choose(const struct replication *r, const struct run *w, con
 
 /* Swapping. */
 
+void tier_overtake(struct replication *r, const struct replica *e)
+{
+    LIST_FOREACH(&r->runs, l) {
+        struct run *w = CONTAINER_OF(l, struct run, of);
+        if (w->state == RUN_ASKING_TIER && span_equal(w->given.item.key, e->item.key))
+            w->tier.overtaken = e->item.version;
+    }
+}
+
+/* This process may have stalled beyond the horizon since the swap. Its state must not come back after a later write. */
+static void recall_later_write(struct replication *r, const struct run *w)
+{
+    struct tombstone later = {w->given.item.key, w->given.item.channel_hash, w->tier.overtaken, r->now_ms, false};
+
+    if (r->view->list && replica_here(r, &w->given).item.version < later.version)
+        store_bury(r->store, &later, true, r->now_ms);
+}
+
 static void was_swapped(struct replication *r, const struct request_sent *q, const struct message *m, struct blob *value)
 {
     struct run *w = q->owner;
     uint8_t kind = m ? m->kind : MESSAGE_LOST;
     bool stores = r->view->list && keeps_rule(r, RULE_TIER_STORE);
+
+    recall_later_write(r, w);
     /* A set or delete of this process has followed, and only the tier could tell it of the new state. */
     bool is_overtaken = stores && kind != MESSAGE_DONE && replica_here(r, &w->given).item.version > w->version;
 

@@ -250,6 +250,7 @@ void wal_done(struct replication *r, uint64_t ticket, bool counts, uint64_t now_
 {
     r->now_ms = max_u64(r->now_ms, now_ms);
     r->fx = fx;
+    r->wal.appended_ms = r->now_ms;
     release(r, ticket, counts);
     requests_deliver(r);
     r->fx = NULL;
@@ -294,7 +295,8 @@ static void tick_runs(struct replication *r)
 {
     if (list_empty(&r->wal.runs))
         return;
-    uint64_t hangs_ms = run_at(r->wal.runs.next)->wal.since_ms + hangs_after_ms(r);
+    /* A write may wait for the append before its own. A disk that has finished that one is only slow. */
+    uint64_t hangs_ms = max_u64(run_at(r->wal.runs.next)->wal.since_ms, r->wal.appended_ms) + hangs_after_ms(r);
     if (r->now_ms >= hangs_ms) {
         r->wal.status.trouble = WAL_HANGS;
         r->wal.mode = WAL_OFF;

@@ -17,6 +17,7 @@ struct wal {
     struct list pages;          /* struct wal_page, not taken yet */
     struct list runs, calls;    /* that wait, in the order of their tickets */
     struct list retracted;      /* wal_retracted.c */
+    uint64_t appended_ms;       /* when the last append ended */
     uint64_t departed_ms;       /* the last member that has left or vanished; 0: none has */
     int64_t restored_ms;        /* the entries from a file were current then; INT64_MAX: there are none */
 };

@@ -2,7 +2,8 @@
  *
  * Collecting brings the key's latest state and the sources' clocks. It also fences a former owner: a
  * source answers only once it no longer runs the key's writes itself. An atomic write needs every
- * source to answer. A set or delete goes on without those that don't.
+ * source to answer. A set or delete goes on without those that don't. But it waits for a source that has yet
+ * to read its files, which tell whether the key existed, and may have a version from before the clock was set back.
  */
 #include "core/replication/delegation.h"
 
@@ -108,6 +109,8 @@ static void apply_sets(struct replication *r, struct run *w)
         struct replica *e = &one->it;
         e->item.version = w->version;
         e->item.stored_ms = r->now_ms;
+        if (r->tier.swaps)
+            tier_overtake(r, e);
         w->delegation.is_offered &= !e->has_value || e->item.tags.mark_id >= last_mark;
         e->item.tags.mark_id = max_u64(e->item.tags.mark_id, last_mark);
         e->of_channel |= bundled_has(r->store, e->item.channel_hash, r->now_ms);
@@ -206,7 +209,7 @@ void write_collected(struct replication *r, struct run *w)
     assert(w->state == RUN_COLLECTING);
     if (!list_empty(&w->requests) || !may_run(r, w))
         return;
-    bool insists = is_atomic(w) || r->now_ms < w->begun_ms + r->config.timeout_ms;
+    bool insists = is_atomic(w) || w->answers == ANSWERS_NOT_YET || r->now_ms < w->begun_ms + r->config.timeout_ms;
     bool is_complete = w->answers == ANSWERS_GOOD && w->changes == r->changes && !renewal_is_early(r, w) &&
                        (!r->tier.swaps || tier_decides(r));
     if (view_holds_write(r->view, is_atomic(w), r->now_ms) || (insists && !is_complete))
@@ -238,7 +241,9 @@ static void source_answered(struct replication *r, const struct request_sent *q,
     struct run *w = q->owner;
     struct replica e;
 
-    if (!m || m->kind != MESSAGE_COLLECT || !p || !partner_is_met(p))
+    if (m && m->kind == MESSAGE_NOT_ME && m->flags & MESSAGE_NOT_YET)
+        run_note_answer(w, ANSWERS_NOT_YET);
+    else if (!m || m->kind != MESSAGE_COLLECT || !p || !partner_is_met(p))
         run_note_answer(w, m || is_atomic(w) ? ANSWERS_REFUSED : ANSWERS_GOOD);
     else if (!is_atomic(w))
         take_versions(w, &in);

@@ -389,7 +389,7 @@ static void describe(const struct listed_member *m, struct peerage_member *out)
     out->coordinates = m->coordinates;
     out->live = 1;
     out->guest = m->guest;
-    out->zone = m->zone;
+    out->zone = m->announced_zone;
 }
 
 int peerage_members(peerage *p, struct peerage_member *out, int room)

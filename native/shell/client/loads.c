@@ -121,6 +121,7 @@ struct permit {
     uint8_t kind;               /* the result: LOADED, RAISED, RETURNED */
     uint8_t flags;              /* of a RAISED */
     struct bundle *items;       /* LOADED */
+    uint64_t clock;             /* LOADED: when the function returned */
     struct blob *error;         /* RAISED */
     uint32_t error_ttl_ms;
     struct tags error_tags;
@@ -212,6 +213,7 @@ static bool queue(const struct permit *m, struct stream *stream)
         const struct loaded *item = bundle_at(m->items, i);
         struct message frame = base;
         loaded_describe(item, &frame);
+        frame.clock = m->clock;
         if (i > 0)
             frame.key = item->key;
         if (i + 1 < count)
@@ -352,6 +354,7 @@ static int tell_end(struct peerage *p, struct ending *e, struct locked *t)
     if (permit && goes_on) {
         permit->flags |= e->error ? MESSAGE_SECOND : 0;
     } else if (permit) {
+        permit->clock = cache_clock(s, t->now_ms);
         report(permit, too_big ? NULL : e->items, e->count, e->error, e->negative_ttl_ms);
         e->to_drive = alert(permit->client, t) ? permit->client : NULL;
     }

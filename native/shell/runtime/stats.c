@@ -171,8 +171,11 @@ struct custody stats_custody(struct peerage *p)
     struct replication_stats r = replication_stats(node_replication(p->node), clock_now_ms());
     struct journal_stats j = p->journaling.core ? journal_stats(p->journaling.core) : (struct journal_stats){0};
     bool has_access = cache_view(node_cache(p->node))->directory.access == ACCESS_GRANTED;
+    struct store_stats held;
+    store_stats(cache_store(node_cache(p->node)), &held);
     pthread_mutex_unlock(&p->lock);
-    return (struct custody){r.writes_applied, r.taken, (int)j.state, j.recoveries > 0, has_access};
+    return (struct custody){r.writes_applied, r.taken, (int)j.state, j.recoveries > 0, has_access, r.writes_stranded,
+                            held.sets};
 }
 
 int peerage_stats(peerage *p, struct peerage_stat *out, int room)

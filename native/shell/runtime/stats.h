@@ -23,6 +23,7 @@ struct custody {
     uint64_t writes, pushes_taken;      /* applied here; entries that others have handed over */
     int journal;                        /* enum journal_state */
     bool has_recovered, has_access;     /* from the journal; to PEER_STATE_DIR, if there is one */
+    uint64_t writes_stranded, sets;     /* of a guest, which no worker has; set values that it holds */
 };
 struct custody stats_custody(struct peerage *);
 

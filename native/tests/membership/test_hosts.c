@@ -90,10 +90,58 @@ static void a_predecessor_from_the_future_does_not_take_the_address(void **state
     desk_close(&d);
 }
 
+/* This node is host 1. Each digit stands for a host, and `?` for a name that does not resolve. */
+static void open_with_peers(struct desk *d, const char *entries, const char *workers, const char *guests)
+{
+    struct swim_config config = desk_config();
+
+    config.entry_count = strlen(entries);
+    desk_open_with(d, &config);
+    for (size_t i = 0; entries[i]; i++) {
+        struct addr addr = desk_host((uint32_t)(entries[i] - '0'));
+        addr.port = (uint16_t)(addr.port + i);
+        if (entries[i] == '?')
+            swim_seed_unresolved(d->swim, i + 1);
+        else
+            assert_int_equal(swim_set_seed(d->swim, i + 1, &addr, 1), 0);
+    }
+    desk_pass(d, 2500);
+    for (uint32_t k = 2; k <= 9; k++) {
+        struct member_update u = desk_about(k, SWIM_ALIVE, 1);
+        u.m.flags = strchr(guests, (int)('0' + k)) ? SWIM_GUEST : 0;
+        if (u.m.flags || strchr(workers, (int)('0' + k)))
+            desk_gossip(d, k, u);
+    }
+    desk_pass(d, 1500);
+}
+
+static void missing_hosts_are_the_entries_without_a_worker_less_the_unnamed_hosts(void **state)
+{
+    static const struct {
+        const char *entries, *workers, *guests;
+        unsigned missing;
+    } cases[] = {
+        {"1234", "234", "", 0}, {"1234", "2", "", 2}, {"1234", "2", "3", 2}, {"1233", "2", "", 1},
+        {"1234", "25", "", 1},  {"1234", "567", "", 0}, {"12", "2567", "", 0}, {"234", "2", "", 1},
+        {"12?", "2", "", 1},    {"1", "", "", 0},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct desk d;
+        open_with_peers(&d, cases[i].entries, cases[i].workers, cases[i].guests);
+        if (swim_hosts_missing(d.swim) != cases[i].missing)
+            fail_msg("case %zu: %u are missing", i, swim_hosts_missing(d.swim));
+        assert_false(desk_logged(&d, SWIM_LOG_HOSTS_MISSING));
+        desk_close(&d);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(hosts_keep_their_promises),
+        cmocka_unit_test(missing_hosts_are_the_entries_without_a_worker_less_the_unnamed_hosts),
         cmocka_unit_test(one_worker_buries_a_large_host_at_once),
         cmocka_unit_test(its_verdict_kills_nobody_when_the_network_heals),
         cmocka_unit_test(a_new_host_outlives_a_predecessor_with_a_later_start),

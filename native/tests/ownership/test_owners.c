@@ -241,6 +241,36 @@ static void guests_own_only_without_workers(void **state)
     assert_true(guest_owns_beside((struct listed_member){.speaks_max = now - 1}));
 }
 
+/* Two workers of one zone on two hosts, and a third member on the first. */
+static bool parts_hosts_beside(struct listed_member third)
+{
+    struct member_list *v = member_list_new(3);
+
+    assert_non_null(v);
+    for (uint8_t host = 0; host < 2; host++)
+        v->members[v->count++] = (struct listed_member){.addr.ip[15] = host, .zone = 7, .announced_zone = 7,
+                                                        .waives_zone = true, .speaks_max = FRAME_VERSION};
+    third.addr.port = 1;
+    third.speaks_max = FRAME_VERSION;
+    v->members[v->count++] = third;
+    member_list_finish(v);
+    bool parts = !member_shares_zone(&v->members[0], &v->members[2]);
+    assert_int_equal(v->members[0].announced_zone, 7);
+    mem_free(v);
+    return parts;
+}
+
+static void a_zone_that_all_workers_share_counts_as_unset_if_all_members_agree(void **state)
+{
+    (void)state;
+    assert_true(parts_hosts_beside((struct listed_member){.zone = 7, .waives_zone = true}));
+    assert_true(parts_hosts_beside((struct listed_member){.guest = true, .waives_zone = true}));
+    assert_true(parts_hosts_beside((struct listed_member){.observer = true}));
+    assert_false(parts_hosts_beside((struct listed_member){.zone = 8, .waives_zone = true}));
+    assert_false(parts_hosts_beside((struct listed_member){.zone = 7}));
+    assert_false(parts_hosts_beside((struct listed_member){.zone = 7, .guest = true}));
+}
+
 /* The port of the coordinator, of a guest at port 1 and another member at port 2. 0: none. */
 static unsigned coordinator_beside(struct listed_member other)
 {
@@ -409,6 +439,7 @@ int main(void)
         cmocka_unit_test(ranks_are_those_of_a_full_sort),
         cmocka_unit_test(equal_scores_go_to_the_lower_address),
         cmocka_unit_test(guests_own_only_without_workers),
+        cmocka_unit_test(a_zone_that_all_workers_share_counts_as_unset_if_all_members_agree),
         cmocka_unit_test(guests_coordinate_only_without_workers),
         cmocka_unit_test(the_first_candidate_has_the_lowest_address),
         cmocka_unit_test(a_list_knows_whether_the_candidates_are_the_same),

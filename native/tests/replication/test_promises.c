@@ -33,6 +33,10 @@ static void the_promises_hold_in_rare_schedules(void **state)
         3261,           /* a host that has yet to recover its journal joins one that is ready */
         4808,           /* an incr builds on a set that no file has, and its record comes after the recovery */
         382,            /* both replicas are declared dead while a read with a function asks them */
+        51, 1339,       /* a host restores a file from the moment when another started, and they part later */
+        2248,           /* old files have a mark from before the clock was set back */
+        3701,           /* a delete overtakes an add in Redis, and the process then stalls beyond the horizon */
+        4914,           /* a set comes before another host has read files from before the clock was set back */
     };
 
     (void)state;
@@ -53,6 +57,8 @@ static void without_any_one_rule_a_promise_breaks(void **state)
         {RULE_CLOCK, "recycle"}, {RULE_ZONES, "host-loss"}, {RULE_RESTORES, "old-restore"},
         {RULE_RESTORES, "two-restores"}, {RULE_TIER_STORE, "restart"}, {RULE_TIER_REPEAT, "kill-rest"},
         {RULE_TIER_FILES, "long-outage"}, {RULE_FILED_SIDES, "long-restart"}, {RULE_FILED_FENCE, "superseded"},
+        {RULE_DOUBT_RESTORED, "late-host"}, {RULE_DOUBT_NEW_HOST, "hosts-in-turn"}, {RULE_ARRIVAL_MARKS, "restart"},
+        {RULE_ONLY_ZONE, "host-loss"},
     };
 
     (void)state;

@@ -49,9 +49,7 @@ static void stop(struct fleet *f, uint32_t nodes, struct fleet_snapshot *snapsho
 
 static void restore(struct fleet *f, uint32_t nodes, struct fleet_snapshot *snapshots)
 {
-    fleet_boot(f, nodes);
-    FLEET_EACH(i, nodes)
-        fleet_snapshot_restore(f, i, &snapshots[i]);
+    fleet_snapshot_boot(f, nodes, snapshots, fleet_boot);
     fleet_run(f, SETTLE_MS);
 }
 
@@ -76,7 +74,7 @@ static void assert_ends_with(struct fleet *f, const char *value)
 
 static void a_worker_that_starts_after_a_step_back_does_not_empty_a_restored_fleet(void **state)
 {
-    struct fleet_snapshot snapshots[NODES];
+    struct fleet_snapshot snapshots[NODES] = {0};
     struct fleet *f = two_hosts();
 
     (void)state;
@@ -99,7 +97,7 @@ static void a_worker_that_starts_after_a_step_back_does_not_empty_a_restored_fle
 
 static void the_later_write_wins_between_hosts_that_restore_apart(void **state)
 {
-    struct fleet_snapshot snapshots[NODES];
+    struct fleet_snapshot snapshots[NODES] = {0};
     struct fleet *f = two_hosts();
 
     (void)state;
@@ -115,7 +113,7 @@ static void the_later_write_wins_between_hosts_that_restore_apart(void **state)
 
 static void an_old_restore_loses_against_the_host_that_kept_running(void **state)
 {
-    struct fleet_snapshot snapshots[NODES];
+    struct fleet_snapshot snapshots[NODES] = {0};
     struct fleet *f = two_hosts();
 
     (void)state;

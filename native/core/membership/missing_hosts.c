@@ -1,0 +1,88 @@
+/* Missing hosts: the entries of PEERS without a worker, less the workers' hosts that no entry names.
+ *
+ * Each side of a partition looks whole from within, so only PEERS can tell that it is not. A host may
+ * advertise another address than its entry has, which is why an unnamed host makes up for one entry. An entry
+ * with several addresses, such as a headless service, is present if any of them has a worker.
+ *
+ * The count is only reported. A host may be down on purpose, so nothing waits for it.
+ */
+#include "core/membership/swim_state.h"
+
+#define COUNT_EVERY_MS 500u
+
+/* The live members, and last this node. NULL: that one is no worker. */
+static const struct member *worker_at(const struct swim *s, uint32_t k)
+{
+    const struct member *m = k < s->members.order_count ? members_at(&s->members, s->members.order[k]) : self_of(s);
+
+    return m->flags & (SWIM_GUEST | SWIM_OBSERVER) ? NULL : m;
+}
+
+bool swim_seed_lacks_worker(const struct swim *s, size_t index)
+{
+    for (uint32_t k = 0; s->seeds[index].is_elsewhere && k <= s->members.order_count; k++) {
+        const struct member *m = worker_at(s, k);
+        if (m && swim_seed_names_host(&s->seeds[index], &m->addr))
+            return false;
+    }
+    return s->seeds[index].is_elsewhere;
+}
+
+static bool is_named(const struct swim *s, size_t entry_count, const struct addr *host)
+{
+    for (size_t entry = 1; entry <= entry_count; entry++) {
+        if (swim_seed_names_host(&s->seeds[entry], host))
+            return true;
+    }
+    return false;
+}
+
+/* Several entries may name one host, each with a port. */
+static unsigned count_entries_without_worker(const struct swim *s)
+{
+    unsigned count = 0;
+
+    for (size_t entry = 1; entry <= s->config.entry_count; entry++) {
+        const struct seed *seed = &s->seeds[entry];
+        count += swim_seed_lacks_worker(s, entry) && !(seed->count && is_named(s, entry - 1, &seed->addrs[0]));
+    }
+    return count;
+}
+
+static unsigned count_unnamed_hosts(const struct swim *s, unsigned count_max)
+{
+    struct addr hosts[SEEDS_MAX];
+    struct seed found = {.addrs = hosts};
+
+    for (uint32_t k = 0; found.count < count_max && k <= s->members.order_count; k++) {
+        const struct member *m = worker_at(s, k);
+        if (m && !swim_seed_names_host(&found, &m->addr) && !is_named(s, s->config.entry_count, &m->addr))
+            hosts[found.count++] = m->addr;
+    }
+    return (unsigned)found.count;
+}
+
+unsigned swim_hosts_missing(const struct swim *s) { return s->missing.count; }
+
+static void log_change(struct swim *s)
+{
+    if (s->missing.count <= s->missing.logged || swim_host_is_alone(s))     /* that has a warning of its own */
+        s->missing.since_ms = s->now_ms;
+    bool are_back = s->missing.logged && !s->missing.count;
+    if (!are_back && s->now_ms < s->missing.since_ms + ALONE_WARNING_MS)
+        return;
+    s->missing.logged = s->missing.count;
+    swim_log(s, SWIM_LOG_HOSTS_MISSING, &s->config.self, s->config.node_id, 0, s->missing.count);
+}
+
+void swim_missing_tick(struct swim *s)
+{
+    if (!s->config.entry_count || s->now_ms < s->missing.counted_ms + COUNT_EVERY_MS)
+        return;
+    if (!s->missing.counted_ms)
+        s->missing.since_ms = s->now_ms;
+    s->missing.counted_ms = s->now_ms;
+    unsigned without_worker = count_entries_without_worker(s);
+    s->missing.count = without_worker - count_unnamed_hosts(s, without_worker);
+    log_change(s);
+}

@@ -1,0 +1,55 @@
+/* What write_faults.c and restart_faults.c share. */
+#ifndef PEERAGE_SIM_WRITE_FAULTS_H
+#define PEERAGE_SIM_WRITE_FAULTS_H
+
+#include <math.h>
+
+#include "sim/write_state.h"
+
+#define AGREE_MS_MAX 120000u
+#define POLL_MS 500u
+/* Nodes notice the start and the end of an absence late, so around the horizon both results count. */
+#define SHORT_MS_MAX (RUN_HORIZON_MS - 25000u)
+#define LONG_MS_MIN (RUN_HORIZON_MS + 45000u)
+
+static inline uint64_t now_ms(const struct write_run *r) { return fleet_now_ms(r->fleet); }
+static inline uint32_t running(const struct write_run *r) { return fleet_running(r->fleet) & r->workers; }
+static inline uint32_t everybody(const struct write_run *r) { return r->workers; }
+static inline uint32_t all_nodes(const struct write_run *r) { return r->workers | r->guest | r->visitor; }
+static inline uint32_t one_of(struct write_run *r, uint32_t nodes) { return 1u << run_pick(r, nodes); }
+
+/* A host, or one node if these are all on one. */
+static inline uint32_t host_among(struct write_run *r, uint32_t nodes)
+{
+    uint32_t host = run_host_of(r, run_pick(r, nodes)) & nodes;
+    return host == nodes ? one_of(r, nodes) : host;
+}
+
+/* From 0.1 s, each order of magnitude as likely as the others. */
+static inline uint32_t short_ms(struct write_run *r)
+{
+    return (uint32_t)(100 * pow(SHORT_MS_MAX / 100.0, prng_unit(&r->prng)));
+}
+
+static inline uint32_t long_ms(struct write_run *r) { return SHORT_MS_MAX + run_below(r, 2 * RUN_HORIZON_MS); }
+
+/* A few calls, and a pause. */
+static inline void linger(struct write_run *r)
+{
+    clients_work(r, POLL_MS / 10);
+    fleet_run(r->fleet, POLL_MS - POLL_MS / 10);
+}
+
+static inline uint32_t third_side(const struct write_run *r, const struct fault_period *p)
+{
+    return everybody(r) & ~p->sides[0] & ~p->sides[1];
+}
+
+void faults_await_side(struct write_run *, uint32_t side);
+void faults_rely_on(struct write_run *, struct fault_period *, uint32_t stays);
+void faults_pass_horizon(struct write_run *, struct fault_period *, uint32_t ms);
+void faults_choose_sides(struct write_run *, struct fault_period *, bool three);
+void faults_cut_sides(struct write_run *, const struct fault_period *);
+void faults_partition_for(struct write_run *, struct fault_period *, uint32_t ms, bool recycles);
+
+#endif

@@ -1,0 +1,22 @@
+"""What the engine knows of the entries in its care (native/shell/runtime/stats.h)."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from .. import _native
+
+
+class Custody(NamedTuple):
+    heir_epoch: int
+    writes: int
+    pushes_taken: int
+    journal: int
+    has_recovered: bool
+    has_access: bool
+    writes_stranded: int
+    sets: int
+
+    @classmethod
+    def of(cls, native: _native.Node) -> Custody:
+        return cls(*native.custody())
