@@ -177,6 +177,7 @@ def change(node: Node, *changes: Change, quiet: bool = False) -> Outcome:
                 one = greenlets.run_blocking(_pieces().write_large, node.native, one, done)
             for batch in one.batches(quiet):
                 done.append(native.change_many(*batch))
+    node.note_write()
     return done
 
 
@@ -197,6 +198,7 @@ async def achange(node: Node, *changes: Change, quiet: bool = False) -> Outcome:
                 one = await asyncio.to_thread(_pieces().write_large, node.native, one, done)
             for batch in one.batches(quiet):
                 done.append(await _send(client, client.change_many, batch))
+    node.note_write()
     return done
 
 

@@ -183,6 +183,10 @@ class Node:
         """Is it a guest between the workers' stop and their start?"""
         return self._restart.stands_in
 
+    def note_write(self) -> None:
+        if (stranded := self._restart.stranded) and stranded.warns_early:
+            stranded.note_write()
+
     @property
     def runs_schedules(self) -> bool:
         """A reloader has the code from before the first edit."""

@@ -13,7 +13,7 @@ from types import FrameType
 from typing import Any
 
 from .._config.environment import warn_once
-from . import _granian, _uwsgi
+from . import _granian, _gunicorn, _uwsgi
 from ._recognition import is_development, server_frames
 from ._stacks import local, place_of
 
@@ -68,6 +68,7 @@ class Shutdown:
         if worker is None or worker is self.gunicorn_worker:
             return
         self.gunicorn_worker = worker
+        _gunicorn.note_listeners(worker)
         worker.tmp.close = lambda: None     # the heartbeat file, which gunicorn closes before the worker ends
         for name in "worker_int", "worker_abort":
             worker.cfg.set(name, self._forcing(getattr(worker.cfg, name)))

@@ -1,0 +1,81 @@
+"""A process whose end would lose writes waits, or says so."""
+
+import contextlib
+import time
+
+import pytest
+from environment import PATIENT_S
+from hosts import Hosts, why_not
+from restarting.web_servers import KINDS, serving
+from workers import until
+
+NOWHERE = "127.0.0.2"       # no worker listens there
+UNANSWERED = "No worker that PEERS names has answered"
+LOST = "No worker stays, and PEER_STATE_DIR is unset"
+
+
+@pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
+@pytest.mark.parametrize("write", ["cache.delete('price')", "cache.invalidate_tag('prices')"])
+def test_a_job_whose_network_is_late_waits_until_the_workers_have_its_writes(shell, write):
+    with contextlib.closing(Hosts(2)) as hosts:
+        def start(host, role):
+            address = hosts.address(host)
+            return shell(hosts.container(host), PEER_ROLE=role, PEERS=hosts.address(0), PEER_LISTEN=address,
+                         PEER_ADVERTISE_ADDR=address)
+
+        web, job = start(0, "worker"), start(1, "guest")
+        web("cache.set('price', 1, tags=['prices']); 0")
+        hosts.cut(1)
+        job(f"import peerage.processes._stranded as stranded; stranded.PATIENCE_S = 60; {write}; 0")
+        print("peers.close()", file=job.process.stdin, flush=True)
+        hosts.mend(1)
+        assert job.exit() == []
+        assert web("cache.get('price')") is None
+
+
+def test_a_job_that_finds_no_worker_warns_only_if_it_has_written(shell):
+    reader, writer = shell(PEERS=NOWHERE, PEER_LABEL="of the reader"), shell(PEERS=NOWHERE)
+    began = time.monotonic()
+    writer("sessions.delete('ann'); 0")
+    reader("import peerage.processes._stranded as stranded; stranded.PATIENCE_S = 3600; sessions.get('ann')")
+    assert not any(UNANSWERED in line for line in reader.exit())
+    assert sum(UNANSWERED in line for line in writer.exit()) == 1
+    assert time.monotonic() - began >= 6
+
+
+def test_a_job_that_ends_by_os_exit_warns_at_its_write(shell):
+    parent = shell(PEERS=NOWHERE)
+    parent("in_child(lambda: sessions.get('ann'))")
+    assert UNANSWERED not in parent.log.read_text()
+    parent("in_child(lambda: [sessions.delete('ann'), sessions.delete('bob')])")
+    assert parent.log.read_text().count(UNANSWERED) == 1
+
+
+def test_a_guest_does_not_wait_for_writes_that_a_worker_has_had(shell):
+    web = shell(PEER_ROLE="worker", PEERS=NOWHERE)
+    web("me(); 0")
+    guest = shell(PEERS=NOWHERE)
+    guest("import peerage.processes._stranded as stranded; stranded.PATIENCE_S = 3600; me(); 0")
+    until(lambda: guest("len(peers.members())") == 2)
+    guest("cache.delete('price'); 0")
+    web.kill()
+    until(lambda: guest("len(peers.members())") == 1)
+    assert not any(UNANSWERED in line for line in guest.exit())
+
+
+def test_gunicorn_warns_at_a_stop_that_loses_set_values_and_not_at_a_reload():
+    with serving(KINDS["gunicorn"].command, workers=1, PEER_TIMEOUT=str(PATIENT_S)) as server:
+        server.fill(10)
+        server.reload()
+        assert server.check(10) == (0, 0)
+        assert LOST not in server.log.read_text()
+        server.stop()
+        assert LOST in server.log.read_text()
+
+
+@pytest.mark.parametrize("settings", [{}, {"PEER_STATE_DIR": "state"}])
+def test_a_server_without_a_master_warns_unless_it_has_a_state_directory(settings):
+    with serving(KINDS["uvicorn"].command, workers=1, PEER_TIMEOUT=str(PATIENT_S), **settings) as server:
+        server.fill(10)
+        server.stop()
+        assert (LOST in server.log.read_text()) == (not settings)

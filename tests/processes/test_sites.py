@@ -1,0 +1,71 @@
+"""Two applications, each with its own secret and PEER_PORT, that have inherited one PEER_STATE_DIR."""
+
+import os
+import signal
+
+import pytest
+from releases import V0_4
+from workers import until
+
+READY = "from peerage.health import health; health(peers)['ready']"
+STATE_DIR = "peers.stats()['state_dir']"
+OTHER_SECRET, NEW_SECRET = "ab" * 32, "cd" * 32
+
+
+@pytest.fixture
+def node(shell, tmp_path, base_port):
+    def start(role="worker", *, second=False, **changes):
+        own = {"PEER_SECRET": OTHER_SECRET, "PEER_PORT": base_port + 8} if second else {}
+        started = shell(**{"PEER_STATE_DIR": tmp_path / "state", "PEER_ROLE": role, "PEER_PORT_RANGE": 8} | own | changes)
+        started("me(); 0")
+        return started
+
+    return start
+
+
+def test_the_second_application_serves_and_leaves_the_directory_alone(node):
+    shop = node()
+    shop("sessions.set('ann', 1); 0")
+    command = node("guest", second=True)
+    assert command("sessions.add('ann', 2)")
+    assert "Another application uses PEER_STATE_DIR" in command.exit()[0]
+
+    blog = node(second=True)
+    assert (blog("sessions.add('bob', 2), sessions.get('ann')"), blog(READY)) == ((True, None), True)
+    assert "Another application uses PEER_STATE_DIR" in blog.log.read_text()
+    assert shop.exit() == []
+    assert node("guest", second=True)(f"sessions.get('bob'), {STATE_DIR}") == (2, 0)    # it does as its workers do
+    assert node()(f"sessions.get('ann'), {STATE_DIR}") == (1, 1)
+
+
+def test_a_rotation_and_another_port_keep_the_directory(node, secret, base_port):
+    old = node()
+    new = node(PEER_SECRET=f"{secret},{NEW_SECRET}", PEER_PORT=base_port + 8)
+    assert new(STATE_DIR) == 1
+    old.exit()
+    assert node(PEER_SECRET=f"{NEW_SECRET},{secret}")(STATE_DIR) == 1
+
+
+def test_a_mistyped_secret_does_not_become_ready(node):
+    node()
+    assert not node(PEER_SECRET=OTHER_SECRET)(READY)
+
+
+def test_a_forked_child_does_not_keep_the_directory_for_its_parent(node):
+    shop = node()
+    child = shop("os.fork() or time.sleep(600)")
+    try:
+        shop.process.kill()
+        shop.process.wait()
+        assert node(second=True)(STATE_DIR) == 1
+    finally:
+        os.kill(child, signal.SIGKILL)
+
+
+def test_an_application_that_is_apart_does_not_take_the_directory_during_the_others_upgrade(node, tmp_path):
+    shop = node(release=V0_4)
+    blog = node(second=True)
+    until(lambda: blog(STATE_DIR) == 3)
+    until(lambda: not blog("[path for path in os.listdir('/proc/self/fd') if '.sites/' in os.path.realpath(f'/proc/self/fd/{path}')]"))
+    shop("sessions.set('ann', 1); 0")
+    assert node()(f"sessions.get('ann'), {STATE_DIR}") == (1, 1)
