@@ -130,7 +130,8 @@ def main() -> int:
     medians = report.medians(runs) if args.compare or args.repeat > 1 else {}
     if args.json and args.compare:
         print(json.dumps({"medians": medians}), flush=True)
-    (errors if args.json else Console()).print(report.table(runs, medians))
+    console = errors if args.json else Console()
+    console.print(report.table(runs, medians, console.width))
     return 1 if any(run["errors"] or run["wrong"] for run in runs) else 0
 
 

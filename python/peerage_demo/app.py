@@ -37,7 +37,7 @@ import peerage
 from peerage import metrics
 from peerage.health import health
 
-from . import reader, recorded, render
+from . import expiries, reader, recorded, render
 from .limit import Limit
 from .refresher import Refresher
 
@@ -64,6 +64,7 @@ _upstream: reader.Upstream
 @pages.cached("{channel}", channel="{channel}", at_owner=AT_OWNER)
 async def page(channel: str) -> peerage.Loaded:
     read = await _upstream.page(channel)
+    expiries.note(read["stamp"], TTL_S)
     return peerage.Loaded(read, also={
         body.key(channel): render.body(read),
         preview.key(channel): render.preview(read),
@@ -88,17 +89,23 @@ async def feed(channel: str) -> peerage.Loaded:
 
 @pages.cached("{channel}/{before}", channel="{channel}", at_owner=AT_OWNER, early=EARLY_S)
 async def more(channel: str, before: int) -> str:
-    return render.more(await _upstream.before(channel, before))
+    read = await _upstream.before(channel, before)
+    expiries.note(read["stamp"], TTL_S)
+    return render.more(read)
 
 
 @pages.cached("{channel}/{number}", channel="{channel}", at_owner=AT_OWNER, early=EARLY_S)
 async def post(channel: str, number: int) -> str:
-    return render.post(await _upstream.post(channel, number))
+    read = await _upstream.post(channel, number)
+    expiries.note(read["stamp"], TTL_S)
+    return render.post(read)
 
 
 async def _from_page(channel: str, make: Callable[[dict[str, Any]], str]) -> peerage.Loaded:
     found = await page.lookup(channel)
-    return peerage.Loaded(make(found.value), ttl=max(0.0, TTL_S - found.age_ms / 1000))
+    ttl_s = max(0.0, TTL_S - found.age_ms / 1000)
+    expiries.note(found.value["stamp"], ttl_s)
+    return peerage.Loaded(make(found.value), ttl=ttl_s)
 
 
 def _answer(found: peerage.Hit, kind: str) -> Response:

@@ -12,6 +12,7 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
+from rich.console import Console
 
 from peerage_demo import recorded
 from peerage_demo.load import report, schedule
@@ -130,9 +131,10 @@ def test_answers_are_checked_by_their_stamp():
     target = schedule.Target("/c/gartenpost", "gartenpost", "page")
     stamp = recorded.Stamp("gartenpost", "page", 5, 100.0)
 
-    def judged(body: bytes, status: int = 200, at: float = 101.0) -> tuple[int, dict[str, int]]:
+    def judged(body: bytes, status: int = 200, at: float = 101.0, returned=100.0, took=0.0):
         outcomes = Outcomes()
-        outcomes.judge(target, answer(body, status, at), ttl_s=10)
+        outcomes.judge(target, answer(body, status, at + took), asked_at=at)
+        outcomes.judge_ages({str(stamp): returned + 10} if returned else {}, ttl_s=10)
         return outcomes.wrong, dict(outcomes.errors)
 
     assert judged(page(stamp)) == (0, {})
@@ -142,6 +144,33 @@ def test_answers_are_checked_by_their_stamp():
     assert judged(page(stamp), status=502) == (0, {"status 502": 1})
     assert judged(page(stamp), at=110.2) == (0, {})
     assert judged(page(stamp), at=110.3) == (0, {"older than its TTL": 1})
+    assert judged(page(stamp), at=112.2, returned=102.0, took=3.0) == (0, {})
+    assert judged(page(stamp), at=112.3, returned=102.0) == (0, {"older than its TTL": 1})
+    assert judged(page(stamp), at=115.3, returned=None) == (0, {"older than its TTL": 1})
+
+
+@pytest.mark.slow
+def test_a_fleet_that_serves_results_a_second_too_long_fails(tmp_path):
+    (tmp_path / "sitecustomize.py").write_text(
+        "import os\n"
+        "if 'DEMO_WORKER' in os.environ:\n"
+        "    from peerage import Peers\n"
+        "    cache = Peers.cache\n"
+        "    Peers.cache = lambda self, name, ttl: cache(self, name, ttl=ttl + 1)\n")
+    process = start("--nodes", "1", "--seconds", "5", "--ttl", "1", "--rate", "100", PYTHONPATH=str(tmp_path))
+    _, err = process.communicate(timeout=120)
+    assert process.returncode == 1 and "older than its TTL" in err, err
+
+
+@pytest.mark.parametrize("width", [60, 80, 200])
+def test_the_table_cuts_no_figure(width):
+    run = Result(Plan(Settings(6, "peers", True), recycle_every_s=1, join_every_s=1), Outcomes(), Counts(27, 81, 3, 80)).as_json()
+    run |= {"errors": 1234, "wrong": 1, "retried": 17, "kills": 6, "recycles": 9, "joins": 2, "age_ms_max": 10234.0}
+    console = Console(width=width)
+    with console.capture() as printed:
+        console.print(report.table([run, run], report.medians([run, run]), width))
+    assert "…" not in printed.get()
+    assert printed.get().count(" 1.01 ") == printed.get().count(" 10234 ") == 3
 
 
 def test_percentiles_are_values_that_occurred():

@@ -109,10 +109,12 @@ class Fleet:
         self._folder = tempfile.TemporaryDirectory(prefix="peerage-load-")
         self.logs = logs if logs is not None else Path(self._folder.name)
         self.logs.mkdir(parents=True, exist_ok=True)
+        self.expiries = Path(self._folder.name) / "expiries"
         own = {k: v for k, v in os.environ.items() if not k.startswith(_FOREIGN)}
         self._env = own | {
             "PYTHONUNBUFFERED": "1",
             "DEMO_UPSTREAM": f"http://127.0.0.1:{base}",
+            "DEMO_EXPIRIES": str(self.expiries),
             "DEMO_TTL": str(settings.ttl_s),
             "DEMO_AT_CALLER": "true" if settings.at_caller else "false",
             "ENABLE_PEERS": "true" if settings.coordination == "peers" else "false",

@@ -5,7 +5,7 @@ import statistics
 from collections.abc import Iterable, Sequence
 
 from rich import box
-from rich.console import Console
+from rich.console import Console, Group
 from rich.progress import BarColumn, Progress, TaskID, TextColumn, TimeRemainingColumn
 from rich.table import Table
 
@@ -81,7 +81,9 @@ def medians(runs: Iterable[dict[str, object]]) -> dict[str, dict[str, object]]:
             for mode, each in grouped.items()}
 
 
-# Headers are short, so that a row fits into 80 columns.
+_GAP = 2        # between two columns
+
+# Headers are short, so that most rows fit into 80 columns.
 _SHOWN = {
     "errors": "errors", "wrong": "wrong", "retried": "retried", "kills": "kills",
     "recycles": "recycled", "joins": "joined", "fetches": "fetches", "lost": "lost",
@@ -91,25 +93,38 @@ _SHOWN = {
 _SHOWN_IF_ANY = ("wrong", "retried", "kills", "recycles", "joins", "lost")
 
 
-def table(runs: Sequence[dict[str, object]], medians_of: dict[str, dict[str, object]]) -> Table:
+def table(runs: Sequence[dict[str, object]], medians_of: dict[str, dict[str, object]], width: int = 80) -> Group:
+    """Columns that don't fit into `width` go into a further table, so that no figure is cut."""
     first = runs[0]
-    made = Table(title=f"{first['nodes']} workers, {first['requests']} requests in "
-                       f"{first['seconds']:g} s, {first['distinct']} distinct upstream requests, "
-                       f"TTL {first['ttl_s']:g} s",
-                 box=box.SIMPLE, padding=(0, 1, 0, 0))
+    rows = [*runs, *medians_of.values()]
+    labels = [*map(_mode, runs), *(f"median {_mode(run)}" for run in medians_of.values())]
     shown = [name for name in _SHOWN
              if name in first and (name not in _SHOWN_IF_ANY or any(run[name] for run in runs))]
-    made.add_column("layer", no_wrap=True)
-    for name in shown:
-        made.add_column(_SHOWN[name], justify="right", no_wrap=True)
-    for run in runs:
-        made.add_row(_mode(run), *(_cell(name, run[name]) for name in shown))
-    if medians_of:
-        made.add_section()
-        for run in medians_of.values():
-            made.add_row(f"median {_mode(run)}", *(_cell(name, run[name]) for name in shown),
-                         style="bold")
-    return made
+    widths = {name: _GAP + max(map(len, [*_SHOWN[name].split(), *(_cell(name, row[name]) for row in rows)]))
+              for name in shown}
+    title = (f"{first['nodes']} workers, {first['requests']} requests in {first['seconds']:g} s, "
+             f"{first['distinct']} distinct upstream requests, TTL {first['ttl_s']:g} s")
+    tables: list[Table] = []
+    for names in _fitting(widths, width - _GAP - 1 - max(map(len, ["layer", *labels]))):
+        made = Table(title=None if tables else title, box=box.SIMPLE, padding=(0, 1, 0, 0))
+        made.add_column("layer", no_wrap=True)
+        for name in names:
+            made.add_column(_SHOWN[name], justify="right", no_wrap=True)
+        for number, (label, row) in enumerate(zip(labels, rows), 1):
+            made.add_row(label, *(_cell(name, row[name]) for name in names),
+                         style="bold" if number > len(runs) else None, end_section=number == len(runs))
+        tables.append(made)
+    return Group(*tables)
+
+
+def _fitting(widths: dict[str, int], room: int) -> list[list[str]]:
+    """The names in their order, in groups that fit into the room."""
+    groups: list[list[str]] = [[]]
+    for name in widths:
+        if groups[-1] and sum(widths[each] for each in [*groups[-1], name]) > room:
+            groups.append([])
+        groups[-1].append(name)
+    return groups
 
 
 def _mode(run: dict[str, object]) -> str:

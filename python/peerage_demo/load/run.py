@@ -6,11 +6,11 @@ import gc
 import json
 import math
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from .. import recorded
+from .. import expiries, recorded
 from ..upstream import Fetch
 from . import counting, schedule
 from .client import Answer, ConnectionEnded
@@ -54,9 +54,10 @@ class Outcomes:
     hit_latencies_ms: list[float] = field(default_factory=list)
     late_ms: list[float] = field(default_factory=list)
     age_ms_max: float = 0.0
+    served: list[tuple[recorded.Stamp, float]] = field(default_factory=list)     # and when it was asked for
 
-    def judge(self, target: schedule.Target, answer: Answer, ttl_s: float) -> None:
-        """Count a complete answer as right, wrong or an error."""
+    def judge(self, target: schedule.Target, answer: Answer, asked_at: float) -> None:
+        """Count a complete answer as right, wrong or an error. `judge_ages` follows for all of them."""
         if answer.status != 200:
             self.errors[f"status {answer.status}"] += 1
             return
@@ -65,10 +66,15 @@ class Outcomes:
         if stamp is None or (stamp.channel, stamp.request) != (target.channel, target.request):
             self.wrong += 1
             return
-        age_s = answer.first_byte_at - stamp.at
-        self.age_ms_max = max(self.age_ms_max, age_s * 1000)
-        if age_s > ttl_s + AGE_SLACK_S:
-            self.errors["older than its TTL"] += 1
+        self.age_ms_max = max(self.age_ms_max, (answer.first_byte_at - stamp.at) * 1000)
+        self.served.append((stamp, asked_at))
+
+    def judge_ages(self, expires_at: Mapping[str, float], ttl_s: float) -> None:
+        """No request that begins after a result has expired may get it. A worker that was killed may not have noted
+        the expiry. Its function then counts as having taken as long as a request may."""
+        for stamp, asked_at in self.served:
+            if asked_at > expires_at.get(str(stamp), stamp.at + TIMEOUT_S + ttl_s) + AGE_SLACK_S:
+                self.errors["older than its TTL"] += 1
 
 
 @dataclass(frozen=True)
@@ -130,6 +136,7 @@ async def measure(plan: Plan, said: Callable[[str], None],
         try:
             await generator.run(events, progressed)
             log = await fleet.log()
+            generator.outcomes.judge_ages(expiries.read(fleet.expiries), plan.settings.ttl_s)
             counts = counting.count(log, fleet.killed_at, plan.settings.ttl_s)
         finally:
             gc.unfreeze()
@@ -188,15 +195,15 @@ class _Generator:
 
     async def ask(self, arrival: schedule.Arrival, due: float) -> None:
         self.outcomes.requests += 1
-        give_up_at = self.loop.time() + TIMEOUT_S
-        answer = await self.attempt(arrival, give_up_at)
+        asked_at = self.loop.time()
+        answer = await self.attempt(arrival, asked_at + TIMEOUT_S)
         latency_ms = (self.loop.time() - due) * 1000
         self.outcomes.latencies_ms.append(latency_ms)
         if answer is None:
             return
         if answer.headers.get("peerage-tier", "load") != "load":
             self.outcomes.hit_latencies_ms.append(latency_ms)
-        self.outcomes.judge(arrival.target, answer, self.plan.settings.ttl_s)
+        self.outcomes.judge(arrival.target, answer, asked_at)
 
     async def attempt(self, arrival: schedule.Arrival, give_up_at: float) -> Answer | None:
         """Ask a worker. If the connection ends without an answer, ask another one, as a load balancer

@@ -1,0 +1,32 @@
+"""Notes when each result is due to expire, so that the load test can tell an answer that came too late.
+
+A ttl counts from the moment when the function returned, which only its worker knows. Each line of the file
+DEMO_EXPIRIES has the stamp of the upstream's page, and that moment plus the ttl, by CLOCK_MONOTONIC.
+"""
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from pathlib import Path
+
+_FD = os.open(os.environ["DEMO_EXPIRIES"], os.O_WRONLY | os.O_APPEND | os.O_CREAT) if "DEMO_EXPIRIES" in os.environ else None
+
+
+def note(stamp: str, ttl_s: float) -> None:
+    """Call it after the function's last `await`. The clock is read when its task has yielded, so never too early."""
+    if _FD is not None:
+        asyncio.get_running_loop().call_soon(_write, _FD, stamp, ttl_s)
+
+
+def _write(fd: int, stamp: str, ttl_s: float) -> None:
+    os.write(fd, f"{stamp} {time.monotonic() + ttl_s}\n".encode())
+
+
+def read(path: Path) -> dict[str, float]:
+    """For each stamp, when the last result that was made of its page expires."""
+    found: dict[str, float] = {}
+    for line in path.read_text().splitlines() if path.exists() else ():
+        stamp, _, at = line.rpartition(" ")
+        found[stamp] = max(found.get(stamp, 0.0), float(at))
+    return found
