@@ -76,7 +76,8 @@ spec:
             - name: PEER_ADVERTISE_ADDR
               valueFrom:
                 fieldRef: {fieldPath: status.podIP}
-            # Pods of one node fail together, so a key's backup goes to another node.
+            # Pods of one node fail together, so a key's backup goes to another node. If all pods
+            # share a node, it goes to another pod.
             - name: PEER_ZONE
               valueFrom:
                 fieldRef: {fieldPath: spec.nodeName}
@@ -125,23 +126,26 @@ kind: PodDisruptionBudget
 metadata:
   name: peerage
 spec:
-  maxUnavailable: 1
+  # Rounded up, so a drain never evicts the last pod, which has nobody to hand its entries to.
+  minAvailable: 50%
   selector:
     matchLabels: {app: peerage}
 ---
-# Peer ports for peers only; the web port for everybody.
+# Peer ports for the web pods and for Jobs (kubernetes-job.yaml); the web port for everybody.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: peerage
 spec:
   podSelector:
-    matchLabels: {app: peerage}
+    matchExpressions:
+      - {key: app, operator: In, values: [peerage, peerage-job]}
   policyTypes: [Ingress]
   ingress:
     - from:
         - podSelector:
-            matchLabels: {app: peerage}
+            matchExpressions:
+              - {key: app, operator: In, values: [peerage, peerage-job]}
       ports:
         - {protocol: TCP, port: 7946, endPort: 7948}
         - {protocol: UDP, port: 7946, endPort: 7948}

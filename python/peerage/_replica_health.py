@@ -13,7 +13,7 @@ WHY_AT_RISK = {
     "off": "there is no journal",
     "on": "a worker has no journal",
     "filling": "the journal is still being filled",
-    "other hosts": "with several hosts, each value has its second replica on another one instead of a journal",
+    "other hosts": "there is no journal while workers run on several hosts",
     "not shared": "a worker of this host does not share the journal",
     "failing": "the journal can't be written",
     "full": "the journal has no room",
@@ -26,6 +26,7 @@ def total(workers: Sequence[Mapping[str, Any]]) -> dict[str, int]:
     found["horizon_seconds"] = int(min([HORIZON_S, *(one.get("horizon_seconds", HORIZON_S) for one in workers)]))
     found["journal_state"] = int(max([0, *(one.get("journal_state", 0) for one in workers)]))
     found["journal_durable"] = int(any(one.get("journal_durable") for one in workers))
+    found["hosts_missing"] = int(max([0, *(one.get("hosts_missing", 0) for one in workers)]))
     return found
 
 
@@ -36,6 +37,14 @@ def journal(counts: Mapping[str, float]) -> str:
 def journal_fault(counts: Mapping[str, float]) -> str | None:
     if journal(counts) in ("failing", "full"):
         return f"{WHY_AT_RISK[journal(counts)]}: a crash of all workers would lose the set values"
+    return None
+
+
+def missing_hosts(counts: Mapping[str, float]) -> str | None:
+    if counts["hosts_missing"] == 1:
+        return "1 host of PEERS is missing: if it serves, the fleet is split"
+    if counts["hosts_missing"]:
+        return f"{counts['hosts_missing']:.0f} hosts of PEERS are missing: if they serve, the fleet is split"
     return None
 
 

@@ -264,7 +264,8 @@ def status(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         print(f"{len(members)} members, {'all see the same members' if well else 'SOME SEE OTHER MEMBERS'}; "
               f"coordinator: {coordinator or 'none'}; asked from {own}")
         workers = list(roles.values()).count("worker")
-        for line in filter(None, (_replica_health.loss(replication), _replica_health.risk(replication, workers))):
+        for line in filter(None, (_replica_health.missing_hosts(replication), _replica_health.loss(replication),
+                                  _replica_health.risk(replication, workers))):
             print(line)
         print(_replica_health.crash_cost(replication))
         if schedules:

@@ -204,7 +204,7 @@ class Figures:
 STATS = ("entries", "cache_bytes", "cache_bytes_max", "owned_share", "redis_state", "connections_in")
 LOSSES = ("evicted_sets", "sets_emptied", "replica_pairs_lost")
 REPLICA_STATS = ("under_replicated", "repairs", "entries_repaired", "horizon_seconds", *LOSSES,
-                 "sets_at_risk", "journal_state", "journal_durable")
+                 "sets_at_risk", "journal_state", "journal_durable", "hosts_missing")
 
 
 def _encoded(found: Any) -> bytes:

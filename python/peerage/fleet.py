@@ -248,6 +248,8 @@ def _judge(
         return "bad", loss
     if dead:
         return "bad", f"{dead} {'worker' if dead == 1 else 'workers'} died in the last minute"
+    if missing := _replica_health.missing_hosts(total):
+        return "bad", missing
     if failing is not None:
         return "bad", f"{failing['name']} fails in {100 * failing['failed'] / failing['runs']:.0f} % of its runs"
     if trouble := _schedule_status.trouble(schedules):

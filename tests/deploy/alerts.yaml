@@ -58,6 +58,28 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: '{alertname="PeerageHostAlone", instance="a"}', value: 1}]
 
+  - name: a firewall parts four hosts into pairs; a rolling update and a job without the layer are no split
+    interval: 30s
+    input_series:
+      - {series: 'peerage_members{job="web", instance="a", port="7946"}', values: 4x4 2x16}
+      - {series: 'peerage_members{job="web", instance="b", port="7946"}', values: 4x4 2x16}
+      - {series: 'peerage_members{job="web", instance="c", port="7946"}', values: 4x4 2x16}
+      - {series: 'peerage_members{job="web", instance="d", port="7946"}', values: 4x4 2x16}
+      - {series: 'peerage_hosts_missing{job="web", instance="a", port="7946"}', values: 0x4 2x16}
+      - {series: 'peerage_hosts_missing{job="web", instance="c", port="7946"}', values: 0x4 2x16}
+      - {series: 'peerage_members{job="rolls", instance="a", port="7946"}', values: 2x16 2 3 2 2}
+      - {series: 'peerage_members{job="rolls", instance="old", port="7946"}', values: 2x16 2 3 stale}
+      - {series: 'peerage_members{job="rolls", instance="new", port="7946"}', values: _x17 1 3 2 2}
+      - {series: 'peerage_hosts_missing{job="rolls", instance="a", port="7946"}', values: 0x16 1 1 1 0}
+      - {series: 'peerage_members{job="off", instance="a"}', values: 0x20}
+      - {series: 'peerage_members{job="off", instance="b"}', values: 0x20}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="PeerageFleetSplit", job="web"}', value: 1}
+          - {labels: '{alertname="PeerageHostsMissing", job="web"}', value: 1}
+
   - name: a schedule has one alert, however many hosts report it
     interval: 30s
     input_series:

@@ -1,9 +1,12 @@
 """Hosts that are late, alone or cut off for a moment, and clocks that are corrected. native/sim/host_chaos.c has
 many more cases on simulated time."""
 
+import itertools
 import json
 import os
+import re
 import signal
+import subprocess
 import sys
 import time
 import urllib.request
@@ -67,6 +70,28 @@ def test_a_new_host_is_ready_when_it_has_joined_and_stays_so(make_cluster):
     assert states(recycled) == {(True, True, True)}
     assert "this host is alone" in recycled[0]("health")["notes"][0]
     assert recycled[0]("stats")["host_alone"] == 1
+
+
+@needs_hosts
+def test_a_split_into_pairs_shows_in_log_health_status_dashboard_and_metrics(make_cluster):
+    said = "2 hosts of PEERS are missing: if they serve, the fleet is split"
+    cluster = make_cluster(4)
+
+    def run(*arguments):
+        env = cluster.env | {"PEERS": cluster.hosts.peers, "PEER_LISTEN": "10.77.0.1", "PEER_ADVERTISE_ADDR": "10.77.0.1"}
+        return subprocess.run(cluster.hosts.command(0, sys.executable, *arguments), env=env, capture_output=True, text=True,
+                              check=False)
+
+    with cluster.dropping(way for way in itertools.permutations(range(4), 2) if way[0] // 2 != way[1] // 2):
+        workers = cluster.start(range(4))
+        until(lambda: all(worker("health")["notes"] == [said] for worker in workers))
+        assert states(workers) == {(True, False, True)}
+        log = cluster.folder / "worker-0.log"
+        until(lambda: "No worker answers at 10.77.0.3, 10.77.0.4" in log.read_text())
+        assert until(lambda: said in (done := run("-m", "peerage", "status")).stdout and done).returncode == 0
+        until(lambda: workers[0]("verdict") == ["bad", said])
+        assert re.search(r"^peerage_hosts_missing{.*} 2$", workers[0]("exposition"), re.MULTILINE)
+    until(lambda: all(worker("health")["hosts_missing"] == 0 for worker in workers))
 
 
 @needs_hosts

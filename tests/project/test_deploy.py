@@ -3,6 +3,7 @@
 import fnmatch
 import http.server
 import json
+import math
 import os
 import re
 import shutil
@@ -71,6 +72,13 @@ def named(documents, kind, name):
     return found
 
 
+def selects(selector, labels):
+    expressions = selector.get("matchExpressions", ())
+    assert all(one["operator"] == "In" for one in expressions)
+    return (selector.get("matchLabels", {}).items() <= labels.items()
+            and all(labels.get(one["key"]) in one["values"] for one in expressions))
+
+
 def test_kubernetes_ports_selectors_and_names_agree(kubernetes):
     web = named(kubernetes, "Deployment", "peerage")["spec"]["template"]
     (container,) = web["spec"]["containers"]
@@ -89,7 +97,7 @@ def test_kubernetes_ports_selectors_and_names_agree(kubernetes):
     for port in opened["ports"]:
         assert (port["port"], port["endPort"]) == (first, first + count - 1)
     assert opened["from"] == [{"podSelector": policy["podSelector"]}]
-    assert policy["podSelector"]["matchLabels"].items() <= labels.items()
+    assert selects(policy["podSelector"], labels)
 
     address = environment["PEER_ADVERTISE_ADDR"]["valueFrom"]["fieldRef"]["fieldPath"]
     assert address == "status.podIP"
@@ -101,6 +109,28 @@ def test_kubernetes_ports_selectors_and_names_agree(kubernetes):
             if document["kind"] == kind:
                 spec = document["spec"]
                 assert spec["selector"]["matchLabels"] == spec["template"]["metadata"]["labels"]
+
+
+def test_a_drain_leaves_the_last_pod_and_may_evict_one_of_more(kubernetes):
+    budget = named(kubernetes, "PodDisruptionBudget", "peerage")["spec"]
+    share = int(budget["minAvailable"].removesuffix("%")) / 100
+    assert "maxUnavailable" not in budget
+    assert [pods - math.ceil(pods * share) for pods in (1, 2, 3)] == [0, 1, 1]
+
+
+def test_the_job_reaches_the_fleet_and_gets_no_requests(kubernetes):
+    job = pytest.importorskip("yaml").safe_load((DEPLOY / "kubernetes-job.yaml").read_text())["spec"]["template"]
+    labels = job["metadata"]["labels"]
+    policy = named(kubernetes, "NetworkPolicy", "peerage")["spec"]
+    assert selects(policy["podSelector"], labels) and selects(policy["ingress"][0]["from"][0]["podSelector"], labels)
+    assert not selects(policy["podSelector"], {"app": "peerage-upstream"})
+    for document in kubernetes:
+        if selector := document["spec"].get("selector"):
+            assert not selects({"matchLabels": selector} if document["kind"] == "Service" else selector, labels)
+    web = named(kubernetes, "Deployment", "peerage")["spec"]["template"]
+    of_job, of_web = ({e["name"]: e for e in one["spec"]["containers"][0]["env"]} for one in (job, web))
+    for name in "ENABLE_PEERS", "PEERS", "PEER_PORT", "PEER_PORT_RANGE", "PEER_ADVERTISE_ADDR", "PEER_SECRET":
+        assert of_job[name] == of_web[name]
 
 
 def test_kubernetes_restarts_no_pod_for_waiting_to_join(kubernetes):

@@ -6,7 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 import peer_worker
 from peer_worker import peers
 
+import peerage.fleet
 import peerage.health
+import peerage.metrics
 
 caches = {"pages": peers.cache("pages", ttl="10h"), "sessions": peers.cache("sessions", ttl="10h", copies=False)}
 
@@ -47,5 +49,14 @@ def health():
     return peerage.health.health(peers)
 
 
+def verdict():
+    return peerage.fleet.Fleet(peers).snapshot()["verdict"]
+
+
+def exposition():
+    return peerage.metrics.text(peers)
+
+
 def main():
-    peer_worker.main({command.__name__: command for command in (call, each, at_once, load, replicas, health)})
+    commands = call, each, at_once, load, replicas, health, verdict, exposition
+    peer_worker.main({command.__name__: command for command in commands})
