@@ -3,12 +3,14 @@
 import asyncio
 import dataclasses
 import gc
+import itertools
 import time
 import weakref
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from random_results import Record
+from workers import until
 
 import peerage
 from peerage import testing
@@ -64,6 +66,22 @@ def test_stale_hits_share(cache):
     cached()
     time.sleep(0.05)
     assert cached.lookup().stale and cached() is cached()
+
+
+def test_each_worker_keeps_its_own_until_any_of_them_invalidates():
+    runs = itertools.count()
+
+    def numbered():
+        return [next(runs), table()]
+
+    with testing.fleet(2, timeout=5) as nodes:
+        here, there = (node.cache("c", readonly=True).cached(name="f")(numbered) for node in nodes)
+        for run, end in enumerate((here.invalidate, there.invalidate, here.invalidate_all, there.refresh)):
+            assert here() == there() == [run, table()]
+            until(lambda: here() is here() and there() is there())
+            here().clear()
+            assert there() == [run, table()]
+            end()
 
 
 def test_a_function_or_a_call_overrides_its_cache(peers):
