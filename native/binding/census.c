@@ -39,6 +39,15 @@ static bool is_defined_in_python(PyTypeObject *type)
     return (type->tp_flags & (Py_TPFLAGS_HEAPTYPE | Py_TPFLAGS_IMMUTABLETYPE)) == Py_TPFLAGS_HEAPTYPE;
 }
 
+/* Takes it; NULL: an exception is set. */
+static Py_ssize_t number_of(PyObject *size)
+{
+    Py_ssize_t bytes = size ? PyLong_AsSsize_t(size) : -1;
+
+    Py_XDECREF(size);
+    return bytes;
+}
+
 /* Without its items. It runs no Python code. -1 with an exception. */
 static Py_ssize_t own_bytes(PyObject *o)
 {
@@ -49,18 +58,16 @@ static Py_ssize_t own_bytes(PyObject *o)
         return PyUnicode_IS_COMPACT_ASCII(o) ? (Py_ssize_t)sizeof(PyASCIIObject) + length
                                              : type->tp_basicsize + length * (PyUnicode_KIND(o) + 1);
     }
-    if (frozendict_is_any_dict(o)) {
-        PyObject *size = PyObject_CallOneArg(PyDict_Check(o) ? dict_sizeof : frozendict_sizeof, o);
-        Py_ssize_t bytes = size ? PyLong_AsSsize_t(size) : -1;
-        Py_XDECREF(size);
-        return bytes;
-    }
+    if (frozendict_is_any_dict(o))
+        return number_of(PyObject_CallOneArg(PyDict_Check(o) ? dict_sizeof : frozendict_sizeof, o));
     if (PyList_Check(o))
         return type->tp_basicsize + ((PyListObject *)o)->allocated * (Py_ssize_t)sizeof(PyObject *);
     if (PyTuple_Check(o) || PyBytes_Check(o))
         return type->tp_basicsize + Py_SIZE(o) * type->tp_itemsize;
     if (PyAnySet_Check(o) && ((PySetObject *)o)->mask >= PySet_MINSIZE)
         return type->tp_basicsize + (((PySetObject *)o)->mask + 1) * (Py_ssize_t)sizeof(setentry);
+    if (PyType_IS_GC(type) && type->tp_iter && !PyAnySet_Check(o) && !is_defined_in_python(type))     /* such as a deque */
+        return number_of(PyObject_CallMethod(o, "__sizeof__", NULL));
     return type->tp_basicsize + type->tp_itemsize;
 }
 

@@ -12,6 +12,7 @@ struct kept_result {
 };
 
 static PyTypeObject *kept_type;
+static PyObject *shared_watcher;
 
 static void free_kept(struct kept_result *k)
 {
@@ -156,6 +157,25 @@ static PyObject *keep_result(peerage *p, const struct kept_source *source, struc
     return value;
 }
 
+PyObject *kept_watch_shared(PyObject *module, PyObject *watcher)
+{
+    (void)module;
+    Py_XSETREF(shared_watcher, watcher == Py_None ? NULL : Py_NewRef(watcher));
+    Py_RETURN_NONE;
+}
+
+static bool tell_watcher(const struct kept_source *source, struct kept_reader reader, PyObject *shared)
+{
+    PyObject *watcher = Py_NewRef(shared_watcher);
+    PyObject *done = PyObject_CallFunction(watcher, "y#ON", source->key.at, (Py_ssize_t)source->key.bytes, shared,
+                                           decode(source, reader));
+    bool is_told = done;
+
+    Py_DECREF(watcher);
+    Py_XDECREF(done);
+    return is_told;
+}
+
 PyObject *kept_value(struct native_node *native, const struct kept_source *source, const struct kept_search *search)
 {
     PyObject *found = search->found.object, *value;
@@ -171,5 +191,7 @@ PyObject *kept_value(struct native_node *native, const struct kept_source *sourc
         node_leave(native);
     }
     Py_XDECREF(found);
+    if (value && shared_watcher && search->reader.is_readonly && !tell_watcher(source, search->reader, value))
+        Py_CLEAR(value);
     return value;
 }

@@ -20,6 +20,9 @@ struct kept_search kept_search_for(unsigned reading);
 /* The value of a hit whose search has found an object, or wants one. Takes that object. */
 PyObject *kept_value(struct native_node *, const struct kept_source *, const struct kept_search *);
 
+/* watch_shared(watcher or None): for tests. watcher(key, a readonly hit's object, the same value decoded anew) */
+PyObject *kept_watch_shared(PyObject *module, PyObject *watcher);
+
 /* template.c. A `root` is a decoded value in which the records that can be changed are not built yet. */
 struct template {
     struct step *steps;         /* NULL: the root is immutable */

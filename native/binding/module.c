@@ -193,6 +193,7 @@ static PyMethodDef functions[] = {
     {"advance_clock", advance_clock, METH_O, NULL},
     {"presence_news", presence_news, METH_O, NULL},
     {"bypass_hits", bypass_hits, METH_O, NULL},
+    {"watch_shared", kept_watch_shared, METH_O, NULL},
     {"encode", encode, METH_VARARGS, NULL},
     {"decode", decode, METH_VARARGS, NULL},
     {"probe", probe, METH_VARARGS, NULL},

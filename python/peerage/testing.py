@@ -11,6 +11,7 @@ from typing import Any
 
 from . import _native, checks, node
 from ._native import Hit
+from ._values.sameness import are_same
 from .checks import Seconds
 from .default import _made, configure
 from .functions import Definition
@@ -42,20 +43,40 @@ def advance(by: Seconds) -> None:
 @contextmanager
 def verify() -> Iterator[None]:
     """While this lasts, each call that finds a cached result runs its function all the same. An AssertionError says
-    which function returned something else than before. So it also notices that a caller has changed a readonly
-    result. Stale results are not compared."""
+    which function returned something else than before. Stale results are not compared.
+
+    At its end, an AssertionError also names a readonly value that was read meanwhile, and that a caller has changed."""
+    shared: dict[int, tuple[bytes, Any, Any]] = {}
+
+    def watch(key: bytes, value: Any, as_stored: Any) -> None:
+        shared.setdefault(id(value), (key, value, as_stored))
+
     Definition.verifier = _compare
     _native.bypass_hits(True)
+    _native.watch_shared(watch)
     try:
         yield
     finally:
+        _native.watch_shared(None)
         _native.bypass_hits(False)
         Definition.verifier = None
+    for key, value, as_stored in list(shared.values()):
+        if not are_same(value, as_stored):
+            raise AssertionError(
+                f"a caller has changed the readonly value of {checks.shown(key.decode(errors='replace'))}: "
+                f"{checks.shown(value)} was stored as {checks.shown(as_stored)}")
+
+
+def _are_equal(one: Any, other: Any) -> bool:
+    try:
+        return bool(one == other)
+    except ValueError:      # arrays
+        return are_same(one, other)
 
 
 def _compare(work: Work, hit: Hit, result: Any) -> None:
     now = loaded(result).value
-    if hit.stale or _written(work, now) == _written(work, hit.value) or now == hit.value:
+    if hit.stale or _written(work, now) == _written(work, hit.value) or _are_equal(now, hit.value):
         return
     given = [*map(checks.shown, work.args), *(f"{name}={checks.shown(work.kwargs[name])}" for name in work.kwargs)]
     raise AssertionError(

@@ -1,15 +1,17 @@
 """With `readonly=True`, callers may get the same object."""
 
 import asyncio
+import collections
 import dataclasses
 import gc
 import itertools
+import sys
 import time
 import weakref
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from random_results import Record
+from random_results import Record, result_of
 from workers import until
 
 import peerage
@@ -133,12 +135,49 @@ def test_verify_notices_a_change(cache):
 
     one, awaited = cache.cached(readonly=True)(table), cache.cached(name="later", readonly=True)(later)
     many = cache.cached_many(name="many", readonly=True)(lambda ids: {n: table() for n in ids})
-    with testing.verify():
-        for read in one, lambda: asyncio.run(awaited()), lambda: many([1])[1]:
+    for read in one, lambda: asyncio.run(awaited()), lambda: many([1])[1]:
+        read()
+        read()["/old/1"].append("mine")
+        with pytest.raises(AssertionError, match="when it ran again. It is readonly"), testing.verify():
             read()
-            read()["/old/1"].append("mine")
-            with pytest.raises(AssertionError, match="readonly"):
-                read()
+
+
+@pytest.mark.parametrize("pickle", [False, True])
+@pytest.mark.parametrize("change", [
+    lambda rows: setattr(rows[0], "is_mine", True), lambda rows: setattr(rows[0], "a", True),
+    lambda rows: rows[0].b.update(x=rows[0].b.pop("x")), lambda rows: rows[1].add(3), lambda rows: rows.pop()])
+def test_verify_notices_at_its_end_what_equality_ignores(peers, pickle, change):
+    @peers.cache("c", readonly=True, pickle=pickle).cached
+    def rows() -> list[Record]:
+        return [Record(1, {"x": 1, "y": 2}), {1, 2}]
+
+    with testing.verify():
+        rows(), rows()
+    with pytest.raises(AssertionError, match="a caller has changed the readonly value of .*rows"), testing.verify():
+        change(rows())
+
+
+def test_verify_watches_values_without_a_function(peers):
+    cache = peers.cache("c", readonly=True, pickle=True)
+    looped = Opaque()
+    looped.more = [looped, float("nan"), {Opaque()}]
+    cache.set("set", looped)
+    cache.get_or_load("loaded", Opaque)
+    for read in lambda: cache.get("set"), lambda: cache.get_or_load("loaded", Opaque):
+        with testing.verify():
+            read()
+        read().rows.clear()
+        with pytest.raises(AssertionError, match="a caller has changed"), testing.verify():
+            read()
+
+
+def test_verify_finds_no_change_where_there_is_none(peers):
+    cache = peers.cache("c", readonly=True)
+    cached = cache.cached(result_of)
+    for seed in range(100):
+        cached(seed)
+        with testing.verify():
+            assert cache.get(cached.key(seed)) is cache.get(cached.key(seed))
 
 
 def test_a_result_that_is_too_large_logs_one_line(caplog):
@@ -148,6 +187,12 @@ def test_a_result_that_is_too_large_logs_one_line(caplog):
     assert caplog.text.count('Cache "tables" has a readonly value that is too large to keep') == 1
     assert peers.stats()["kept_bytes"] < 1000
     peers.close()
+
+
+def test_memory_inside_a_container_of_the_library_is_charged(peers, cache):
+    cached = cache.cached(name="f", readonly=True)(lambda: [collections.deque([n]) for n in range(100)])
+    cached(), cached()
+    assert peers.stats()["kept_bytes"] >= sum(map(sys.getsizeof, cached()))
 
 
 def test_a_cycle_that_a_caller_has_made_is_collected_with_its_entry(cache):
