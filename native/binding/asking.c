@@ -277,15 +277,19 @@ static int read_chain(struct peerage_ask *ask, uint64_t chain[8])
 
     if (PyContextVar_Get(state.chain, NULL, &links) < 0)
         return -1;
-    if (!PyList_Check(links) || PyList_GET_SIZE(links) > 8) {
+    bool is_list = PyList_Check(links);
+    Py_SETREF(links, lock_steady(links));       /* the load that has made it clears it at its end */
+    if (!links)
+        return -1;
+    if (!is_list || PySequence_Fast_GET_SIZE(links) > 8) {
         Py_DECREF(links);
         PyErr_SetString(PyExc_TypeError, "the chain must be a list of at most 8");
         return -1;
     }
-    for (Py_ssize_t i = 0; i < PyList_GET_SIZE(links); i++)
-        chain[i] = PyLong_AsUnsignedLongLong(PyList_GET_ITEM(links, i));
+    for (Py_ssize_t i = 0; i < PySequence_Fast_GET_SIZE(links); i++)
+        chain[i] = PyLong_AsUnsignedLongLong(PySequence_Fast_GET_ITEM(links, i));
     ask->chain = chain;
-    ask->chain_count = (unsigned)PyList_GET_SIZE(links);
+    ask->chain_count = (unsigned)PySequence_Fast_GET_SIZE(links);
     Py_DECREF(links);
     return PyErr_Occurred() ? -1 : 0;
 }

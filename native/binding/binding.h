@@ -1,8 +1,8 @@
 /* Shared by the files of the binding. The binding translates between Python and peerage.h, and
  * decides nothing: policy is in python/peerage.
  *
- * Everything here is called with the GIL held unless it says otherwise. After an error, a function
- * returns NULL or -1 with an exception.
+ * Everything here is called with the GIL held, or without one under the lock of lock.h, unless it says otherwise.
+ * After an error, a function returns NULL or -1 with an exception.
  */
 #ifndef PEERAGE_BINDING_H
 #define PEERAGE_BINDING_H
@@ -12,6 +12,7 @@
 #include <stdbool.h>
 
 #include "core/base/base.h"
+#include "lock.h"
 #include "peerage.h"
 
 #define KEY_MAX 1024            /* as peerage.h says of struct peerage_ask */
@@ -245,7 +246,7 @@ PyObject *unseal(PyObject *module, PyObject *args);
 int loop_client_type_add(PyObject *module);
 /* The native client; NULL when its node is gone or forked away. */
 peerage_client *loop_client_native(PyObject *client);
-/* The LoopClient of an event loop, borrowed; NULL: it has none. */
+/* The LoopClient of an event loop, a new reference; NULL: it has none. */
 PyObject *loop_client_of(struct native_node *, PyObject *loop);
 
 /* call_key.c: the `plan` of python/peerage/call_keys.py. Borrows from that tuple. */

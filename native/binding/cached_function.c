@@ -152,37 +152,36 @@ static unsigned reading_of_call(const struct cached_function *f, PyObject *const
     return f->reading;
 }
 
-static PyObject *call_method(PyObject *self, PyObject *const *args, size_t flagged,
-                             PyObject *kwnames)
+/* The value of a local hit. NULL: there is none, or an exception is set. */
+static PyObject *hit_of_method(struct cached_function *f, PyObject *const *args, Py_ssize_t count, PyObject *kwnames)
 {
-    struct cached_function *f = (struct cached_function *)self;
     struct peerage_answer answer;
     uint8_t room[KEY_MAX];
 
     release_check();
-    if (PyVectorcall_NARGS(flagged) == 0 || (f->detours && skips_hits(f)))
-        return PyObject_Vectorcall(f->slow, args, flagged, kwnames);
+    if (count == 0 || (f->detours && skips_hits(f)))
+        return NULL;
     struct native_node *native = node_native(f->node);
     if (!native)
         return NULL;
-    PyObject *here = recall(f, native->p, args[0]);
-    if (here) {
-        f->hits++;
-        return give(f, Py_NewRef(here));
-    }
-    struct span key = whole_key(f, args[0], room);
-    if (key.bytes) {
-        unsigned reading = reading_of_call(f, args + PyVectorcall_NARGS(flagged), kwnames);
-        here = answer_here(native, key.at, key.bytes, reading, &answer);
-        if (here) {
-            f->hits++;
-            remember(f, args[0], &answer);
-            return give(f, here);
-        }
-        if (PyErr_Occurred())
-            return NULL;
-    }
-    return PyObject_Vectorcall(f->slow, args, flagged, kwnames);
+    PyObject *here = Py_XNewRef(recall(f, native->p, args[0]));
+    struct span key = here ? SPAN_NONE : whole_key(f, args[0], room);
+    if (key.bytes && (here = answer_here(native, key.at, key.bytes, reading_of_call(f, args + count, kwnames), &answer)))
+        remember(f, args[0], &answer);
+    f->hits += here != NULL;
+    return here;
+}
+
+static PyObject *call_method(PyObject *self, PyObject *const *args, size_t flagged,
+                             PyObject *kwnames)
+{
+    struct cached_function *f = (struct cached_function *)self;
+    struct lock_hold hold;
+
+    lock_enter(&hold);
+    PyObject *here = hit_of_method(f, args, PyVectorcall_NARGS(flagged), kwnames);
+    lock_leave(&hold);
+    return here ? give(f, here) : PyErr_Occurred() ? NULL : PyObject_Vectorcall(f->slow, args, flagged, kwnames);
 }
 
 /* Decorated functions. */
@@ -209,28 +208,33 @@ static PyObject *miss(struct cached_function *f, const void *at, Py_ssize_t byte
     return out;
 }
 
+/* As hit_of_method. */
+static PyObject *hit_of_call(struct cached_function *f, const void *key, size_t key_bytes)
+{
+    struct native_node *native = node_native(f->node);
+    struct peerage_answer answer;
+
+    if (!native || f->is_unprepared || skips_hits(f))
+        return NULL;
+    PyObject *here = answer_here(native, key, key_bytes, f->reading, &answer);
+    f->hits += here != NULL;
+    return here;
+}
+
 static PyObject *call_decorated(PyObject *self, PyObject *const *args, size_t flagged,
                                 PyObject *kwnames)
 {
     struct cached_function *f = (struct cached_function *)self;
     Py_ssize_t count = PyVectorcall_NARGS(flagged);
-    struct peerage_answer answer;
     unsigned char key[KEY_MAX];
+    struct lock_hold hold;
 
+    lock_enter(&hold);
     release_check();
     Py_ssize_t bytes = call_key_write(&f->call_key, args, count, kwnames, key);
-    if (bytes < 0)
-        return NULL;
-    struct native_node *native = node_native(f->node);
-    if (!native)
-        return NULL;
-    PyObject *here = f->is_unprepared || skips_hits(f) ? NULL
-                                                      : answer_here(native, key, (size_t)bytes, f->reading, &answer);
-    if (here) {
-        f->hits++;
-        return give(f, here);
-    }
-    return PyErr_Occurred() ? NULL : miss(f, key, bytes, args, count, kwnames);
+    PyObject *here = bytes < 0 ? NULL : hit_of_call(f, key, (size_t)bytes);
+    lock_leave(&hold);
+    return here ? give(f, here) : PyErr_Occurred() ? NULL : miss(f, key, bytes, args, count, kwnames);
 }
 
 /* call_key(*args, **kwargs) -> bytes, of a decorated function */

@@ -7,6 +7,9 @@
  * The collector can free nothing of a kept value, but would visit all of it in each full collection: 50 ms in place of 7
  * with a full room. A hidden container merely looks like an outside reference to its items. The census holds each one,
  * and tracks it again at the end. So a cycle is still collected, also one that a readonly caller has made meanwhile.
+ *
+ * Without the GIL, other threads may be using a container. So none is hidden there, because tracking it again would race
+ * with them, and the walk leaves out those that have several references.
  */
 #include "frozendict.h"
 #include "kept.h"
@@ -107,7 +110,7 @@ static int note_class(struct walk *w, PyTypeObject *type)
 
 static int hide(struct walk *w, PyObject *container)
 {
-    if (w->shared_depth || !PyObject_GC_IsTracked(container))
+    if (WITHOUT_GIL || w->shared_depth || !PyObject_GC_IsTracked(container))
         return 0;
     if (PyList_Append(w->census->hidden, container) < 0)
         return -1;
@@ -139,6 +142,8 @@ static int visit(PyObject *o, void *walk)
     if (PyModule_Check(o) || PyFunction_Check(o) || w->depth == DEPTH_MAX || w->census->bytes > w->bytes_max)
         return 0;
     bool is_shared = Py_REFCNT(o) > 1;
+    if (is_shared && WITHOUT_GIL)
+        return 0;
     int is_new = is_shared ? meet(w, o) : 1;
     if (is_new <= 0)
         return is_new;

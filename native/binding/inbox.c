@@ -175,47 +175,64 @@ static void tell_error(struct message_subscription *s)
 
 static const char *const kinds[] = {"message", "subscribed", "lost"};
 
-/* Returns -1 for a KeyboardInterrupt and the like, which end the loop. */
-static int deliver(struct message_subscription *s, struct peerage_message *m)
-{
+struct delivery {
+    struct message_subscription *to;    /* a reference. NULL: it has been closed */
+    PyObject *value;                    /* a reference, or NULL with an exception */
     int kind;
-    PyObject *value = read_message(s->inbox, m, &kind), *result;
+};
 
-    if (!s->native) {               /* closed meanwhile */
-        Py_XDECREF(value);
-        return 0;
+/* False: no message waits. */
+static bool take_next(struct inbox *b, struct delivery *out)
+{
+    struct peerage_message m;
+    struct lock_hold hold;
+
+    *out = (struct delivery){.to = NULL};
+    lock_enter(&hold);
+    release_check();
+    bool has_one = peerage_inbox_next(b->native, &m) == 1;
+    if (has_one && lock_revive(m.token)) {
+        out->to = m.token;
+        out->value = read_message(b, &m, &out->kind);
+        if (!out->to->native)
+            Py_CLEAR(out->to);
     }
-    if (kind != PEERAGE_MESSAGE) {
-        tell(s, kinds[kind], value);
-    } else if (!(result = PyObject_CallOneArg(s->on_message, value))) {
+    lock_leave(&hold);
+    return has_one;
+}
+
+/* It leaves a KeyboardInterrupt and the like set, which end the loop. */
+static void deliver(const struct delivery *d)
+{
+    PyObject *result;
+
+    if (d->kind != PEERAGE_MESSAGE) {
+        tell(d->to, kinds[d->kind], d->value);
+    } else if (!(result = PyObject_CallOneArg(d->to->on_message, d->value))) {
         if (PyErr_ExceptionMatches(PyExc_Exception))
-            tell_error(s);
+            tell_error(d->to);
     } else {
         if (result != Py_None)
-            tell(s, "result", result);
+            tell(d->to, "result", result);
         Py_DECREF(result);
     }
-    Py_XDECREF(value);
-    return PyErr_Occurred() ? -1 : 0;
 }
 
 /* run(): deliver what waits, up to RUN_MAX messages. If more wait, the descriptor stays readable. */
 static PyObject *run(struct inbox *b, PyObject *unused)
 {
-    struct peerage_message m;
-    int rc = 0;
+    struct delivery d;
 
     (void)unused;
-    release_check();
     Py_INCREF(b);
-    for (int i = 0; rc == 0 && i < RUN_MAX && peerage_inbox_next(b->native, &m) == 1; i++) {
-        struct message_subscription *s = m.token;
-        Py_INCREF(s);
-        rc = deliver(s, &m);
-        Py_DECREF(s);
+    for (int i = 0; !PyErr_Occurred() && i < RUN_MAX && take_next(b, &d); i++) {
+        if (d.to)
+            deliver(&d);
+        Py_XDECREF(d.value);
+        Py_XDECREF(d.to);
     }
     Py_DECREF(b);
-    return rc < 0 ? NULL : Py_NewRef(Py_None);
+    return PyErr_Occurred() ? NULL : Py_NewRef(Py_None);
 }
 
 /* wait(timeout_ms) -> is there something to run? A signal's handler may raise. */
@@ -249,6 +266,7 @@ static PyObject *subscribe(struct inbox *b, PyObject *args)
         (struct message_subscription *)subscription_type->tp_alloc(subscription_type, 0);
     if (!s)
         return NULL;
+    lock_allow_reviving((PyObject *)s);
     s->inbox = (struct inbox *)Py_NewRef((PyObject *)b);
     s->on_message = Py_NewRef(on_message);
     s->on_other = Py_NewRef(on_other);
@@ -285,11 +303,13 @@ static PyObject *take(struct message_subscription *s, PyObject *unused)
 
 static void end(struct message_subscription *s)
 {
-    peerage_subscription *native = s->native;
+    struct lock_hold hold;
 
+    lock_enter(&hold);
+    if (s->native)
+        peerage_unsubscribe(s->inbox->native, s->native);
     s->native = NULL;
-    if (native)
-        peerage_unsubscribe(s->inbox->native, native);
+    lock_leave(&hold);
 }
 
 peerage_subscription *inbox_subscription(const struct native_node *node, PyObject *of)
@@ -351,6 +371,7 @@ static PyType_Slot subscription_slots[] = {
     {Py_tp_traverse, subscription_traverse},
     {Py_tp_clear, subscription_clear},
     {Py_tp_methods, subscription_methods},
+    LOCK_FINALIZER_SLOT(end),
     {0, NULL},
 };
 
@@ -370,11 +391,16 @@ static PyObject *new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
 
     if (kwargs || !PyArg_ParseTuple(args, "O!", state.node, &node))
         return NULL;
-    struct native_node *of = node_native((struct node_object *)node);
+    struct lock_hold hold;
+    lock_enter(&hold);
+    struct native_node *of = node_enter((struct node_object *)node);
+    lock_leave(&hold);
     struct inbox *b = of ? (struct inbox *)type->tp_alloc(type, 0) : NULL;
-    if (!b)
+    if (!b) {
+        if (of)
+            node_leave(of);
         return NULL;
-    of->users++;
+    }
     b->node = of;
     b->kept = PySet_New(NULL);
     int rc = b->kept ? peerage_inbox_new(of->p, &b->native) : PEERAGE_E_NOMEM;
@@ -427,7 +453,7 @@ static void dealloc(struct inbox *b)
 static PyMethodDef methods[] = {
     {"fileno", METHOD_CAST(fileno_of), METH_NOARGS, NULL},
     {"keep_order", METHOD_CAST(keep_order), METH_NOARGS, NULL},
-    {"run", METHOD_CAST(run), METH_NOARGS, NULL},
+    {"run", METHOD_CAST(run), METH_NOARGS, LOCKS_ITSELF},
     {"wait", METHOD_CAST(wait_for_message), METH_O, NULL},
     {"subscribe", METHOD_CAST(subscribe), METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},

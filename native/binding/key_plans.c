@@ -75,22 +75,23 @@ static bool has_its_name(PyTypeObject *type, const struct key_plan *plan)
         return false;
     if (plan->module == Py_None)
         return true;
-    PyObject *module = PyDict_GetItemWithError(PyImport_GetModuleDict(), plan->module);
-    return module && PyModule_CheckExact(module) &&
-           PyDict_GetItemWithError(PyModule_GetDict(module), plan->qualname) == (PyObject *)type;
+    PyObject *module = lock_dict_item(PyImport_GetModuleDict(), plan->module);
+    bool has_it = module && PyModule_CheckExact(module) &&
+                  PyDict_GetItemWithError(PyModule_GetDict(module), plan->qualname) == (PyObject *)type;
+    Py_XDECREF(module);
+    return has_it;
 }
 
 PyObject *key_plans_find(PyTypeObject *type, const struct key_plan **plan)
 {
     if (!by_class)
         by_class = PyDict_New();
-    PyObject *capsule = by_class ? PyDict_GetItemWithError(by_class, (PyObject *)type) : NULL;
+    PyObject *capsule = by_class ? lock_dict_item(by_class, (PyObject *)type) : NULL;
     const struct planned *p = capsule ? planned_in(capsule) : NULL;
 
-    if (p && p->type == type && p->version && p->version == version_of(type)) {
-        Py_INCREF(capsule);
-    } else {
+    if (!p || p->type != type || !p->version || p->version != version_of(type)) {
         unsigned replans = p ? p->replans + 1 : 0;
+        Py_XDECREF(capsule);
         capsule = PyErr_Occurred() || replans > REPLANS_MAX ? NULL : make_plan(type, replans);
         if (!capsule)
             return NULL;

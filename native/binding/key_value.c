@@ -185,19 +185,22 @@ static bool put_member(struct writer *w, PyObject *member, unsigned depth)
     return is_written;
 }
 
-static bool put_row(struct writer *w, PyObject *row, unsigned depth)
+static bool put_row(struct writer *w, PyObject *given, unsigned depth)
 {
-    if (PyList_CheckExact(row))
+    PyObject *row = lock_steady(given);
+    bool is_written = row;
+
+    if (PyList_CheckExact(given))
         put_u8(w, 'l');
     put_u8(w, '(');
-    for (Py_ssize_t i = 0; i < PySequence_Fast_GET_SIZE(row); i++) {
+    for (Py_ssize_t i = 0; is_written && i < PySequence_Fast_GET_SIZE(row); i++) {
         if (i)
             put_u8(w, ',');
-        if (!put_member(w, Py_NewRef(PySequence_Fast_GET_ITEM(row, i)), depth))
-            return false;
+        is_written = put_member(w, Py_NewRef(PySequence_Fast_GET_ITEM(row, i)), depth);
     }
     put_u8(w, ')');
-    return true;
+    Py_XDECREF(row);
+    return is_written;
 }
 
 static int compare_texts(const void *one, const void *other)
@@ -275,7 +278,7 @@ static bool put_fields(struct writer *w, PyObject *fields, PyObject *record, PyO
         if (i)
             put_u8(w, ',');
         put_span(w, span_of_bytes(PyTuple_GET_ITEM(field, 0)));
-        PyObject *held = dict && PyTuple_GET_ITEM(field, 2) == Py_True ? Py_XNewRef(PyDict_GetItemWithError(dict, name))
+        PyObject *held = dict && PyTuple_GET_ITEM(field, 2) == Py_True ? lock_dict_item(dict, name)
                                                                        : PyObject_GenericGetAttr(record, name);
         if (!put_member(w, held, depth))
             return false;

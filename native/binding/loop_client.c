@@ -17,6 +17,7 @@ struct loop_client {
     struct list of_node;        /* in node->clients until it ends */
     peerage_client *native;
     PyObject *loop;             /* a weak reference */
+    const void *loop_address;   /* only compared */
     PyObject *load_hook;        /* load_hook(Load): run a registered async loader */
     PyObject *tasks;            /* dict: its loads for others by id; they live as long as the loop */
     PyObject *waiting;          /* dict: each future that native code has as a token, and the
@@ -90,12 +91,13 @@ static void on_load(struct loop_client *c, struct peerage_load *load)
 static void on_cancel(struct loop_client *c, uint64_t load_id)
 {
     PyObject *id = PyLong_FromUnsignedLongLong(load_id);
-    PyObject *task = id ? PyDict_GetItemWithError(c->tasks, id) : NULL;
+    PyObject *task = id ? lock_dict_item(c->tasks, id) : NULL;
     PyObject *done = task ? PyObject_CallMethod(task, "cancel", NULL) : NULL;
 
     if (PyErr_Occurred())
         PyErr_WriteUnraisable(c->tasks);
     Py_XDECREF(id);
+    Py_XDECREF(task);
     Py_XDECREF(done);
 }
 
@@ -277,8 +279,11 @@ peerage_client *loop_client_native(PyObject *client)
     return usable(c) ? c->native : NULL;
 }
 
+/* It takes no reference to another loop, which might be the last one and end a client. */
 static bool is_of(const struct loop_client *c, PyObject *loop)
 {
+    if (c->loop_address != loop)
+        return false;
 #if PY_VERSION_HEX >= 0x030D0000
     PyObject *found;
     if (PyWeakref_GetRef(c->loop, &found) < 1)
@@ -294,7 +299,7 @@ PyObject *loop_client_of(struct native_node *node, PyObject *loop)
 {
     LIST_FOREACH(&node->clients, l) {
         struct loop_client *c = CONTAINER_OF(l, struct loop_client, of_node);
-        if (is_of(c, loop)) {
+        if (is_of(c, loop) && lock_revive((PyObject *)c)) {
             list_remove(l);
             list_add_head(&node->clients, l);
             return (PyObject *)c;
@@ -304,7 +309,7 @@ PyObject *loop_client_of(struct native_node *node, PyObject *loop)
 }
 
 /* LoopClient(node, loop, load_hook): the loop's, from now on */
-static PyObject *new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
+static PyObject *make(PyTypeObject *type, PyObject *args, PyObject *kwargs)
 {
     PyObject *node, *loop, *load_hook;
     peerage_client *native;
@@ -325,27 +330,42 @@ static PyObject *new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
     of->users++;
     c->node = of;
     list_init(&c->of_node);
-    list_add_head(&of->clients, &c->of_node);
+    lock_allow_reviving((PyObject *)c);
     c->native = native;
     c->load_hook = Py_NewRef(load_hook);
     c->tasks = PyDict_New();
     c->waiting = PyDict_New();
+    c->loop_address = loop;
     c->loop = PyWeakref_NewRef(loop, NULL);
     if (!c->tasks || !c->waiting || !c->loop)
         Py_CLEAR(c);
+    if (c)
+        list_add_head(&of->clients, &c->of_node);
     return (PyObject *)c;
+}
+
+static PyObject *new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
+{
+    struct lock_hold hold;
+
+    lock_enter(&hold);
+    PyObject *made = make(type, args, kwargs);
+    lock_leave(&hold);
+    return made;
 }
 
 /* End the native client. In a fork's child its memory is given up, its descriptors are closed
  * already. */
 static void end(struct loop_client *c)
 {
-    if (!c->native)
-        return;
+    struct lock_hold hold;
+
+    lock_enter(&hold);
     list_remove(&c->of_node);
     if (usable(c))
         peerage_client_free(c->native);
     c->native = NULL;
+    lock_leave(&hold);
     if (c->waiting)
         PyDict_Clear(c->waiting);
 }
@@ -413,6 +433,7 @@ static PyType_Slot slots[] = {
     {Py_tp_clear, clear},
     {Py_tp_methods, methods},
     {Py_tp_members, members},
+    LOCK_FINALIZER_SLOT(end),
     {0, NULL},
 };
 

@@ -19,7 +19,8 @@ struct state state;
 PyTypeObject *type_add(PyObject *module, PyType_Spec *spec, const char *name)
 {
     PyObject *type = PyType_FromSpec(spec);
-    if (!type || (name && PyModule_AddObjectRef(module, name, type) < 0)) {
+    if (!type || lock_wrap(type, ((PyTypeObject *)type)->tp_methods) < 0 ||
+        (name && PyModule_AddObjectRef(module, name, type) < 0)) {
         Py_XDECREF(type);
         return NULL;
     }
@@ -104,6 +105,8 @@ static int execute(PyObject *module)
     }
     if (first)      /* it was taken out of sys.modules, and is imported again */
         return PyDict_Update(PyModule_GetDict(module), PyModule_GetDict(first));
+    if (lock_start() < 0 || lock_wrap(module, PyModule_GetDef(module)->m_methods) < 0)
+        return -1;
     if (add_texts() < 0 || add_imports() < 0 || pickles_start(module) < 0 || key_value_start() < 0 ||
         add_context_variables(module) < 0 || add_constants(module) < 0 ||
         errors_add(module) < 0 || answer_types_add(module) < 0 || manifest_type_add(module) < 0 ||
@@ -216,8 +219,8 @@ static PyMethodDef functions[] = {
 
 static PyModuleDef_Slot slots[] = {
     {Py_mod_exec, execute},
-#ifdef Py_mod_gil       /* a free-threaded Python turns its GIL on when it imports us */
-    {Py_mod_gil, Py_MOD_GIL_USED},
+#if WITHOUT_GIL
+    {Py_mod_gil, Py_MOD_GIL_NOT_USED},
 #endif
 #ifdef Py_mod_multiple_interpreters
     {Py_mod_multiple_interpreters, Py_MOD_MULTIPLE_INTERPRETERS_NOT_SUPPORTED},

@@ -99,7 +99,12 @@ static struct native_node *make(PyObject *dict)
 
 void node_leave(struct native_node *native)
 {
-    if (--native->users > 0)
+    struct lock_hold hold;      /* for deallocators */
+
+    lock_enter(&hold);
+    bool was_last = --native->users == 0;
+    lock_leave(&hold);
+    if (!was_last)
         return;
     /* Joins the loop thread, which never wants the GIL; still it may take a moment. */
     Py_BEGIN_ALLOW_THREADS
@@ -280,7 +285,7 @@ static PyObject *client_of_loop(struct node_object *self, PyObject *loop)
 {
     struct native_node *native = self->native;
     PyObject *client = native && native->fork_count == peerage_fork_count ? loop_client_of(native, loop) : NULL;
-    return Py_NewRef(client ? client : Py_None);
+    return client ? client : Py_NewRef(Py_None);
 }
 
 /* set_load_client(client or None): the LoopClient that runs the registered async loaders */

@@ -113,14 +113,24 @@ static PyObject *read_values(struct relay *r, PyObject *unused)
 
 static PyObject *is_open(struct relay *r, void *unused)
 {
+    struct lock_hold hold;
+
     (void)unused;
-    return PyBool_FromLong(r->native && peerage_relay_is_open(r->native));
+    lock_enter(&hold);
+    bool is = r->native && peerage_relay_is_open(r->native);
+    lock_leave(&hold);
+    return PyBool_FromLong(is);
 }
 
 static PyObject *node_id(struct relay *r, void *unused)
 {
+    struct lock_hold hold;
+
     (void)unused;
-    return PyLong_FromUnsignedLongLong(r->native ? peerage_relay_node_id(r->native) : 0);
+    lock_enter(&hold);
+    uint64_t id = r->native ? peerage_relay_node_id(r->native) : 0;
+    lock_leave(&hold);
+    return PyLong_FromUnsignedLongLong(id);
 }
 
 static PyObject *fileno_of(struct relay *r, PyObject *unused)

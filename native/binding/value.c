@@ -211,13 +211,15 @@ static bool pack_float(struct packing *p, PyObject *value)
     return pack_tag(p, FLOAT) && pack_bytes(p, &bits, sizeof bits);
 }
 
-static bool pack_row(struct packing *p, enum tag tag, PyObject *row)
+static bool pack_row(struct packing *p, enum tag tag, PyObject *given)
 {
-    Py_ssize_t count = PySequence_Fast_GET_SIZE(row);
-    bool packed = pack_tag(p, tag) && pack_count(p, (uint64_t)count);
+    PyObject *row = lock_steady(given);
+    Py_ssize_t count = row ? PySequence_Fast_GET_SIZE(row) : 0;
+    bool packed = row && pack_tag(p, tag) && pack_count(p, (uint64_t)count);
     for (Py_ssize_t i = 0; packed && i < count; i++)
         packed = i < PySequence_Fast_GET_SIZE(row) ? pack(p, PySequence_Fast_GET_ITEM(row, i))
                                                    : refuse(row, "it changes meanwhile");
+    Py_XDECREF(row);
     return packed;
 }
 
@@ -229,7 +231,7 @@ static bool mark_frozen(struct packing *p)
     return pack_bytes(p, &(char){0}, 1);
 }
 
-static bool pack_dict(struct packing *p, PyObject *dict)
+static bool pack_steady_dict(struct packing *p, PyObject *dict)
 {
     PyObject *key, *value;
     Py_ssize_t at = 0, count = PyDict_GET_SIZE(dict);
@@ -240,6 +242,14 @@ static bool pack_dict(struct packing *p, PyObject *dict)
         Py_DECREF(value);
     }
     return packed && (count == 0 || refuse(dict, "it changes meanwhile"));
+}
+
+static bool pack_dict(struct packing *p, PyObject *given)
+{
+    PyObject *dict = lock_steady(given);
+    bool packed = dict && pack_steady_dict(p, dict);
+    Py_XDECREF(dict);
+    return packed;
 }
 
 static bool pack_datetime(struct packing *p, PyObject *value)
@@ -473,9 +483,9 @@ static bool damaged(void)
 
 static bool take(struct unpacking *u, uint64_t bytes, const uint8_t **at)
 {
+    *at = u->at;
     if ((uint64_t)(u->end - u->at) < bytes)
         return damaged();
-    *at = u->at;
     u->at += bytes;
     return true;
 }

@@ -119,6 +119,10 @@ class _Package(ModuleType):
         return sorted({*globals(), *__all__})
 
 
+if sys.version_info[:2] == (3, 13) and "t" in sys.abiflags and sys._xoptions.get("gil", os.environ.get("PYTHON_GIL")) == "0":
+    importlib.import_module("warnings").warn(
+        "peerage may crash on Python 3.13 without the GIL: use 3.14, or leave the GIL on", RuntimeWarning, stacklevel=2)
+
 if sys.version_info >= (3, 15) and sys.get_lazy_imports() == "all":
     # Our modules register hooks when they are imported, and must not be imported in a fork hook or at exit.
     def _may_be_lazy(importer: str, *imported: Any, former: Any = sys.get_lazy_imports_filter()) -> bool:

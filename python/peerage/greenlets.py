@@ -14,6 +14,7 @@ eventlet and trio can't be used yet, and say so instead of hanging.
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import sys
 import threading
 import time
@@ -185,8 +186,13 @@ def start_thread(name: str, target: Callable[..., None], *args: Any) -> threadin
     """Start a daemon thread, a real one also with gevent."""
     make = RealThread if are_used() else threading.Thread
     thread = make(target=target, args=args, name=f"peerage-{name}", daemon=True)
-    thread.start()
+    start_apart(thread)
     return thread
+
+
+def start_apart(thread: threading.Thread | RealThread) -> None:
+    """Without the GIL, a thread inherits the context of its starter, such as a `bypass` or a transaction. Ours must not."""
+    contextvars.Context().run(thread.start)
 
 
 class HubNode:

@@ -51,7 +51,7 @@ class Inboxes:
                 self._of_thread = Inbox(self._node)
                 self._thread = threading.Thread(
                     target=_deliver, args=(self._of_thread,), name="peerage-messages", daemon=True)
-                self._thread.start()
+                greenlets.start_apart(self._thread)
             return self._of_thread
 
     def in_callback(self) -> bool:

@@ -286,7 +286,7 @@ class Node:
         if self._starter is None or not self._starter.is_alive():
             self.role.decide(self.settings.get("role"))
             self._starter = threading.Thread(target=self._start_apart, name="peerage-start")
-            self._starter.start()
+            greenlets.start_apart(self._starter)
 
     def _start_apart(self) -> None:
         try:

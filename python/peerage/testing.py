@@ -10,6 +10,7 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from . import _native, checks, node
+from ._log_lines import printable
 from ._native import Hit
 from ._values.sameness import are_same
 from .checks import Seconds
@@ -63,7 +64,7 @@ def verify() -> Iterator[None]:
     for key, value, as_stored in list(shared.values()):
         if not are_same(value, as_stored):
             raise AssertionError(
-                f"a caller has changed the readonly value of {checks.shown(key.decode(errors='replace'))}: "
+                f"a caller has changed the readonly value of {printable(key.decode(errors='replace'))}: "
                 f"{checks.shown(value)} was stored as {checks.shown(as_stored)}")
 
 

@@ -91,7 +91,7 @@ class Usage:
 
     def totals(self) -> Totals:
         loads = self.answers["load"]
-        hits = sum(self.answers.values()) - loads + sum(one.hits for one in self.quick)
+        hits = sum(list(self.answers.values())) - loads + sum(one.hits for one in self.quick)
         return Totals(hits + loads + self.misses + self.errors, hits, self.runs, self.failed, self.seconds)
 
     def take_longest(self) -> float:

@@ -11,6 +11,7 @@ import weakref
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from environment import IS_FREE_THREADED
 from random_results import Record, result_of
 from workers import until
 
@@ -211,6 +212,7 @@ def test_a_cycle_that_a_caller_has_made_is_collected_with_its_entry(cache):
     assert record() is None
 
 
+@pytest.mark.skipif(IS_FREE_THREADED, reason="the walk leaves out what other threads may be using")
 def test_a_pickle_with_cycles_is_charged_whole(peers, cache):
     def family():
         children = [{"name": str(n)} for n in range(1000)]

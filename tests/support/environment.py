@@ -1,9 +1,11 @@
 """The environment for a process of a test, without the PEER_ variables of the shell."""
 
 import os
+import sys
 
 # PEER_TIMEOUT of the tests' nodes. With the default, a node that waits for the CPU looks silent, and keys load twice.
 PATIENT_S = 2
+IS_FREE_THREADED = "t" in sys.abiflags and sys.version_info >= (3, 14)      # peerage leaves the GIL off there
 
 
 def clean_environment():

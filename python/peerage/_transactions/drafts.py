@@ -143,7 +143,7 @@ class Draft:
 
     def keep(self, made: Mapping[Place, list[Item]]) -> set[Place]:
         """Give the transactions the results that others must not get now, and end their loads. Returns the places."""
-        read = {one: since for one, since in tuple(self._read.items()) if one.library in self._terms.transactions}
+        read = {one: since for one, since in list(self._read.items()) if one.library in self._terms.transactions}
         writers = {one for one in read if one.has_changes() and not one.has_committed and self._is_callers(one)}
         kept: set[Place] = set()
         for place, items in made.items():

@@ -20,7 +20,7 @@ finders: list[Callable[[], None]] = []
 
 def watch() -> bool:
     """Watch those that the program has imported. True: that has only just begun for one of them."""
-    new = [module for module in tuple(_unwatched) if module in sys.modules]
+    new = [module for module in list(_unwatched) if module in sys.modules]
     for module in new:
         if library := _unwatched.get(module):
             importlib.import_module(f"{__package__}.{library}")

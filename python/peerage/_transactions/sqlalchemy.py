@@ -99,7 +99,7 @@ class _Begun(Transaction):
 
     def adopt_strays(self) -> None:
         if self.writes and strays and strays[-1][0] > self.number:
-            self.invalidations += [invalidation for number, invalidation in tuple(strays) if number > self.number]
+            self.invalidations += [invalidation for number, invalidation in strays.copy() if number > self.number]
 
 
 def _modified(row: Any) -> dict[str, Any]:

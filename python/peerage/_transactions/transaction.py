@@ -335,7 +335,7 @@ def invalidators(terms: Terms) -> list[Transaction]:
     """Those of the caller's transactions that have invalidated something. Quick while this process has none."""
     if not (invalidating and terms.transactions):
         return []
-    invalidating.difference_update([one for one in tuple(invalidating) if not one.is_open()])
+    invalidating.difference_update([one for one in list(invalidating) if not one.is_open()])
     return [one for one in current(terms.transactions) if one.invalidations]
 
 

@@ -20,7 +20,7 @@ from .. import checks
 from .._config.environment import warn_once
 from .._native import Error
 from ..checks import Seconds
-from ..greenlets import Wakeup, call_in_main
+from ..greenlets import Wakeup, call_in_main, start_apart
 from ..loops import in_loop
 from ..node import DRAIN_S
 from ..processes._shutdown import shutdown
@@ -93,7 +93,7 @@ class Schedules:
             log.error("%s() could not be scheduled: %s", name, error)
             return
         if self._started.setdefault((os.getpid(), name), schedule) is schedule:
-            schedule.thread.start()
+            start_apart(schedule.thread)
             atexit.unregister(self.close)
             atexit.register(self.close, DRAIN_S)        # the newest comes first: before the leases and the node end
 

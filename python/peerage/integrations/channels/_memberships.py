@@ -44,7 +44,7 @@ class Memberships:
                     self.end(*name)
 
     def close(self) -> None:
-        for name in tuple(self.own):
+        for name in list(self.own):
             self.end(*name)
 
     def holders(self, group: str, channel: str) -> dict[str, float]:

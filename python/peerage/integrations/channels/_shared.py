@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from channels.exceptions import ChannelFull  # type: ignore[import-untyped]
 
 from ... import _native
+from ...greenlets import start_apart
 from ...presence import Here
 from ._memberships import Memberships
 
@@ -45,7 +46,7 @@ class SharedChannels:
     def close(self) -> None:
         self._unread = set()
         self._memberships.close()
-        for channel in tuple(self._reading):
+        for channel in list(self._reading):
             self._stop_reading(channel)
 
     async def receive(self, channel: str) -> bytes:
@@ -96,7 +97,7 @@ class SharedChannels:
                 is_first = not self._unread
                 self._unread.add(channel)
                 if is_first:        # the event loop of a sync view ends with its call, so this needs a thread
-                    threading.Thread(target=self._forward, name="peerage-channels", daemon=True).start()
+                    start_apart(threading.Thread(target=self._forward, name="peerage-channels", daemon=True))
 
     def _send_away(self, channel: str, content: bytes) -> bool:
         readers = self._readers.keys(channel)
@@ -109,7 +110,7 @@ class SharedChannels:
         while self._unread:
             time.sleep(FORWARD_S)
             with self._lock:
-                for channel in tuple(self._unread):
+                for channel in list(self._unread):
                     try:
                         self._forward_from(channel)
                     except _native.ClosedError:         # the peer layer may start again
@@ -160,7 +161,7 @@ class SharedChannels:
             self._memberships.announce(group, channel, time.time())
             if not self._is_keeping_up:
                 self._is_keeping_up = True
-                threading.Thread(target=self._keep_up, name="peerage-channels", daemon=True).start()
+                start_apart(threading.Thread(target=self._keep_up, name="peerage-channels", daemon=True))
 
     def leave(self, group: str, channel: str) -> None:
         with self._lock:
@@ -168,7 +169,7 @@ class SharedChannels:
 
     def read_in_groups(self) -> set[str]:
         """The channels that this process reads, and that are in a group."""
-        return {channel for _, channel in tuple(self._memberships.own) if channel in self._reading}
+        return {channel for _, channel in list(self._memberships.own) if channel in self._reading}
 
     def _keep_up(self) -> None:
         """A sync view has no event loop between its calls, but must hear of a discard."""

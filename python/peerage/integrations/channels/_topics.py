@@ -122,7 +122,7 @@ class Topics:
 
     def close(self) -> None:
         with self._lock:
-            for topic in tuple(self._open):
+            for topic in list(self._open):
                 self.unsubscribe(topic)
             self.arrivals.close()
             for loop in self._loops:

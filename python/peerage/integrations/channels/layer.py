@@ -165,7 +165,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
 
     def _sweep(self, loop: asyncio.AbstractEventLoop) -> None:
         """Free the expired messages that nobody will receive."""
-        for channel in tuple(self._silent):
+        for channel in list(self._silent):
             if (mailbox := self.channels.get(channel)) is not None:
                 mailbox.expire()
         self._sweeper = loop if self._silent else None
@@ -179,7 +179,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
             if time.monotonic() < since + self.expiry:
                 return
             del self._silent[channel]
-            for group in tuple(self._mailbox(channel).groups):
+            for group in list(self._mailbox(channel).groups):
                 await self.group_discard(group, channel)
             self.channels.pop(channel, None)
 
@@ -248,7 +248,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
     def _members(self, group: str) -> tuple[Mailbox, ...]:
         if self.group_expiry is not None:
             oldest = time.monotonic() - self.group_expiry
-            for channel in tuple(self.groups.get(group, ())):
+            for channel in list(self.groups.get(group, ())):
                 if self._joined.get((group, channel), oldest) < oldest:
                     self._leave(group, channel)
         return tuple(self.groups.get(group, {}).values())
@@ -284,7 +284,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
             self._shared.leave(what, channel)
 
     def _miss(self) -> None:
-        for channel, mailbox in tuple(self.channels.items()):
+        for channel, mailbox in list(self.channels.items()):
             if "!" in channel:
                 mailbox.miss()
         for channel in self._shared.read_in_groups():
