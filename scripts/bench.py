@@ -44,6 +44,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "ordinary_hit": local.ordinary_hit,
     "result_hit": local.result_hit,
     "table_route": local.table_route,
+    "thread_hits": local.thread_hits,
     "invalidate_all": invalidation.invalidate_all,
     "page_hit": page_hits.page_hit,
     "page_request": page_requests.page_request,

@@ -1,4 +1,5 @@
-# The steps of .ci/run on the systems we support, the oldest and newest Python, and the two commands from a clean tree.
+# The steps of .ci/run on the systems we support, the oldest, newest and a free-threaded Python, and the two
+# commands from a clean tree.
 name: test
 on:
   push:
@@ -41,7 +42,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: ["3.10", "3.15", lowest]
+        target: ["3.10", "3.15", 3.14t, lowest]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:

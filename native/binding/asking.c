@@ -68,7 +68,8 @@ static PyObject *take_searched(struct native_node *native, struct span key, stru
     } else if (answer_is_manifest(a)) {
         value = manifest_new(a->at, a->bytes);
     } else if (search->found.object || search->found.is_wanted) {
-        value = kept_value(native, &(struct kept_source){key, span_of(a->at, a->bytes), (uint8_t)a->value_type}, search);
+        struct kept_source source = {key, span_of(a->at, a->bytes), (uint8_t)a->value_type};
+        value = kept_value(native, &source, search);
     } else {
         value = value_decode(a->value_type, a->at, a->bytes, search->reader.may_unpickle);
         if (value && a->value_type == PEERAGE_BYTES && a->blob && a->bytes >= ALIAS_BYTES_MIN) {

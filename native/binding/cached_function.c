@@ -166,8 +166,11 @@ static PyObject *hit_of_method(struct cached_function *f, PyObject *const *args,
         return NULL;
     PyObject *here = Py_XNewRef(recall(f, native->p, args[0]));
     struct span key = here ? SPAN_NONE : whole_key(f, args[0], room);
-    if (key.bytes && (here = answer_here(native, key.at, key.bytes, reading_of_call(f, args + count, kwnames), &answer)))
-        remember(f, args[0], &answer);
+    if (key.bytes) {
+        here = answer_here(native, key.at, key.bytes, reading_of_call(f, args + count, kwnames), &answer);
+        if (here)
+            remember(f, args[0], &answer);
+    }
     f->hits += here != NULL;
     return here;
 }

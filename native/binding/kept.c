@@ -64,7 +64,8 @@ static bool guards_hold(const struct kept_result *k)
     for (Py_ssize_t i = 0; k->guards && i < PyTuple_GET_SIZE(k->guards); i++) {
         PyObject *guard = PyTuple_GET_ITEM(k->guards, i);
         /* The keys are text, so this can't fail. What it borrows is only compared. */
-        if (PyDict_GetItemWithError(PyTuple_GET_ITEM(guard, 0), PyTuple_GET_ITEM(guard, 1)) != PyTuple_GET_ITEM(guard, 2))
+        PyObject *now = PyDict_GetItemWithError(PyTuple_GET_ITEM(guard, 0), PyTuple_GET_ITEM(guard, 1));
+        if (now != PyTuple_GET_ITEM(guard, 2))
             return false;
     }
     return true;

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import statistics
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 from .measure import Row, Size, best_of, row_of, tight, time_tight
 from .nodes import KB56, value_of
@@ -63,6 +65,23 @@ def local_hit_decorated(size: Size) -> Iterator[Row]:
     row = row_of("local_hit_decorated", "ns", timed, "cachebox", 1.0)
     row.against = best_of(row.others)
     yield row
+
+
+def thread_hits(size: Size) -> Iterator[Row]:
+    """Threads that do nothing but hit one decorated function."""
+    import cachebox
+
+    def square(number):
+        return number * number
+
+    loops = {"ours": tight("f(7)", f=_alone().cache(ttl=3600).cached(square)),
+             "cachebox": tight("f(7)", f=cachebox.cached(cachebox.TTLCache(1000, 3600))(square))}
+    for count in 1, 2:
+        with ThreadPoolExecutor(count) as threads:
+            timed = time_tight({who: lambda hits, loop=loop, count=count: list(threads.map(loop, [hits // count] * count))
+                                for who, loop in loops.items()}, size.calls(100_000, 20), size, 1)
+        ours, theirs = (1e9 / statistics.median(timed[who]) for who in loops)
+        yield Row(f"thread_hits_{count}", "hits/s", ours, {"cachebox": theirs}, "cachebox", ratio_is=theirs / ours)
 
 
 def ordinary_hit(size: Size) -> Iterator[Row]:

@@ -1,8 +1,8 @@
 """The rows `result_hit_*` and `table_route`: local hits with the results that applications have, in CPU time.
 
-The rivals are used as their manuals show. cachetools returns the same object to every caller. So does cachebox, apart from
-a shallow copy of a dict or list. So the faster of the two is the baseline of `readonly=True` and of immutable results. By
-default each of our callers gets its own, and the baseline is unpickling, which Django's local-memory cache does.
+The rivals are used as their manuals show. cachetools returns the same object to every caller. So does cachebox, apart
+from a shallow copy of a dict or list. So the faster of the two is the baseline of `readonly=True` and of immutable
+results. By default each of our callers gets its own, and the baseline is unpickling, as in Django's local-memory cache.
 """
 
 from __future__ import annotations
@@ -141,7 +141,8 @@ def _application(table: Function, is_async: bool) -> Callable[[int], Any]:
 
     async def ask(requests: int) -> None:
         for _ in range(requests):
-            await app({"type": "http", "method": "GET", "path": "/old/42", "query_string": b"", "headers": []}, receive, send)
+            scope = {"type": "http", "method": "GET", "path": "/old/42", "query_string": b"", "headers": []}
+            await app(scope, receive, send)
 
     return ask
 

@@ -16,7 +16,8 @@ from .verbs import LIMITS, WORKERS
 UNMEASURED = "–"
 UNITS = {"us": " µs", "us CPU": " µs", "us per entry": " µs", "ns": " ns", "ms": " ms", "ms more": " ms", "s": " s",
          "KB": " KB", "MB": " MB", "MiB": " MiB", "bytes": " B", "bytes per entry": " B", "requests/s": "/s",
-         "writes/s": "/s", "% hits": "%", "% of a core": "%", "% of subscriptions": "%"}
+         "writes/s": "/s", "hits/s": "/s",
+         "% hits": "%", "% of a core": "%", "% of subscriptions": "%"}
 
 
 class Table(NamedTuple):
@@ -84,10 +85,12 @@ TABLES = {
         **{heading: f"result_hit_{{}}:{who}" for heading, who in (BASELINE | {"ratio": "ratio"}).items()},
         "ratio, full cache": "result_hit_full_{}:ratio"
     }, {**{f"{label}{', readonly' * bool(suffix)}": name + suffix for suffix in ("", "_readonly") for label, name in (
-            ("50 dicts", "dicts"), ("50 dataclasses", "dataclasses"), ("50 models", "models"), ("a dict of 10,000", "table"))},
+            ("50 dicts", "dicts"), ("50 dataclasses", "dataclasses"), ("50 models", "models"),
+            ("a dict of 10,000", "table"))},
         "a frozenset of 10,000": "frozenset", "50 tuples": "tuples", "text of 56 KB": "text"}),
     "table_route": Table("table_route", {"peerage, readonly": "ours", "peerage": "ours default"} | {
         who: who for who in ("cachebox", "cachetools", "a constant")}, {"a request": "table_route"}),
+    "thread_hits": Table("thread_hits", beside("cachebox"), {"one thread": "thread_hits_1", "two": "thread_hits_2"}),
     "invalidate_all": Table("invalidate_all", {"a million results": "ours", "1,000 results": "against"}, {
         "one call": "invalidate_all"}),
     "cached_many": Table("cached_many", BASELINE, {

@@ -31,7 +31,8 @@ page(0)
 before, pages, calls = resident("VmRSS"), range(3000), 30_000
 for n in random.Random(1).choices(pages, [1 / (n + 1) for n in pages], k=calls):
     page(n)
-print(json.dumps({{"growth": resident("VmHWM") - before, "hit_ratio": page.cache_info().local / calls, **peers.stats()}}))
+print(json.dumps({{"growth": resident("VmHWM") - before, "hit_ratio": page.cache_info().local / calls,
+                  **peers.stats()}}))
 """
 
 
@@ -53,7 +54,8 @@ def test_a_cache_full_of_records_keeps_its_bound():
 
 @pytest.mark.quick
 @pytest.mark.parametrize("make", [
-    lambda: [{} for _ in range(2000)], lambda: [set() for _ in range(2000)], lambda: [b"%1000d" % n for n in range(200)],
+    lambda: [{} for _ in range(2000)], lambda: [set() for _ in range(2000)],
+    lambda: [b"%1000d" % n for n in range(200)],
     lambda: {str(n): [n / 2, (n + 300,)] for n in range(2000)}, lambda: frozenset(map(str, range(5000)))])
 def test_a_result_is_charged_what_it_takes(peers, cache, make):
     cache.set("a", make())

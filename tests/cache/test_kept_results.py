@@ -1,4 +1,7 @@
-"""Hot results stay unpacked, and each caller still gets its own. KEPT_SEEDS=20000 and KEPT_HITS=1000000 make long runs."""
+"""Hot results stay unpacked, and each caller still gets its own.
+
+KEPT_SEEDS=20000 and KEPT_HITS=1000000 make long runs.
+"""
 
 import asyncio
 import gc

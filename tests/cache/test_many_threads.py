@@ -1,4 +1,7 @@
-"""Threads use everything at once. On a free-threaded Python they do so without the GIL. SOAK_SECONDS=600 is a long run."""
+"""Threads use everything at once. On a free-threaded Python they do so without the GIL.
+
+SOAK_SECONDS=600 makes a long run, also with a GIL.
+"""
 
 import json
 import os
@@ -13,9 +16,10 @@ from workers import DEADLINE_S
 import peerage
 from peerage.greenlets import start_thread
 
-SECONDS = float(os.environ.get("SOAK_SECONDS", "1"))
+SECONDS = float(os.environ.get("SOAK_SECONDS", "10"))
 
 
+@pytest.mark.skipif(not IS_FREE_THREADED and "SOAK_SECONDS" not in os.environ, reason="needs a free-threaded Python")
 @pytest.mark.timeout(SECONDS + 300)
 def test_eight_threads_on_two_workers_get_no_wrong_answer(spawn, peer_env, root, tmp_path):
     (folder := tmp_path / "soak").mkdir()

@@ -183,7 +183,7 @@ def test_verify_finds_no_change_where_there_is_none(peers):
 
 def test_a_result_that_is_too_large_logs_one_line(caplog):
     peers = peerage.Peers(cache_bytes=1 << 20)
-    cached = peers.cache("tables").cached(name="f", readonly=True)(lambda n: [{} for _ in range(5000)])     # packed: 10 KB
+    cached = peers.cache("tables").cached(name="f", readonly=True)(lambda n: [{}] * 5000)      # 10 KB when packed
     assert all(cached(n) is not cached(n) for n in (1, 2) * 3) and cached.cache_info().load == 2
     assert caplog.text.count('Cache "tables" has a readonly value that is too large to keep') == 1
     assert peers.stats()["kept_bytes"] < 1000

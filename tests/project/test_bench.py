@@ -64,10 +64,10 @@ def test_the_benchmark_prints_the_rows_of_one_process():
 def test_the_benchmark_compares_results_with_rivals_as_their_manuals_show():
     for needed in ("cachebox", "cachetools", "fastapi"):
         pytest.importorskip(needed)
-    rows = rows_of("--only", "result_hit", "--only", "table_route")
+    rows = rows_of("--only", "result_hit", "--only", "table_route", "--only", "thread_hits")
     for row in rows.values():
         check_row(row)
-    assert len(rows) == 23 and rows["result_hit_models"]["against"] == "unpickling"
+    assert len(rows) == 25 and rows["result_hit_models"]["against"] == "unpickling"
     assert set(rows["result_hit_full_table_readonly"]["others"]) == {"cachebox", "cachetools"}
 
 

@@ -23,7 +23,8 @@ assert cached.cache_info().load == {count}
 def test_hits_equal_those_of_0_4(count=100):
     old, new = (
         subprocess.check_output(
-            python(release, PROGRAM.format(count=count, hits=hits)), env=clean_environment(), cwd=ROOT / "tests/support", text=True
+            python(release, PROGRAM.format(count=count, hits=hits)), env=clean_environment(),
+            cwd=ROOT / "tests/support", text=True
         ).splitlines()
         for release, hits in ((V0_4, 0), (PRESENT, 30))
     )

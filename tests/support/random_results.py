@@ -108,9 +108,9 @@ def result(chance, depth=4):
     a, b = result(chance, depth - 1), result(chance, depth - 1)
     key, other = hashable(chance, 2), hashable(chance, 2)
     return chance.choice([
-        [], {}, [a, b], (a, b), {"a": a, "b": b}, {key: a, other: b}, {key, other}, Pair(a, b), OpenPair(a, b), Point(a, b),
-        Record(a, b), Frozen(a), Slotted(a, b), Restored(a), Attrs(a, b), Model(a=a, extra=b), Row([a, b]),
-        collections.OrderedDict(a=a, b=b), collections.defaultdict(list, a=a), collections.deque([a, b]),
+        [], {}, [a, b], (a, b), {"a": a, "b": b}, {key: a, other: b}, {key, other}, Pair(a, b), OpenPair(a, b),
+        Point(a, b), Record(a, b), Frozen(a), Slotted(a, b), Restored(a), Attrs(a, b), Model(a=a, extra=b),
+        Row([a, b]), collections.OrderedDict(a=a, b=b), collections.defaultdict(list, a=a), collections.deque([a, b]),
         SimpleNamespace(a=a, b=b)])
 
 

@@ -22,7 +22,8 @@ import peerage
 
 THREADS = 8
 SECONDS, FOLDER = float(sys.argv[1]), Path(sys.argv[2])
-cache, shared, rooms = peerage.cache("soak", ttl=3600), peerage.cache("soak", ttl=3600, readonly=True), peerage.bus("soak")
+cache, shared = peerage.cache("soak", ttl=3600), peerage.cache("soak", ttl=3600, readonly=True)
+rooms = peerage.bus("soak")
 truth = collections.Counter()       # by thread: the database behind `current`
 restless = {"list": [], "dict": {}}     # all threads change these while others pack them
 wrong = []

@@ -98,7 +98,8 @@ enum kept_verdict local_hits_keep(peerage *p, const struct kept_source *source, 
     if (shell_is_foreign(p))
         return KEPT_MISSED;
     pthread_mutex_lock(&p->lock);
-    enum kept_verdict verdict = kept_add(store_of(p), source, reader, &(struct kept_object){object, bytes, item_release});
+    struct kept_object given = {object, bytes, item_release};
+    enum kept_verdict verdict = kept_add(store_of(p), source, reader, &given);
     /* Chores would not do: a process that only hits may never come to them. */
     for (;;) {
         bool has_more = kept_trim(store_of(p));

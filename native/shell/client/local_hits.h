@@ -16,6 +16,7 @@ int local_hits_get(peerage *, struct span key, struct peerage_answer *, struct k
 /* The search for a value that any other call has answered with. */
 void local_hits_search(peerage *, const struct kept_source *, struct kept_search *);
 /* kept_add. The object is released as peerage_set_release says. */
-enum kept_verdict local_hits_keep(peerage *, const struct kept_source *, struct kept_reader, void *object, size_t bytes);
+enum kept_verdict local_hits_keep(peerage *, const struct kept_source *, struct kept_reader, void *object,
+                                  size_t bytes);
 
 #endif

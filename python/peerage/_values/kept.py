@@ -51,7 +51,8 @@ def _is_hashable(value: Any) -> bool:
 def guards(builders: Any, classes: list[type]) -> tuple[Guard, ...]:
     """They hold until decoding would find other classes in the place of these."""
     found = [guard for cls in classes for guard in _guards_of_module(cls)]
-    found += [(builders.classes, name, builders.classes[name]) for name in map(builders.fingerprints.get, classes) if name]
+    annotated = filter(None, map(builders.fingerprints.get, classes))
+    found += [(builders.classes, name, builders.classes[name]) for name in annotated]
     return tuple({(id(names), name): (names, name, held) for names, name, held in found}.values())
 
 
