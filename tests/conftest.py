@@ -8,6 +8,7 @@ import compileall
 import contextlib
 import fcntl
 import gc
+import itertools
 import os
 import secrets
 import signal
@@ -15,13 +16,15 @@ import subprocess
 import sys
 from pathlib import Path
 
+import parts
 import pytest
+import rig.workers
+from chromium import open_page  # noqa: F401
+from rig import PATIENT_S, Ports, Process, Server, Worker, new_fleet, settled, started
+from rig.redis_server import PROGRAM, RedisServer
+from rig.workers import COMMAND
 
-sys.path.insert(0, str(Path(__file__).parent / "support"))
-import parts  # noqa: E402
-from chromium import open_page  # noqa: E402, F401
-from environment import PATIENT_S, clean_environment  # noqa: E402
-from ports import Ports  # noqa: E402
+sys.modules["workers"] = rig.workers    # the same classes under both names
 
 # If a shell runs the tests in the background, SIGINT is ignored. Tests of Ctrl-C need the usual handler.
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
@@ -43,7 +46,7 @@ def pytest_ignore_collect(collection_path, config):
 def pytest_sessionstart():
     """With PYTHONDONTWRITEBYTECODE, each of the tests' processes would compile the package anew."""
     if "PYTEST_XDIST_WORKER" not in os.environ:
-        for folder in "python", "tests/support":
+        for folder in "python", "scripts/rig", "tests/support":
             compileall.compile_dir(ROOT / folder, quiet=2)
 
 
@@ -170,57 +173,62 @@ def unix_sockets(request):
 def peer_env(secret, label, base_port, unix_sockets):
     """peer_env(**changes) -> the environment for a node of this test. A change to None removes the
     variable."""
-
-    def make(**changes):
-        environment = clean_environment() | {
-            "ENABLE_PEERS": "true",
-            "PEER_SECRET": secret,
-            "PEER_LABEL": label,
-            "PEER_PORT": str(base_port),
-            "PEER_PORT_RANGE": "16",
-            "PEER_LISTEN": "127.0.0.1",
-            "PEER_ADVERTISE_ADDR": "127.0.0.1",
-            "PEER_UNIX_SOCKETS": unix_sockets,
-            "PEER_TIMEOUT": str(PATIENT_S),
-        }
-        for name, value in changes.items():
-            if value is None:
-                environment.pop(name, None)
-            else:
-                environment[name] = str(value)
-        return environment
-
-    return make
+    env = {"PEER_SECRET": secret, "PEER_LABEL": label, "PEER_PORT_RANGE": 16, "PEER_UNIX_SOCKETS": unix_sockets,
+           "PEER_TIMEOUT": PATIENT_S}
+    return lambda **changes: new_fleet(base_port, **env | changes)
 
 
 @pytest.fixture
-def spawn(tmp_path):
-    """spawn(arguments, env=..., **popen) -> Popen. Its output goes to the file `process.log`. After the test
-    it is killed, with its children."""
-    started = []
+def stack():
+    with contextlib.ExitStack() as made:
+        yield made
 
-    def start(arguments, **options):
-        log = tmp_path / f"process-{len(started)}.log"
-        with open(log, "wb") as out:
-            process = subprocess.Popen(
-                [str(argument) for argument in arguments],
-                stdin=options.pop("stdin", subprocess.DEVNULL),
-                stdout=options.pop("stdout", out),
-                stderr=options.pop("stderr", subprocess.STDOUT),
-                start_new_session=True,
-                **options,
-            )
-        process.log = log
-        started.append(process)
+
+@pytest.fixture
+def spawn(request, tmp_path):
+    """spawn(command, env=..., **popen) -> Process. Its output goes to the file `process.log`. After the test
+    it is killed, with its children."""
+    numbers = itertools.count()
+
+    def start(command, kind=Process, **options):
+        log = tmp_path / f"process-{next(numbers)}.log"
+        options = {"stderr": subprocess.STDOUT, "start_new_session": True} | options
+        process = kind(command, log=log, path=request.path.parent, **options)
+        request.addfinalizer(process.close)
         return process
 
-    yield start
-    for process in started:
-        try:
-            os.killpg(process.pid, signal.SIGKILL)
-        except ProcessLookupError:
-            pass
-        process.wait()
+    return start
+
+
+@pytest.fixture
+def serve(peer_env, spawn, ports, tmp_path):
+    """serve(command, **changes to the environment) -> Server. It runs in tmp_path, on the next port for the web."""
+    free = itertools.count(ports.base + 30, -1)
+
+    def start(command, port=None, **changes):
+        port = port or next(free)
+        return spawn(command, Server, port=port, env=peer_env(WEB_LISTEN=f"127.0.0.1:{port}", **changes), cwd=tmp_path)
+
+    return start
+
+
+@pytest.fixture
+def gunicorn(serve):
+    """gunicorn(application, worker class, workers, *options, **changes) -> a Server with the configuration of deploy/."""
+
+    def start(application, kind, workers, *options, **changes):
+        return serve(["gunicorn", "-c", ROOT / "deploy/gunicorn.conf.py", *options],
+                     APPLICATION=application, WORKER_CLASS=kind, WEB_CONCURRENCY=workers, **changes)
+
+    return start
+
+
+@pytest.fixture
+def redis(ports, tmp_path):
+    if PROGRAM is None:
+        pytest.skip("no redis-server")
+    with contextlib.closing(RedisServer(ports.base + ports.count - 1, tmp_path)) as server:
+        yield server
 
 
 @pytest.fixture(scope="session")
@@ -252,32 +260,25 @@ def native_build():
 
 
 @pytest.fixture
-def worker(peer_env, tmp_path):
+def launch(request, ports, tmp_path):
+    """launch(env, command) -> Worker. It is ended after the test, while the test still has its ports."""
+    numbers = itertools.count()
+
+    def make(env, command=COMMAND):
+        made = Worker(env, tmp_path / f"worker-{next(numbers)}.log", command, request.path.parent)
+        request.addfinalizer(made.end)
+        return made
+
+    return make
+
+
+@pytest.fixture
+def worker(peer_env, launch):
     """worker(**changes to the environment) -> Worker: a process with a node that is not started yet."""
-    from workers import Worker
-
-    made = []
-
-    def make(**changes):
-        made.append(Worker(peer_env(**{"PEER_ROLE": "worker", **changes}), tmp_path / f"worker-{len(made)}.log"))
-        return made[-1]
-
-    yield make
-    for one in made:
-        one.end()
+    return lambda command=COMMAND, **changes: launch(peer_env(**{"PEER_ROLE": "worker", **changes}), command)
 
 
 @pytest.fixture
 def fleet(worker):
     """fleet(count, **changes) -> workers that have started and see each other."""
-    from workers import joined, until
-
-    def make(count, **changes):
-        workers = [worker(**changes) for _ in range(count)]
-        for started in [one.ask("astart") for one in workers]:
-            started.result(60)
-        joined(workers)
-        until(lambda: not any(one("stats")["rebalancing"] for one in workers), what="the workers did not settle")
-        return workers
-
-    return make
+    return lambda count, **changes: settled(started([worker(**changes) for _ in range(count)]))

@@ -3,29 +3,23 @@ that the shop itself does not make, or anything that belongs to another user, la
 
 import concurrent.futures
 import contextlib
-import http.client
 import json
-import os
 import random
-import subprocess
-import sys
 import time
 from pathlib import Path
 
 import pytest
-from postgres import PROGRAM, Postgres
-from workers import until
-
-sys.path.append(str(Path(__file__).parent))
-from shop import DAYS, TENANTS, USERS, expected  # noqa: E402
+from rig import output_of, until
+from rig.postgres import PROGRAM, Postgres
+from shop import DAYS, TENANTS, USERS, expected
 
 REQUESTS = 1000
 
 
 class Shop:
-    def __init__(self, port, log, runs):
-        self.port, self.log, self.runs = port, log, runs
-        until(lambda: log.read_text().count("Peer layer on") == 4, what="the shop did not open")
+    def __init__(self, server, runs):
+        self.server, self.runs = server, runs
+        server.await_log("Peer layer on", 4)
         self.answered = 0
         self.unknown = []           # visits whose page is an error, which is not stored
         self.wrong = []             # when each began and ended, and what came
@@ -37,7 +31,7 @@ class Shop:
             list(threads.map(self.visit, range(REQUESTS)))
         # A page lives for a second, so a slow machine makes it more often.
         needed = len(self.unknown) + len(TENANTS) * USERS * len(DAYS) * (time.monotonic() - begun + 1)
-        until(lambda: self.log.read_text().count("Booting worker") > 5, what="too few workers were replaced")
+        until(lambda: self.server.logged("Booting worker") > 5, what="too few workers were replaced")
         assert 0 < self.runs.stat().st_size < max(REQUESTS / 2, needed), "the workers did not share their pages"
 
     def visit(self, seed):
@@ -53,36 +47,19 @@ class Shop:
         self.answered += 1
 
     def get(self, tenant, number, language):
-        """When a worker ends, gunicorn resets connections that it has accepted but not read. A load balancer
-        would ask again, and so does this test."""
-        headers = {"tenant": tenant, "accept-language": language}
-        for attempt in range(4):
-            connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=20)
-            with contextlib.closing(connection):
-                try:
-                    connection.request("GET", f"/user/{number}", headers=headers)
-                    answer = connection.getresponse()
-                    return answer.status, answer.read()
-                except OSError:
-                    if attempt == 3:
-                        raise
+        answer = self.server.get(f"/user/{number}", headers={"tenant": tenant, "accept-language": language}, attempts=4)
+        return answer.status, answer.body
 
 
 @pytest.fixture
-def open_shop(spawn, peer_env, ports, root, tmp_path):
+def open_shop(gunicorn, peer_env, tmp_path):
     """open_shop(name, database, worker class) -> Shop"""
 
     def start(name, database="", kind="gthread"):
-        port, runs = ports.base + 30, tmp_path / "runs"
-        env = peer_env(
-            APPLICATION=f"{name}:app", WORKER_CLASS=kind, WEB_LISTEN=f"127.0.0.1:{port}", WEB_CONCURRENCY="4",
-            GUNICORN_CMD_ARGS="--threads=4", MAX_REQUESTS="150", TEST_DATABASE=database, TEST_RUNS=runs,
-            PYTHONPATH=os.pathsep.join([str(Path(__file__).parent), *filter(None, sys.path)]))
+        env = {"TEST_DATABASE": database, "TEST_RUNS": tmp_path / "runs"}
         if database:
-            subprocess.run([sys.executable, "-c", f"import {name}; {name}.fill()"], env=env, check=True)
-        server = spawn([sys.executable, "-m", "gunicorn", "-c", root / "deploy/gunicorn.conf.py"],
-                       env=env, cwd=tmp_path)
-        return Shop(port, server.log, runs)
+            output_of("-c", f"import {name}; {name}.fill()", env=peer_env(**env), cwd=Path(__file__).parent)
+        return Shop(gunicorn(f"{name}:app", kind, 4, "--threads", 4, MAX_REQUESTS=150, **env), env["TEST_RUNS"])
 
     return start
 

@@ -3,18 +3,16 @@ no more harm than docs/dev/THREATS.md says."""
 
 import itertools
 import os
-import subprocess
 import sys
 import time
-from pathlib import Path
 
 import pytest
-from attack_fleet import Attacked, Datagrams
+from rig import until
+from rig.attack_fleet import Attacked, Datagrams
 from attacker import (
     ALIVE, CHALLENGE, DEAD, JOIN, LEFT, MISS, NEWS, PEEK, PING, PROOF, RELAY, SUSPECT, VALUE, Rogue, gossip,
     random_id, sized, update,
 )  # fmt: skip
-from workers import until
 
 NOBODY = bytes(12)      # part of a join: it knows 0 members, and the digest of their list is 0
 
@@ -267,12 +265,11 @@ def test_the_second_node_with_one_address_is_not_admitted(tmp_path):
 
 
 LOOPBACK = """
-import sys, time
-sys.path.insert(0, {tests!r})
+import time
 from pathlib import Path
-from attack_fleet import *
 from attacker import *
-from workers import until
+from rig import until
+from rig.attack_fleet import *
 with Attacked(Path({folder!r}), PEER_LISTEN="0.0.0.0", PEER_ADVERTISE_ADDR="10.9.8.7") as fleet:
     assert all(m["address"].startswith("10.9.8.7:") for m in fleet.honest("members"))
     me = fleet.identity()
@@ -294,15 +291,12 @@ with Attacked(Path({folder!r}), PEER_LISTEN="0.0.0.0", PEER_ADVERTISE_ADDR="10.9
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces need root")
-def test_a_loopback_address_from_another_host_is_refused(tmp_path):
+def test_a_loopback_address_from_another_host_is_refused(spawn, tmp_path):
     """Every node that believed it would talk to itself."""
-    program = LOOPBACK.format(tests=str(Path(__file__).parents[1] / "support"), folder=str(tmp_path))
-    done = subprocess.run(
+    process = spawn(
         ["unshare", "--net", "sh", "-c",
          'ip link set lo up && ip link add d0 type veth peer name d1 && ip link set d0 up && '
          'ip link set d1 up && ip addr add 10.9.8.7/24 dev d0 && exec "$0" -c "$1"',
-         sys.executable, program],
-        env=dict(os.environ), text=True, timeout=90, stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-    )  # fmt: skip
-    assert done.stdout.strip().endswith("refused"), done.stdout
+         sys.executable, LOOPBACK.format(folder=str(tmp_path))])
+    process.wait(90)
+    assert process.log.read_text().strip().endswith("refused"), process.log.read_text()

@@ -1,7 +1,6 @@
 """Forked children. A child forgets the node that it inherited, and becomes a node of its own when it first
 uses the cache. The parent goes on as before."""
 
-from pathlib import Path
 import os
 import signal
 import socket
@@ -10,7 +9,7 @@ import sys
 import threading
 import time
 
-from workers import a_key_of, until
+from rig import a_key_of, until
 
 import peerage
 
@@ -46,7 +45,7 @@ def test_a_child_forked_after_the_start_becomes_a_node_of_its_own(fleet):
     assert next(m["address"] for m in parent("members") if m["self"]) == mine
 
 
-def test_the_port_of_a_killed_node_closes_although_its_child_lives(fleet, peer_env, tmp_path):
+def test_the_port_of_a_killed_node_closes_although_its_child_lives(spawn, fleet, peer_env, tmp_path):
     """The child has closed the sockets that it inherited."""
     (other,) = fleet(1)
     program = (
@@ -59,22 +58,15 @@ def test_the_port_of_a_killed_node_closes_although_its_child_lives(fleet, peer_e
         "    os._exit(0)\n"
         "time.sleep(60)\n"
     )
-    process = subprocess.Popen(
-        [sys.executable, "-c", program], text=True, stdout=subprocess.PIPE, start_new_session=True,
-        env={**peer_env(), "PYTHONPATH": os.pathsep.join([str(Path(__file__).parents[1] / "support"), *sys.path])},
-    )  # fmt: skip
-    try:
-        address = process.stdout.readline().strip()
-        until(lambda: address in [m["address"] for m in other("members")])
-        os.kill(process.pid, signal.SIGKILL)
-        process.wait()
-        host, port = address.split(":")
-        with socket.socket() as sock:
-            sock.settimeout(2)
-            assert sock.connect_ex((host, int(port))) != 0, "the child keeps the port open"
-    finally:
-        os.killpg(process.pid, signal.SIGKILL)
-        process.stdout.close()
+    process = spawn([sys.executable, "-c", program], env=peer_env(), text=True, stdout=subprocess.PIPE, stderr=None)
+    address = process.stdout.readline().strip()
+    until(lambda: address in [m["address"] for m in other("members")])
+    os.kill(process.pid, signal.SIGKILL)
+    process.wait()
+    host, port = address.split(":")
+    with socket.socket() as sock:
+        sock.settimeout(2)
+        assert sock.connect_ex((host, int(port))) != 0, "the child keeps the port open"
 
 
 def test_a_child_that_never_uses_the_layer_ends_cleanly(fleet):

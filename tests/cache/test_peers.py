@@ -11,8 +11,8 @@ import time
 from pathlib import Path
 
 import pytest
-from environment import PATIENT_S
-from workers import Failed, a_key_of, gil_held, joined, loads_held, until, until_waiting
+from rig import PATIENT_S, Failed, a_key_of, joined, until
+from rig.workers import gil_held, loads_held, until_waiting
 
 import peerage
 
@@ -82,14 +82,12 @@ ROUTES = {
                            "ip route add default via 203.0.113.1 && ",
 }  # fmt: skip
 FIND = """
-import os, sys
-sys.path.insert(0, {tests!r})
+import os
 from pathlib import Path
-from workers import Worker, joined
+from rig import Worker, joined, started
 workers = [Worker(dict(os.environ), Path({logs!r}) / f"worker-{{i}}.log") for i in range(4)]
 try:
-    for started in [w.ask("start") for w in workers]: started.result(20)
-    joined(workers)
+    joined(started(workers, "start"))
     print("found", sorted(m["address"] for m in workers[0]("members")))
 finally:
     for w in workers: w.end()
@@ -101,11 +99,11 @@ finally:
 def test_workers_find_each_other_with_any_default_route(route, peer_env, tmp_path):
     """PEERS is empty. The source address of the default route may even be outside PEER_ALLOW_CIDR."""
     env = peer_env(PEER_LISTEN=None, PEER_ADVERTISE_ADDR=None)
-    program = FIND.format(tests=str(Path(__file__).parents[1] / "support"), logs=str(tmp_path))
+    program = FIND.format(logs=str(tmp_path))
     done = subprocess.run(
         ["unshare", "--net", "sh", "-c",
          f'ip link set lo up && {ROUTES[route]}exec "$0" -c "$1"', sys.executable, program],
-        env=env, text=True, timeout=90, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+        env=env, cwd=Path(__file__).parents[2] / "scripts", text=True, timeout=90, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
     )  # fmt: skip
     assert "found [" in done.stdout, done.stdout
     advertised = "10.9.8.7:" if route == "a private one" else "127.0.0.1:"
@@ -420,7 +418,7 @@ def test_a_load_is_cancelled_when_no_node_waits_for_it(fleet, peer_env):
             asyncio.run(give_up(peers.cache("tests", ttl=60), key))
 
 
-def test_ctrl_c_ends_a_wait_for_another_node_at_once(fleet, peer_env):
+def test_ctrl_c_ends_a_wait_for_another_node_at_once(spawn, fleet, peer_env):
     (owner,) = fleet(1)
     owner("shut_gate")
     program = (
@@ -434,19 +432,13 @@ def test_ctrl_c_ends_a_wait_for_another_node_at_once(fleet, peer_env):
         "try: w.value(key)\n"
         "except KeyboardInterrupt: print('interrupted', flush=True)\n"
     )
-    process = subprocess.Popen(
-        [sys.executable, "-c", program], text=True, stdout=subprocess.PIPE,
-        env={**peer_env(PEER_LOAD_TIMEOUT=3600), "PYTHONPATH": os.pathsep.join([str(Path(__file__).parents[1] / "support"), *sys.path])},
-    )  # fmt: skip
-    with process:
-        try:
-            assert process.stdout.readline() == "asking\n"
-            until(lambda: owner("loaded"), what="the owner was not asked")
-            process.send_signal(signal.SIGINT)
-            assert process.stdout.readline() == "interrupted\n"
-            assert process.wait(60) == 0
-        finally:
-            process.kill()
+    process = spawn([sys.executable, "-c", program], env=peer_env(PEER_LOAD_TIMEOUT=3600), text=True,
+                    stdout=subprocess.PIPE, stderr=None)
+    assert process.stdout.readline() == "asking\n"
+    until(lambda: owner("loaded"), what="the owner was not asked")
+    process.send_signal(signal.SIGINT)
+    assert process.stdout.readline() == "interrupted\n"
+    assert process.wait(60) == 0
 
 
 def test_killing_the_owner_causes_no_error(fleet):

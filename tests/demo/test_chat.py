@@ -1,13 +1,10 @@
 """The chat: visitors at several workers see each other, and miss nothing when a worker dies."""
 
 import json
-import sys
-import urllib.request
-from contextlib import ExitStack
 from functools import partial
 
 import pytest
-from workers import until
+from rig import until
 
 pytest.importorskip("websockets")
 
@@ -42,20 +39,10 @@ class Visitor:
 
 
 @pytest.fixture
-def chat(spawn, peer_env, ports, tmp_path):
-    port = ports.base + 30
-    server = spawn([sys.executable, "-m", "peerage_demo.chat", "--port", port, "--workers", 2],
-                   env=peer_env(CHAT_HISTORY=tmp_path / "history.sqlite"))  # fmt: skip
-
-    def answers():
-        try:
-            return urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=5).status == 200
-        except OSError:
-            return False
-
-    until(answers, 60, "the chat does not answer")
-    with ExitStack() as stack:
-        yield partial(Visitor, stack, port)
+def chat(serve, stack, tmp_path):
+    server = serve("peerage_demo.chat --port {port} --workers 2", CHAT_HISTORY=tmp_path / "history.sqlite")
+    server.await_page()
+    return partial(Visitor, stack, server.port)
 
 
 def test_two_workers_have_one_room_and_nothing_is_lost_with_a_worker(chat):

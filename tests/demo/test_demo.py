@@ -20,7 +20,7 @@ import pytest
 
 from peerage_demo import reader, recorded, render
 from peerage_demo.load.fleet import free_ports
-from workers import until
+from rig import Server, until
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -133,26 +133,11 @@ def test_an_unknown_page_is_an_error_and_not_an_empty_channel():
 def serving(module: str, port: int, path: str, *arguments: str, **env: str) -> Iterator[str]:
     """Run a process of the demo during the block. Yields its address when it answers."""
     own = {k: v for k, v in os.environ.items() if not k.startswith(("PEER_", "PEERS", "DEMO_"))}
-    process = subprocess.Popen(
-        [sys.executable, "-m", module, "--port", str(port), "--with-parent", *arguments],
-        env=own | {"ENABLE_PEERS": "false"} | env, stdin=subprocess.PIPE,
-        stdout=subprocess.DEVNULL)
-    base = f"http://127.0.0.1:{port}"
-    try:
-        deadline = time.monotonic() + 60
-        while True:
-            assert process.poll() is None, f"{module} ended with {process.returncode}"
-            with contextlib.suppress(urllib.error.URLError, ConnectionError):
-                get(base + path)
-                break
-            assert time.monotonic() < deadline, f"{module} did not answer"
-            time.sleep(0.05)
-        yield base
-    finally:
-        process.terminate()
-        process.wait(10)
-        assert process.stdin is not None
-        process.stdin.close()
+    with Server([module, "--port", port, "--with-parent", *arguments], port, own | {"ENABLE_PEERS": "false"} | env,
+                stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as server:
+        server.await_page(path)
+        yield server.url
+        server.shut_down()
 
 
 def get(url: str, timeout: float = 10, **headers: str) -> tuple[int, Any, bytes]:
@@ -363,15 +348,9 @@ GUNICORN = ["gunicorn", "-c", str(ROOT / "deploy/gunicorn.conf.py")]
     (GUNICORN, "peerage_demo.app:app"),
     (GUNICORN, "silent:app"),       # an application that does not configure logging
 ], ids=["demo", "uvicorn", "gunicorn", "another application"])  # fmt: skip
-def test_every_server_logs_that_the_layer_is_on(
-    spawn, peer_env, tmp_path, command, application
-):
+def test_every_server_logs_that_the_layer_is_on(serve, tmp_path, command, application):
     (tmp_path / "silent.py").write_text(SILENT)
-    port = free_ports(1)
-    ways = [] if application else ["--port", str(port)]
-    server = spawn(
-        [sys.executable, "-m", *command, *ways], cwd=tmp_path,
-        env=peer_env(APPLICATION=application, WEB_CONCURRENCY="1", WEB_LISTEN=f"127.0.0.1:{port}",
-                     WORKER_CLASS="gthread" if application == "silent:app" else None))  # fmt: skip
+    server = serve(command + ([] if application else ["--port", "{port}"]), APPLICATION=application, WEB_CONCURRENCY=1,
+                   WORKER_CLASS="gthread" if application == "silent:app" else None)
     until(lambda: "Peer layer on" in server.log.read_text(), what="the log does not say that the layer is on")
     assert server.log.read_text().count("Peer layer on") == 1

@@ -3,7 +3,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import secrets
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -12,7 +11,7 @@ import pytest
 from test_demo import get, serving
 
 from peerage_demo.load.fleet import free_ports
-from ports import Ports
+from rig import Ports, new_fleet, until
 
 
 @pytest.fixture(scope="module")
@@ -24,20 +23,12 @@ def upstream() -> Iterator[str]:
 @contextlib.contextmanager
 def fleet(count: int, upstream: str, **env: str) -> Iterator[list[str]]:
     """Workers that see each other."""
-    ports = Ports()
-    own = {"ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32),
-           "PEER_LABEL": "test-" + secrets.token_hex(8), "PEER_PORT": str(ports.base),
-           "PEER_LISTEN": "127.0.0.1", "PEER_ADVERTISE_ADDR": "127.0.0.1",
-           "PEER_TIMEOUT": "2", "DEMO_UPSTREAM": upstream}
-    try:
-        with contextlib.ExitStack() as stack:
-            bases = [stack.enter_context(serving(
-                "peerage_demo", ports.base + 20 + i, "/readyz", "--log-level", "warning", **own | env))
-                for i in range(count)]
-            until(lambda: all(ready(b)["settled"] and ready(b)["members"] == count for b in bases))
-            yield bases
-    finally:
-        ports.close()
+    with contextlib.closing(Ports()) as ports, contextlib.ExitStack() as stack:
+        own = new_fleet(ports.base, PEER_TIMEOUT=2, DEMO_UPSTREAM=upstream, **env)
+        bases = [stack.enter_context(serving(
+            "peerage_demo", ports.base + 20 + i, "/readyz", "--log-level", "warning", **own)) for i in range(count)]
+        until(lambda: all(ready(b)["settled"] and ready(b)["members"] == count for b in bases))
+        yield bases
 
 
 def ready(base: str) -> dict[str, Any]:
@@ -46,13 +37,6 @@ def ready(base: str) -> dict[str, Any]:
 
 def stats(base: str) -> dict[str, Any]:
     return json.loads(get(f"{base}/stats")[2])
-
-
-def until(condition: Any, seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "it did not come true"
-        time.sleep(0.05)
 
 
 @pytest.mark.alone      # 90 requests must fit into one window

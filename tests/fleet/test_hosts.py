@@ -9,14 +9,12 @@ import signal
 import subprocess
 import sys
 import time
-import urllib.request
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
-from cluster import Cluster, agree
-from hosts import why_not
-from workers import until
+from rig import try_fetch, until
+from rig.cluster import Cluster, agree
+from rig.hosts import why_not
 
 KEYS = [f"k{i}" for i in range(30)]
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
@@ -106,17 +104,15 @@ def test_a_host_whose_peers_name_only_itself_is_ready(make_cluster):
     until(lambda: states(workers) == {(True, False, True)}, seconds=15)
 
 
-def test_the_successor_of_a_servers_only_worker_is_no_new_host(make_cluster, peer_env, spawn, ports, tmp_path):
+def test_the_successor_of_a_servers_only_worker_is_no_new_host(make_cluster, serve, tmp_path):
     cluster = make_cluster(1, PEER_LISTEN="127.0.0.2", PEER_ADVERTISE_ADDR="127.0.0.2")
     other = cluster.start([0])
     (tmp_path / "probed.py").write_text(APPLICATION)
-    port = ports.base + ports.count - 1
-    spawn([sys.executable, "-m", "gunicorn", "--chdir", str(tmp_path), "--bind", f"127.0.0.1:{port}", "probed:app"],
-          env=peer_env(PEERS="127.0.0.2"))
+    server = serve("gunicorn --bind 127.0.0.1:{port} probed:app", PEERS="127.0.0.2")
 
     def probe():
-        with suppress(OSError), urllib.request.urlopen(f"http://127.0.0.1:{port}", timeout=30) as answer:
-            pid, is_settled, is_ready = json.load(answer)
+        if (answer := try_fetch(server.port)) and answer.status == 200:
+            pid, is_settled, is_ready = json.loads(answer.body)
             return is_settled and (pid, is_ready)
 
     first, _ = until(lambda: (found := probe()) and found[1] and found)

@@ -3,17 +3,14 @@ them. No request fails, and hardly any key is loaded twice. (On a busy machine, 
 other. Then two of 40 keys may be loaded twice.)"""
 
 import collections
-import http.client
 import os
 import re
 import signal
-import sys
 import threading
 import time
-import urllib.request
 
 import pytest
-from workers import until
+from rig import fetch, try_fetch, until
 
 KEYS = 40
 
@@ -30,26 +27,15 @@ class Load:
     def ask(self, i):
         while not self.over.is_set():
             i += 7
-            # When a worker ends, gunicorn resets connections that it has accepted but not read. A load
-            # balancer would ask again, and so does this test.
-            for attempt in range(3):
-                try:
-                    self.ask_once(f"/k{i % KEYS}")
-                    break
-                except OSError as error:
-                    if attempt == 2:
-                        self.errors.append(repr(error))
+            path = f"/k{i % KEYS}"
+            try:
+                status, _, body = fetch(self.port, path, attempts=3, timeout=20)
+                if status != 200 or body != path.encode() * 500:
+                    self.errors.append((status, body[:200]))
+            except OSError as error:
+                self.errors.append(repr(error))
             self.answers += 1
             time.sleep(0.02)
-
-    def ask_once(self, path):
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=20)
-        connection.request("GET", path, headers={"connection": "close"})
-        answer = connection.getresponse()
-        body = answer.read()
-        connection.close()
-        if answer.status != 200 or body != path.encode() * 500:
-            self.errors.append((answer.status, body[:200]))
 
     def stop(self):
         self.over.set()
@@ -57,39 +43,15 @@ class Load:
             thread.join()
 
 
-def workers_of(master):
-    with open(f"/proc/{master.pid}/task/{master.pid}/children") as children:
-        return [int(pid) for pid in children.read().split()]
-
-
 @pytest.fixture
-def gunicorn(spawn, peer_env, ports, root, tmp_path):
-    def start(kind, application, **more):
-        port = ports.base + 30
-        loads = tmp_path / f"loads-{kind.rpartition('.')[2]}"
-        loads.touch()
-        env = peer_env(
-            APPLICATION=f"recycled_app:{application}", WORKER_CLASS=kind,
-            WEB_LISTEN=f"127.0.0.1:{port}", TEST_LOADS=loads,
-            PYTHONPATH=os.pathsep.join([str(root / "tests/support"), *filter(None, sys.path)]),
-            **{"WEB_CONCURRENCY": "3"} | more,
-        )  # fmt: skip
-        master = spawn([sys.executable, "-m", "gunicorn", "-c", root / "deploy/gunicorn.conf.py"],
-                       env=env, cwd=tmp_path)
-        until(lambda: b"Peer layer on" in master.log.read_bytes() or answers(port),
-              what="gunicorn did not start")
-        return master, port, loads
+def gunicorn(gunicorn, tmp_path):
+    def start(kind, application, workers=3, **more):
+        (loads := tmp_path / "loads").touch()
+        master = gunicorn(f"recycled_app:{application}", kind, workers, TEST_LOADS=loads, **more)
+        until(lambda: master.logged("Peer layer on") or try_fetch(master.port, "/k0"), what="gunicorn did not start")
+        return master, loads
 
     return start
-
-
-def answers(port):
-    try:
-        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=5)
-        connection.request("GET", "/k0")
-        return connection.getresponse().status == 200
-    except OSError:
-        return False
 
 
 @pytest.mark.parametrize("kind,application", [
@@ -99,26 +61,26 @@ def test_no_request_fails_while_workers_are_replaced(gunicorn, kind, application
     pytest.importorskip("gunicorn")
     if "." in kind:
         pytest.importorskip("uvicorn_worker")
-    master, port, loads = gunicorn(kind, application, MAX_REQUESTS="200")
-    load = Load(port)
+    master, loads = gunicorn(kind, application, MAX_REQUESTS="200")
+    load = Load(master.port)
     try:
         # While the first workers find each other, two of them may load the same key.
-        until(lambda: master.log.read_text().count("Peer layer on") >= 3 and load.answers > 300)
+        until(lambda: master.logged("Peer layer on") >= 3 and load.answers > 300)
         settled = len(loads.read_text().splitlines())
         # max_requests: each worker is replaced several times
         until(lambda: load.answers > 1500, 200)
         # a rolling restart: one worker after the other
-        for pid in workers_of(master):
-            started = master.log.read_text().count("Peer layer on")
-            if pid in workers_of(master):
+        for pid in master.children():
+            started = master.logged("Peer layer on")
+            if pid in master.children():
                 os.kill(pid, signal.SIGTERM)
-                until(lambda: master.log.read_text().count("Peer layer on") > started)
+                until(lambda: master.logged("Peer layer on") > started)
             time.sleep(1.5)
         # more workers, and fewer
         for _ in range(2):
-            started = master.log.read_text().count("Peer layer on")
+            started = master.logged("Peer layer on")
             os.kill(master.pid, signal.SIGTTIN)
-            until(lambda: master.log.read_text().count("Peer layer on") > started)
+            until(lambda: master.logged("Peer layer on") > started)
         time.sleep(2)
         for _ in range(3):
             os.kill(master.pid, signal.SIGTTOU)
@@ -138,22 +100,14 @@ def test_no_request_fails_while_workers_are_replaced(gunicorn, kind, application
 
 def test_a_scrape_of_any_worker_shows_all_workers(gunicorn):
     pytest.importorskip("gunicorn")
-    _, port, _ = gunicorn("gthread", "wsgi")
+    master, _ = gunicorn("gthread", "wsgi")
 
     def scrape():
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=10) as answer:
-            text = answer.read().decode()
+        text = master.get("/metrics").text
         return sorted(re.findall(r'^peerage_up\{port="(\d+)"\} 1$', text, re.MULTILINE))
 
     # Any of them may answer. On a busy machine, one may be late for a scrape.
     until(lambda: all(len(scrape()) == 3 for _ in range(12)), 60, "not all three workers are shown")
-
-
-def request(port, method, path):
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=20)
-    connection.request(method, path, headers={"connection": "close"})
-    with connection.getresponse() as answer:
-        return answer.read()
 
 
 @pytest.mark.parametrize("kind, application", [
@@ -162,15 +116,15 @@ def request(port, method, path):
 def test_a_reload_of_gunicorn_keeps_all_entries(gunicorn, kind, application):
     """HUP replaces all workers at once. The old ones must end before the new ones have joined."""
     pytest.importorskip("gunicorn")
-    master, port, loads = gunicorn(kind, application, WEB_CONCURRENCY="4")
-    until(lambda: master.log.read_text().count("Peer layer on") == 4)
+    master, loads = gunicorn(kind, application, workers=4)
+    until(lambda: master.logged("Peer layer on") == 4)
     for i in range(100):
-        request(port, "GET", f"/k{i}")
-        request(port, "POST", f"/set{i}")
-    settled, old = loads.read_text(), workers_of(master)
+        master.get(f"/k{i}")
+        fetch(master.port, f"/set{i}", body=b"")
+    settled, old = loads.read_text(), master.children()
     os.kill(master.pid, signal.SIGHUP)
-    until(lambda: len(workers_of(master)) == 4 and not set(old) & set(workers_of(master)))
+    until(lambda: len(master.children()) == 4 and not set(old) & set(master.children()))
     for i in range(100):
-        assert request(port, "GET", f"/k{i}") == f"/k{i}".encode() * 500
-        assert request(port, "GET", f"/set{i}") == f"/set{i}".encode()
+        assert master.get(f"/k{i}").body == f"/k{i}".encode() * 500
+        assert master.get(f"/set{i}").body == f"/set{i}".encode()
     assert loads.read_text() == settled

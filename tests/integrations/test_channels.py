@@ -7,14 +7,12 @@ import signal
 import sys
 import threading
 import time
-import urllib.request
 from contextlib import ExitStack
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
 from asgiref.sync import async_to_sync
-from workers import until
+from rig import until
 
 import peerage.testing
 
@@ -60,25 +58,20 @@ async def receive_all(layer, channel, least):
 # -- several workers ----------------------------------------------------------------------------
 
 
-def start_site(spawn, env, port):
-    server = spawn([sys.executable, "-m", "uvicorn", "channels_site:app", "--port", port],
-                   env=env | {"PYTHONPATH": os.pathsep.join([str(Path(__file__).parent), *filter(None, sys.path)])})  # fmt: skip
-    until(lambda: "Uvicorn running" in server.log.read_text(), what="the server does not start")
-    return server
-
-
-def test_a_group_reaches_the_consumers_of_all_workers_or_they_hear_of_the_loss(spawn, peer_env, ports):
-    ports = [ports.base + 30, ports.base + 31]
-    servers = [start_site(spawn, peer_env(), port) for port in ports]
+def test_a_group_reaches_the_consumers_of_all_workers_or_they_hear_of_the_loss(serve):
+    servers = []
+    for _ in range(2):
+        servers.append(serve("uvicorn channels_site:app --port {port}"))
+        servers[-1].await_log("Uvicorn running")
     with ExitStack() as stack:
-        clients = [stack.enter_context(connect(f"ws://127.0.0.1:{port}")) for port in ports]
+        clients = [stack.enter_context(connect(f"ws://127.0.0.1:{server.port}")) for server in servers]
 
         def heard():
             return [json.loads(client.recv(timeout=10)) for client in clients]
 
         clients[0].send('"from a consumer"')
         assert heard() == [[server.pid, "from a consumer"] for server in servers]
-        urllib.request.urlopen(f"http://127.0.0.1:{ports[1]}/say?text=from%20a%20view").close()
+        assert servers[1].get("/say?text=from%20a%20view").status == 200
         assert heard() == [[server.pid, "from a view"] for server in servers]
 
         servers[0].send_signal(signal.SIGKILL)

@@ -5,33 +5,28 @@ import asyncio
 import collections
 import concurrent.futures
 import contextlib
-import http.client
 import os
 import signal
-import sys
 import threading
 import unittest
-from pathlib import Path
 
 import pytest
-from workers import until
+from rig import until
 
 import peerage.testing
 
-sys.path.append(str(Path(__file__).parent))
-
-import django.test  # noqa: E402
-import django_site as site  # noqa: E402
-from django.core import checks  # noqa: E402
-from django.core.cache import cache  # noqa: E402
-from django.core.exceptions import ImproperlyConfigured  # noqa: E402
-from django.core.management import call_command  # noqa: E402
-from django.db import connection, connections, transaction  # noqa: E402
-from django.test import AsyncClient, Client, override_settings  # noqa: E402
-from django.utils import timezone, translation  # noqa: E402
+import django.test
+import django_site as site
+from django.core import checks
+from django.core.cache import cache
+from django.core.exceptions import ImproperlyConfigured
+from django.core.management import call_command
+from django.db import connection, connections, transaction
+from django.test import AsyncClient, Client, override_settings
+from django.utils import timezone, translation
 
 from peerage._config.environment import warn_once
-from peerage.integrations.django import PeerageCache, cached, cached_many, invalidate_tag  # noqa: E402
+from peerage.integrations.django import PeerageCache, cached, cached_many, invalidate_tag
 
 
 @pytest.fixture(autouse=True)
@@ -493,86 +488,67 @@ def test_a_value_that_is_too_big_leaves_no_old_one(caplog):
 # -- four workers ---------------------------------------------------------------------------------
 
 
-class Server:
-    def __init__(self, process, port, runs):
-        self.process, self.port, self.runs = process, port, runs
+def visit(server, path, **headers):
+    answer = server.get(path, headers=headers, attempts=4)
+    return answer.status, answer.text, answer.headers["set-cookie"]
 
-    def get(self, path, **headers):
-        """When a worker ends, gunicorn may reset a connection that it has not read. A load balancer asks again."""
-        for attempt in range(4):
-            with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=30)) as web:
-                try:
-                    web.request("GET", path, headers=headers)
-                    answer = web.getresponse()
-                    return answer.status, answer.read().decode(), answer.getheader("set-cookie")
-                except OSError:
-                    if attempt == 3:
-                        raise
 
-    def get_all(self, requests):
-        with concurrent.futures.ThreadPoolExecutor(len(requests)) as threads:
-            return list(threads.map(lambda one: self.get(one[0], **one[1]), requests))
+def visit_all(server, requests):
+    with concurrent.futures.ThreadPoolExecutor(len(requests)) as threads:
+        return list(threads.map(lambda one: visit(server, one[0], **one[1]), requests))
 
-    def workers(self):
-        return Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split()
 
-    def times_run(self):
-        return collections.Counter(self.runs.read_text().splitlines())
+def times_run(folder):
+    return collections.Counter((folder / "runs").read_text().splitlines())
 
 
 @pytest.fixture
-def server(spawn, peer_env, ports, root, tmp_path):
-    runs, port = tmp_path / "runs", ports.base + 30
-    runs.touch()
-    env = peer_env(
-        APPLICATION="django_site:app", WORKER_CLASS="gthread", WEB_LISTEN=f"127.0.0.1:{port}", WEB_CONCURRENCY="4",
-        GUNICORN_CMD_ARGS="--threads=32", TEST_RUNS=runs, PEER_TIMEOUT=5,
-        PYTHONPATH=os.pathsep.join([str(Path(__file__).parent), *filter(None, sys.path)]))
-    process = spawn([sys.executable, "-m", "gunicorn", "-c", root / "deploy/gunicorn.conf.py"], env=env, cwd=tmp_path)
-    until(lambda: process.log.read_text().count("Peer layer on") == 4, what="the site did not start")
-    site = Server(process, port, runs)
-    until(lambda: all(site.get("/members")[1] == "4" for _ in range(12)), what="the workers did not meet")
-    return site
+def server(gunicorn, tmp_path):
+    (runs := tmp_path / "runs").touch()
+    made = gunicorn("django_site:app", "gthread", 4, "--threads", 32, TEST_RUNS=runs, PEER_TIMEOUT=5)
+    made.await_log("Peer layer on", 4)
+    until(lambda: all(visit(made, "/members")[1] == "4" for _ in range(12)), what="the workers did not meet")
+    return made
 
 
-def test_a_hundred_requests_render_a_page_once_for_each_language(server):
+def test_a_hundred_requests_render_a_page_once_for_each_language(server, tmp_path):
     one, two = "/page?takes=0.5", "/page?takes=0.5&page=2"
-    assert len(set(server.get_all([(one, {"accept-language": "cs"})] * 100))) == 1
+    assert len(set(visit_all(server, [(one, {"accept-language": "cs"})] * 100))) == 1
     answers = collections.Counter(
-        server.get_all([(two, {"accept-language": language}) for language in ("cs", "de")] * 50))
+        visit_all(server, [(two, {"accept-language": language}) for language in ("cs", "de")] * 50))
     assert sorted(answers.values()) == [50, 50]
-    assert server.times_run() == {one: 1, two: 2}
+    assert times_run(tmp_path) == {one: 1, two: 2}
 
 
-def test_a_hundred_private_pages_are_not_shared_and_do_not_wait_for_each_other(server):
-    cookies = [server.get(f"/login/user{i}")[2].split(";")[0] for i in range(20)]
+def test_a_hundred_private_pages_are_not_shared_and_do_not_wait_for_each_other(server, tmp_path):
+    cookies = [visit(server, f"/login/user{i}")[2].split(";")[0] for i in range(20)]
     path = "/private?takes=0.2&meet=20"
-    answers = server.get_all([(path, {"cookie": cookie}) for cookie in cookies * 5])
+    answers = visit_all(server, [(path, {"cookie": cookie}) for cookie in cookies * 5])
     assert [body.split()[0] for _, body, _ in answers] == [f"user{i}" for i in range(20)] * 5
-    assert server.times_run() == {path: 100}
+    assert times_run(tmp_path) == {path: 100}
 
 
 @pytest.mark.alone      # after the HUP, a new worker must start within 5 s to take over
 def test_sessions_survive_a_killed_worker_a_reload_and_a_rolling_restart(server):
-    cookies = [server.get(f"/login/user{i}")[2].split(";")[0] for i in range(20)]
+    cookies = [visit(server, f"/login/user{i}")[2].split(";")[0] for i in range(20)]
 
     def all_are_in():
-        found = [body for _, body, _ in server.get_all([("/name", {"cookie": cookie}) for cookie in cookies])]
+        found = [body for _, body, _ in visit_all(server, [("/name", {"cookie": cookie}) for cookie in cookies])]
         assert found == [f"user{i}" for i in range(20)]
 
     def begun():
-        return server.process.log.read_text().count("Peer layer on")
+        return server.logged("Peer layer on")
 
     all_are_in()
-    os.kill(int(server.workers()[0]), signal.SIGKILL)
+    os.kill(server.children()[0], signal.SIGKILL)
     until(lambda: begun() == 5)
     all_are_in()
-    for worker in server.workers():
+    for worker in server.children():
         count = begun()
-        os.kill(int(worker), signal.SIGTERM)
+        os.kill(worker, signal.SIGTERM)
         until(lambda: begun() > count)      # noqa: B023
         all_are_in()
-    old = server.workers()
-    os.kill(server.process.pid, signal.SIGHUP)
-    until(lambda: not set(old) & set(server.workers()))
+    old = server.children()
+    os.kill(server.pid, signal.SIGHUP)
+    until(lambda: not set(old) & set(server.children()))
     all_are_in()

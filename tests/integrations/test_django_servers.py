@@ -1,11 +1,8 @@
 """A Django site in the processes that `manage.py` and servers without hooks start."""
 
-import subprocess
-import sys
-import urllib.request
 
 import pytest
-from workers import until
+from rig import Server, run_python, until
 
 SETTINGS = """SECRET_KEY, ALLOWED_HOSTS, ROOT_URLCONF = "x", ["*"], "urls"
 INSTALLED_APPS = ["peerage.integrations.django"]
@@ -40,25 +37,16 @@ def env(peer_env, tmp_path):
 
 
 @pytest.mark.parametrize("server,enabled", [
-    ("django runserver --noreload {}", "false"),
-    ("gunicorn -b 127.0.0.1:{} django.core.wsgi:get_wsgi_application()", "true"),
-    ("uvicorn --port {} --factory django.core.asgi:get_asgi_application", "true"),
+    ("django runserver --noreload {port}", "false"),
+    ("gunicorn -b 127.0.0.1:{port} django.core.wsgi:get_wsgi_application()", "true"),
+    ("uvicorn --port {port} --factory django.core.asgi:get_asgi_application", "true"),
 ])  # fmt: skip
 def test_schedules_run_although_no_view_uses_the_cache(spawn, env, tmp_path, base_port, server, enabled):
-    def answers():
-        try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=60):
-                return True
-        except OSError:
-            return False
-
-    port = base_port + 15
-    spawn([sys.executable, "-m", *server.format(port).split()], env=env | {"ENABLE_PEERS": enabled}, cwd=tmp_path)
-    until(answers, 60)
+    site = spawn(server, Server, port=base_port + 15, env=env | {"ENABLE_PEERS": enabled}, cwd=tmp_path)
+    site.await_page()
     until((tmp_path / "ran").exists)
 
 
 def test_a_command_is_no_server_and_keeps_a_silenced_warning_to_itself(env, tmp_path):
-    done = subprocess.run([sys.executable, "-m", "django", "shell", "-c", COMMAND], env=env, cwd=tmp_path,
-                          capture_output=True, text=True, timeout=120, check=False)  # fmt: skip
+    done = run_python("-m", "django", "shell", "-c", COMMAND, env=env, cwd=tmp_path)
     assert done.returncode == 0 and "Sessions" not in done.stderr, done.stderr

@@ -1,86 +1,72 @@
 """gevent: a greenlet that waits for another worker leaves its own worker free."""
 
 import collections
-import subprocess
-import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
-from urllib.request import urlopen
+from functools import partial
 
 import pytest
-from environment import clean_environment
-from workers import until
+from rig import output_of, until
 
 pytest.importorskip("gevent")
 pytest.importorskip("gunicorn")
 
 
-class Site:
-    def __init__(self, master, url, runs):
-        self.master, self.url, self.file = master, url, runs
+def ask(site, path):
+    """The process that answered, and its answer."""
+    answer = site.get(path)
+    assert answer.status == 200
+    pid, _, text = answer.text.partition(" ")
+    return int(pid), text
 
-    def ask(self, path):
-        """The process that answered, and its answer."""
-        with urlopen(self.url + path, timeout=60) as answer:
-            pid, _, text = answer.read().decode().partition(" ")
-        return int(pid), text
 
-    def ask_all(self, path):
-        """The answer of each of the four workers."""
-        answers = {}
-        with ThreadPoolExecutor(8) as threads:
-            until(lambda: answers.update(threads.map(self.ask, [path] * 16)) or len(answers) == 4)
-        return [int(text) for text in answers.values()]
+def ask_all(site, path):
+    """The answer of each of the four workers."""
+    answers = {}
+    with ThreadPoolExecutor(8) as threads:
+        until(lambda: answers.update(threads.map(partial(ask, site), [path] * 16)) or len(answers) == 4)
+    return [int(text) for text in answers.values()]
 
-    def runs(self):
-        return [line.split() for line in self.file.read_text().splitlines()]
+
+def runs_in(folder):
+    return [line.split() for line in (folder / "runs").read_text().splitlines()]
 
 
 @pytest.fixture(params=[(), ("--preload",)], ids=["loaded by each worker", "preloaded"])
-def site(request, spawn, peer_env, ports, root, tmp_path):
+def site(request, gunicorn, tmp_path):
     """With --preload, the cache is made before gevent patches the worker."""
-    url, runs = f"127.0.0.1:{ports.base + 30}", tmp_path / "runs"
-    runs.touch()
-    master = spawn(
-        [sys.executable, "-m", "gunicorn", "-c", root / "deploy/gunicorn.conf.py", *request.param], cwd=tmp_path,
-        env=peer_env(APPLICATION="gevent_app:app", WORKER_CLASS="gevent", WEB_CONCURRENCY="4", WEB_LISTEN=url,
-                     PYTHONPATH=root / "tests/support", TEST_RUNS=runs, PEER_TIMEOUT=5,
-                     PEER_LOAD_TIMEOUT=3600))  # fmt: skip
-    until(lambda: master.log.read_text().count("Peer layer on") == 4, what="gunicorn did not start")
-    site = Site(master, f"http://{url}", runs)
-    until(lambda: site.ask_all("/members") == [4] * 4)
+    (runs := tmp_path / "runs").touch()
+    site = gunicorn("gevent_app:app", "gevent", 4, *request.param, TEST_RUNS=runs, PEER_TIMEOUT=5, PEER_LOAD_TIMEOUT=3600)
+    site.await_log("Peer layer on", 4)
+    until(lambda: ask_all(site, "/members") == [4] * 4)
     return site
 
 
-def test_100_requests_wait_for_one_run_and_the_workers_stay_free(site):
+def test_100_requests_wait_for_one_run_and_the_workers_stay_free(site, tmp_path):
     with ThreadPoolExecutor(120) as threads:
-        pages = [threads.submit(site.ask, f"/page{i % 2}") for i in range(100)]
-        until(lambda: sum(site.ask_all("/misses")) >= 100)      # all wait, and every worker still answers
+        pages = [threads.submit(ask, site, f"/page{i % 2}") for i in range(100)]
+        until(lambda: sum(ask_all(site, "/misses")) >= 100)      # all wait, and every worker still answers
         assert not any(page.done() for page in pages)
-        site.file.with_suffix(".go").touch()
+        (tmp_path / "runs.go").touch()
     assert {page.result()[1] for page in pages} == {"the page /page0", "the page /page1"}
-    assert sorted(path for path, _ in site.runs()) == ["/page0", "/page1"]
+    assert sorted(path for path, _ in runs_in(tmp_path)) == ["/page0", "/page1"]
 
 
-def test_functions_run_at_the_owner_in_greenlets(site):
+def test_functions_run_at_the_owner_in_greenlets(site, tmp_path):
     with ThreadPoolExecutor(40) as threads:
-        pages = list(threads.map(site.ask, [f"/owner{i % 20}" for i in range(100)]))
-        counts = sorted(int(text) for _, text in threads.map(site.ask, ["/count"] * 50))
+        pages = list(threads.map(partial(ask, site), [f"/owner{i % 20}" for i in range(100)]))
+        counts = sorted(int(text) for _, text in threads.map(partial(ask, site), ["/count"] * 50))
     assert collections.Counter(text for _, text in pages) == {f"the page /owner{i}": 5 for i in range(20)}
     assert counts == list(range(counts[0], counts[0] + 50))
-    runs = site.runs()
+    runs = runs_in(tmp_path)
     assert len(runs) == 20 and len({pid for _, pid in runs}) > 1
-    site.master.terminate()
-    assert site.master.wait(20) == 0
-    log = site.master.log.read_text()
+    site.terminate()
+    assert site.wait(20) == 0
+    log = site.log.read_text()
     assert " left" in log and " is down" not in log and "Traceback" not in log
 
 
 def run(program):
-    done = subprocess.run(
-        [sys.executable, "-c", program], env=clean_environment(), text=True, capture_output=True, timeout=90)
-    assert done.returncode == 0, done.stderr
-    return done.stdout.split()
+    return output_of("-c", program).split()
 
 
 PATCHED_LATE = """

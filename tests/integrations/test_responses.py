@@ -2,17 +2,12 @@
 
 import asyncio
 import collections
-import secrets
-import subprocess
-import sys
+import contextlib
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import pytest
-from environment import clean_environment
-from ports import Ports
-from workers import until
+from rig import Ports, Server, new_fleet, until
 
 import peerage
 
@@ -51,26 +46,14 @@ class Site:
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
     """One for all tests of this file."""
-    ports, folder = Ports(), tmp_path_factory.mktemp("site")
-    renders, log = folder / "renders", folder / "log"
-    renders.touch()
-    port = ports.base + 30
-    env = clean_environment() | {
-        "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_PORT": str(ports.base),
-        "PEER_LISTEN": "127.0.0.1", "PEER_ADVERTISE_ADDR": "127.0.0.1", "TEST_RENDERS": str(renders),
-        "PEER_TIMEOUT": "5", "PEER_LOAD_TIMEOUT": "3600",
-        "PYTHONPATH": str(Path(__file__).parents[1] / "support")}  # fmt: skip
-    with open(log, "w") as out:
-        server = subprocess.Popen(
-            [sys.executable, "-m", "uvicorn", "pages_app:app", "--port", str(port), "--workers", "4"],
-            env=env, stdout=out, stderr=out)  # fmt: skip
-    try:
-        until(lambda: log.read_text().count("Application startup complete") == 4, what="the server did not start")
-        yield Site(f"http://127.0.0.1:{port}", renders)
-    finally:
-        server.terminate()
-        server.wait(20)
-        ports.close()
+    folder = tmp_path_factory.mktemp("site")
+    (renders := folder / "renders").touch()
+    with contextlib.closing(Ports()) as ports:
+        env = new_fleet(ports.base, TEST_RENDERS=renders, PEER_TIMEOUT=5, PEER_LOAD_TIMEOUT=3600)
+        with Server("uvicorn pages_app:app --port {port} --workers 4", ports.base + 30, env, folder / "log",
+                    start_new_session=True) as server:
+            server.await_log("Application startup complete", 4)
+            yield Site(server.url, renders)
 
 
 @pytest.fixture

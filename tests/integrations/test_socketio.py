@@ -3,12 +3,9 @@ servers."""
 
 import os
 import signal
-import sys
-from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
-from workers import until
+from rig import until
 
 import peerage.testing
 
@@ -19,30 +16,25 @@ import socketio  # noqa: E402
 from peerage.integrations.socketio import AsyncPeerageManager, PeerageManager  # noqa: E402
 
 SERVERS = {
-    "asgi": ["uvicorn", "socketio_site:asgi", "--port"],
-    "threading": ["gunicorn", "socketio_site:wsgi", "-k", "gthread", "--threads", "20", "-b"],
-    "gevent": ["gunicorn", "socketio_site:wsgi", "-k", "gevent", "-b"],
+    "asgi": "uvicorn socketio_site:asgi --port {port}",
+    "threading": "gunicorn socketio_site:wsgi -k gthread --threads 20 -b 127.0.0.1:{port}",
+    "gevent": "gunicorn socketio_site:wsgi -k gevent -b 127.0.0.1:{port}",
 }
 
 
 @pytest.fixture
-def start(spawn, peer_env, ports, request):
-    """start(kind, number) -> the process, and a client of it."""
-    stack = ExitStack()
+def start(serve, stack):
+    """start(kind) -> the server, and a client of it."""
 
-    def start(kind, number):
-        port = ports.base + 30 + number
-        path = os.pathsep.join([str(Path(__file__).parent), *filter(None, sys.path)])
-        server = spawn([sys.executable, "-m", *SERVERS[kind], port if kind == "asgi" else f"127.0.0.1:{port}"],
-                       env=peer_env(TEST_SERVER=kind, PYTHONPATH=path))  # fmt: skip
-        until(lambda: "running on" in server.log.read_text() or "Booting worker" in server.log.read_text())
+    def start(kind):
+        server = serve(SERVERS[kind], TEST_SERVER=kind)
+        until(lambda: server.logged("running on") or server.logged("Booting worker"))
         client = socketio.SimpleClient(reconnection=False)
-        until(lambda: connect(client, port), what="no connection")
+        until(lambda: connect(client, server.port), what="no connection")
         stack.callback(client.client.eio.disconnect, abort=True)
         return server, client
 
-    yield start
-    stack.close()
+    return start
 
 
 def connect(client, port):
@@ -65,7 +57,7 @@ def hears(client, *expected, seconds=10):
 
 @pytest.mark.parametrize("kind", SERVERS)
 def test_events_reach_the_clients_of_all_workers_or_they_hear_of_the_loss(start, kind):
-    (first, one), (_, two) = start(kind, 0), start(kind, 1)
+    (first, one), (_, two) = start(kind), start(kind)
 
     def both_hear():
         one.emit("say", "hello")

@@ -2,24 +2,22 @@
 
 import json
 import re
-import sys
 
 import pytest
-from workers import until
 
 pytest.importorskip("fastapi")
 
 from websockets.sync.client import connect  # noqa: E402
 
 
-def test_the_documented_program_connects_the_visitors_of_two_workers(spawn, peer_env, ports, root, tmp_path):
+def test_the_documented_program_connects_the_visitors_of_two_workers(serve, root, tmp_path):
     section = (root / "docs/FRAMEWORKS.md").read_text().split("\n## Websockets")[1]
     (tmp_path / "app.py").write_text(re.search(r"```python\n(.*?)```", section, re.DOTALL)[1])
     urls = []
-    for port in (ports.base + 30, ports.base + 31):
-        server = spawn([sys.executable, "-m", "uvicorn", "app:app", "--port", port], cwd=tmp_path, env=peer_env())
-        until(lambda: "Uvicorn running" in server.log.read_text(), 60, "the server does not start")
-        urls.append(f"ws://127.0.0.1:{port}/rooms/kitchen")
+    for _ in range(2):
+        server = serve("uvicorn app:app --port {port}")
+        server.await_log("Uvicorn running")
+        urls.append(f"ws://127.0.0.1:{server.port}/rooms/kitchen")
     with connect(urls[0] + "/Ann") as ann:
         assert json.loads(ann.recv(timeout=10)) == {"people": ["Ann"]}
         with connect(urls[1] + "/Bob") as bob:

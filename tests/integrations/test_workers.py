@@ -2,8 +2,6 @@
 
 import ast
 import asyncio
-import contextlib
-import http.client
 import os
 import signal
 import subprocess
@@ -11,7 +9,7 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from workers import until
+from rig import try_fetch, until
 
 import peerage
 from peerage.integrations.asgi import Lifespan
@@ -24,12 +22,8 @@ JOINED = {"joining", "ready"}       # the node knows the others
 
 def ask(port):
     """The process that answered, and the state of its node when the request came. None: no answer."""
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=10)) as connection:
-        try:
-            connection.request("GET", "/page", headers={"connection": "close"})
-            pid, state = connection.getresponse().read().decode().split()
-        except OSError:     # nobody listens yet, or gunicorn resets what an ending worker has not read
-            return None
+    if answer := try_fetch(port, "/page"):      # gunicorn resets what an ending worker has not read
+        pid, state = answer.text.split()
         return int(pid), state
 
 
@@ -37,31 +31,17 @@ def first_answer(port):
     return until(lambda: ask(port), what="the server does not answer")
 
 
-@pytest.fixture
-def gunicorn(spawn, peer_env, ports, root, tmp_path):
-    def start(kind, application, workers, *options):
-        port = ports.base + 30
-        master = spawn(
-            [sys.executable, "-m", "gunicorn", "-c", root / "deploy/gunicorn.conf.py", "--threads", "2", *options],
-            cwd=tmp_path,
-            env=peer_env(APPLICATION=f"web_app:{application}", WORKER_CLASS=kind, WEB_CONCURRENCY=workers,
-                         WEB_LISTEN=f"127.0.0.1:{port}", PYTHONPATH=root / "tests/support"))  # fmt: skip
-        return master, port
-
-    return start
-
-
 @pytest.mark.parametrize("kind,application", [
     ("gthread", "wsgi"), ("uvicorn_worker.UvicornWorker", "asgi"), ("lifespan_off.Worker", "asgi")])  # fmt: skip
 def test_a_worker_of_gunicorn_joins_before_its_first_request_and_leaves_when_it_is_recycled(
     gunicorn, kind, application
 ):
-    master, port = gunicorn(kind, application, workers=3)
-    answers = {first_answer(port)}
-    until(lambda: master.log.read_text().count("Peer layer on") == 3)
+    master = gunicorn(f"web_app:{application}", kind, 3, "--threads", 2)
+    answers = {first_answer(master.port)}
+    until(lambda: master.logged("Peer layer on") == 3)
     with ThreadPoolExecutor(8) as clients:
         def ask_often():
-            answers.update(filter(None, clients.map(ask, [port] * 40)))
+            answers.update(filter(None, clients.map(ask, [master.port] * 40)))
             return {pid for pid, _ in answers}
 
         until(lambda: len(ask_often()) == 3)
@@ -73,20 +53,18 @@ def test_a_worker_of_gunicorn_joins_before_its_first_request_and_leaves_when_it_
 
 
 def test_the_main_process_of_gunicorn_leaves_if_it_has_used_a_cache(gunicorn):
-    master, port = gunicorn("gthread", "warmed()", 2, "--preload")
-    first = first_answer(port)
+    master = gunicorn("web_app:warmed()", "gthread", 2, "--threads", 2, "--preload")
+    first = first_answer(master.port)
     until(lambda: len(os.listdir(f"/proc/{master.pid}/task")) == 1, what="it stays")      # a node has threads
     os.kill(first[0], signal.SIGTERM)
-    until(lambda: master.log.read_text().count("Peer layer on") == 4, what="no new worker joins")
-    assert {first[1], first_answer(port)[1]} <= JOINED
+    until(lambda: master.logged("Peer layer on") == 4, what="no new worker joins")
+    assert {first[1], first_answer(master.port)[1]} <= JOINED
 
 
-def test_workers_of_uvicorn_join_before_their_first_request_and_leave(spawn, peer_env, ports, root, tmp_path):
-    port = ports.base + 30
-    server = spawn([sys.executable, "-m", "uvicorn", "web_app:served", "--port", port, "--workers", "2"], cwd=tmp_path,
-                   env=peer_env(PYTHONPATH=root / "tests/support"))  # fmt: skip
-    assert first_answer(port)[1] in JOINED
-    until(lambda: server.log.read_text().count("Peer layer on") == 2)
+def test_workers_of_uvicorn_join_before_their_first_request_and_leave(serve):
+    server = serve("uvicorn web_app:served --port {port} --workers 2")
+    assert first_answer(server.port)[1] in JOINED
+    until(lambda: server.logged("Peer layer on") == 2)
     server.terminate()
     assert server.wait(20) in (0, -signal.SIGTERM)
     log = server.log.read_text()

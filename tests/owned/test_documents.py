@@ -3,24 +3,21 @@
 PEERAGE_TEST_SEEDS=20 runs more seeds.
 """
 
-import contextlib
-import http.client
 import itertools
 import os
 import random
 import re
 import sqlite3
-import sys
 import threading
 import time
 
 import pytest
-from workers import until
+from rig import try_fetch, until
 
 pytest.importorskip("daphne")
 
 NAMES = [f"d{number}" for number in range(8)]
-SERVERS = {"uvicorn": ["uvicorn", "--log-level", "warning", "--port"], "daphne": ["daphne", "-v", "0", "-p"]}
+SERVERS = {"uvicorn": "uvicorn --log-level warning --port {port} app:app", "daphne": "daphne -v 0 -p {port} app:app"}
 REST = """
 import os
 
@@ -44,17 +41,12 @@ app = documents.route(site, by=lambda scope: scope["path"].split("/")[1] or None
 
 
 def get(port, path):
-    """Status and body. Status 0: the server is down."""
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
-        with contextlib.suppress(OSError, http.client.HTTPException):
-            connection.request("GET", path)
-            answer = connection.getresponse()
-            return answer.status, answer.read()
-    return 0, b""
+    """The status comes first. 0: the server is down."""
+    return try_fetch(port, path) or (0,)
 
 
 @pytest.mark.parametrize("seed", range(int(os.environ.get("PEERAGE_TEST_SEEDS", 1))))
-def test_no_confirmed_line_is_lost(seed, spawn, peer_env, ports, root, tmp_path):
+def test_no_confirmed_line_is_lost(seed, serve, ports, root, tmp_path):
     section = (root / "docs/OWNED.md").read_text().split("\n## Documents")[1]
     example = re.search(r"```python\n(.*?)```", section, re.DOTALL)[1]
     (tmp_path / "app.py").write_text(f"import asyncio, peerage\n{example}{REST}")
@@ -66,8 +58,7 @@ def test_no_confirmed_line_is_lost(seed, spawn, peer_env, ports, root, tmp_path)
     answers, lines, is_over = [], itertools.count(), threading.Event()
 
     def start(kind):
-        return spawn([sys.executable, "-m", *SERVERS[kind], port_of[kind], "app:app"], cwd=tmp_path,
-                     env=peer_env(PEER_ARBITER="host"))
+        return serve(SERVERS[kind], port_of[kind], PEER_ARBITER="host")
 
     def type_lines(chance):
         while not is_over.wait(0.05):

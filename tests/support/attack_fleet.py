@@ -11,9 +11,7 @@ import socket
 import sys
 import time
 from attacker import AEAD, HMAC, PING, Client, Identity, gossip
-from environment import PATIENT_S, clean_environment
-from ports import Ports
-from workers import Worker, a_key_of, joined, until
+from rig import PATIENT_S, Ports, Worker, a_key_of, joined, new_fleet, started, until
 
 MODES = {"clear": HMAC, "encrypted": AEAD}
 COMMAND = [
@@ -36,9 +34,7 @@ class Attacked:
         self.workers = []
         for _ in range(count):
             self.add()
-        for started in [worker.ask("astart") for worker in self.workers]:
-            started.result(60)
-        joined(self.workers)
+        joined(started(self.workers))
         self.joined_at = time.monotonic()
         self.workers.sort(key=self.port_of)     # the lowest address tells new members all counts
         self.victim, self.honest = self.workers[:2]
@@ -50,14 +46,10 @@ class Attacked:
         time.sleep(max(0, self.joined_at + 5.5 - time.monotonic()))
 
     def env(self, **changes):
-        environment = clean_environment() | {
-            "ENABLE_PEERS": "true", "PEER_SECRET": self.secret, "PEER_LABEL": self.label,
-            "PEER_PORT": str(self.reserved.base), "PEER_PORT_RANGE": "16",
-            "PEER_LISTEN": "127.0.0.1", "PEER_ADVERTISE_ADDR": "127.0.0.1",
-            "PEER_ENCRYPTION": "true" if self.mode == AEAD else "false", "PEER_BACKUP": "false",
-            "TEST_TTL": "600", "PEER_TIMEOUT": str(PATIENT_S),
-        }  # fmt: skip
-        return {k: v for k, v in (environment | self.changes | changes).items() if v is not None}
+        settings = {
+            "PEER_SECRET": self.secret, "PEER_LABEL": self.label, "PEER_PORT_RANGE": 16, "PEER_TIMEOUT": PATIENT_S,
+            "PEER_ENCRYPTION": "true" if self.mode == AEAD else "false", "PEER_BACKUP": "false", "TEST_TTL": 600}
+        return new_fleet(self.reserved.base, **settings | self.changes | changes)
 
     def add(self, **changes):
         log = self.folder / f"worker-{len(self.workers)}.log"

@@ -12,7 +12,7 @@ import threading
 import time
 from pathlib import Path
 
-from workers import unix_path
+from rig.workers import unix_path
 
 spec = importlib.util.spec_from_file_location(
     "make_frames", Path(__file__).parents[1] / "vectors" / "make_frames.py"

@@ -5,8 +5,9 @@ import itertools
 import signal
 import sys
 
-from hosts import Hosts, run
-from workers import Worker, stop
+from rig import Worker
+from rig.hosts import Hosts, run
+from rig.workers import stop
 
 COMMAND = [sys.executable, "-c", "import write_worker; write_worker.main()"]
 

@@ -1,13 +1,11 @@
 """Workers that import a module `shop` from a given text, so that a test can deploy changed code."""
 
 import itertools
-import subprocess
-import sys
 import textwrap
 from concurrent.futures import ThreadPoolExecutor
 
-from releases import PRESENT, python
-from workers import DEADLINE_S, Worker, until
+from rig import DEADLINE_S, Worker, run_python, until
+from rig.releases import PRESENT, python
 
 HEAD = """
 import asyncio, collections, os, pathlib, peerage
@@ -98,8 +96,7 @@ class Deploys:
         return sum(self.everywhere(f"runs.pop({name!r}, 0)"))
 
     def command(self, *words):
-        return subprocess.run([sys.executable, "-m", "peerage", *words], env=self.env, text=True, capture_output=True,
-                              timeout=DEADLINE_S, check=False)
+        return run_python("-m", "peerage", *words, env=self.env)
 
     def close(self):
         for one in self._made:

@@ -1,6 +1,7 @@
 """The environment for a process of a test, without the PEER_ variables of the shell."""
 
 import os
+import secrets
 import sys
 
 # PEER_TIMEOUT of the tests' nodes. With the default, a node that waits for the CPU looks silent, and keys load twice.
@@ -14,3 +15,17 @@ def clean_environment():
         for name, value in os.environ.items()
         if not name.startswith("PEER") and name not in ("ENABLE_PEERS", "REDIS_URL")
     }
+
+
+def changed(env, **changes):
+    """A change to None removes the variable."""
+    return {name: str(value) for name, value in (env | changes).items() if value is not None}
+
+
+def new_fleet(port=None, **changes):
+    """The environment of a fleet with a secret of its own. With its first port, it is on loopback and has a label."""
+    env = clean_environment() | {"ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32)}
+    if port:
+        env |= {"PEER_LABEL": "test-" + secrets.token_hex(8), "PEER_PORT": port,
+                "PEER_LISTEN": "127.0.0.1", "PEER_ADVERTISE_ADDR": "127.0.0.1"}
+    return changed(env, **changes)

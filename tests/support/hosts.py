@@ -99,6 +99,12 @@ class Hosts:
                 rules.append(f"add rule inet hole {way} ip {side} {HUB} accept")
         run(*self.command(i, "nft", "; ".join(rules)))
 
+    def filter(self, i, *rules):
+        """Give host i rules of nftables until mend(). Each is `input ...` or `output ...`."""
+        chains = [f"add chain inet hole {way} {{ type filter hook {way} priority 0; }}" for way in ("input", "output")]
+        rules = [f"add rule inet hole {rule}" for rule in rules]
+        run(*self.command(i, "nft", "; ".join(["add table inet hole", *chains, *rules])))
+
     def mend(self, i):
         run(*self.command(i, "nft", "delete table inet hole"))
 

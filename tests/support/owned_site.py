@@ -1,28 +1,20 @@
 """Workers with the application of owned_app.py, each with a port of its own."""
 
 import json
-import os
 import signal
-import sys
 import time
-from pathlib import Path
 
 import httpx
-from workers import until
-
-SUPPORT = Path(__file__).parent
+from rig import Server, changed, until
 
 
 class Door:
     """One worker, through which clients come in."""
 
-    def __init__(self, spawn, env, port, options=()):
+    def __init__(self, spawn, env, port):
         self.port, self.tcp_port = port, port + 1
-        env = env | {"OWNED_TCP_PORT": str(self.tcp_port),
-                     "PYTHONPATH": os.pathsep.join([str(SUPPORT), *filter(None, sys.path)])}  # fmt: skip
-        self.process = spawn(
-            [sys.executable, "-m", "uvicorn", "owned_app:app", "--port", port, "--log-level", "warning", *options],
-            env=env)
+        self.process = spawn("uvicorn owned_app:app --port {port} --log-level warning", Server, port=port,
+                             env=changed(env, OWNED_TCP_PORT=self.tcp_port))
 
     def get(self, path="", **options):
         return httpx.get(f"http://127.0.0.1:{self.port}/{path}", **({"timeout": 20} | options))

@@ -3,8 +3,8 @@
 import contextlib
 import itertools
 
-from redis_server import RedisServer
-from workers import until
+from rig import until
+from rig.redis_server import RedisServer
 
 SLOTS = [(0, 5460), (5461, 10922), (10923, 16383)]
 

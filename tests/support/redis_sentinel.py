@@ -1,9 +1,8 @@
 """A primary, its replica and a Sentinel that watches them."""
 
-import subprocess
 
-from redis_server import PROGRAM, RedisServer
-from workers import until
+from rig import Process, until
+from rig.redis_server import PROGRAM, RedisServer
 
 
 class SentinelGroup:
@@ -39,6 +38,6 @@ class Sentinel(RedisServer):
         config.write_text(
             "\n".join([f"port {self.port}", "bind 127.0.0.1", f'dir "{self.folder}"', *self.arguments, ""])
         )
-        with log.open("wb") as output:
-            self.process = subprocess.Popen([PROGRAM, config, "--sentinel"], stdin=subprocess.DEVNULL, stdout=output)
-        until(lambda: "Sentinel ID" in log.read_text(), what="Sentinel does not start")
+        log.unlink(missing_ok=True)
+        self.process = Process([PROGRAM, config, "--sentinel"], log=log)
+        self.process.await_log("Sentinel ID")

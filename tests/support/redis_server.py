@@ -4,8 +4,8 @@ import os
 import shutil
 import signal
 import socket
-import subprocess
-import time
+
+from rig import Process, await_port
 
 PROGRAM = shutil.which("redis-server") or shutil.which("valkey-server")
 
@@ -21,25 +21,13 @@ class RedisServer:
         return f"redis://127.0.0.1:{self.port}/0"
 
     def start(self):
-        with open(self.folder / "redis.log", "ab") as log:
-            self.process = subprocess.Popen(
-                [self.program, "--port", str(self.port), "--bind", "127.0.0.1", "--save", "",
-                 "--dir", str(self.folder), *self.arguments],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=os.environ | self.env,
-            )  # fmt: skip
-        end = time.monotonic() + 60
-        while True:
-            try:
-                socket.create_connection(("127.0.0.1", self.port), 1).close()
-                return
-            except OSError:
-                assert time.monotonic() < end, "redis-server does not start"
-                time.sleep(0.02)
+        self.process = Process(
+            [self.program, "--port", self.port, "--bind", "127.0.0.1", "--save", "", "--dir", self.folder, *self.arguments],
+            os.environ | self.env, self.folder / "redis.log")
+        await_port(self.port)
 
     def kill(self):
-        if self.process.poll() is None:
-            self.process.kill()
-        self.process.wait()
+        self.process.close()
 
     close = kill
 

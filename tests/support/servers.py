@@ -3,11 +3,11 @@
 import shutil
 
 import pytest
-from arbiters import SERVERS
-from ports import Ports
-from postgres import Postgres
-from redis_cluster import RedisCluster
-from redis_server import RedisServer
+from rig import Ports
+from rig.arbiters import SERVERS
+from rig.postgres import Postgres
+from rig.redis_cluster import RedisCluster
+from rig.redis_server import RedisServer
 
 
 @pytest.fixture(scope="session")

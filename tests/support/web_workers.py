@@ -2,18 +2,15 @@
 
 import contextlib
 import http.client
-import os
 import sys
-import urllib.error
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-
-from workers import until
 
 import peerage
 
 SUPPORT = Path(__file__).parent
+sys.path.append(str(SUPPORT.parents[1] / "scripts"))    # for applications that the rig did not start
+from rig import Server, fetch, until  # noqa: E402
 
 
 def members():
@@ -44,9 +41,8 @@ class Site:
 
     def __init__(self, spawn, ports, env, application, kind="sync"):
         self.port = ports.base + ports.count - 1
-        spawn([sys.executable, "-m", "gunicorn", "-w", "4", "-k", kind, "-b", f"127.0.0.1:{self.port}",
-               "--keep-alive", "600", "-c", "python:peerage.integrations.gunicorn", application],
-              env=env | {"PYTHONPATH": os.pathsep.join([str(SUPPORT), *filter(None, sys.path)])})  # fmt: skip
+        spawn(f"gunicorn -w 4 -k {kind} -b 127.0.0.1:{self.port} --keep-alive 600 "
+              f"-c python:peerage.integrations.gunicorn {application}", Server, port=self.port, env=env)
         until(lambda: self.count_joined() >= 12, what="the workers did not meet")
 
     def count_joined(self):
@@ -58,11 +54,8 @@ class Site:
 
     def get(self, path):
         """The status and the body. Each request has a connection of its own, so any worker may answer."""
-        try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.port}{path}", timeout=20) as answer:
-                return answer.status, answer.read().decode()
-        except urllib.error.HTTPError as error:
-            return error.code, error.read().decode()
+        answer = fetch(self.port, path)
+        return answer.status, answer.text
 
     @contextlib.contextmanager
     def each_worker(self):

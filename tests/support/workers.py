@@ -8,12 +8,11 @@ import signal
 import subprocess
 import sys
 import threading
-import time
 from pathlib import Path
 
-TESTS = Path(__file__).parent
+from rig.processes import DEADLINE_S, Process, until
+
 COMMAND = [sys.executable, "-c", "import peer_worker; peer_worker.main()"]
-DEADLINE_S = 60     # only a hang reaches it, however busy the machine is
 
 
 class Failed(Exception):
@@ -25,13 +24,9 @@ class Failed(Exception):
 
 
 class Worker:
-    def __init__(self, env, log, command=COMMAND):
+    def __init__(self, env, log, command=COMMAND, path=""):
         self.log = log
-        with open(log, "ab") as errors:
-            self.process = subprocess.Popen(
-                command, env={**env, "PYTHONPATH": os.pathsep.join([str(TESTS), os.environ.get("PYTHONPATH", "")])}, text=True, bufsize=1,
-                stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors,
-            )  # fmt: skip
+        self.process = Process(command, env, log, path, text=True, bufsize=1, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.lock = threading.Lock()
         self.asked = {0: concurrent.futures.Future()}
         self.last = 0
@@ -66,25 +61,13 @@ class Worker:
         return self.ask(do, *args, **kwargs).result(DEADLINE_S)
 
     def end(self):
-        self.process.kill()
-        self.process.wait()
+        self.process.close()
         self.reader.join(10)
         self.process.stdout.close()
         try:
             self.process.stdin.close()
         except BrokenPipeError:
             pass    # the worker did not read everything
-
-
-def until(condition, seconds=DEADLINE_S, what="it did not come true"):
-    """Wait until the condition is true. Returns its value."""
-    end = time.monotonic() + seconds
-    while True:
-        found = condition()
-        if found:
-            return found
-        assert time.monotonic() < end, what
-        time.sleep(0.05)
 
 
 def stop(worker):
@@ -125,9 +108,16 @@ def loads_held(*workers):
 def until_waiting(nodes, count):
     """Wait until `count` callers have joined a running load, at these workers or Peers together."""
     def waiting():
-        return sum((node("stats") if isinstance(node, Worker) else node.stats())["loads_joined"] for node in nodes)
+        return sum((node("stats") if callable(node) else node.stats())["loads_joined"] for node in nodes)
 
     until(lambda: waiting() >= count, what="too few callers wait for the load")
+
+
+def started(workers, command="astart"):
+    """Start their nodes at the same time."""
+    for starting in [worker.ask(command) for worker in workers]:
+        starting.result(DEADLINE_S)
+    return workers
 
 
 def joined(workers, seconds=DEADLINE_S):
@@ -144,6 +134,13 @@ def joined(workers, seconds=DEADLINE_S):
     until(see, seconds, "the workers did not find each other")
     for worker in workers:
         worker.address = next(m["address"] for m in worker("members") if m["self"])
+    return workers
+
+
+def settled(workers):
+    """Wait until they have joined, and no keys move between them."""
+    joined(workers)
+    until(lambda: not any(worker("stats")["rebalancing"] for worker in workers), what="the workers did not settle")
     return workers
 
 
