@@ -107,8 +107,8 @@ def _rows_of(kind: str, cache: peerage.Cache, size: Size) -> Iterator[Row]:
     yield _row(f"{kind}_django", subjects, 200, 1.3, size)
 
     if kind == "function":
-        for_all = cached(name=secrets.token_hex(4), ttl=3600, localized=False)(_function(kind, 1))
-        subjects = {"ours": _calling(kind, for_all, 7, False), "localized": subjects["ours"]}
+        for_all = cached(name=secrets.token_hex(4), ttl=3600, localized=False)(_function(kind))
+        subjects = {"ours": _calling(kind, for_all, 7), "localized": subjects["ours"]}
         timed = time_cpu(subjects, size.calls(200, 5), size)
         yield row_of("ordinary_hit_unlocalized", "ns", timed, "localized", 0.5)
 

@@ -23,7 +23,8 @@ def constant(builders: Any, name: str, state: Any, mutables: int) -> Any:
     if name == subclasses.NAME:
         has_no_attributes = mutables == 1 and state[-1] == {}       # that dict is the one
         made = builders[name](state) if has_no_attributes else None
-        return made if _is_sealed(type(made)) else None
+        cls: Any = type(made)
+        return made if _is_sealed(cls) else None
     annotated = builders.classes.get(name)      # else it is a library type
     if mutables or (annotated is not None and not _is_sealed(annotated)):
         return None
