@@ -280,6 +280,7 @@ class Definition:
         completed = self.readings.with_ignored(args, kwargs)
         if completed and not self.signature.accepts(args, kwargs):
             args, kwargs = completed
+        self.readings.check_object(args, kwargs)
         self.invalidation.warn_if_private()
         written = self.cached.call_key(*args, **kwargs)
         key = self._full_key(self.signature.call(written, args, kwargs, with_tags=False))
@@ -291,14 +292,13 @@ class Definition:
 
     def _full_key(self, call: Call) -> Key:
         self._has_no_key(call)
-        self.readings.check_object(call.args, call.kwargs)
         return self.signature.full_key(call, self.terms.names)
 
     def lookup(self, /, *args: Any, **kwargs: Any) -> Any:
         """Call the function, and get a Hit: the value, where it came from, and its age. If the function is async,
         await it."""
-        key = self.cached.call_key(*args, **kwargs)
         self.readings.check_object(args, kwargs)
+        key = self.cached.call_key(*args, **kwargs)
         if self.is_async:
             return self._alookup(key, args, kwargs)
         return self._peek(key) or run_to_end(self._ask(self.signature.call(key, args, kwargs), LOADS))
@@ -315,6 +315,7 @@ class Definition:
     def refresh(self, /, *args: Any, **kwargs: Any) -> Any:
         """Run the function although there is a result. Until it ends, others get the old one. When it returns, no
         worker has an older one. If the function is async, await it."""
+        self.readings.check_object(args, kwargs)
         call = self.signature.call(self.cached.call_key(*args, **kwargs), args, kwargs)
         refreshing = self._refresh(call, self._full_key(call))
         return self._named(refreshing) if self.is_async else run_to_end(refreshing)

@@ -33,7 +33,7 @@ print(json.dumps(found))
 # What 0.4.0 broke. Later releases owe it no wrong answer.
 BROKEN_IN_0_4 = {
     "functions": {"a_quoted_annotation", "two_versions_are_refreshed"},
-    "fleet": {"six_versions_side_by_side"},
+    "fleet": {"six_versions_side_by_side", "two_sites_inherit_one_state_directory"},
     "django_site": {"an_import_skips_duplicates", "an_async_function_after_a_write", "further_entries_after_a_write",
                     "negative_ttl_after_a_write", "a_refresh_fails_after_a_write",
                     "a_refresh_after_a_write_leaves_other_functions_alone"},

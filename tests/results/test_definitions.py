@@ -262,7 +262,10 @@ def test_a_method_that_lacks_the_object_in_its_key_is_logged_once(cache, caplog,
 
     service = type("Child", (Service,), {})()
     assert service.orders(7, 2) and service.orders.invalidate(service, 7, 2).existed and not caplog.text
-    getattr(service.orders, use)(7, 2), getattr(service.orders, use)(8, 2)
+    with pytest.raises(TypeError, match="user"):
+        getattr(service.orders, use)(7)
+    assert "stands above `cached`" in caplog.text
+    getattr(service.orders, use)(8, 2)
     assert caplog.text.count("Service for 'self', so another call may be meant") == 1
 
 
