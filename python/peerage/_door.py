@@ -20,7 +20,7 @@ from ._native import LOADS, MISS, NO_WAIT, PASS, ClosedError, Hit, TooBigError, 
 from ._transactions import transaction
 from .cache import UNSET, Cache
 from .errors import warn_too_big
-from .greenlets import run_to_end
+from .greenlets import restore, run_to_end
 from .keys import FullTag, Key, shortened
 from .loads import Work
 from .options import STANDARD
@@ -212,8 +212,7 @@ class Invalidations:
             yield
         finally:
             listeners.clear()       # a task that the block began, and that goes on, has a copy of the context
-            with contextlib.suppress(ValueError):       # a dropped coroutine is closed in any context
-                on_mark.reset(token)
+            restore(token)
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
@@ -221,8 +220,7 @@ class Invalidations:
         try:
             yield
         finally:
-            with contextlib.suppress(ValueError):
-                on_mark.reset(token)
+            restore(token)
 
     def _note(self, name: bytes) -> None:
         self.has_cleared |= name == self._whole

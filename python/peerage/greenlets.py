@@ -115,6 +115,14 @@ def run_to_end(coroutine: Coroutine[Any, Any, T]) -> T:
     raise stop
 
 
+def restore(token: contextvars.Token[Any]) -> None:
+    """Reset a context variable. A dropped coroutine is closed in any context, and then there is nothing to do."""
+    try:
+        token.var.reset(token)
+    except ValueError:
+        return
+
+
 def real_lock() -> Any:
     """A lock that threads may share with greenlets. Hold it for a moment only: the hub stands still meanwhile."""
     if not are_used():

@@ -96,9 +96,12 @@ def named(what: str, name: str, version: int | str | None) -> bytes:
     return found
 
 
+_VERSION = re.compile(rb"\([^():]*\)")
+
+
 def without_versions(prefix: bytes) -> bytes:
     """Of `cache(version):function(version)`."""
-    return re.sub(rb"\([^():]*\)", b"", prefix)
+    return _VERSION.sub(b"", prefix)
 
 
 class Names:
@@ -165,6 +168,8 @@ class Names:
 
     def tags(self, tags: Iterable[str]) -> bytes:
         """The tags of one value."""
+        if tags == ():
+            return b""
         found = dict.fromkeys(self.tag(tag) for tag in checks.several("tags", tags))
         if len(found) > TAGS_MAX:
             raise ValueError(f"a value has at most {TAGS_MAX} tags, not {len(found)}")

@@ -15,6 +15,7 @@ import contextlib
 import contextvars
 import inspect
 import signal
+import sys
 import traceback
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
@@ -23,9 +24,9 @@ from . import checks, errors, greenlets
 from ._changes import Place
 from ._load_ends import fail, finish, needs_pieces, withdraw, write_pieces
 from ._native import Hit, Load, Node, chain
-from .greenlets import run_to_end
+from .greenlets import restore, run_to_end
 from .keys import without_versions
-from .terms import Item, Loaded, Terms
+from .terms import DATABASE_LIBRARIES, Item, Loaded, Terms
 from .tracing import trace_here, within_trace
 
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ NO_DRAFT = cast("Draft", _NoDraft())
 
 
 def draft_for(node: Node, terms: Terms) -> Draft:
-    if not (terms.transactions or terms.stale_ms):
+    if not (terms.transactions or (terms.stale_ms and not sys.modules.keys().isdisjoint(DATABASE_LIBRARIES))):
         return NO_DRAFT
     from ._transactions.drafts import Draft
 
@@ -136,8 +137,7 @@ class Running:
         finally:
             self.give_up()
             links.clear()       # a task that the function began, and that goes on, has a copy of the context
-            with contextlib.suppress(ValueError):       # a dropped coroutine is closed in any context
-                chain.reset(token)
+            restore(token)
 
     def tell(self, result: Any) -> None:
         """Give the result to those who wait, while the function goes on. It then returns for its own caller alone."""

@@ -29,6 +29,9 @@ PASS_MS = 60_000        # callers run a function themselves for so long, then it
 PIECES_BYTES_MAX = 128 << 20       # of a value in pieces
 ALSO_MAX = 255          # further entries of one result
 
+# Those whose transactions can be seen, by the module that shows their use.
+DATABASE_LIBRARIES = {"django.db": "django", "sqlalchemy.engine": "sqlalchemy"}
+
 
 def to_ttl_ms(seconds: Seconds | None, what: str = "ttl") -> int:
     """None and infinity mean for ever. A time that is over already is 0: its value goes to those who wait and is stored
@@ -155,13 +158,13 @@ class Terms:
     def items(self, node: Node, result: Any, tags: Iterable[str] = ()) -> list[Item]:
         """A function's result as the entries it makes, the value itself first. In place of a value that can't
         be shared, an entry tells each caller to run the function itself."""
-        if isinstance(result, Loaded) and not result.shared:
+        if not isinstance(result, Loaded):
+            return [self._item_or_pass(node, b"", result, (self.lifetime_ms(), self.stale_ms), tags)]
+        if not result.shared:
             return [Item(b"", PASS_TYPE, b"", PASS_MS if result.ttl is None else to_ttl_ms(result.ttl))]
         ttl_ms, stale_ms = _lifetimes(result, self.lifetime_ms(), self.stale_ms)
-        if isinstance(result, Loaded):
-            tags = (*tags, *result.tags)
-        values = {b"": result}
-        if isinstance(result, Loaded) and result.also:
+        tags, values = (*tags, *result.tags), {b"": result}
+        if result.also:
             values.update((self.names.key(key), result.also[key]) for key in result.also)
         return [self._item_or_pass(node, key, value, (ttl_ms, stale_ms), tags_for(key, tags))
                 for key, value in values.items()]
@@ -180,7 +183,7 @@ class Terms:
     ) -> Item:
         try:
             value, ttl_ms, stale_ms, tagged = self._unwrap(value, *lifetimes, tags)
-            if self.usage.function and lacks_room_for_definition(tagged):
+            if tagged and self.usage.function and lacks_room_for_definition(tagged):
                 warn_of_full_tags(self.function_name)
             return Item(key, *self._encode_result(node, value), ttl_ms, stale_ms, tagged)
         except Exception as error:
@@ -218,10 +221,10 @@ class Terms:
 
     def _unwrap(self, value: Any, ttl_ms: int, stale_ms: int, tags: Iterable[str]) -> tuple[Any, int, int, bytes]:
         """A value, which may be in a Loaded, with its ttl, stale time and tags."""
-        lifetimes = _lifetimes(value, ttl_ms, stale_ms)
         if isinstance(value, Loaded):
+            ttl_ms, stale_ms = _lifetimes(value, ttl_ms, stale_ms)
             tags, value = (*tags, *value.tags), value.value
-        return value, *lifetimes, self.names.tags(tags)
+        return value, ttl_ms, stale_ms, self.names.tags(tags)
 
 
 class Request(NamedTuple):
@@ -254,9 +257,8 @@ def warn_of_full_tags(name: str) -> None:
               "code or of PEER_RELEASE. Use fewer tags")
 
 
-def _lifetimes(value: Any, ttl_ms: int, stale_ms: int) -> tuple[int, int]:
-    """These, unless a Loaded says others."""
-    if isinstance(value, Loaded):
-        ttl_ms = ttl_ms if value.ttl is None else to_ttl_ms(value.ttl)
-        stale_ms = stale_ms if value.stale is None else to_ms(value.stale, "stale")
+def _lifetimes(value: Loaded[Any], ttl_ms: int, stale_ms: int) -> tuple[int, int]:
+    """These, unless the value says others."""
+    ttl_ms = ttl_ms if value.ttl is None else to_ttl_ms(value.ttl)
+    stale_ms = stale_ms if value.stale is None else to_ms(value.stale, "stale")
     return ttl_ms, stale_ms

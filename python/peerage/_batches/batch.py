@@ -16,7 +16,6 @@ An entry is `(value,)`, or `()` for an id that the function has left out.
 
 from __future__ import annotations
 
-import contextlib
 import contextvars
 import math
 import time
@@ -46,6 +45,7 @@ from .._native import (
     LoadTimeout,
     Manifest,
 )
+from ..greenlets import restore
 from ..loops import in_loop
 from ..terms import Item, Loaded, Request, Terms
 
@@ -272,8 +272,7 @@ class Batch:
             await self._finish(entries_of(self._terms, ids, result))
         finally:
             self._private.clear()
-            with contextlib.suppress(ValueError):       # a dropped coroutine is closed in any context
-                _running.reset(token)
+            restore(token)
 
     def _leave_to_transactions(self, kept: set[Place]) -> None:
         self._held = {one: load_id for one, load_id in self._held.items() if self._places[one] not in kept}

@@ -10,6 +10,7 @@ from typing import Any
 from .. import errors
 from .._changes import Place
 from .._native import HELD, MISS, PASS_TYPE, Node
+from ..greenlets import restore
 from ..terms import Item, Terms
 from . import libraries
 from .results import ERROR, Result
@@ -96,8 +97,7 @@ class Draft:
         self._token = watchers.set((*watchers.get(), self))
 
     def __exit__(self, *_: object) -> None:
-        with contextlib.suppress(ValueError):       # a dropped coroutine is closed in any context
-            watchers.reset(self._token)
+        restore(self._token)
 
     def note_query(self, transaction: Transaction | None) -> None:
         self.has_queried = True

@@ -9,10 +9,12 @@ import importlib.util
 import sys
 from collections.abc import Callable
 
-DJANGO, SQLALCHEMY = "django", "sqlalchemy"
+from ..terms import DATABASE_LIBRARIES
+
+DJANGO, SQLALCHEMY = DATABASE_LIBRARIES.values()
 ALL = frozenset({DJANGO, SQLALCHEMY})
 
-_unwatched = {"django.db": DJANGO, "sqlalchemy.engine": SQLALCHEMY}     # by the module that shows their use
+_unwatched = dict(DATABASE_LIBRARIES)
 
 # Each lets the open transactions of this thread enter its context.
 finders: list[Callable[[], None]] = []

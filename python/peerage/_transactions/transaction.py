@@ -368,6 +368,5 @@ def request() -> Iterator[None]:
         yield
     finally:
         made.is_open = False
-        with contextlib.suppress(ValueError):       # a dropped coroutine is closed in any context
-            _request.reset(tokens[0])
-            _mine.reset(tokens[1])
+        greenlets.restore(tokens[0])
+        greenlets.restore(tokens[1])
