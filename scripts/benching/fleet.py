@@ -12,6 +12,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 from . import rivals
 from .measure import (
@@ -164,26 +165,33 @@ def grow_get(size: Size) -> Iterator[Row]:
         del cache, plain, names
 
 
+def _load_test(count: int, coordination: str, size: Size) -> Any:
+    script = Path(__file__).resolve().parents[1] / "coalescing_load.py"
+    load = subprocess.run(
+        [sys.executable, str(script), "--nodes", str(count), "--seconds",
+         str(size.calls(10, 3)), "--coordination", coordination, "--json"],
+        capture_output=True, text=True,
+    )  # fmt: skip
+    if load.returncode:
+        raise RuntimeError(f"{count} nodes: {load.stdout}{load.stderr}")
+    said = json.loads(load.stdout)
+    assert said["errors"] == said["wrong"] == 0 and said["nodes"] == count
+    return said
+
+
 def grow_nodes(size: Size) -> Iterator[Row]:
     """How often a fleet fetches a key within its TTL, with more and more nodes
     (scripts/coalescing_load.py)."""
     import peerage_demo.load.run  # noqa: F401 (what is missing is said before anything starts)
 
-    script = Path(__file__).resolve().parents[1] / "coalescing_load.py"
     for count in (2,) if size.quick else (2, 6, 12, 24):
-        load = subprocess.run(
-            [sys.executable, str(script), "--nodes", str(count), "--seconds",
-             str(size.calls(10, 3)), "--coordination", "peers", "--json"],
-            capture_output=True, text=True,
-        )  # fmt: skip
-        if load.returncode:
-            raise RuntimeError(f"{count} nodes: {load.stdout}{load.stderr}")
-        said = json.loads(load.stdout)
-        assert said["errors"] == said["wrong"] == 0 and said["nodes"] == count
+        said, others = _load_test(count, "peers", size), {"allowed": 1.1}
+        if count == 6:
+            others["no peerage"] = _load_test(count, "none", size)["fetches_per_key_per_ttl"]
         note = (
             f"{said['requests'] / said['seconds']:,.0f} requests/s, {said['distinct']} keys, "
             f"{said['errors']} errors, {said['wrong']} wrong; "
             f"p50 {said['p50_ms']} ms, p99 {said['p99_ms']} ms, of hits {said['p99_hit_ms']} ms"
         )  # fmt: skip
         yield Row(f"grow_nodes_{count}", "fetches per key and TTL",
-                  said["fetches_per_key_per_ttl"], {"allowed": 1.1}, "allowed", 1.0, note=note)  # fmt: skip
+                  said["fetches_per_key_per_ttl"], others, "allowed", 1.0, note=note)  # fmt: skip

@@ -87,7 +87,7 @@ def _row(name: str, functions: dict[str, Function], goal: float, loops: int, siz
     subjects = {who: tight("function(7)", function=function) for who, function in functions.items()}
     subjects["ours"](size.calls(WARM_HITS, 2))
     row = row_of(name, "ns", time_cpu(subjects, size.calls(loops, 2), size), "", goal)
-    row.against = best_of(row.others)
+    row.against = "unpickling" if "unpickling" in functions else best_of(row.others)
     return row
 
 
@@ -98,7 +98,7 @@ def _rows_of(name: str, case: Case, cache: peerage.Cache, size: Size) -> Iterato
         yield _row(name, {"ours": own, **rivals}, 0.6, 300, size)
         return
     pickled = pickle.dumps(case.result)
-    yield _row(name, {"ours": own, "unpickling": lambda _: pickle.loads(pickled)}, case.copy_goal, 10, size)
+    yield _row(name, {"ours": own, "unpickling": lambda _: pickle.loads(pickled), **rivals}, case.copy_goal, 10, size)
     shared = cache.cached(name=f"{name} readonly", readonly=True)(_once(case.result))
     yield _row(f"{name}_readonly", {"ours": shared, **rivals}, 0.5, 300, size)
 

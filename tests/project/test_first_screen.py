@@ -66,9 +66,11 @@ def env(tmp_path, ports):
 
 
 @pytest.fixture
-def clone(tmp_path):
+def clone(tmp_path, env):
     made = shutil.ignore_patterns(".*", "venv", "build", "dist", "*.egg-info", "__pycache__", "*.so")
-    return shutil.copytree(ROOT, tmp_path / "peerage", ignore=made)
+    folder = shutil.copytree(ROOT, tmp_path / "peerage", ignore=made)
+    bash("git init && git add . && git -c user.name=test -c user.email=test@localhost commit -m all", folder, env)
+    return folder
 
 
 @pytest.fixture
@@ -97,7 +99,7 @@ def see_two_workers_share(folder, env):
 
 def test_the_first_screen_runs_in_a_clone_and_from_its_wheel(clone, project, env, tmp_path):
     """One test, so that the engine is compiled once."""
-    bash(INSTALL, clone, env)
+    bash(INSTALL, tmp_path, env | {"URL": str(clone.rename(tmp_path / "origin"))})
     program, verb, *packages = (tmp_path / "sudo").read_text().split()
     assert (program, verb) == ("apt-get", "install")
     assert set(re.findall(r"lib\w+-dev", (ROOT / "native/Makefile").read_text())) - {"libcmocka-dev"} <= set(packages)
@@ -109,7 +111,6 @@ def test_the_first_screen_runs_in_a_clone_and_from_its_wheel(clone, project, env
 
 
 def test_the_first_screen_runs_from_a_git_url(clone, project, env):
-    bash("git init && git add . && git -c user.name=test -c user.email=test@localhost commit -m all", clone, env)
     bash(NEW_PROJECT + FROM_GIT, project, env)
     shutil.rmtree(clone)
     see_two_workers_share(project, env)
