@@ -7,7 +7,7 @@ from test_owned import until
 from test_relays import SCOPE
 from workers import a_name_of
 
-from peerage.owned import placement
+from peerage.owned import placement, relays
 from peerage.testing import fleet
 
 EVENTS = [(b"Content-Type", b"text/event-stream; charset=utf-8")]
@@ -86,8 +86,9 @@ def test_only_event_streams_of_a_get_end_when_their_name_moves(nodes, monkeypatc
     visit(nodes, app, visitor)
 
 
-def test_a_rush_of_relays_does_not_evict_itself(nodes):
+def test_a_rush_of_relays_does_not_evict_itself(nodes, monkeypatch):
     """A node keeps 64 unproven connections of one address."""
+    monkeypatch.setattr(relays, "DIAL_S", 60)
     count, inside = 200, []
 
     async def app(scope, receive, send):

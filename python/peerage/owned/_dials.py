@@ -14,7 +14,6 @@ from typing import TypeVar
 from .._native import UnreachableError
 
 DIALS_MAX = 16          # at the same time
-DIAL_S = 1.0
 STEPS = 10
 ATTEMPTS = 3            # the dials of other workers may evict ours
 
@@ -22,8 +21,10 @@ T = TypeVar("T")
 
 
 class Dials:
-    def __init__(self) -> None:
-        self._turns = asyncio.Semaphore(DIALS_MAX)
+    """`patience`: the seconds that one dial may take."""
+
+    def __init__(self, patience: float) -> None:
+        self._patience, self._turns = patience, asyncio.Semaphore(DIALS_MAX)
         self._opened_at = self._silent_at = -math.inf
 
     async def run(self, dial: Callable[[], Awaitable[T]]) -> T:
@@ -37,7 +38,7 @@ class Dials:
                 try:
                     connection = await dial()
                 except UnreachableError:
-                    if clock() >= self._opened_at + DIAL_S:
+                    if clock() >= self._opened_at + self._patience:
                         self._silent_at = clock()
                 else:
                     self._opened_at = clock()
@@ -46,16 +47,16 @@ class Dials:
 
 
 class Deadline:
-    """Calls a function after DIAL_S. It counts in steps, so a long turn of this event loop is not held against the
-    other worker."""
+    """Calls a function after some seconds. It counts in steps, so a long turn of this event loop is not held against
+    the other worker."""
 
-    def __init__(self, expire: Callable[[], None]) -> None:
-        self._expire = expire
+    def __init__(self, seconds: float, expire: Callable[[], None]) -> None:
+        self._seconds, self._expire = seconds, expire
         self._step(STEPS)
 
     def _step(self, left: int) -> None:
         if left:
-            self._timer = asyncio.get_running_loop().call_later(DIAL_S / STEPS, self._step, left - 1)
+            self._timer = asyncio.get_running_loop().call_later(self._seconds / STEPS, self._step, left - 1)
         else:
             self._expire()
 

@@ -21,12 +21,11 @@ from ..node import DRAIN_S, Node
 from ..processes._connections import acheck_connections
 from ..processes._shutdown import shutdown
 from . import _twisted
-from ._dials import DIAL_S
 from ._upstream.target import Target, Tls
 from ._upstream.upstreams import Pace, Upstream, Upstreams, checked_keepalive
 from .client import Client, answer_here
 from .placement import Names, Placement
-from .relays import END, FAILED, MOVED, REFUSED, Connection, Relays
+from .relays import DIAL_S, END, FAILED, MOVED, REFUSED, Connection, Relays
 from .requests import RemoteClient, answer_there, has_body, plain_scope
 from .streams import Attached, Stream, attach_here, attach_there
 from .work import MovedError, Open, Phase, Run, Work

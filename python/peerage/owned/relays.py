@@ -25,6 +25,7 @@ TOGETHER_BYTES = 1 << 16    # messages that leave in one write
 QUEUED_BYTES = 1 << 18      # then `drain` waits
 IDLE_MAX = 32               # for each worker
 IDLE_S = 30.0
+DIAL_S = 1.0
 LATE_S = 2.0                # for relays that others open before they have heard that this worker ends
 LAST_S = 1.0                # between two messages of a worker that is gone
 UNKNOWN_S = 5.0             # a new worker may ask before this one has heard of it
@@ -274,7 +275,7 @@ class Relays:
         async def dial() -> Connection:
             return self._take_idle(node_id) or await self._dial(address, node_id)
 
-        return self._take_idle(node_id) or await self._dials.setdefault(node_id, Dials()).run(dial)
+        return self._take_idle(node_id) or await self._dials.setdefault(node_id, Dials(DIAL_S)).run(dial)
 
     def _take_idle(self, node_id: int) -> Connection | None:
         idle = self._idle[node_id]
@@ -288,7 +289,7 @@ class Relays:
 
     async def _dial(self, address: str, node_id: int) -> Connection:
         connection = Connection(self._node.native.open_relay(address, node_id))
-        timer = Deadline(connection.close)
+        timer = Deadline(DIAL_S, connection.close)
         try:
             await connection.begin()
         except BaseException:
