@@ -143,7 +143,8 @@ def test_in_a_browser(urls, open_page):
     url = urls["gunicorn"]
 
     def shown(path):
-        browser.goto(f"{url}/members")      # going to the same URL again would be a reload
+        if browser.url == url + path:       # going there again would be a reload
+            browser.goto(f"{url}/members")
         browser.goto(url + path)
         return browser.inner_text("body")
 

@@ -103,6 +103,11 @@ def test_the_response_of_any_other_visitor_is_private(decorated, known):
     assert own.content != shared.content == view(visit()).content and own["Vary"] == shared["Vary"] == "Cookie"
 
 
+def test_no_proxy_keeps_it_if_an_outer_decorator_says_public():
+    view = cache_control(public=True, max_age=60)(cache_page(600, anonymous=True)(showing(cart)))
+    assert "s-maxage=0" in view(visit(cart="bread"))["Cache-Control"]
+
+
 def test_a_member_makes_no_stranger_wait():
     begun, may_end = threading.Event(), threading.Event()
 

@@ -74,7 +74,8 @@ class ResponseCache:
       "User-Agent" for a log. Any other that it looks up through Starlette or FastAPI is added to `Vary`. A page also
       varies on the client's address if that was read, unless ":client" is among these names.
     - `ignore_query`: names of parameters that change no page, such as "utm_*". Once a path has a stored response,
-      they are removed from its shareable requests. Other routes always get them."""
+      they are removed from its requests, except from those that go to the application for a cookie or a header, and
+      from those for a URL whose last response could not be stored. Other routes always get them."""
 
     def __init__(
         self, app: Application, cache: Cache | None = None, *, ignore_cookies: Iterable[str] = (),

@@ -79,7 +79,7 @@ def _marked(response: Any, is_private: bool = False) -> Any:
     if isinstance(response, HttpResponseBase):
         patch_vary_headers(response, ["Cookie"])
         if is_private:
-            patch_cache_control(response, private=True)
+            patch_cache_control(response, private=True, s_maxage=0)     # an outer `public=True` removes `private`
     return response
 
 

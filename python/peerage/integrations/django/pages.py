@@ -72,8 +72,9 @@ def cache_page(
       the view runs.
     - `anonymous`: visitors without a login, a session or a message share the page, although the view looks for these.
       All others run the view, and their response is `private`.
-    - `max_age`: for how long browsers and CDNs may keep the page without asking. The page then has an ETag, so asking
-      costs a 304. By default they keep it for `timeout`; with `anonymous`, the default is 0.
+    - `max_age`: for how long browsers and CDNs may keep the page without asking, from each response on. The page then
+      has an ETag, so asking costs a 304. By default they keep it for `timeout`; with `anonymous`, the default is 0. If
+      the view sets a `max-age` too, the shorter one counts.
 
     The settings `PEERAGE_PAGE_VARY` and `PEERAGE_PAGE_IGNORE` add to these for all views."""
     seconds = checks.duration("timeout", timeout)
