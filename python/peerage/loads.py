@@ -53,6 +53,12 @@ class _NoDraft(contextlib.nullcontext[None]):
 
     is_watching = is_in_transaction = is_involved = is_private = remembers = False
 
+    def has_lost_write(self) -> bool:
+        return False
+
+    def may_fall_back(self, *_: object) -> bool:
+        return True
+
 
 NO_DRAFT = cast("Draft", _NoDraft())
 

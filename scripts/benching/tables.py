@@ -52,7 +52,8 @@ FASTAPI = {"peerage": "ours", "with `early=1`, `at_owner=True`": "ours early", "
 TABLES = {
     "main_job": Table("", beside("no peerage", "redis-py", "cachebox"), {
         "loads for each key and TTL, six workers": "grow_nodes_6", "a hit at another worker, 1 KB": "owner_hit_sync_1k",
-        "a hit in this worker": "local_hit_decorated", "the same of 50 rows, `readonly=True`": "result_hit_dicts_readonly",
+        "a hit in this worker": "local_hit_decorated",
+        "the same of 50 rows, `readonly=True`": "result_hit_dicts_readonly",
         "the same, with a copy for each caller": "result_hit_dicts"}),
     "headline": Table("", DJANGO, {
         "requests of a whole application": "django_application", "`get`": "verbs_4_get", "`set`": "verbs_4_set",

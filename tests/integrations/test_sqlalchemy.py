@@ -271,6 +271,17 @@ def test_the_option_needs_one_of_the_libraries():
     assert "ImportError: transactions=True follows" in done.stderr
 
 
+def test_stale_watches_nothing_in_a_program_without_a_database():
+    done = run("""
+import sys, time, peerage
+banner = peerage.cache().cached(name="banner", ignore=["query"], ttl="1ms", stale="1h")(lambda query: query())
+banner(lambda: "old")
+time.sleep(0.02)
+print(banner(lambda: 1 / 0), "peerage._transactions.drafts" in sys.modules)
+""")
+    assert done.stdout == "old False\n", done.stderr
+
+
 def test_statements_are_watched_only_for_stale_and_also_after_a_late_import():
     done = run("""
 import sys, time, peerage

@@ -130,7 +130,9 @@ class _Attempt:
 
     def falls_back(self, error: Exception) -> bool:
         work, draft = self._work, self.draft
-        return work.terms.falls_back(error) and not draft.has_lost_write() and draft.may_fall_back(work.place, work.tags)
+        if not work.terms.falls_back(error):
+            return False
+        return not draft.has_lost_write() and draft.may_fall_back(work.place, work.tags)
 
 
 def error_of(answer: Failed, at_owner: bool) -> Any:
