@@ -184,8 +184,13 @@ class Node:
         return self._restart.stands_in
 
     def note_write(self) -> None:
-        if (stranded := self._restart.stranded) and stranded.warns_early:
-            stranded.note_write()
+        if self._restart.stranded and self.role.is_guest:
+            self._restart.stranded.note_write()
+
+    def await_worker(self) -> None:
+        """In a guest that has just started and found no worker, wait for its network."""
+        if self._restart.stranded:
+            greenlets.run_blocking(self._restart.stranded.await_worker)
 
     @property
     def runs_schedules(self) -> bool:

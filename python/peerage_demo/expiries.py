@@ -10,7 +10,8 @@ import os
 import time
 from pathlib import Path
 
-_FD = os.open(os.environ["DEMO_EXPIRIES"], os.O_WRONLY | os.O_APPEND | os.O_CREAT) if "DEMO_EXPIRIES" in os.environ else None
+_PATH = os.environ.get("DEMO_EXPIRIES")
+_FD = os.open(_PATH, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600) if _PATH else None
 
 
 def note(stamp: str, ttl_s: float) -> None:

@@ -76,9 +76,9 @@ def test_a_split_into_pairs_shows_in_log_health_status_dashboard_and_metrics(mak
     cluster = make_cluster(4)
 
     def run(*arguments):
-        env = cluster.env | {"PEERS": cluster.hosts.peers, "PEER_LISTEN": "10.77.0.1", "PEER_ADVERTISE_ADDR": "10.77.0.1"}
-        return subprocess.run(cluster.hosts.command(0, sys.executable, *arguments), env=env, capture_output=True, text=True,
-                              check=False)
+        address, command = cluster.hosts.address(0), cluster.hosts.command(0, sys.executable, *arguments)
+        env = cluster.env | {"PEERS": cluster.hosts.peers, "PEER_LISTEN": address, "PEER_ADVERTISE_ADDR": address}
+        return subprocess.run(command, env=env, capture_output=True, text=True, check=False)
 
     with cluster.dropping(way for way in itertools.permutations(range(4), 2) if way[0] // 2 != way[1] // 2):
         workers = cluster.start(range(4))

@@ -11,11 +11,12 @@ from workers import until
 
 NOWHERE = "127.0.0.2"       # no worker listens there
 UNANSWERED = "No worker that PEERS names has answered"
+PATIENT = "import peerage.processes._stranded as stranded; stranded.PATIENCE_S = 3600"
 LOST = "No worker stays, and PEER_STATE_DIR is unset"
 
 
 @pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
-@pytest.mark.parametrize("write", ["cache.delete('price')", "cache.invalidate_tag('prices')"])
+@pytest.mark.parametrize("write", ["delete('price')", "invalidate_tag('prices')", "delete_pattern('pr*')"])
 def test_a_job_whose_network_is_late_waits_until_the_workers_have_its_writes(shell, write):
     with contextlib.closing(Hosts(2)) as hosts:
         def start(host, role):
@@ -26,10 +27,11 @@ def test_a_job_whose_network_is_late_waits_until_the_workers_have_its_writes(she
         web, job = start(0, "worker"), start(1, "guest")
         web("cache.set('price', 1, tags=['prices']); 0")
         hosts.cut(1)
-        job(f"import peerage.processes._stranded as stranded; stranded.PATIENCE_S = 60; {write}; 0")
-        print("peers.close()", file=job.process.stdin, flush=True)
+        job(f"{PATIENT}; me(); 0")
+        print(f"cache.{write}; peers.close()", file=job.process.stdin, flush=True)
+        time.sleep(0.5)
         hosts.mend(1)
-        assert job.exit() == []
+        assert not [line for line in job.exit() if "has answered yet" not in line and "No peer answers" not in line]
         assert web("cache.get('price')") is None
 
 
@@ -37,10 +39,16 @@ def test_a_job_that_finds_no_worker_warns_only_if_it_has_written(shell):
     reader, writer = shell(PEERS=NOWHERE, PEER_LABEL="of the reader"), shell(PEERS=NOWHERE)
     began = time.monotonic()
     writer("sessions.delete('ann'); 0")
-    reader("import peerage.processes._stranded as stranded; stranded.PATIENCE_S = 3600; sessions.get('ann')")
+    reader(f"{PATIENT}; sessions.get('ann')")
     assert not any(UNANSWERED in line for line in reader.exit())
-    assert sum(UNANSWERED in line for line in writer.exit()) == 1
+    assert sum(f"{UNANSWERED}, so" in line for line in writer.exit()) == 1
     assert time.monotonic() - began >= 6
+
+
+def test_a_pattern_warns_of_the_keys_that_missing_hosts_may_have(shell):
+    web = shell(PEER_ROLE="worker", PEERS=NOWHERE)
+    assert web("sessions.set('ann', 1); sessions.delete_pattern('a*')") == 1
+    assert "A pattern was deleted while hosts are missing" in web.log.read_text()
 
 
 def test_a_job_that_ends_by_os_exit_warns_at_its_write(shell):
@@ -55,7 +63,7 @@ def test_a_guest_does_not_wait_for_writes_that_a_worker_has_had(shell):
     web = shell(PEER_ROLE="worker", PEERS=NOWHERE)
     web("me(); 0")
     guest = shell(PEERS=NOWHERE)
-    guest("import peerage.processes._stranded as stranded; stranded.PATIENCE_S = 3600; me(); 0")
+    guest(f"{PATIENT}; me(); 0")
     until(lambda: guest("len(peers.members())") == 2)
     guest("cache.delete('price'); 0")
     web.kill()

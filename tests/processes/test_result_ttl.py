@@ -1,4 +1,4 @@
-"""A result's ttl counts from the moment when its function returned. native/tests/cache/test_transit.c has more cases."""
+"""A result's ttl counts from the moment when its function returned. test_transit.c has more cases."""
 
 import os
 import signal

@@ -16,7 +16,7 @@ OTHER_SECRET, NEW_SECRET = "ab" * 32, "cd" * 32
 def node(shell, tmp_path, base_port):
     def start(role="worker", *, second=False, **changes):
         own = {"PEER_SECRET": OTHER_SECRET, "PEER_PORT": base_port + 8} if second else {}
-        started = shell(**{"PEER_STATE_DIR": tmp_path / "state", "PEER_ROLE": role, "PEER_PORT_RANGE": 8} | own | changes)
+        started = shell(PEER_STATE_DIR=tmp_path / "state", PEER_ROLE=role, PEER_PORT_RANGE=8, **own | changes)
         started("me(); 0")
         return started
 
@@ -66,6 +66,6 @@ def test_an_application_that_is_apart_does_not_take_the_directory_during_the_oth
     shop = node(release=V0_4)
     blog = node(second=True)
     until(lambda: blog(STATE_DIR) == 3)
-    until(lambda: not blog("[path for path in os.listdir('/proc/self/fd') if '.sites/' in os.path.realpath(f'/proc/self/fd/{path}')]"))
+    until(lambda: not list(tmp_path.glob("state/*.sites/*")))
     shop("sessions.set('ann', 1); 0")
     assert node()(f"sessions.get('ann'), {STATE_DIR}") == (1, 1)

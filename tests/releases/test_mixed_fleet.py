@@ -187,7 +187,8 @@ def test_zones_are_rolled_back_and_forth_and_then_survive_the_loss_of_a_host(zon
         def start(release):
             number = next(numbers)
             host = number % (2 * zones)
-            env = peer_env(PEER_LISTEN=machines.address(host), PEER_ADVERTISE_ADDR=machines.address(host), PEERS=machines.peers,
+            address = machines.address(host)
+            env = peer_env(PEER_LISTEN=address, PEER_ADVERTISE_ADDR=address, PEERS=machines.peers,
                            PEER_ZONE=f"node-{host % zones}", PEER_TIMEOUT=3, PEER_LOAD_TIMEOUT=10)
             command = machines.container(host, *python(release, "import release_worker; release_worker.main()"))
             worker = Worker(env, tmp_path / f"{number}-{release}.log", command)

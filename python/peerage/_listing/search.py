@@ -19,7 +19,7 @@ from .._native import UnreachableError
 from ..asking import Report, get_many, invalidate
 from ..keys import KEY_BYTES_MAX, READABLE_BYTES, Key, channel_name
 from ..node import Node
-from ..processes import _roster
+from ..processes import _roster, _stranded
 from ..terms import Terms
 from . import pages
 from .glob import Glob
@@ -71,6 +71,7 @@ class Search:
         self._node.ready()
         if self._node.private_cache:
             self._node.private_cache.check(has_deleted=True)
+        self._node.await_worker()       # a pattern can't be handed to the workers later, as a delete can
         was_apart = _roster.is_apart(self._node.native)
         uses_redis = pages.uses_redis(self._node)       # Redis confirms no delete
         counted: set[int] = set()       # hashes of the keys: whoever has missed a delete lists them once more
@@ -85,6 +86,8 @@ class Search:
             # Only the delete tells whether a value there had been cleared.
             self._delete([key for key in page if hash(key) in counted])
             yield self._delete([key for key in page if hash(key) not in counted])[1]
+        if _stranded.misses_hosts(self._node.native):
+            log.warning("A pattern was deleted while hosts are missing, so the keys that only they have are left")
         if was_apart or _roster.is_apart(self._node.native):
             raise UnreachableError(
                 "this process can't join the workers that use its PEER_STATE_DIR: their keys are left")
