@@ -10,7 +10,7 @@ from restarting.web_servers import KINDS, serving
 from workers import until
 
 NOWHERE = "127.0.0.2"       # no worker listens there
-UNANSWERED = "No worker that PEERS names has answered"
+UNANSWERED = "No worker has answered"
 PATIENT = "import peerage.processes._stranded as stranded; stranded.PATIENCE_S = 3600"
 LOST = "No worker stays, and PEER_STATE_DIR is unset"
 

@@ -62,6 +62,20 @@ static unsigned count_unnamed_hosts(const struct swim *s, unsigned count_max)
     return (unsigned)found.count;
 }
 
+static void count_hosts(struct swim *s)
+{
+    unsigned without_worker = count_entries_without_worker(s);
+
+    s->missing.count = without_worker - count_unnamed_hosts(s, without_worker);
+    s->missing.members = s->members.order_count;
+}
+
+void swim_missing_follow(struct swim *s)
+{
+    if (s->config.entry_count && s->missing.members != s->members.order_count)
+        count_hosts(s);
+}
+
 unsigned swim_hosts_missing(const struct swim *s) { return s->missing.count; }
 
 static void log_change(struct swim *s)
@@ -82,7 +96,6 @@ void swim_missing_tick(struct swim *s)
     if (!s->missing.counted_ms)
         s->missing.since_ms = s->now_ms;
     s->missing.counted_ms = s->now_ms;
-    unsigned without_worker = count_entries_without_worker(s);
-    s->missing.count = without_worker - count_unnamed_hosts(s, without_worker);
+    count_hosts(s);
     log_change(s);
 }

@@ -69,6 +69,7 @@ void swim_set_due(struct swim *s)
         s->due_ms = NEVER_MS;
         return;
     }
+    swim_missing_follow(s);     /* each call from outside ends here */
     uint64_t due_ms = s->probe_ms;
     if (s->probe.active)
         due_ms = min_u64(due_ms, s->probe.asked ? s->probe.end_ms : s->probe.ask_ms);

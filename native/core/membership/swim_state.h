@@ -137,6 +137,7 @@ struct swim {
     uint32_t rejoin_newest_s;
     struct {
         unsigned count, logged;
+        uint32_t members;               /* order_count when they were counted */
         uint64_t counted_ms;
         uint64_t since_ms;              /* `count` has been above `logged` since then */
     } missing;                          /* hosts */
@@ -234,6 +235,7 @@ uint64_t swim_seeds_due_ms(const struct swim *);
 bool swim_seed_names_host(const struct seed *, const struct addr *host);
 
 /* missing_hosts.c */
+void swim_missing_follow(struct swim *);        /* at once, if members have come or gone */
 void swim_missing_tick(struct swim *);
 
 /* join.c: phases, admission */

@@ -1,4 +1,4 @@
-"""A guest that has found none of the workers in PEERS runs its writes itself, and they would end with it.
+"""A guest that has found none of the workers that PEERS or Redis names runs its writes itself. They would end with it.
 
 A job's network may begin to work seconds after its start, so such a guest waits at its end. It may also end by
 `os._exit`, as RQ's jobs do, so it warns as soon as it has written.
@@ -41,14 +41,13 @@ class StrandedWrites:
         return any(not (member.guest or member.observer) for member in self._native.members())
 
     def _lacks_workers(self) -> bool:
-        """If PEERS names only this host, its workers are known to be down."""
+        """If only this host is named, its workers are known to be down."""
         return not self._has_worker() and misses_hosts(self._native) and not self._stands_in()
 
     def note_write(self) -> None:
         if not self._has_warned and self._has_any() and self._lacks_workers():
             self._has_warned = True
-            log.warning("No worker that PEERS names has answered yet. If this process ends before one does, its writes "
-                        "and deletes are lost")
+            log.warning("No worker has answered yet. If this process ends before one does, its writes are lost")
 
     def await_worker(self) -> bool:
         """False: none has answered in time."""
@@ -61,7 +60,7 @@ class StrandedWrites:
     def await_handoff(self) -> None:
         """Call it before the guest leaves."""
         if self._has_any() and not self.await_worker():
-            log.warning("No worker that PEERS names has answered, so this process's writes and deletes are lost")
+            log.warning("No worker has answered, so this process's writes and deletes are lost")
         until = time.monotonic() + HANDOFF_S
         while self._has_any() and self._has_worker() and time.monotonic() < until:
             time.sleep(POLL_S)
