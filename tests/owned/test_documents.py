@@ -3,6 +3,8 @@
 PEERAGE_TEST_SEEDS=20 runs more seeds.
 """
 
+import contextlib
+import http.client
 import itertools
 import os
 import random
@@ -31,6 +33,10 @@ async def query(*arguments):
 
 async def site(scope, receive, send):
     _, name, line = scope["path"].split("/")
+    if line == "events":
+        await send({"type": "http.response.start", "status": 200, "headers": [(b"content-type", b"text/event-stream")]})
+        await send({"type": "http.response.body", "body": b"data: 1", "more_body": True})
+        await asyncio.Event().wait()
     if name:
         texts[name] += f" {line}"
     await send({"type": "http.response.start", "status": 200, "headers": []})
@@ -69,7 +75,16 @@ def test_no_confirmed_line_is_lost(seed, serve, ports, root, tmp_path):
         before = len(answers)
         until(lambda: sum(status == 200 for status, _, _ in answers[before:]) >= 20)
 
-    def stop(server):
+    def watch(port, name):
+        """A spectator, for whom uvicorn would wait for ever."""
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
+        spectators.callback(connection.close)
+        connection.request("GET", f"/{name}/events")
+        return spectators.enter_context(connection.getresponse()).status == 200
+
+    def stop(server, kind):
+        for name in NAMES:
+            until(lambda name=name: watch(port_of[kind], name))
         time.sleep(chance.uniform(0, 0.1))
         outage.touch()
         server.terminate()
@@ -77,6 +92,7 @@ def test_no_confirmed_line_is_lost(seed, serve, ports, root, tmp_path):
         outage.unlink()
         server.wait(60)
 
+    spectators = contextlib.ExitStack()
     typists = [threading.Thread(target=type_lines, args=[random.Random(chance.random())]) for _ in range(3)]
     first, second = chance.sample(list(SERVERS), 2)
     try:
@@ -84,16 +100,17 @@ def test_no_confirmed_line_is_lost(seed, serve, ports, root, tmp_path):
             typist.start()
         server = start(first)
         type_for_a_while()
-        for kind in second, first:
+        for old, kind in (first, second), (second, first):
             next_server = start(kind)
             until(lambda kind=kind: get(port_of[kind], "//")[0] == 200)
             type_for_a_while()
-            stop(server)
+            stop(server, old)
             server = next_server
             type_for_a_while()
-        stop(server)
+        stop(server, first)
     finally:
         is_over.set()
+        spectators.close()
         for typist in typists:
             typist.join()
     saved = {name: text.split() for name, text in database.execute("select name, text from documents")}

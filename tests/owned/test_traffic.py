@@ -8,6 +8,7 @@ from test_relays import SCOPE
 from workers import a_name_of
 
 from peerage.owned import placement, relays
+from peerage.processes._shutdown import shutdown
 from peerage.testing import fleet
 
 EVENTS = [(b"Content-Type", b"text/event-stream; charset=utf-8")]
@@ -83,6 +84,24 @@ def test_only_event_streams_of_a_get_end_when_their_name_moves(nodes, monkeypatc
         assert sorted(ended) == sorted(["/tokens", "/download", "/finished events"] * 2)
 
     got, begun = {}, []
+    visit(nodes, app, visitor)
+
+
+def test_a_server_that_shuts_down_ends_its_event_streams_wherever_their_name_is(nodes):
+    async def app(scope, receive, send):
+        await send({"type": "http.response.start", "status": 200, "headers": EVENTS})
+        await asyncio.Event().wait()
+
+    async def visitor(front, there, remove):
+        for door in front, there:
+            events = []
+            asked = request(door, events)
+            await until(lambda events=events: events)
+            with shutdown.ending():
+                await asyncio.wait_for(asked, 60)
+            assert events[1:] == [{"type": "http.response.body", "body": b""}]
+        await until(lambda: not shutdown.at_end)
+
     visit(nodes, app, visitor)
 
 

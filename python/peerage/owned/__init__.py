@@ -7,6 +7,7 @@ what an application calls.
     board.py       tells the others what runs here, and finds out who has the rest
     work.py        one name that runs here, with its visits
     client.py      the client of a request, whichever worker it came to
+    _event_streams.py   ends server-sent events when their name moves
     relays.py      connections to other workers
     _dials.py      the queue of those who open one
     requests.py    HTTP requests and websockets that another worker answers

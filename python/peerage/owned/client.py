@@ -8,7 +8,9 @@ from collections.abc import Callable
 from typing import Any
 
 from .._lifespan import Application, Message, Receive, Scope, Send
-from .work import LEAVE_S, MovedError, Work
+from ..processes._shutdown import shutdown
+from ._event_streams import EventStream
+from .work import MovedError, Work
 
 TRY_AGAIN = 1013            # "Try Again Later", as websocket clients know it
 INTERNAL_ERROR = 1011
@@ -23,6 +25,7 @@ class Client:
 
     def __init__(self, scope: Scope, receive: Receive, send: Send, first: Message | None = None) -> None:
         self.is_websocket = scope["type"] == "websocket"
+        self.is_get = scope.get("method") == "GET"
         self.first = first
         self._receive, self._send = receive, send
         self._has_begun = self._has_ended = False
@@ -85,11 +88,18 @@ STATUS = {
 async def answer_here(work: Work, app: Application, scope: Scope, client: Client) -> None:
     """Run the application where the name is. A MovedError if the name leaves before it has ended."""
     leave: Callable[[], Any] | None = client.leave if client.is_websocket else None
-    stream = EventStream(work, client) if scope.get("method") == "GET" else None
+    visit: Any = None
+
+    def stop() -> None:
+        asyncio.get_running_loop().call_later(STREAM_S, visit.cancel)
+
+    stream = EventStream(client.send, stop, work, shutdown)
 
     async def run() -> None:
+        nonlocal visit
+        visit = asyncio.current_task()
         try:
-            await (app(scope, client.receive, client.send) if stream is None else stream.answer(app, scope))
+            await app(scope, client.receive, stream.send if client.is_get else client.send)
         except ConnectionResetError:
             if client._closing is None:
                 raise
@@ -97,54 +107,7 @@ async def answer_here(work: Work, app: Application, scope: Scope, client: Client
     try:
         await work.visit(run(), leave)
     except MovedError:
-        if stream is None or stream.ending is None:
+        if not stream.is_cut:
             raise
-    if stream is not None and stream.ending is not None:
-        await stream.ending
-
-
-class EventStream:
-    """Watches the answer to a GET. Server-sent events never end by themselves, and browsers connect again. So they end
-    at once when the name leaves. Other streams, such as downloads and the tokens that a POST gets, can't be resumed."""
-
-    def __init__(self, work: Work, client: Client) -> None:
-        self._work, self._client = work, client
-        self.ending: asyncio.Task[None] | None = None
-
-    async def answer(self, app: Application, scope: Scope) -> None:
-        self._visit: Any = asyncio.current_task()
-        try:
-            await app(scope, self._client.receive, self._send)
-        finally:
-            self._work.at_end.discard(self._leave)
-
-    async def _send(self, event: Message) -> None:
-        if self.ending is not None:
-            await asyncio.sleep(LEAVE_S)        # it is cancelled meanwhile, unless it runs in a stray task
-            raise ConnectionResetError("the name of this event stream has moved to another worker")
-        if event["type"] == "http.response.start":
-            headers = list(event.get("headers", ()))        # they may be an iterator
-            await self._client.send({**event, "headers": headers})
-            if _is_endless(headers):
-                self._work.at_end.add(self._leave)
-                if self._work.is_ending:
-                    self._leave()
-            return
-        if not event.get("more_body", False):       # background tasks may follow
-            self._work.at_end.discard(self._leave)
-        await self._client.send(event)
-
-    def _leave(self) -> None:
-        if self.ending is None:
-            self.ending = asyncio.create_task(self._end())
-            asyncio.get_running_loop().call_later(STREAM_S, self._visit.cancel)
-
-    async def _end(self) -> None:
-        with contextlib.suppress(OSError):      # the client has gone
-            await self._client.send({"type": "http.response.body", "body": b""})
-
-
-def _is_endless(headers: list[Any]) -> bool:
-    found = {bytes(name).lower(): value for name, value in headers}
-    kind = bytes(found.get(b"content-type", b"")).partition(b";")[0].strip().lower()
-    return kind == b"text/event-stream" and b"content-length" not in found
+    finally:
+        await stream.close()

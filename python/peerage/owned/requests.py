@@ -15,6 +15,8 @@ from typing import Any
 
 from .._native import Error, UnreachableError
 from .._lifespan import Message, Scope
+from ..processes._shutdown import shutdown
+from ._event_streams import EventStream
 from .client import Client
 from .relays import END, FAILED, MORE, MOVED, REFUSED, Connection
 
@@ -108,7 +110,8 @@ class RemoteClient:
 
 async def answer_there(connection: Connection, question: Any, client: Client) -> bool:
     """Have the client's request answered by the other worker. False: it does not have the name, and has done nothing."""
-    sending = None
+    sending, stream = None, EventStream(client.send, connection.close, shutdown)
+    send = stream.send if client.is_get else client.send
     try:
         connection.send(question)
         while (said := await connection.receive()) not in (REFUSED, END, FAILED, MOVED):
@@ -117,7 +120,7 @@ async def answer_there(connection: Connection, question: Any, client: Client) ->
                 sending = asyncio.create_task(_send_on(client, connection))
             else:
                 try:
-                    await client.send(said)
+                    await send(said)
                 except OSError:         # the client has gone
                     connection.close()
                     return True
@@ -132,6 +135,7 @@ async def answer_there(connection: Connection, question: Any, client: Client) ->
     finally:
         if sending is not None:
             sending.cancel()
+        await stream.close()
     if said in (FAILED, MOVED):
         await client.refuse(500 if said == FAILED else 502)
     return bool(said != REFUSED)

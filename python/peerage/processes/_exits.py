@@ -91,7 +91,8 @@ def _close_with_uvicorn(aclose: Callable[[], Awaitable[None]]) -> None:
     async def shutdown(self: Any, *args: Any, **kwargs: Any) -> None:
         of_process.is_forced = lambda: self.force_exit
         self.lifespan.shutdown = _after_runs(self.lifespan.shutdown)
-        await own_shutdown(self, *args, **kwargs)
+        with of_process.ending():
+            await own_shutdown(self, *args, **kwargs)
         signals = getattr(self, "_captured_signals", ())
         if signal.SIGTERM in signals or (signals and "gunicorn.workers.base" in sys.modules):
             await aclose()

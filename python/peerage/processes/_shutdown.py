@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import math
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from types import FrameType
 from typing import Any
 
@@ -40,6 +40,19 @@ class Shutdown:
         self._advice = ""       # for the log, when a run is waited for
         self.gunicorn_worker: Any = None
         self._began = self._last_wait = -math.inf
+        self.is_ending = False      # the server waits for its last requests
+        self.at_end: set[Callable[[], Any]] = set()
+
+    @contextlib.contextmanager
+    def ending(self) -> Iterator[None]:
+        """On the server's event loop: end the requests that would never end by themselves."""
+        self.is_ending = True
+        try:
+            for call in list(self.at_end):
+                call()
+            yield
+        finally:
+            self.is_ending = False
 
     def learn(self) -> None:
         """Call it in a server's worker, while the server runs."""
