@@ -19,6 +19,7 @@
 #define REDIAL_MS 1000u
 #define WAKE_EVERY_MS 200u
 #define PRESENT_MS_MAX 10000u   /* without a word, a node's holders are gone */
+#define FORMER_LINKS_MAX 16u
 
 struct topic {
     struct map_link of_hash;
@@ -85,6 +86,12 @@ struct link {
     struct list holders;        /* of that node: struct holder in presence.c */
 };
 
+/* What a link knew of a node that was declared dead. If the node has only stalled and comes back, it
+ * names just the topics that it has sent to since. */
+struct former_link {
+    uint64_t node_id, received, known, known_at;
+};
+
 struct hold {                   /* see gaps.c */
     uint64_t ask;               /* it ends when all links have confirmed this; 0: there is no hold */
     uint64_t until_ms;
@@ -105,6 +112,8 @@ struct bus {
     uint64_t arrivals;          /* the last record.arrival */
     uint64_t ticket, arrived;   /* the last bus_ticket, and bus_arrived */
     struct hold hold;
+    struct former_link former[FORMER_LINKS_MAX];        /* a ring */
+    unsigned former_count;
     uint64_t number, ask;       /* the last number of a message, the last topic.ask */
     struct list subscriptions, woken;
     struct list waiting;        /* subscriptions that are not ready, the oldest first */

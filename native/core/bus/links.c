@@ -21,6 +21,14 @@ static struct link *find_or_add(struct bus *b, const struct bus_member *m, uint6
         return k;
     k->to = *m;
     k->due_ms = now_ms;
+    for (struct former_link *f = b->former; f < b->former + FORMER_LINKS_MAX; f++) {
+        if (f->node_id != m->node_id)
+            continue;
+        k->received = f->received;
+        k->known = f->known;
+        k->known_at = f->known_at;
+        *f = (struct former_link){0};
+    }
     queue_init(&k->queue);
     list_init(&k->interests);
     list_init(&k->holders);
@@ -156,6 +164,9 @@ static void forget(struct bus *b, struct link *k, uint64_t now_ms)
     bool harmless = k->left || b->closed || (k->left_early && !k->known) ||
                     link_has_delivered_all(k, now_ms);
 
+    if (!harmless)
+        b->former[b->former_count++ % FORMER_LINKS_MAX] =
+            (struct former_link){k->to.node_id, k->received, k->known, k->known_at};
     reset_link(b, k, now_ms);
     presence_drop(b, k, now_ms);
     map_remove(&b->links, &k->of_id);

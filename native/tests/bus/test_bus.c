@@ -515,6 +515,25 @@ static void a_node_that_was_cut_off_hears_of_a_guest_that_it_never_saw(void **st
     close_three(nodes);
 }
 
+static void a_node_that_returns_from_the_dead_costs_no_second_loss(void **state)
+{
+    const struct bus_member third = {.node_id = 3};
+    struct desk nodes[3];
+
+    (void)state;
+    open_three(nodes);
+    publish(&nodes[1], "a", 1);
+    exchange(nodes, 0, 1);
+    assert_int_equal(next(&nodes[0])->kind, RECORD_EVENT);
+    link_down(nodes, 1);
+    bus_set_members(nodes[0].bus, &third.addr, &third, 1, 1);
+    bus_tick(nodes[0].bus, 2500);
+    assert_int_equal(next(&nodes[0])->number, BUS_LOST_NODE);
+    link_up(nodes, 1);
+    assert_null(next(&nodes[0]));
+    close_three(nodes);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -531,6 +550,7 @@ int main(void)
         cmocka_unit_test(messages_to_slow_connections_have_a_limit_in_all),
         cmocka_unit_test(a_dead_guest_is_a_loss_only_if_it_published_and_was_silent),
         cmocka_unit_test(kept_messages_go_in_order),
+        cmocka_unit_test(a_node_that_returns_from_the_dead_costs_no_second_loss),
         cmocka_unit_test(an_ordered_receiver_keeps_the_order_across_topics),
         cmocka_unit_test(a_ticket_waits_for_no_later_message_and_once_for_a_silent_node),
         cmocka_unit_test(links_that_come_back_one_by_one_cost_one_loss),
