@@ -4,7 +4,9 @@
 #   scripts/versions.sh [TARGET ...] [-- arguments of pytest]
 #
 # A TARGET is a version of Python, with the newest packages, or `lowest`: the lowest declared version of each
-# package in the extras, on Python 3.11, the oldest that has them all. The default is `3.10 3.15 lowest`.
+# package in the extras, on Python 3.11, the oldest that has them all. The default is `3.10 3.15 3.14t lowest`.
+# A free-threaded one, such as 3.14t, runs the tests that need no library which lacks such a build, and threads that
+# use everything at once.
 #
 # uv takes each Python from the PATH, or downloads it. The environments stay in build/versions.
 set -euo pipefail
@@ -14,12 +16,12 @@ cd "$ROOT"
 
 targets=()
 while [ $# -gt 0 ] && [ "$1" != -- ]; do
-    [[ $1 =~ ^(3\.[0-9]+|lowest)$ ]] || die "TARGET is a version such as 3.12, or lowest, not '$1'"
+    [[ $1 =~ ^(3\.[0-9]+t?|lowest)$ ]] || die "TARGET is a version such as 3.12 or 3.14t, or lowest, not '$1'"
     targets+=("$1")
     shift
 done
 [ $# -eq 0 ] || shift
-[ ${#targets[@]} -gt 0 ] || targets=(3.10 3.15 lowest)
+[ ${#targets[@]} -gt 0 ] || targets=(3.10 3.15 3.14t lowest)
 folder=$ROOT/build/versions
 uv=$folder/tools/bin/uv
 
@@ -46,9 +48,13 @@ for name in sorted(extras.keys() - {"smoke", "test", "bench"}):
 PYTHON
 }
 
+# What the tests of a free-threaded Python need beside those extras. None of it turns the GIL on.
+WITHOUT_GIL=(pytest pytest-timeout pytest-xdist setuptools attrs httpx hypothesis numpy pydantic pyyaml uvicorn websockets)
+
 prepare()
 {
-    local environment=$folder/$1 pins=()
+    local environment=$folder/$1 pins=() packages=(--editable ".[smoke]")
+    [[ $1 != 3.*t ]] || packages=(--editable ".[cron,django,redis,sqlalchemy]" "${WITHOUT_GIL[@]}")
     "$uv" venv --clear --python "${1/lowest/3.11}" "$environment" || return
     if [ "$1" = lowest ]; then      # a bound rises only where another package of the extras needs that
         requirements "$environment/bin/python" >"$environment/extras.in" || return
@@ -57,14 +63,25 @@ prepare()
         pins=(--requirements "$environment/pins.txt")
     fi
     PEERAGE_BUILD=${PEERAGE_BUILD:-$ROOT/native/build/python} "$uv" pip install --python "$environment" \
-        --reinstall-package peerage --editable ".[smoke]" "${pins[@]}"
+        --reinstall-package peerage "${packages[@]}" "${pins[@]}"
+}
+
+run_tests()
+{
+    local target=$1 pytest=("$folder/$1/bin/python" -m pytest -q -n "$JOBS")
+    shift
+    if [[ $target != 3.*t ]]; then
+        run "${pytest[@]}" --part plain -m quick "$@"
+    else
+        run "${pytest[@]}" tests/cache/test_many_threads.py "$@" &&
+            run "${pytest[@]}" --part plain -m quick tests/{cache,leases,messages,owned} "$@"
+    fi
 }
 
 failed=()
 for target in "${targets[@]}"; do
     say "$target: installing, then testing"
-    if ! quietly "versions-$target.log" prepare "$target" ||
-        ! run "$folder/$target/bin/python" -m pytest -q --part plain -m quick -n "$JOBS" "$@"; then
+    if ! quietly "versions-$target.log" prepare "$target" || ! run_tests "$target" "$@"; then
         failed+=("$target")
     fi
 done

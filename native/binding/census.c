@@ -16,7 +16,7 @@
 
 #define DEPTH_MAX 1000
 #define GROWTH_MAX 128u         /* beyond that, the walk has strayed into the application's own objects */
-#define GC_HEAD_BYTES 16u
+#define GC_HEAD_BYTES (WITHOUT_GIL ? 0u : 16u)
 #define MANAGED_HEAD_BYTES 32u  /* before an instance: where its attributes and weak references are */
 
 struct walk {
@@ -143,7 +143,7 @@ static int visit(PyObject *o, void *walk)
         return 0;
     bool is_shared = Py_REFCNT(o) > 1;
     if (is_shared && WITHOUT_GIL)
-        return 0;
+        return note_class(w, Py_TYPE(o));
     int is_new = is_shared ? meet(w, o) : 1;
     if (is_new <= 0)
         return is_new;

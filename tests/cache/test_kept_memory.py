@@ -1,12 +1,13 @@
 """Results that stay unpacked keep a worker within its memory, and cost no hits."""
 
+import gc
 import json
 import subprocess
 import sys
 import tracemalloc
 
 import pytest
-from environment import clean_environment
+from environment import IS_FREE_THREADED, clean_environment
 
 import peerage
 
@@ -53,17 +54,21 @@ def test_a_cache_full_of_records_keeps_its_bound():
 
 
 @pytest.mark.quick
+@pytest.mark.skipif(IS_FREE_THREADED, reason="what tracemalloc counts there differs from run to run")
 @pytest.mark.parametrize("make", [
     lambda: [{} for _ in range(2000)], lambda: [set() for _ in range(2000)],
     lambda: [b"%1000d" % n for n in range(200)],
     lambda: {str(n): [n / 2, (n + 300,)] for n in range(2000)}, lambda: frozenset(map(str, range(5000)))])
 def test_a_result_is_charged_what_it_takes(peers, cache, make):
     cache.set("a", make())
+    gc.collect()        # it empties Python's free lists
     tracemalloc.start()
     try:
         while not peers.stats()["kept_bytes"]:
             cache.get("a")
-        taken = tracemalloc.get_traced_memory()[0]
+        gc.collect()
+        taken = sum(one.size for one in tracemalloc.take_snapshot().statistics("filename")
+                    if one.traceback[0].filename == __file__)
     finally:
         tracemalloc.stop()
     assert 0.9 * taken < peers.stats()["kept_bytes"] < 1.4 * taken

@@ -16,6 +16,7 @@ from decimal import Decimal
 
 import pytest
 import random_results
+from environment import IS_FREE_THREADED
 from random_results import Access, Colour, Frozen, Model, Pair, Point, Record, described, spoil
 
 import peerage
@@ -227,6 +228,7 @@ def test_a_hit_has_the_classes_of_a_reloaded_module(cache, tmp_path, monkeypatch
     assert cached()[0] is module.Colour.RED and cached.cache_info().load == 1
 
 
+@pytest.mark.skipif(IS_FREE_THREADED, reason="nothing is hidden from the collector there")
 def test_the_collector_does_not_visit_kept_results(peers, cache):
     @cache.cached
     def models(n) -> list[Model | Pair]:
