@@ -110,7 +110,9 @@ class Shop(Base):
     id = sqlalchemy.orm.mapped_column(sqlalchemy.Integer, primary_key=True)
 
 
-DATABASE = sqlalchemy.create_engine("sqlite://").connect()
+def row_with(number):
+    with sqlalchemy.create_engine("sqlite://").connect() as database:       # later tests would run in its transaction
+        return database.execute(sqlalchemy.text(f"select {number} as id")).one()
 
 
 def cyclic(value):
@@ -140,7 +142,7 @@ LEAVES = [
     lambda n: Shop.id == n, lambda n: models.Q(pk=n),
     lambda n: {n: 0}.keys(), lambda n: functools.cache((abs, len)[n]), lambda n: ["long" * 100 + str(n)],
     lambda n: jinja2.Template(f"{n}"), lambda n: {"a": "b", "ab": n}, lambda n: Unit(n),
-    lambda n: DATABASE.execute(sqlalchemy.text(f"select {n} as id")).one(), lambda n: re.compile(str(n)).search,
+    lambda n: row_with(n), lambda n: re.compile(str(n)).search,
     lambda n: numpy.ma.array([1], mask=[n]),
     lambda n: jinja2.Environment().from_string("{{ n }}", {"n": n}),
     lambda n: pandas.DataFrame({"a": [n], "b": ["x"]}), lambda n: pandas.DataFrame({"a": [0]}, index=[str(n)]),
