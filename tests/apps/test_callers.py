@@ -1,37 +1,26 @@
 """Fifty callers in four processes, and a function that fails or is cancelled."""
 
 import collections
-import contextlib
 import sys
-from pathlib import Path
 
-import pytest
-from workers import Worker, joined, until
+from rig import joined, started, until
 
-COMMAND = [sys.executable, "-c", f"import sys; sys.path.append({str(Path(__file__).parent)!r}); "
-           "import peer_worker, raising; peer_worker.main(vars(raising))"]
+COMMAND = [sys.executable, "-c", "import peer_worker, raising; peer_worker.main(vars(raising))"]
 CALLERS = (13, 13, 12, 12)          # of each exception, in four processes
 
 
-def test_fifty_callers_in_four_processes_get_the_exception_that_was_raised(peer_env, tmp_path):
-    with contextlib.ExitStack() as ends:
-        workers = []
-        for i in range(len(CALLERS)):
-            workers.append(Worker(peer_env(), tmp_path / f"{i}.log", COMMAND))
-            ends.callback(workers[-1].end)
-        for started in [worker.ask("astart") for worker in workers]:
-            started.result(20)
-        joined(workers)
-        for way in "sync", "async":
-            asked = [w.ask("ask", way, n) for w, n in zip(workers, CALLERS, strict=True)]
-            runs = collections.Counter()
-            for one in asked:
-                wrong, ran = one.result(30)
-                assert not wrong
-                runs.update(ran)
-            # The first failure is its caller's. The second goes to all who wait; in a process that can't make
-            # the exception again, the function runs once more.
-            assert max(runs.values()) < 15, runs
+def test_fifty_callers_in_four_processes_get_the_exception_that_was_raised(peer_env, launch):
+    workers = joined(started([launch(peer_env(), COMMAND) for _ in CALLERS]))
+    for way in "sync", "async":
+        asked = [w.ask("ask", way, n) for w, n in zip(workers, CALLERS, strict=True)]
+        runs = collections.Counter()
+        for one in asked:
+            wrong, ran = one.result(30)
+            assert not wrong
+            runs.update(ran)
+        # The first failure is its caller's. The second goes to all who wait; in a process that can't make
+        # the exception again, the function runs once more.
+        assert max(runs.values()) < 15, runs
 
 
 def test_the_others_get_the_value_if_the_caller_that_runs_the_function_is_cancelled(fleet):

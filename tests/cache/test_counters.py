@@ -9,8 +9,8 @@ import time
 
 import peerage
 import pytest
-from redis_server import PROGRAM, RedisServer
-from workers import joined, until
+from rig import joined, until
+from rig.redis_server import PROGRAM
 
 needs_redis = pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
 NODES, LIMIT, REQUESTS = 6, 100, 1000
@@ -24,13 +24,6 @@ def within_one_hour():
     left = 3600 - time.time() % 3600
     if left < 30:
         time.sleep(left + 0.1)
-
-
-@pytest.fixture
-def redis(ports, tmp_path):
-    server = RedisServer(ports.base + ports.count - 1, tmp_path)
-    yield server
-    server.kill()
 
 
 def fresh_window(least):

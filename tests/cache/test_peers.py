@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 
 import pytest
-from rig import PATIENT_S, Failed, a_key_of, joined, until
+from rig import PATIENT_S, Failed, a_key_of, joined, started, until
 from rig.workers import gil_held, loads_held, until_waiting
 
 import peerage
@@ -153,8 +153,7 @@ def test_a_node_in_fips_mode_understands_the_others(worker, tmp_path):
     config = tmp_path / "openssl.cnf"
     config.write_text("openssl_conf = a\n[a]\nproviders = b\n[b]\nbase = c\n[c]\nactivate = 1\n")
     workers = [worker(), worker(OPENSSL_CONF=config)]
-    for started in [one.ask("astart") for one in workers]:
-        started.result(20)
+    started(workers)
     joined(workers)
     for owner, caller in (workers, workers[::-1]):
         key = a_key_of(owner)

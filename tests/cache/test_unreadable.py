@@ -10,7 +10,7 @@ import pytest
 
 from peerage._changes import Change, Item, Verb
 from peerage.asking import change
-from workers import joined
+from rig import joined, started
 
 STR, JSON, PICKLE = 1, 2, 3
 BROKEN = {
@@ -169,8 +169,7 @@ def test_a_renamed_class_fails_no_request_during_a_rolling_release(worker):
     """Two workers have the old name of the class, and two the new one. All ask for all keys, in every way."""
     old, new = [[worker(TEST_RELEASE=release, PEER_TIMEOUT=5) for _ in range(2)] for release in ("1", "2")]
     workers = old + new
-    for started in [one.ask("astart") for one in workers]:
-        started.result(20)
+    started(workers)
     joined(workers)
     keys = [f"key-{n}" for n in range(12)]
     for key, setter in zip(keys, workers * 3, strict=True):

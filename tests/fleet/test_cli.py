@@ -13,10 +13,9 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import hosts as namespaces
+from rig import clean_environment, hosts as namespaces, new_fleet, started, until
 import pytest
-from environment import clean_environment
-from workers import COMMAND, Worker, until
+from rig.workers import COMMAND
 
 PEERAGE = [sys.executable, "-m", "peerage"]
 REASON = namespaces.why_not()
@@ -232,25 +231,18 @@ def pair():
 
 
 @pytest.fixture
-def far(pair, tmp_path):
+def far(pair, launch):
     """far(**changes) starts a worker on host 1. far.env(host) has the settings for a host."""
-    secret, workers = secrets.token_hex(32), []
+    fleet = new_fleet(PEER_PORT=7946, PEER_PORT_RANGE=4, PEER_TIMEOUT=1)
 
     def env(i, **changes):
-        return clean_environment() | {
-            "ENABLE_PEERS": "true", "PEER_SECRET": secret, "PEER_PORT": "7946", "PEER_PORT_RANGE": "4",
-            "PEERS": pair.address(1 - i), "PEER_ADVERTISE_ADDR": pair.address(i), "PEER_TIMEOUT": "1",
-        } | changes  # fmt: skip
+        return fleet | {"PEERS": pair.address(1 - i), "PEER_ADVERTISE_ADDR": pair.address(i)} | changes
 
     def start(**changes):
-        workers.append(Worker(env(1, **changes), tmp_path / "far.log", pair.command(1, *COMMAND)))
-        workers[-1]("astart")
-        return workers[-1]
+        return started([launch(env(1, **changes), pair.command(1, *COMMAND))])[0]
 
     start.env = env
-    yield start
-    for worker in workers:
-        worker.end()
+    return start
 
 
 PEER = "10.77.0.2:7946"
@@ -384,56 +376,46 @@ def test_hosts_with_a_round_trip_of_90_ms_are_one_fleet(pair, far):
     assert [m["address"] for m in found["members"]] == [PEER] and found["agree"]
 
 
-def test_a_peer_with_a_round_trip_of_900_ms_is_reported_as_too_slow(pair, far, tmp_path):
+def test_a_peer_with_a_round_trip_of_900_ms_is_reported_as_too_slow(pair, far, launch):
     pair.move_away(1, 900)
     far()
-    here = Worker(far.env(0), tmp_path / "here.log", pair.command(0, *COMMAND))
-    try:
-        here("astart")
-        until(lambda: here("state") == "ready")
-        found = told("status", env=far.env(0), host=pair.command(0), code=1)
-        assert [(m["address"], m["state"]) for m in found["members"]] == [
-            ("10.77.0.1:7946", "ready"), (PEER, "apart")]  # fmt: skip
-        _, out, _ = peerage("status", env=far.env(0), host=pair.command(0))
-        said = re.search(r"10\.77\.0\.2:7946 .* too slow: a round trip takes (\d+) ms", out)
-        assert said and 850 <= int(said[1]) < 2000, out     # the wire rounds its delays
-        assert (PEER, "slow") in faults(near(pair, far))
-        until(lambda: "too slow, a round trip takes" in here.log.read_text())
-    finally:
-        here.end()
+    here = launch(far.env(0), pair.command(0, *COMMAND))
+    here("astart")
+    until(lambda: here("state") == "ready")
+    found = told("status", env=far.env(0), host=pair.command(0), code=1)
+    assert [(m["address"], m["state"]) for m in found["members"]] == [
+        ("10.77.0.1:7946", "ready"), (PEER, "apart")]  # fmt: skip
+    _, out, _ = peerage("status", env=far.env(0), host=pair.command(0))
+    said = re.search(r"10\.77\.0\.2:7946 .* too slow: a round trip takes (\d+) ms", out)
+    assert said and 850 <= int(said[1]) < 2000, out     # the wire rounds its delays
+    assert (PEER, "slow") in faults(near(pair, far))
+    until(lambda: "too slow, a round trip takes" in here.log.read_text())
 
 
-def test_status_names_the_member_that_sees_other_members(tmp_path):
+def test_status_names_the_member_that_sees_other_members(stack, launch):
     """PEER_ALLOW_CIDR of the first of three hosts leaves out the third. So only the first does not see the
     third."""
     if REASON:
         pytest.skip(REASON)
-    made, workers, secret = namespaces.Hosts(3), [], secrets.token_hex(32)
-    try:
-        def env(i, **changes):
-            return clean_environment() | {
-                "ENABLE_PEERS": "true", "PEER_SECRET": secret, "PEERS": made.address(1),
-                "PEER_ADVERTISE_ADDR": made.address(i),
-            } | changes  # fmt: skip
+    made, workers = namespaces.Hosts(3), []
+    stack.callback(made.close)
+    fleet = new_fleet(PEERS=made.address(1))
 
-        lists = [{"PEER_ALLOW_CIDR": f"{made.address(0)}/32,{made.address(1)}/32"}, {}, {}]
-        for i in (1, 0, 2):
-            workers.append(Worker(env(i, **lists[i]), tmp_path / f"host-{i}.log",
-                                  made.command(i, *COMMAND)))  # fmt: skip
-            workers[-1]("astart")
-        until(lambda: [sum(not m["observer"] for m in worker("members")) for worker in workers] == [3, 2, 3])
-        found = told("status", env=env(1), host=made.command(1), code=1)
-        assert not found["agree"]
-        differs = {m["address"]: m["lacks"] for m in found["members"] if m["lacks"] or m["extra"]}
-        assert differs == {"10.77.0.1:7946": ["10.77.0.3:7946"]}
-        code, out, _ = peerage("status", env=env(1), host=made.command(1))
-        assert code == 1 and "SOME SEE OTHER MEMBERS" in out
-        (line,) = [line for line in out.splitlines() if line.startswith("10.77.0.1:7946")]
-        assert line.endswith("lacks 10.77.0.3:7946")
-    finally:
-        for worker in workers:
-            worker.end()
-        made.close()
+    def env(i, **changes):
+        return fleet | {"PEER_ADVERTISE_ADDR": made.address(i)} | changes
+
+    lists = [{"PEER_ALLOW_CIDR": f"{made.address(0)}/32,{made.address(1)}/32"}, {}, {}]
+    for i in (1, 0, 2):
+        workers += started([launch(env(i, **lists[i]), made.command(i, *COMMAND))])
+    until(lambda: [sum(not m["observer"] for m in worker("members")) for worker in workers] == [3, 2, 3])
+    found = told("status", env=env(1), host=made.command(1), code=1)
+    assert not found["agree"]
+    differs = {m["address"]: m["lacks"] for m in found["members"] if m["lacks"] or m["extra"]}
+    assert differs == {"10.77.0.1:7946": ["10.77.0.3:7946"]}
+    code, out, _ = peerage("status", env=env(1), host=made.command(1))
+    assert code == 1 and "SOME SEE OTHER MEMBERS" in out
+    (line,) = [line for line in out.splitlines() if line.startswith("10.77.0.1:7946")]
+    assert line.endswith("lacks 10.77.0.3:7946")
 
 
 def test_commands_work_with_accents_in_an_ascii_locale(fleet, peer_env, tmp_path):

@@ -19,7 +19,8 @@ from peerage import testing
 from peerage.dashboard import Dashboard
 from peerage.explain import find
 from peerage.figures import NOW_STEPS
-from workers import gil_held, stop, until
+from rig import until
+from rig.workers import gil_held, stop
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -282,8 +283,8 @@ def test_a_worker_still_answers_after_a_question_that_it_can_not_read():
 def shops(spawn, peer_env, ports):
     """Six workers with visitors. The last ports of the range are for the web."""
     web = ports.base + ports.count - 6
-    env = peer_env() | {"PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
-    return [spawn([sys.executable, ROOT / "scripts/lib/shop.py", web + i, "--visits", 8], env=env) for i in range(6)]
+    return [spawn([sys.executable, ROOT / "scripts/lib/shop.py", web + i, "--visits", 8], env=peer_env())
+            for i in range(6)]
 
 
 @pytest.fixture

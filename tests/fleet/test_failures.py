@@ -10,8 +10,9 @@ import signal
 import time
 
 import pytest
-from hosts import Hosts, why_not
-from workers import COMMAND, Failed, Worker, a_key_of, gil_held, joined, loads_held, stop, until, until_waiting
+from rig import Failed, a_key_of, joined, started, until
+from rig.hosts import Hosts, why_not
+from rig.workers import COMMAND, gil_held, loads_held, stop, until_waiting
 
 TIMEOUT = 1.0       # long enough for a busy machine, and several of them pass before a stopped node is declared dead
 PATIENT = 10        # for tests in which no node may look silent
@@ -89,65 +90,52 @@ def test_the_backup_loads_once_for_all_when_the_owner_is_silent(fleet):
     go_on(owner)
 
 
+@pytest.fixture
+def on_hosts(stack, peer_env, launch):
+    """on_hosts(count) -> the Hosts, and a worker on each."""
+
+    def make(count, **changes):
+        hosts = Hosts(count)
+        stack.callback(hosts.close)
+        env = peer_env(PEERS=f"{hosts.address(0)},{hosts.address(1)}", **changes)
+        return hosts, joined(started([
+            launch(env | {"PEER_LISTEN": hosts.address(i), "PEER_ADVERTISE_ADDR": hosts.address(i)},
+                   hosts.command(i, *COMMAND)) for i in range(count)]))
+
+    return make
+
+
 @pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
 @pytest.mark.parametrize("function", ["value", "plain"])
-def test_callers_get_their_value_when_packets_to_the_owner_are_dropped(function, peer_env, tmp_path):
+def test_callers_get_their_value_when_packets_to_the_owner_are_dropped(function, on_hosts):
     """Of eight hosts, the owner's drops all packets and refuses none. Every caller gets its value, and at most two
     nodes load."""
-    hosts = Hosts(8)
-    workers = []
-    try:
-        for i in range(8):
-            env = peer_env(PEERS=hosts.address(0) + "," + hosts.address(1),
-                           PEER_LISTEN=hosts.address(i), PEER_ADVERTISE_ADDR=hosts.address(i))
-            workers.append(Worker(env, tmp_path / f"worker-{i}.log",
-                                  command=hosts.command(i, *COMMAND)))
-        for started in [w.ask("astart") for w in workers]:
-            started.result(20)
-        joined(workers)
-        owner, _, _ = by_rank(workers, "hole")
-        asking = [w for w in workers if w is not owner]
-        for w in asking:        # opens the connections
-            w("lookup", "value", a_key_of(owner, f"first{w.pid}"))
-        hosts.cut(workers.index(owner))
-        asked = [w.ask("many", function, ["hole"] * 3, 0, LOAD) for w in asking]
-        for answer in asked:
-            for got in answer.result(20):
-                assert got.get("value", got)[:4] == "hole"
-        assert 1 <= total(asking, "hole") <= 2
-        gone = owner.address
-        until(lambda: is_dead_for(asking, gone), what="it was not declared dead")
-        hosts.mend(workers.index(owner))
-        until(lambda: not is_dead_for(asking[:1], gone), what="it did not come back")
-    finally:
-        for w in workers:
-            w.end()
-        hosts.close()
+    hosts, workers = on_hosts(8)
+    owner, _, _ = by_rank(workers, "hole")
+    asking = [w for w in workers if w is not owner]
+    for w in asking:        # opens the connections
+        w("lookup", "value", a_key_of(owner, f"first{w.pid}"))
+    hosts.cut(workers.index(owner))
+    asked = [w.ask("many", function, ["hole"] * 3, 0, LOAD) for w in asking]
+    for answer in asked:
+        for got in answer.result(20):
+            assert got.get("value", got)[:4] == "hole"
+    assert 1 <= total(asking, "hole") <= 2
+    gone = owner.address
+    until(lambda: is_dead_for(asking, gone), what="it was not declared dead")
+    hosts.mend(workers.index(owner))
+    until(lambda: not is_dead_for(asking[:1], gone), what="it did not come back")
 
 
 @pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
-def test_a_large_value_behind_a_slow_link_costs_no_more_than_an_answer_may_take(peer_env, tmp_path):
+def test_a_large_value_behind_a_slow_link_costs_no_more_than_an_answer_may_take(on_hosts):
     """4 MB at 100 KB/s would take 40 s. An answer may take four times PEER_TIMEOUT; then the function runs here."""
-    hosts = Hosts(2)
-    workers = []
-    try:
-        for i in range(2):
-            env = peer_env(PEERS=hosts.address(0) + "," + hosts.address(1), PEER_BACKUP="false",
-                           PEER_LISTEN=hosts.address(i), PEER_ADVERTISE_ADDR=hosts.address(i))
-            workers.append(Worker(env, tmp_path / f"worker-{i}.log",
-                                  command=hosts.command(i, *COMMAND)))
-        for started in [w.ask("astart") for w in workers]:
-            started.result(20)
-        owner, caller = joined(workers)
-        key = a_key_of(owner, "large")
-        owner("lookup", "value", key, 4_000_000)
-        assert caller("lookup", "value", a_key_of(owner, "small"))["value"].endswith(str(owner.pid))
-        hosts.move_away(1, 0, bytes_per_second=100_000)
-        assert caller("lookup", "value", key, 4_000_000)["value"].startswith(f"{key} by {caller.pid}")
-    finally:
-        for w in workers:
-            w.end()
-        hosts.close()
+    hosts, (owner, caller) = on_hosts(2, PEER_BACKUP="false")
+    key = a_key_of(owner, "large")
+    owner("lookup", "value", key, 4_000_000)
+    assert caller("lookup", "value", a_key_of(owner, "small"))["value"].endswith(str(owner.pid))
+    hosts.move_away(1, 0, bytes_per_second=100_000)
+    assert caller("lookup", "value", key, 4_000_000)["value"].startswith(f"{key} by {caller.pid}")
 
 
 @pytest.mark.both_ways

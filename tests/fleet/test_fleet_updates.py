@@ -1,27 +1,16 @@
 """Atomic changes in a fleet whose nodes are replaced and killed."""
 
-import itertools
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from workers import Worker, joined, until
+from rig import joined, started, until
 
 SLOTS, PARTS, KILLED = 6, 3, (2, 1)
 
 
 @pytest.fixture
-def add_worker(peer_env, tmp_path):
-    workers, numbers = [], itertools.count()
-
-    def add():          # several threads call it at once
-        worker = Worker(peer_env(), tmp_path / f"worker-{next(numbers)}.log")
-        workers.append(worker)
-        worker("start")
-        return worker
-
-    yield add
-    for worker in workers:
-        worker.end()
+def add_worker(peer_env, launch):
+    return lambda: started([launch(peer_env())], "start")[0]
 
 
 @pytest.fixture

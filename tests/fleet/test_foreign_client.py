@@ -8,8 +8,8 @@ import time
 from pathlib import Path
 
 from attacker import AEAD, BUSY, HELLO, NOT_ME, Client, Identity, fields_of, frames, unseal
-from releases import PRESENT, python
-from workers import Worker, joined
+from rig import joined, started
+from rig.releases import PRESENT, python
 
 WRITE, WRITTEN, LATE = 42, 43, 48
 ADD, INCR, SET, DELETE = 1, 2, 4, 5
@@ -62,7 +62,7 @@ class Writer(Client):
         return struct.unpack_from(">Bq", report) if kind == WRITTEN else kind
 
 
-def test_a_client_that_is_no_member_writes_after_the_exchange(peer_env, secret, label, tmp_path, request):
+def test_a_client_that_is_no_member_writes_after_the_exchange(peer_env, secret, label, launch, request):
     def connect(member):
         writer = Writer(Identity(secret, label, AEAD), int(member["address"].rpartition(":")[2]))
         request.addfinalizer(writer.close)
@@ -72,10 +72,7 @@ def test_a_client_that_is_no_member_writes_after_the_exchange(peer_env, secret, 
         return {worker("call", "copies", "get", "n") for worker in workers}
 
     command = python(PRESENT, "import release_worker; release_worker.main()")
-    workers = [Worker(peer_env(PEER_ENCRYPTION="true"), tmp_path / f"{i}.log", command) for i in range(2)]
-    for worker in workers:
-        request.addfinalizer(worker.end)
-        worker("start")
+    workers = started([launch(peer_env(PEER_ENCRYPTION="true"), command) for _ in range(2)], "start")
     members = joined(workers)[0]("members")
     key, hash_key = b"copies=n", hash_key_of(label)
     for member in members:

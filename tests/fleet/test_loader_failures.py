@@ -3,7 +3,7 @@
 import sys
 
 import pytest
-from workers import Failed, Worker
+from rig import Failed, started
 
 PROGRAM = """
 import errno, sys, types, peer_worker
@@ -24,13 +24,8 @@ both_kinds = pytest.mark.parametrize(("verb", "function"), [("lookup", "value"),
 
 
 @pytest.fixture
-def owner(peer_env, tmp_path):
-    made = Worker(peer_env(), tmp_path / "log", [sys.executable, "-c", PROGRAM])
-    try:
-        made("astart")
-        yield made
-    finally:
-        made.end()
+def owner(peer_env, launch):
+    return started([launch(peer_env(), [sys.executable, "-c", PROGRAM])])[0]
 
 
 @both_kinds

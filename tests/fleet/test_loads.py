@@ -2,43 +2,25 @@
 
 import asyncio
 import random
-import subprocess
-import sys
 import time
 
 import pytest
-import releases
-from environment import PATIENT_S
-from redis_server import RedisServer
-from workers import DEADLINE_S, Worker, joined, until
+from rig import DEADLINE_S, PATIENT_S, releases, run_python, settled, started, until
 
 import peerage
 import peerage.testing
 
 
 @pytest.fixture
-def start(peer_env, tmp_path):
+def start(worker):
     """start(count) -> further workers. None of them ever reaches its load timeout."""
-    made = []
 
     def make(count, release=releases.PRESENT, **changes):
         module = "load_worker" if release == releases.PRESENT else "peer_worker"
         command = releases.python(release, f"import {module}; {module}.main()")
-        env = peer_env(PEER_ROLE="worker", PEER_LOAD_TIMEOUT=3600, **changes)
-        made.extend(Worker(env, tmp_path / f"worker-{len(made)}.log", command) for _ in range(count))
-        for started in [one.ask("astart") for one in made[-count:]]:
-            started.result(DEADLINE_S)
-        return made[-count:]
+        return started([worker(command, PEER_LOAD_TIMEOUT=3600, **changes) for _ in range(count)])
 
-    yield make
-    for one in made:
-        one.end()
-
-
-def settled(workers):
-    joined(workers)
-    until(lambda: not any(one("stats")["rebalancing"] for one in workers))
-    return workers
+    return make
 
 
 @pytest.fixture(scope="module")
@@ -160,13 +142,9 @@ def test_workers_of_an_earlier_release_may_own_the_ids(start, release):
     assert ask_overlapping(workers[1:], "list_squares", 300) <= 1.05
 
 
-def test_processes_that_share_only_redis_do_not_wait_for_each_others_leases(start, ports, tmp_path):
-    server = RedisServer(ports.base + 20, tmp_path)
-    try:
-        workers = start(2, ENABLE_PEERS="false", PEER_REDIS_URL=server.url)
-        assert ask_overlapping(workers, "list_squares", 100) <= 1.05
-    finally:
-        server.kill()
+def test_processes_that_share_only_redis_do_not_wait_for_each_others_leases(start, redis):
+    workers = start(2, ENABLE_PEERS="false", PEER_REDIS_URL=redis.url)
+    assert ask_overlapping(workers, "list_squares", 100) <= 1.05
 
 
 GREENLETS = """
@@ -195,8 +173,7 @@ print([len(call.get()) for call in calls], len(runs))
 def test_greenlets_of_a_guest_share_lists_and_take_over(start, peer_env):
     pytest.importorskip("gevent")
     settled(start(1))
-    done = subprocess.run([sys.executable, "-c", GREENLETS], env=peer_env(PEER_ROLE="guest"), text=True,
-                          capture_output=True, timeout=DEADLINE_S, check=False)
+    done = run_python("-c", GREENLETS, env=peer_env(PEER_ROLE="guest"))
     assert done.stdout == "[300, 300, 300] 503\n", done.stderr
 
 

@@ -1,35 +1,21 @@
 """Values in pieces, between real processes: readers get one whole version or a miss."""
 
-import contextlib
 import os
 import random
-import subprocess
 import time
 
 import pytest
-from redis_server import PROGRAM, RedisServer
-from releases import PRESENT, V0_2, python
-from workers import Worker, joined, until
+from rig import output_of, settled, started
+from rig.releases import PRESENT, V0_2, python
 
 SIZE = 30_000_000
 
 
 @pytest.fixture
-def start(peer_env, tmp_path, request):
-    def start(*releases):
-        workers = []
-        for number, release in enumerate(releases):
-            command = python(release, "import pieces_worker; pieces_worker.main()")
-            env = peer_env(PEER_ROLE="worker", PEER_CACHE_BYTES="256MiB")
-            workers.append(Worker(env, tmp_path / f"{number}.log", command))
-            request.addfinalizer(workers[-1].end)
-        for started in [worker.ask("start") for worker in workers]:
-            started.result(60)
-        joined(workers)
-        until(lambda: not any(worker("stats")["rebalancing"] for worker in workers))
-        return workers
-
-    return start
+def start(worker):
+    program = "import pieces_worker; pieces_worker.main()"
+    return lambda *releases: settled(started(
+        [worker(python(release, program), PEER_CACHE_BYTES="256MiB") for release in releases], "start"))
 
 
 def test_no_reader_gets_a_mix_while_a_value_is_overwritten_and_a_worker_is_killed(start):
@@ -67,13 +53,11 @@ def test_a_worker_of_0_2_0_keeps_pieces_and_sees_a_miss(start):
     assert reader("read") == [3, 10]
 
 
-@pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
-def test_processes_without_peers_share_large_values_through_redis(peer_env, base_port, tmp_path):
-    with contextlib.closing(RedisServer(base_port + 20, tmp_path)) as redis:
-        env = peer_env(ENABLE_PEERS="false", PEER_REDIS_URL=redis.url)
-        for code in (
-            "cache.set('key', b'a' * size); cache.get_or_load('result', lambda: b'b' * size)",
-            "assert cache.get('key') == b'a' * size and cache.get_or_load('result', bytes) == b'b' * size",
-        ):
-            program = f"import peerage; cache, size = peerage.cache(), 9 << 20; {code}"
-            subprocess.run(python(PRESENT, program), env=env, check=True)
+def test_processes_without_peers_share_large_values_through_redis(peer_env, redis):
+    env = peer_env(ENABLE_PEERS="false", PEER_REDIS_URL=redis.url)
+    for code in (
+        "cache.set('key', b'a' * size); cache.get_or_load('result', lambda: b'b' * size)",
+        "assert cache.get('key') == b'a' * size and cache.get_or_load('result', bytes) == b'b' * size",
+    ):
+        program = f"import peerage; cache, size = peerage.cache(), 9 << 20; {code}"
+        output_of("-c", program, env=env)

@@ -2,7 +2,6 @@
 away."""
 
 import concurrent.futures
-import contextlib
 import logging
 import os
 import pickle
@@ -15,20 +14,13 @@ import time
 
 import peerage
 import pytest
-from environment import PATIENT_S
-from redis_server import PROGRAM, RedisServer
-from workers import Worker, joined, stop, until
+from rig import PATIENT_S, joined, started, until
+from rig.redis_server import PROGRAM, RedisServer
+from rig.workers import stop
 
 pytestmark = pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
 UP, AWAY = 2, 3
 WOULD_HANG = 400        # if each of so many calls waited for a timeout, the test would run out of time
-
-
-@pytest.fixture
-def redis(ports, tmp_path):
-    server = RedisServer(ports.base + ports.count - 1, tmp_path)
-    yield server
-    server.kill()
 
 
 @pytest.fixture
@@ -120,8 +112,7 @@ def test_one_of_many_processes_loads(worker, redis):
 
 def test_one_of_many_processes_runs_an_async_loader(worker, redis):
     workers = [worker(ENABLE_PEERS="false", REDIS_URL=redis.url) for _ in range(3)]
-    for started in [one.ask("astart") for one in workers]:
-        started.result(20)
+    started(workers)
     asked = [one.ask("alookup", "avalue", "key", 0, 0.5) for one in workers for _ in range(3)]
     assert len({a.result(20)["value"] for a in asked}) == 1
     assert sum(sum(one("loaded").values()) for one in workers) == 1
@@ -479,8 +470,7 @@ def test_nodes_find_each_other_through_redis(worker, redis, base_port):
         worker(REDIS_URL=redis.url, PEER_PORT=base_port + 8 * i, PEER_PORT_RANGE=4)
         for i in range(2)
     ]
-    for started in [w.ask("start") for w in workers]:
-        started.result(20)
+    started(workers, "start")
     joined(workers)
     until(lambda: len(redis.keys("peerage:v1:node:*")) == 2)
     marks = {key: redis("GET", key) for key in redis.keys("peerage:v1:node:*")}
@@ -494,8 +484,7 @@ def test_nodes_find_each_other_through_redis(worker, redis, base_port):
 def test_nodes_found_in_redis_are_not_asked_if_they_are_of_another_fleet(worker, redis, base_port):
     mine = worker(REDIS_URL=redis.url, PEER_PORT=base_port, PEER_PORT_RANGE=4)
     its = worker(REDIS_URL=redis.url, PEER_PORT=base_port + 8, PEER_PORT_RANGE=4, PEER_LABEL="b")
-    for started in [w.ask("start") for w in (mine, its)]:
-        started.result(20)
+    started((mine, its), "start")
     time.sleep(2.5)
     assert len(mine("members")) == 1
     assert mine("stats")["refused_label"] == 0 and its("stats")["refused_label"] == 0
@@ -722,19 +711,15 @@ def test_a_process_with_redis_exits_without_a_close(redis, secret):
     assert done.returncode == 0 and not done.stderr
 
 
-def test_processes_without_peers_count_together(redis, peer_env, tmp_path):
+def test_processes_without_peers_count_together(redis, peer_env, launch, tmp_path):
     env = peer_env(ENABLE_PEERS="false", REDIS_URL=redis.url)
-    workers = [Worker(env, tmp_path / f"worker-{i}.log") for i in range(4)]
-    try:
-        keys = [f"key-{i}" for i in range(50)]
-        added = [worker.ask("add_many", keys) for worker in workers]
-        assert sorted(key for each in added for key in each.result(30)) == sorted(keys)
-        counts = [w.ask("count_up", "sum", 500, str(tmp_path / "returned")) for w in workers]
-        assert [each.result(30) for each in counts] == [[]] * 4
-        assert [worker("get", "sum")["value"] for worker in workers] == [2000] * 4
-    finally:
-        for worker in workers:
-            worker.end()
+    workers = [launch(env) for _ in range(4)]
+    keys = [f"key-{i}" for i in range(50)]
+    added = [worker.ask("add_many", keys) for worker in workers]
+    assert sorted(key for each in added for key in each.result(30)) == sorted(keys)
+    counts = [w.ask("count_up", "sum", 500, str(tmp_path / "returned")) for w in workers]
+    assert [each.result(30) for each in counts] == [[]] * 4
+    assert [worker("get", "sum")["value"] for worker in workers] == [2000] * 4
 
 
 def test_atomic_changes_in_redis(alone):
@@ -772,21 +757,14 @@ def test_a_single_worker_counts_although_its_redis_never_answered(worker, redis)
     assert single("add_many", ["b"]) == []
 
 
-def test_a_fleet_counts_on_from_redis_after_all_its_nodes_have_ended(redis, peer_env, tmp_path):
+def test_a_fleet_counts_on_from_redis_after_all_its_nodes_have_ended(redis, peer_env, launch, tmp_path):
     log = str(tmp_path / "returned")
     for life in range(1, 3):
-        workers = [
-            Worker(peer_env(REDIS_URL=redis.url), tmp_path / f"{life}-{i}.log") for i in range(2)
-        ]
-        try:
-            for started in [worker.ask("start") for worker in workers]:
-                started.result(20)
-            joined(workers)
-            for counted in [worker.ask("count_up", "sum", 100, log) for worker in workers]:
-                assert counted.result(30) == []
-            assert [worker("get", "sum")["value"] for worker in workers] == [200 * life] * 2
-            for worker in workers:      # writes reach Redis after their call has returned
-                worker("aclose")
-        finally:
-            for worker in workers:
-                worker.end()
+        workers = joined(started([launch(peer_env(REDIS_URL=redis.url)) for _ in range(2)], "start"))
+        for counted in [worker.ask("count_up", "sum", 100, log) for worker in workers]:
+            assert counted.result(30) == []
+        assert [worker("get", "sum")["value"] for worker in workers] == [200 * life] * 2
+        for worker in workers:      # writes reach Redis after their call has returned
+            worker("aclose")
+        for worker in workers:
+            worker.end()

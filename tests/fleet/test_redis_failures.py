@@ -9,21 +9,15 @@ import sys
 import time
 
 import pytest
-import releases
-from redis_sentinel import Sentinel, SentinelGroup
-from redis_server import PROGRAM, RedisServer
-from workers import Worker, joined, stop, until
+from rig import joined, releases, started, until
+from rig.redis_sentinel import Sentinel, SentinelGroup
+from rig.redis_server import PROGRAM, RedisServer
+from rig.workers import stop
 
 import peerage
 from peerage.health import health
 
 pytestmark = [pytest.mark.skipif(PROGRAM is None, reason="no redis-server"), pytest.mark.timeout(180)]
-
-
-@pytest.fixture
-def stack():
-    with contextlib.ExitStack() as made:
-        yield made
 
 
 @pytest.fixture
@@ -131,8 +125,7 @@ def test_void_values_are_misses_before_the_sweep_reaches_them(redis, process):
 @pytest.mark.parametrize("layer", ["true", "false"])
 def test_a_delete_counts_although_its_worker_ends_during_the_outage(redis, worker, layer):
     workers = [worker(REDIS_URL=admit(redis), ENABLE_PEERS=layer) for _ in range(2)]
-    for started in [one.ask("start") for one in workers]:
-        started.result(30)
+    started(workers, "start")
     if layer == "true":
         joined(workers)
     keys = [f"key{n}" for n in range(20)]
@@ -250,22 +243,15 @@ def test_the_tags_that_others_invalidate_never_cost_an_untagged_entry(redis, pro
 
 
 @pytest.fixture
-def sessions(stack, redis, peer_env, tmp_path):
+def sessions(redis, peer_env, launch):
     """sessions(*urls) -> a fleet with a worker for each. `worker.call` calls a method of a cache without copies."""
-    numbers = itertools.count()
     command = [sys.executable, "-c", "import release_worker; release_worker.main()"]
 
     def make(*urls, **env):
-        workers = []
-        for url in urls:
-            settings = peer_env(REDIS_URL=url, PYTHONPATH=releases.ROOT / "tests/support", **env)
-            workers.append(one := Worker(settings, tmp_path / f"sessions-{next(numbers)}.log", command))
+        workers = [launch(peer_env(REDIS_URL=url, **env), command) for url in urls]
+        for one in workers:
             one.call = functools.partial(one, "call", "sessions")
-            stack.callback(one.end)
-            stack.callback(one.process.kill)
-        for started in [one.ask("start") for one in workers]:
-            started.result(60)
-        return joined(workers)
+        return joined(started(workers, "start"))
 
     return make
 

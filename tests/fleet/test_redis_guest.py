@@ -9,20 +9,13 @@ import threading
 import time
 
 import pytest
-from environment import PATIENT_S
-from redis_server import PROGRAM, RedisServer
-from releases import ROOT
-from workers import joined, until
+from rig import PATIENT_S, joined, until
+from rig.redis_server import PROGRAM
+from rig.releases import ROOT
 
 import peerage
 
 pytestmark = pytest.mark.skipif(PROGRAM is None, reason="no redis-server")
-
-
-@pytest.fixture
-def redis(ports, tmp_path):
-    with contextlib.closing(RedisServer(ports.base + ports.count - 1, tmp_path)) as server:
-        yield server
 
 
 @pytest.fixture

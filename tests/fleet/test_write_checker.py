@@ -1,14 +1,9 @@
 """The checker of scripts/write_faults.py and the simulator allows what docs/GUARANTEES.md allows, and no more."""
 
 import re
-import sys
-from pathlib import Path
 
 import pytest
-
-sys.path.append(str(Path(__file__).resolve().parents[2] / "scripts"))
-
-from writing.history import VALUE_STEP, Call, History, Level, Period, Result  # noqa: E402
+from writing.history import VALUE_STEP, Call, History, Level, Period, Result
 
 A, B = VALUE_STEP, 2 * VALUE_STEP
 BEFORE, DURING, APART, AFTER = 1000, 11_000, 16_000, 31_000

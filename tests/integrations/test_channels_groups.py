@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 from asgiref.sync import async_to_sync
-from releases import PRESENT, PROTOCOL_1, python
-from workers import Worker, until
+from rig import until
+from rig.releases import PRESENT, PROTOCOL_1, python
 
 pytest.importorskip("channels")
 pytest.importorskip("socketio")
@@ -29,9 +29,8 @@ tell = lambda text: async_to_sync(layer.send)("jobs", {"text": text})
 """
 
 
-def test_scripts_add_a_worker_s_channel_send_to_it_and_discard_it(peer_env, tmp_path, request):
-    worker = Worker(peer_env(PEER_ROLE="worker"), tmp_path / "log", python(PRESENT, MAIN))
-    request.addfinalizer(worker.end)
+def test_scripts_add_a_worker_s_channel_send_to_it_and_discard_it(peer_env, launch):
+    worker = launch(peer_env(PEER_ROLE="worker"), python(PRESENT, MAIN))
     worker("read_only", "jobs")
     for steps in "add(); send('a')", "send('b')", "add(); send('c'); discard(); send('d')", "send('e'); tell('end')":
         subprocess.run(python(PRESENT, SCRIPT + steps), env=peer_env(), check=True)
@@ -39,13 +38,10 @@ def test_scripts_add_a_worker_s_channel_send_to_it_and_discard_it(peer_env, tmp_
     assert worker("heard", "channels") == ["a", "b", "c", "end"]
 
 
-def test_a_reader_of_the_former_release_gets_each_message_once(peer_env, tmp_path, request):
-    workers = [Worker(peer_env(PEER_ROLE="worker"), tmp_path / f"{number}.log", python(release, MAIN))
-               for number, release in enumerate((PRESENT, PROTOCOL_1))]
-    for worker, channel in zip(workers, ("other", "jobs"), strict=True):
-        request.addfinalizer(worker.end)
-        worker("read_only", channel)
-    adder, reader = workers
+def test_a_reader_of_the_former_release_gets_each_message_once(worker):
+    adder, reader = (worker(python(release, MAIN)) for release in (PRESENT, PROTOCOL_1))
+    adder("read_only", "other")
+    reader("read_only", "jobs")
     until(lambda: adder("peers_seen") == 2)
     adder("add", "room", "jobs")
     adder("send", "channels", [1, 1, 1])

@@ -7,8 +7,8 @@ import sys
 from types import SimpleNamespace
 
 import pytest
-import releases
-from workers import Worker, joined, stop, until
+from rig import joined, releases, started, until
+from rig.workers import stop
 
 import peerage.testing
 
@@ -112,23 +112,19 @@ def test_messages_keep_their_order_across_groups(clock):
 
 
 @pytest.fixture
-def consumers(peer_env, tmp_path):
+def consumers(worker):
     """consumers(release, ...) -> workers, each with a consumer in the groups a, b and c."""
     made = []
 
     def make(*wanted):
         for release in wanted:
             command = releases.python(release, PROGRAM.format(support=str(releases.source(release) / "tests/support")))
-            made.append(Worker(peer_env(PEER_ROLE="worker"), tmp_path / f"{len(made)}.log", command))
-        for started in [one.ask("astart") for one in made]:
-            started.result(60)
-        for one in joined(made):
+            made.append(worker(command))
+        for one in joined(started(made)):
             one("consume", "a", "b", "c")
         return made
 
-    yield make
-    for one in made:
-        one.end()
+    return make
 
 
 def heard(worker, last):
@@ -160,7 +156,7 @@ def test_a_consumer_in_three_groups_hears_once_of_each_cause(consumers, peer_env
 
     stop(worker)
     guest = "import channels_worker as w; w.asyncio.run(w.send('a', 1))"
-    assert spawn([sys.executable, "-c", guest], env=peer_env(PYTHONPATH=os.pathsep.join(sys.path))).wait(60) == 0
+    assert spawn([sys.executable, "-c", guest], env=peer_env()).wait(60) == 0
     os.kill(worker.pid, signal.SIGCONT)
     until(lambda: len(worker("heard")) > 1)
     worker("wait_for_spread")

@@ -28,19 +28,12 @@ sys.stdin.read()
 """
 
 
-def test_one_of_three_workers_makes_a_value(peer_env):
-    workers = [
-        subprocess.Popen([sys.executable, "-c", WORKER], env=peer_env(PEER_TIMEOUT=5), text=True,
-                         stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        for _ in range(3)]  # fmt: skip
-    try:
-        made_by = {int(worker.stdout.readline()) for worker in workers}
-        assert len(made_by) == 1
-        assert made_by < {worker.pid for worker in workers}
-    finally:
-        for worker in workers:
-            worker.kill()
-            worker.communicate()
+def test_one_of_three_workers_makes_a_value(peer_env, spawn):
+    workers = [spawn([sys.executable, "-c", WORKER], env=peer_env(PEER_TIMEOUT=5), stdin=subprocess.PIPE,
+                     stdout=subprocess.PIPE, stderr=None) for _ in range(3)]
+    made_by = {int(worker.stdout.readline()) for worker in workers}
+    assert len(made_by) == 1
+    assert made_by < {worker.pid for worker in workers}
 
 
 @pytest.mark.moves_clock

@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 from itertools import groupby
 
 import pytest
-from releases import PRESENT, PROTOCOL_1, python
-from workers import Failed, Worker, until
+from rig import Failed, until
+from rig.releases import PRESENT, PROTOCOL_1, python
 
 pytest.importorskip("channels")
 pytest.importorskip("socketio")
@@ -25,14 +25,11 @@ SIZES = [1, (1 << 20) + 1, 1, LARGEST, 1]
 
 
 @pytest.fixture
-def pair(peer_env, tmp_path, request):
+def pair(peer_env, launch):
     """pair(release of the receiver) -> sender, receiver, and the receiver's channel."""
 
     def start(release=PRESENT):
-        workers = [Worker(peer_env(PEER_ROLE="worker"), tmp_path / f"{number}.log", python(one, MAIN))
-                   for number, one in enumerate((PRESENT, release))]
-        for worker in workers:
-            request.addfinalizer(worker.end)
+        workers = [launch(peer_env(PEER_ROLE="worker"), python(one, MAIN)) for one in (PRESENT, release)]
         channels = [worker("listen") for worker in workers]
         until(lambda: all(worker("peers_seen") == 2 for worker in workers))
         for backend in BACKENDS:

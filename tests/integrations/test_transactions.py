@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from workers import Worker, until
+from rig import until
 
 KINDS = "price", "nested", "page", "many", "awaited"
 ROUNDS = 3      # so that each worker owns some of the keys
@@ -15,7 +15,7 @@ keys = itertools.count()
 
 
 @pytest.fixture(params=["sqlite workers", "postgresql workers", "sqlite guest", "sqlite redis"])
-def pair(request, peer_env, servers, tmp_path):
+def pair(request, peer_env, servers, launch, tmp_path):
     """Two processes on one database. With "redis", the peer layer is off."""
     engine, sharing = request.param.split()
     database = {"ENGINE": "django.db.backends.sqlite3", "NAME": str(tmp_path / "db")} if engine == "sqlite" else {
@@ -26,10 +26,7 @@ def pair(request, peer_env, servers, tmp_path):
         env |= {"ENABLE_PEERS": "false", "REDIS_URL": servers("redis").url}
 
     def start(role):
-        worker = Worker(env | {"PEER_ROLE": role}, tmp_path / "log",
-                        [sys.executable, Path(__file__).with_name("transaction_worker.py")])
-        request.addfinalizer(worker.end)
-        return worker
+        return launch(env | {"PEER_ROLE": role}, [sys.executable, Path(__file__).with_name("transaction_worker.py")])
 
     other, writer = start("worker"), start("guest" if sharing == "guest" else "worker")
     if sharing != "redis":

@@ -9,9 +9,8 @@ import random
 from pathlib import Path
 
 import pytest
-import releases
+from rig import Failed, releases, until
 from shops import SHOPS
-from workers import Failed, Worker, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
 
@@ -23,16 +22,13 @@ INVALIDATIONS = "tag", "tag", "call", "call", "refresh", "all", "clear"
 
 
 @pytest.fixture
-def start(request, peer_env, servers, tmp_path):
+def start(peer_env, servers, launch):
     def start(library, **settings):
         env = peer_env(TEST_LIBRARY=library, TEST_PORT=servers("postgresql").port, PEER_LOAD_TIMEOUT=3600,
                        PEER_ROLE="worker", **settings)
         code = f"import runpy; runpy.run_path({str(Path(__file__).with_name('shop_worker.py'))!r}, run_name='shop')"
         command = releases.python(os.environ.get("PEERAGE_TEST_CANDIDATE", releases.PRESENT), code)
-        made = []
-        for _ in range(3):
-            made.append(Worker(env, tmp_path / "log", command))
-            request.addfinalizer(made[-1].end)
+        made = [launch(env, command) for _ in range(3)]
         settled = "sum(m.owns and not m.joining for m in peers.members()) == 3 and not peers.stats()['rebalancing']"
         until(lambda: env["ENABLE_PEERS"] == "false" or all(worker(settled) for worker in made))
         return made

@@ -4,21 +4,15 @@ import contextlib
 
 import pytest
 import redis
-from redis_sentinel import SentinelGroup
-from redis_server import RedisServer
+from rig import until
+from rig.redis_sentinel import SentinelGroup
+from rig.redis_server import RedisServer
 from rounds import TTL, Asker
-from workers import until
 
 import peerage
 from peerage._config.redis_url import RedisUrl
 from peerage.leases.arbiter import AwayError
 from peerage.leases.redis import RedisArbiter
-
-
-@pytest.fixture
-def stack():
-    with contextlib.ExitStack() as made:
-        yield made
 
 
 @pytest.fixture

@@ -11,6 +11,7 @@ import uuid
 import weakref
 
 import pytest
+from rig import auntil
 
 import peerage
 from peerage import _native
@@ -35,13 +36,6 @@ def refuse(reason):
     raise AssertionError(f"lost: {reason}")
 
 
-async def until(condition, seconds=60.0):
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "it did not come true"
-        await asyncio.sleep(0.001)
-
-
 def test_a_callback_gets_each_message_in_order(bus):
     async def main():
         got, other = [], []
@@ -49,7 +43,7 @@ def test_a_callback_gets_each_message_in_order(bus):
             for i in range(100):
                 bus.publish("a", {"number": i})
             bus.publish("b", b"bytes")
-            await until(lambda: len(got) == 100 and other)
+            await auntil(lambda: len(got) == 100 and other)
         assert got == [{"number": i} for i in range(100)]
         assert other == [b"bytes"]
         bus.publish("a", "late")
@@ -74,7 +68,7 @@ def test_a_coroutine_function_is_called_for_one_message_after_the_other(bus):
         async with bus.subscribe("a", slow, lost=refuse):
             for i in range(50):
                 bus.publish("a", i)
-            await until(lambda: len(got) == 50)
+            await auntil(lambda: len(got) == 50)
         assert got == list(range(50))
 
     asyncio.run(main())
@@ -87,10 +81,10 @@ def test_a_subscription_lives_on_until_it_is_closed(bus):
         await bus.subscribe("a", got.append, lost=refuse)       # nobody keeps this one
         gc.collect()
         bus.publish("a", 1)
-        await until(lambda: len(got) == 2)
+        await auntil(lambda: len(got) == 2)
         await subscription.close()
         bus.publish("a", 2)
-        await until(lambda: len(got) == 3)
+        await auntil(lambda: len(got) == 3)
 
     asyncio.run(main())
 
@@ -108,7 +102,7 @@ def test_closing_cancels_a_callback_that_still_runs(bus):
 
         async with bus.subscribe("a", forever, lost=refuse):
             bus.publish("a", 1)
-            await until(lambda: begun)
+            await auntil(lambda: begun)
         assert ended == [1]
 
     asyncio.run(main())
@@ -157,12 +151,12 @@ def test_a_slow_subscriber_is_told_and_goes_on(bus):
 
         async with bus.subscribe("a", slow, lost=lost.append):
             bus.publish("a", b"first")
-            await until(lambda: got)
+            await auntil(lambda: got)
             for _ in range(FULL):
                 bus.publish("a", bytes(1 << 20))
             bus.publish("a", b"last one")
             release.set()
-            await until(lambda: got[-1] == 8)
+            await auntil(lambda: got[-1] == 8)
         assert got == [5, 8]
         assert lost == ["slow"]
 
@@ -214,7 +208,7 @@ def test_a_thread_publishes_to_an_event_loop(bus):
         async with bus.subscribe("a", got.append, lost=refuse):
             thread = threading.Thread(target=lambda: [bus.publish("a", i) for i in range(1000)])
             thread.start()
-            await until(lambda: len(got) == 1000)
+            await auntil(lambda: len(got) == 1000)
             thread.join()
         assert got == list(range(1000))
 
@@ -237,7 +231,7 @@ def test_callbacks_see_the_context_of_their_subscriber(bus):
         await bus.subscribe("a", coroutine, lost=refuse)
         name.set("publisher")
         bus.publish("a", 1)
-        await until(lambda: len(got) == 2)
+        await auntil(lambda: len(got) == 2)
         assert got == ["first", "second"]
 
     asyncio.run(main())
@@ -254,7 +248,7 @@ def test_a_callback_that_fails_is_logged_and_called_again(bus, caplog):
         async with bus.subscribe("a", fails, lost=refuse):
             bus.publish("a", 1)
             bus.publish("a", 2)
-            await until(lambda: len(got) == 2)
+            await auntil(lambda: len(got) == 2)
 
     asyncio.run(main())
     assert [record.message for record in caplog.records] == ["a callback of the topic tests=a failed"] * 2
@@ -273,7 +267,7 @@ def test_a_callback_may_await_something_that_is_cancelled(bus, caplog):
         async with bus.subscribe("a", awaits, lost=refuse):
             bus.publish("a", 1)
             bus.publish("a", 2)
-            await until(lambda: len(got) == 2)
+            await auntil(lambda: len(got) == 2)
 
     asyncio.run(main())
     assert "CancelledError" in caplog.text
@@ -292,7 +286,7 @@ def test_a_callback_may_ask_a_cancelled_task_for_its_result(bus, caplog):
         async with bus.subscribe("a", callback, lost=refuse):
             for message in (1, 2, 3):
                 bus.publish("a", message)
-            await until(lambda: got == [1, 2, 3])
+            await auntil(lambda: got == [1, 2, 3])
 
     asyncio.run(main())
     assert "CancelledError" in caplog.text
@@ -314,7 +308,7 @@ def test_it_holds_up_no_other_subscription(bus):
             bus.publish("a", 2)
             for i in range(5000):
                 bus.publish("b", i)
-            await until(lambda: len(all_) == 5000 and got == [1, 2])
+            await auntil(lambda: len(all_) == 5000 and got == [1, 2])
 
     asyncio.run(main())
 
@@ -330,7 +324,7 @@ def test_callbacks_that_never_wait_leave_time_for_others(bus):
 
         async with bus.subscribe("a", answer, lost=refuse):
             bus.publish("a", 0)
-            await until(lambda: got)
+            await auntil(lambda: got)
             assert len(got) < 50_000
 
     asyncio.run(main())
@@ -366,7 +360,7 @@ def test_a_callback_may_subscribe(bus):
 
         with bus.subscribe("a", subscribe, lost=refuse):
             bus.publish("a", 1)
-            asyncio.run(until(lambda: got == [1]))
+            asyncio.run(auntil(lambda: got == [1]))
 
 
 def test_subscribers_of_a_process_share_the_decoded_message(bus):
@@ -375,7 +369,7 @@ def test_subscribers_of_a_process_share_the_decoded_message(bus):
         async with bus.subscribe("a", got.append, lost=refuse), bus.subscribe("a", got.append, lost=refuse):
             sent = {"a": [1, 2]}
             bus.publish("a", sent)
-            await until(lambda: len(got) == 2)
+            await auntil(lambda: len(got) == 2)
         assert got[0] == sent and got[0] is got[1] and got[0] is not sent
 
     asyncio.run(main())
@@ -399,7 +393,7 @@ def test_a_callback_that_exits_ends_no_other(bus, caplog):
     with bus.subscribe("a", lambda _: sys.exit(), lost=refuse), bus.subscribe("b", got.append, lost=refuse):
         bus.publish("a", 1)
         bus.publish("b", 2)
-        asyncio.run(until(lambda: got == [2]))
+        asyncio.run(auntil(lambda: got == [2]))
     assert "SystemExit" in caplog.text
 
 
@@ -417,7 +411,7 @@ def test_a_subscription_may_be_closed_while_its_message_is_decoded(bus, monkeypa
     with bus.subscribe("a", got.append, lost=got.append) as subscription:
         monkeypatch.setattr(uuid.UUID, "__init__", close)
         bus.publish("a", message)
-        asyncio.run(until(lambda: len(decoded) == 20))
+        asyncio.run(auntil(lambda: len(decoded) == 20))
     assert decoded == message and not got
 
 

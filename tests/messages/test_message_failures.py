@@ -8,25 +8,14 @@ import sys
 import time
 
 import pytest
-from workers import Worker, joined, until
+from rig import joined, started, until
 
 COMMAND = [sys.executable, "-c", "import bus_worker, peer_worker; peer_worker.main(vars(bus_worker))"]
 
 
 @pytest.fixture
-def fleet(peer_env, tmp_path):
-    made = []
-
-    def make(count, **changes):
-        new = [Worker(peer_env(**changes), tmp_path / f"worker-{len(made) + i}.log", COMMAND) for i in range(count)]
-        made.extend(new)
-        for started in [one.ask("astart") for one in new]:
-            started.result(30)
-        return joined(new)
-
-    yield make
-    for one in made:
-        one.end()
+def fleet(peer_env, launch):
+    return lambda count, **changes: joined(started([launch(peer_env(**changes), COMMAND) for _ in range(count)]))
 
 
 def heard(worker, topic, count):
@@ -39,8 +28,8 @@ def test_every_worker_gets_every_message_in_its_publishers_order(fleet, unix_soc
     workers = fleet(3)
     for worker in workers:
         worker("listen", "a")
-    for started in [worker.ask("publish", "a", 1000 * i, 200) for i, worker in enumerate(workers)]:
-        started.result(30)
+    for asked in [worker.ask("publish", "a", 1000 * i, 200) for i, worker in enumerate(workers)]:
+        asked.result(30)
     for worker in workers:
         log = heard(worker, "a", 600)
         for i in range(3):
@@ -107,8 +96,8 @@ def test_a_worker_receives_the_messages_of_its_own_rooms_only(fleet):
     rooms = 10_000
     workers = fleet(4)
     share = rooms // len(workers)
-    for started in [w.ask("listen_to_many", i * share, share) for i, w in enumerate(workers)]:
-        started.result(60)
+    for asked in [w.ask("listen_to_many", i * share, share) for i, w in enumerate(workers)]:
+        asked.result(60)
     before = [worker("stats")["messages_received"] for worker in workers]
     workers[0]("publish_to_many", rooms)
     for i, worker in enumerate(workers):

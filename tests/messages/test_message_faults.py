@@ -6,12 +6,10 @@ import sys
 from pathlib import Path
 
 import pytest
-from hosts import why_not
+from messaging.checker import check
+from rig.hosts import why_not
 
 SCRIPTS = Path(__file__).resolve().parents[2] / "scripts"
-sys.path.append(str(SCRIPTS))
-
-from messaging.checker import check  # noqa: E402
 
 PUBLISHED = [["publish", "a", place, 10.0 + place] for place in range(4)]
 

@@ -6,15 +6,9 @@ import time
 import weakref
 
 import pytest
+from rig import auntil
 
 import peerage
-
-
-async def until(condition, seconds=60.0):
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, "it did not come true"
-        await asyncio.sleep(0.001)
 
 
 def test_who_is_there_is_seen_by_key(peers):
@@ -46,7 +40,7 @@ def test_a_message_goes_to_one_connection_each_in_turn(peers):
                 bots.here("bots", "weather", receive=receive), bots.here("bots", "news", receive=None):
             for i in range(10):
                 await bots.pick("bots", "weather").asend({"number": i})
-            await until(lambda: len(first) + len(second) == 10)
+            await auntil(lambda: len(first) + len(second) == 10)
             gone = bots.pick("bots", "weather")
         assert len(first) == len(second) == 5
         with pytest.raises(peerage.UnreachableError, match="gone"):
@@ -81,7 +75,7 @@ def test_an_id_stays_for_a_while(peers):
     online, brief = peers.presence("online", linger="60s"), peers.presence("brief", linger="500ms")
     with online.here("a", 1), brief.here("a", 1):
         pass
-    asyncio.run(until(lambda: brief.keys("a") == []))
+    asyncio.run(auntil(lambda: brief.keys("a") == []))
     assert online.keys("a") == [1]
     assert online.holders("a") == []
 

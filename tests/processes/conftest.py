@@ -2,13 +2,9 @@
 
 import ast
 import subprocess
-import sys
-from pathlib import Path
 
 import pytest
-from releases import PRESENT, python
-
-sys.path.append(str(Path(__file__).resolve().parents[2] / "scripts"))
+from rig.releases import PRESENT, python
 
 PROGRAM = """
 import os, sys, time, peerage

@@ -1,11 +1,10 @@
 """Redis and a host's files together: neither brings back what the other has replaced."""
 
-import contextlib
 import time
 
 import pytest
-from redis_server import PROGRAM, RedisServer
-from workers import until
+from rig import until
+from rig.redis_server import PROGRAM
 
 pytestmark = [pytest.mark.skipif(PROGRAM is None, reason="no redis-server"), pytest.mark.timeout(180)]
 
@@ -13,12 +12,6 @@ KEYS = "map(str, range(40))"
 REDIS = "import peerage.health; peerage.health.health(peers)['redis']"
 WRITE = "cache.set('stock', 10); cache.decr('stock', 7), sessions.add('once', 1)"
 READ = "cache.get('stock'), sessions.add('once', 2), cache.decr('stock')"
-
-
-@pytest.fixture
-def redis(ports, tmp_path):
-    with contextlib.closing(RedisServer(ports.base + ports.count - 1, tmp_path)) as server:
-        yield server
 
 
 @pytest.fixture

@@ -68,7 +68,6 @@ def test_the_check_of_wheels_runs():
 
 
 def test_what_is_made_from_other_files_is_up_to_date():
-    sys.path.insert(0, str(ROOT / "scripts"))
     import make_docs
 
     for page, text in make_docs.made().items():

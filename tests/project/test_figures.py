@@ -2,10 +2,8 @@
 
 import re
 import shutil
-import sys
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "scripts"))
 import bench
 from benching import figures, tables
 from benching.measure import Row

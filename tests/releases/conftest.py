@@ -3,18 +3,8 @@
 import subprocess
 
 import pytest
-from redis_server import PROGRAM, RedisServer
-from releases import python
-from servers import make_server, server_ports, servers  # noqa: F401
-
-
-@pytest.fixture
-def redis(base_port, tmp_path):
-    if PROGRAM is None:
-        pytest.skip("no redis-server")
-    server = RedisServer(base_port + 20, tmp_path)
-    yield server
-    server.close()
+from rig.releases import python
+from rig.servers import make_server, server_ports, servers  # noqa: F401
 
 
 @pytest.fixture

@@ -1,8 +1,8 @@
 """Reads keep a session on its other replica, also if that one runs 0.2.0."""
 
 import pytest
-from releases import PRESENT, V0_2, python
-from workers import Worker, joined, until
+from rig import joined, settled, started
+from rig.releases import PRESENT, V0_2, python
 
 pytestmark = pytest.mark.timeout(600)       # the first run builds the release
 
@@ -14,16 +14,9 @@ release_worker.main()
 
 
 @pytest.mark.parametrize("release", [PRESENT, V0_2])
-def test_active_sessions_survive_a_crash_of_their_reader_with_a_full_cache(release, peer_env, tmp_path, request):
-    def start(name, release):
-        env = peer_env(PEER_CACHE_BYTES="2MiB", PEER_TIMEOUT=3)
-        worker = Worker(env, tmp_path / f"{name}.log", python(release, PROGRAM))
-        request.addfinalizer(worker.end)
-        worker("start")
-        return worker
-
-    reader, other = joined([start("reader", PRESENT), start("other", release)])
-    until(lambda: not any(worker("stats")["rebalancing"] for worker in (reader, other)))
+def test_active_sessions_survive_a_crash_of_their_reader_with_a_full_cache(release, peer_env, launch):
+    env = peer_env(PEER_CACHE_BYTES="2MiB", PEER_TIMEOUT=3)
+    reader, other = settled(started([launch(env, python(one, PROGRAM)) for one in (PRESENT, release)], "start"))
     active = {f"active{n}": n for n in range(100)}
     reader("call", "sessions", "set_many", active)
     for batch in range(40):

@@ -10,8 +10,9 @@ import threading
 
 import pytest
 from attacker import AEAD, HELLO, WELCOME, keys, unseal
-from releases import PRESENT, V0_3, V0_4, python
-from workers import Worker, joined, unix_path, until
+from rig import joined, started, until
+from rig.releases import PRESENT, V0_3, V0_4, python
+from rig.workers import unix_path
 
 pytestmark = pytest.mark.timeout(600)       # the first run builds the release
 
@@ -96,15 +97,12 @@ def read(connections, secret):
 @pytest.mark.parametrize("client, server, encryption", [
     (V0_3, V0_3, "true"), (V0_3, PRESENT, "true"), (PRESENT, V0_3, "true"),
     (V0_4, PRESENT, "true"), (PRESENT, V0_4, "true"), (PRESENT, PRESENT, "true"), (PRESENT, PRESENT, "prefer")])
-def test_the_secret_opens_a_recording_only_if_one_end_is_older(client, server, encryption, peer_env, tmp_path, request):
+def test_the_secret_opens_a_recording_only_if_one_end_is_older(client, server, encryption, peer_env, launch):
     env = peer_env(PEER_ENCRYPTION=encryption)
 
     def start(release, port):
         ports = {"PEER_PORT": str(port), "PEER_PORT_RANGE": "2"}
-        worker = Worker(env | ports, tmp_path / f"{port}.log", python(release, WORKER))
-        request.addfinalizer(worker.end)
-        worker("start")
-        return worker
+        return started([launch(env | ports, python(release, WORKER))], "start")[0]
 
     def frames():
         return list(read(connections, env["PEER_SECRET"]))

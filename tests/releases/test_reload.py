@@ -6,13 +6,11 @@ import subprocess
 import sys
 
 import pytest
-from releases import PRESENT, ROOT, V0_2, V0_3, V0_4, built
+from restarting.web_servers import GUNICORN, HOOKS, serving
+from rig.releases import PRESENT, ROOT, V0_2, V0_3, V0_4, built
 
 import peerage
 from peerage import _release
-
-sys.path.append(str(ROOT / "scripts"))
-from restarting.web_servers import GUNICORN, HOOKS, serving  # noqa: E402
 
 pytestmark = pytest.mark.timeout(600)
 NEXT = re.sub(r"\d", "9", peerage.__version__)

@@ -1,10 +1,9 @@
 """Workers of an earlier release and of the present code share one Redis, during an upgrade and after a rollback."""
 
-import contextlib
 
 import pytest
-from releases import PRESENT, PROTOCOL_1, ROOT, V0_2, V0_3, V0_4, python
-from workers import Worker, until
+from rig import started, until
+from rig.releases import PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, python
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -37,18 +36,13 @@ def test_values_and_invalidations_count_in_the_other_release(run, peer_env, redi
 
 
 @pytest.mark.parametrize(("first", "second"), [(V0_2, PRESENT), (PRESENT, V0_2), (PROTOCOL_1, PRESENT)])
-def test_workers_find_each_other_through_redis(peer_env, redis, base_port, tmp_path, first, second):
+def test_workers_find_each_other_through_redis(peer_env, redis, base_port, launch, first, second):
     """Among more keys than a node searches unasked. A running 0.2.0 may not search, so it has to be found."""
     redis("ACL", "SETUSER", "blind", "on", ">word", "~*", "+@all", "-scan")
     redis("EVAL", "for i = 1, 100000 do redis.call('SET', i, '') end", 0)
-    with contextlib.ExitStack() as stack:
-        workers = []
-        for at, release in enumerate([first, second]):
-            url = redis.url.replace("//", "//blind:word@") if release == first == V0_2 else redis.url
-            env = peer_env(REDIS_URL=url, PEER_PORT=base_port + 8 * at, PEER_PORT_RANGE=4)
-            env["PYTHONPATH"] = str(ROOT / "tests/support")
-            command = python(release, "import release_worker; release_worker.main()")
-            workers.append(one := Worker(env, tmp_path / f"{at}.log", command))
-            stack.callback(one.end)
-            one("start")
-        until(lambda: all(len(one("members")) == 2 for one in workers))
+    workers = []
+    for at, release in enumerate([first, second]):
+        url = redis.url.replace("//", "//blind:word@") if release == first == V0_2 else redis.url
+        env = peer_env(REDIS_URL=url, PEER_PORT=base_port + 8 * at, PEER_PORT_RANGE=4)
+        workers += started([launch(env, python(release, "import release_worker; release_worker.main()"))], "start")
+    until(lambda: all(len(one("members")) == 2 for one in workers))

@@ -3,8 +3,7 @@
 import contextlib
 
 import pytest
-from deploys import Deploys
-from redis_server import RedisServer
+from rig.deploys import Deploys
 
 
 @pytest.fixture
@@ -14,7 +13,6 @@ def site(peer_env, tmp_path):
 
 
 @pytest.fixture
-def redis(site, base_port, tmp_path):
-    with contextlib.closing(RedisServer(base_port + 20, tmp_path)) as server:
-        site.env["PEER_REDIS_URL"] = server.url
-        yield server
+def redis(site, redis):
+    site.env["PEER_REDIS_URL"] = redis.url
+    return redis
