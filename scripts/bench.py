@@ -27,16 +27,13 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
-SCRIPTS = Path(__file__).resolve().parent
-sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
-
-from benching import (  # noqa: E402
+from benching import (
     application, batches, bus, chart, django_application, figures, first_request, fleet, holder, invalidation, journal,
     kept, leases, local, lock, owner, page_hits, page_requests, patterns, pieces, redis_load, relays, repair, restarts,
     tables, transactions, verbs,
 )  # fmt: skip
-from benching.measure import Row, Size  # noqa: E402
-from benching.rivals import Missing  # noqa: E402
+from benching.measure import Row, Size
+from benching.rivals import Missing
 
 ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "local_hit": local.local_hit,

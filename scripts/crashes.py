@@ -25,13 +25,9 @@ import threading
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
-from pathlib import Path
 
-SCRIPTS = Path(__file__).resolve().parent
-sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
-
-from restarting.crash_events import EVENTS, SERVERS, Site  # noqa: E402
-from restarting.crash_rounds import Outcome, Series, play  # noqa: E402
+from restarting.crash_events import EVENTS, SERVERS, Site
+from restarting.crash_rounds import Outcome, Series, play
 
 SERIES_ROUNDS = 5
 COUNTED = "set", "add", "delete", "incr", "put", "take", "get", "unconfirmed"

@@ -24,5 +24,5 @@ install_peerage test
 unlock_setup
 
 say "Starting the shop"
-run "$VENV/bin/python" scripts/lib/pictures.py "$folder" "$@"
+PYTHONPATH=scripts run "$VENV/bin/python" -m lib.pictures "$folder" "$@"
 say "Done: $folder"

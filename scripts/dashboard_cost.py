@@ -14,21 +14,19 @@ import json
 import math
 import shutil
 import statistics
-import subprocess
-import sys
 import time
-import urllib.request
 from contextlib import ExitStack
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).parent / "lib"))
-from pictures import start  # noqa: E402
-from playwright.sync_api import sync_playwright  # noqa: E402
+from lib.pictures import start
+from playwright.sync_api import sync_playwright
+
+from rig import Process, fetch
 
 WARM_S = 25         # until the caches are full and the first results have expired
 
 
-def processor_s(workers: list[subprocess.Popen[bytes]]) -> float:
+def processor_s(workers: list[Process]) -> float:
     """Of all their threads."""
     threads = (task for worker in workers for task in Path(f"/proc/{worker.pid}/task").glob("*/schedstat"))
     return sum(int(task.read_text().split()[0]) for task in threads) / 1e9
@@ -36,7 +34,7 @@ def processor_s(workers: list[subprocess.Popen[bytes]]) -> float:
 
 def take_times(url: str, count: int) -> list[float]:
     port = int(url.split(":")[2].split("/")[0])
-    answers = [urllib.request.urlopen(f"http://127.0.0.1:{port + i}/times").read() for i in range(count)]
+    answers = [fetch(port + i, "/times").body for i in range(count)]
     return sorted(seconds for answer in answers for seconds in json.loads(answer))
 
 

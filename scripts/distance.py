@@ -10,20 +10,16 @@ Exit status: 0 if every figure is within its limit, 1 if not.
 
 import argparse
 import json
-import os
 import pathlib
-import secrets
 import statistics
 import sys
 import tempfile
 import time
 
+from rig import Worker, joined, new_fleet
+from rig.hosts import Hosts, why_not
+
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT / "tests/support"))
-
-from hosts import Hosts, why_not  # noqa: E402
-from workers import Worker, joined  # noqa: E402
-
 COMMAND = [str(ROOT / ".venv/bin/python"), "-c", "import peer_worker; peer_worker.main()"]
 JOIN_S = 15
 KEYS = 100
@@ -39,10 +35,7 @@ LIMITS = {
 
 
 def start(hosts, folder):
-    env = {k: v for k, v in os.environ.items() if not k.startswith("PEER")} | {
-        "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32),
-        "PEERS": hosts.peers,
-    }
+    env = new_fleet(PEERS=hosts.peers)
     workers = [Worker(env, folder / f"{n}.log", hosts.command(n % 2, *COMMAND)) for n in range(4)]
     for begun in [worker.ask("astart") for worker in workers]:
         begun.result(JOIN_S)

@@ -18,16 +18,11 @@ import time
 from collections import Counter, deque
 from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
-from pathlib import Path
 from typing import Any
 
-SCRIPTS = Path(__file__).resolve().parent
-sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
+from rig import Ports, new_fleet
 
-from ports import Ports  # noqa: E402
-from restarting.web_servers import fleet_settings  # noqa: E402
-
-import peerage  # noqa: E402
+import peerage
 
 WORKERS = 4
 KEYS = 5000             # of each worker
@@ -87,7 +82,7 @@ def main() -> int:
     guests = parser.parse_args().guests
     total: Counter[str] = Counter()
     with contextlib.closing(Ports()) as ports, contextlib.ExitStack() as stack:
-        env = fleet_settings(ports.base) | {"PEER_TIMEOUT": str(TIMEOUT_S)}
+        env = new_fleet(ports.base) | {"PEER_TIMEOUT": str(TIMEOUT_S)}
         workers = [launch(stack, work, env)[1] for _ in range(WORKERS)]
         for worker in workers:
             worker.recv()

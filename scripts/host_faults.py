@@ -13,19 +13,15 @@ from __future__ import annotations
 import argparse
 import contextlib
 import random
-import secrets
 import sys
 import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "tests/support"))
-
-from cluster import Cluster, agree  # noqa: E402
-from environment import clean_environment  # noqa: E402
-from hosts import why_not  # noqa: E402
-from workers import Failed, Worker, until  # noqa: E402
+from rig import Failed, Worker, new_fleet, until
+from rig.cluster import Cluster, agree
+from rig.hosts import why_not
 
 KEYS = [f"k{i}" for i in range(200)]
 WORKERS = 2         # of a pod
@@ -35,7 +31,7 @@ RECOVERY_S = 10.0
 
 @contextlib.contextmanager
 def cluster_of(hosts: int) -> Iterator[Cluster]:
-    env = clean_environment() | {"ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32)}
+    env = new_fleet()
     with tempfile.TemporaryDirectory() as folder, contextlib.closing(Cluster(env, Path(folder), hosts)) as cluster:
         yield cluster
 

@@ -26,11 +26,9 @@ import sys
 import tempfile
 from pathlib import Path
 
+from rig import releases
+
 ROOT = Path(__file__).resolve().parents[1]
-sys.path.insert(0, str(ROOT / "tests" / "support"))
-
-import releases  # noqa: E402
-
 PARTS = "programs", "quick", "integrations"
 NONE_SELECTED = 5       # pytest's exit status
 

@@ -22,7 +22,6 @@ import contextlib
 import json
 import os
 import random
-import secrets
 import shutil
 import signal
 import subprocess
@@ -34,20 +33,18 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from rig import Process, new_fleet
+from rig.hosts import HUB, Hosts, why_not
+from leasing.checker import Checker
+from leasing.engines import Engine, Host, PostgreSQL, Redis
+from leasing.liveness import intervals, read_steps, repeated_runs
+from leasing.proxy import Proxy
+from leasing.vacancies import longest_vacancy
+from leasing.worker import RULES
+from peerage.leases.clock import boot_time
+from rig.releases import PROTOCOL_1, python
+
 SCRIPTS = Path(__file__).resolve().parent
-sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
-
-from environment import clean_environment  # noqa: E402
-from hosts import HUB, Hosts, why_not  # noqa: E402
-from leasing.checker import Checker  # noqa: E402
-from leasing.engines import Engine, Host, PostgreSQL, Redis  # noqa: E402
-from leasing.liveness import intervals, read_steps, repeated_runs  # noqa: E402
-from leasing.proxy import Proxy  # noqa: E402
-from leasing.vacancies import longest_vacancy  # noqa: E402
-from leasing.worker import RULES  # noqa: E402
-from peerage.leases.clock import boot_time  # noqa: E402
-from releases import PROTOCOL_1, python  # noqa: E402
-
 NAMES = ["a", "b", "c"]
 OWNED = [f"thing-{number}" for number in range(20)]
 STOP_S = 30.0
@@ -60,7 +57,7 @@ FAULTS = {"kill": 28, "stop": 30, "cut_off": 15, "cut_off_arbiter": 15, "trouble
 class Worker:
     """A process on one of the hosts, with its own way to the arbiter."""
 
-    process: subprocess.Popen[bytes]
+    process: Process
 
     def __init__(self, host: int, is_old: bool) -> None:
         self.host, self.is_old, self.proxy = host, is_old, Proxy(HUB, PORT)
@@ -80,9 +77,7 @@ class Run:
         self.stops: list[tuple[float, float]] = []      # of any worker
         self.args, self.folder, self.hosts, self.engine = args, folder, hosts, engine
         self.checker = Checker(folder / "log", args.ttl)
-        self.env = clean_environment() | {
-            "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_LEASE_TTL": str(args.ttl),
-            "PEERS": hosts.peers}  # fmt: skip
+        self.env = new_fleet(PEER_LEASE_TTL=args.ttl, PEERS=hosts.peers)
         self.workers = [Worker(i % len(hosts.names), i < args.old) for i in range(args.workers)]
         self.faults: collections.Counter[str] = collections.Counter()
         self.lasting: set[tuple[str, int]] = set()      # faults that go on, and of which process or host
@@ -103,10 +98,8 @@ class Run:
         addresses = {
             "PEER_ADVERTISE_ADDR": self.hosts.address(worker.host),
             "PEER_ARBITER": self.engine.url.format(f"{HUB}:{worker.proxy.port}")}  # fmt: skip
-        with open(self.folder / "errors", "a") as errors:
-            worker.process = subprocess.Popen(
-                self.hosts.command(worker.host, *command), env=self.env | addresses, stdin=subprocess.PIPE,
-                stderr=errors)
+        worker.process = Process(self.hosts.command(worker.host, *command), self.env | addresses,
+                                 self.folder / "errors", stdin=subprocess.PIPE)
         worker.started[worker.process.pid] = boot_time()
 
     def go(self) -> None:
@@ -130,8 +123,7 @@ class Run:
         if ("stopped", worker.process.pid) not in self.lasting:
             self.faults["workers killed"] += 1
             self.killed[worker.process.pid] = boot_time()
-            worker.process.kill()
-            worker.process.wait()
+            worker.process.close()
             self.start(worker)
 
     def stop(self, worker: Worker) -> None:
@@ -269,8 +261,7 @@ def main() -> None:
                     sys.stderr.write(f"{(run.folder / 'errors').read_text()[-4000:]}exit statuses: {statuses}\n")
             finally:
                 for worker in run.workers:
-                    worker.process.kill()
-                    worker.process.wait()
+                    worker.process.close()
     print(json.dumps(report) if args.json else "\n".join(f"{name}: {value}" for name, value in report.items()))
     failures = "double_holders", "repeated_runs", "workers_that_ended", "stalled"
     sys.exit(any(report[failure] for failure in failures) or not report["grants"])

@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 ROOT = Path(__file__).resolve().parent.parent
-sys.path[:0] = [str(ROOT / "python"), str(ROOT / "tests/support")]
+sys.path.insert(0, str(ROOT / "python"))
 
 import peerage  # noqa: E402
 from benching import tables  # noqa: E402

@@ -17,7 +17,6 @@ import collections
 import itertools
 import json
 import random
-import secrets
 import signal
 import subprocess
 import sys
@@ -28,13 +27,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from rig import Process, new_fleet
+from rig.hosts import Hosts, why_not
+from messaging.checker import Result, check
+
 SCRIPTS = Path(__file__).resolve().parent
-sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
-
-from environment import clean_environment  # noqa: E402
-from hosts import Hosts, why_not  # noqa: E402
-from messaging.checker import Result, check  # noqa: E402
-
 REST_S = 8.0        # after a fault, until a worker has its next one
 
 
@@ -49,11 +46,8 @@ class Worker:
 
     def start(self) -> None:
         self.number = next(self.numbers)
-        with open(self.folder / "errors", "ab") as errors:
-            self.process = subprocess.Popen(
-                self.hosts.command(self.host, sys.executable, str(SCRIPTS / "messaging/worker.py"), str(self.folder),
-                                   str(self.number)),
-                env=self.env, stdin=subprocess.PIPE, stderr=errors)  # fmt: skip
+        command = self.hosts.command(self.host, sys.executable, SCRIPTS / "messaging/worker.py", self.folder, self.number)
+        self.process = Process(command, self.env, self.folder / "errors", stdin=subprocess.PIPE)
         self.rest(0)
 
     def rest(self, seconds: float) -> None:
@@ -90,9 +84,7 @@ FAULTS = [Worker.kill, Worker.leave, Worker.stop, Worker.cut_off]
 
 
 def run(hosts: Hosts, folder: Path, minutes: float, longest: float, role: str) -> tuple[Result, dict[str, int]]:
-    env = clean_environment() | {
-        "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32),
-        "PEERS": hosts.peers, "PEER_ROLE": role}
+    env = new_fleet(PEERS=hosts.peers, PEER_ROLE=role)
     workers = [Worker(hosts, i, folder, env, longest) for i in range(len(hosts.names))]
     faults: collections.Counter[str] = collections.Counter()
     try:

@@ -15,12 +15,8 @@ import contextlib
 import http.client
 import itertools
 import json
-import os
 import random
-import secrets
-import signal
 import statistics
-import subprocess
 import sys
 import tempfile
 import threading
@@ -30,12 +26,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-SCRIPTS = Path(__file__).resolve().parent
-sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
-
-from environment import clean_environment  # noqa: E402
-from hosts import Hosts  # noqa: E402
-from restarting.ledger import UNCONFIRMED, Call, Ledger  # noqa: E402
+from restarting.ledger import UNCONFIRMED, Call, Ledger
+from rig import Process, fetch, new_fleet, until
+from rig.hosts import Hosts
 
 ENDINGS = "stop the old", "kill both", "kill the old", "stop the old", "kill the new"
 FAILURES = OSError, http.client.HTTPException, ValueError
@@ -43,60 +36,44 @@ HOSTS = 3
 READY_S = 120
 
 
-class Container:
+class Container(Process):
     """gunicorn with two workers, and a network and a /tmp of its own."""
 
     def __init__(self, hosts: Hosts, number: int, env: dict[str, str]) -> None:
         self.number, self._address = number, hosts.address(number)
         command = hosts.container(number, sys.executable, "-m", "gunicorn", "-w", "2", "-b", f"{self._address}:8000",
                                   "--log-level", "error", "-c", "python:peerage.integrations.gunicorn",
-                                  "--pythonpath", str(SCRIPTS), "restarting.overlap_site:wsgi")
-        self._process = subprocess.Popen(
-            command,
-            cwd=Path(env["TURNS_FILE"]).parent,
-            env=env | {"PEER_LISTEN": self._address},
-            start_new_session=True,
-        )
+                                  "restarting.overlap_site:wsgi")
+        super().__init__(command, env | {"PEER_LISTEN": self._address}, cwd=Path(env["TURNS_FILE"]).parent,
+                         start_new_session=True)
 
     def ask(self, calls: list[Call] | None = None) -> Any:
         """Without calls: its health."""
-        with contextlib.closing(http.client.HTTPConnection(self._address, 8000, timeout=60)) as connection:
-            connection.request(*(("GET", "/") if calls is None else ("POST", "/", json.dumps(calls))))
-            return json.load(connection.getresponse())
+        body = None if calls is None else json.dumps(calls).encode()
+        return json.loads(fetch(8000, body=body, host=self._address).body)
 
     def await_ready(self) -> float:
         """Returns how long the node of the worker that answers took to start."""
-        until = time.monotonic() + READY_S
-        while time.monotonic() < until and self._process.poll() is None:
+        def ready() -> Any:
+            assert self.poll() is None, f"{self._address} has ended"
             with contextlib.suppress(*FAILURES):
-                if (health := self.ask())["ready"]:
-                    return float(health["start_s"])
-            time.sleep(0.05)
-        raise TimeoutError(f"{self._address} did not become ready")
+                return (health := self.ask())["ready"] and health
 
-    def stop(self) -> None:
-        self._process.terminate()
-        self._process.wait()
-
-    def kill(self) -> None:
-        if self._process.returncode is None:
-            os.killpg(self._process.pid, signal.SIGKILL)
-            self._process.wait()
+        return float(until(ready, READY_S, f"{self._address} did not become ready")["start_s"])
 
 
 class Site:
     def __init__(self, hosts: Hosts, folder: Path, cleanup: contextlib.ExitStack) -> None:
         self._hosts, self._cleanup = hosts, cleanup
-        self._env = clean_environment() | {
-            "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_STATE_DIR": str(folder / "state"),
-            "PEER_ARBITER": "host", "PEER_TIMEOUT": "2", "TURNS_FILE": str(folder / "turns"), "BOOT_GAP_S": "0"}
+        self._env = new_fleet(PEER_STATE_DIR=folder / "state", PEER_ARBITER="host", PEER_TIMEOUT=2,
+                              TURNS_FILE=folder / "turns", BOOT_GAP_S=0)
         self.serving: list[Container] = []
         self.starts_s: dict[str, list[float]] = {"alone": [], "beside another": []}
         self.ends = threading.Event()
 
     def start(self, number: int) -> Container:
         container = Container(self._hosts, number % HOSTS, self._env)
-        self._cleanup.callback(container.kill)
+        self._cleanup.callback(container.close)
         self.starts_s["beside another" if self.serving else "alone"].append(container.await_ready())
         self.serving = [*self.serving, container]
         return container
@@ -108,7 +85,9 @@ class Site:
         ended = {"kill both": [old, new], "kill the new": [new]}.get(ending, [old])
         self.serving = [one for one in self.serving if one not in ended]
         for one in ended:
-            (one.stop if ending == "stop the old" else one.kill)()
+            if ending == "stop the old":
+                one.shut_down()
+            one.close()
         if not self.serving:
             self.start(new.number + 1)
 

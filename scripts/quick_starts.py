@@ -19,21 +19,16 @@ import subprocess
 import sys
 import tempfile
 import time
-import urllib.error
-import urllib.request
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
+
+from rig import Ports, Process, clean_environment, try_fetch, until
 
 if TYPE_CHECKING:
     from websockets.sync.client import ClientConnection
 
 ROOT = Path(__file__).resolve().parents[1]
-sys.path.insert(0, str(ROOT / "tests/support"))
-from environment import clean_environment  # noqa: E402
-from ports import Ports  # noqa: E402
-
 ASKED = {       # in the order of the page
     "django": "/article/7", "flask": "/prices", "fastapi": "/report/7", "flask-limiter": "/search",
     "slowapi": "/search", "websockets": "/rooms/kitchen/", "socketio": "/socket.io/?EIO=4&transport=websocket&visitor="
@@ -77,30 +72,10 @@ def write_files(name: str, folder: Path, files: list[str], environment: dict[str
         urls.write('from .views import article\nurlpatterns += [path("article/<int:pk>", article)]\n')
 
 
-@contextlib.contextmanager
-def serving(command: str, folder: Path, environment: dict[str, str]) -> Iterator[None]:
-    with open(folder / "log", "w") as log:
-        server = subprocess.Popen(["bash", "-c", f"exec {command}"], cwd=folder, env=environment, stdout=log, stderr=log)
-    try:
-        yield
-    finally:
-        server.terminate()
-        server.wait(PATIENCE_S)
-
-
-def ask(url: str) -> tuple[int, str]:
-    """The status and the body. Each request has a connection of its own, so any worker may answer."""
-    until = time.monotonic() + PATIENCE_S
-    while True:
-        try:
-            with urllib.request.urlopen(url, timeout=PATIENCE_S) as answer:
-                return answer.status, answer.read().decode()
-        except urllib.error.HTTPError as error:
-            return error.code, ""
-        except OSError:             # the server starts
-            if time.monotonic() > until:
-                raise
-            time.sleep(0.1)
+def ask(port: int, path: str) -> tuple[int, str]:
+    """The status and the body, once the server has started."""
+    answer = until(lambda: try_fetch(port, path, timeout=PATIENCE_S), PATIENCE_S, "the server does not answer")
+    return answer.status, answer.text if answer.status < 400 else ""
 
 
 def hear(url: str) -> list[tuple[int, str]]:
@@ -126,11 +101,11 @@ def hear(url: str) -> list[tuple[int, str]]:
         return list(threads.map(listen, visitors))
 
 
-def ask_all(where: str, path: str) -> list[tuple[int, str]]:
+def ask_all(port: int, path: str) -> list[tuple[int, str]]:
     if path.startswith(("/rooms/", "/socket.io/")):
-        return hear(f"ws://{where}{path}")
+        return hear(f"ws://127.0.0.1:{port}{path}")
     with ThreadPoolExecutor(REQUESTS) as clients:
-        return list(clients.map(ask, [f"http://{where}{path}"] * REQUESTS))
+        return list(clients.map(ask, [port] * REQUESTS, [path] * REQUESTS))
 
 
 def install(command: str, folder: Path) -> dict[str, str]:
@@ -154,13 +129,14 @@ def ask_until_shared(path: str, start: Start, folder: Path, environment: dict[st
     with contextlib.closing(Ports()) as ports:
         port = ports.base + ports.count - 1
         where = {"PEER_PORT": str(ports.base), "UVICORN_PORT": str(port), "GUNICORN_CMD_ARGS": f"-b 127.0.0.1:{port}"}
-        with serving(start.serve, folder, environment | where):
-            ask(f"http://127.0.0.1:{port}/")
+        with Process(["bash", "-c", f"exec {start.serve}"], environment | where, folder / "log", cwd=folder,
+                     start_new_session=True):
+            ask(port, "/")
             time.sleep(2)       # until all workers have started
-            until = time.monotonic() + patience_s
+            end = time.monotonic() + patience_s
             while True:
-                answers = ask_all(f"127.0.0.1:{port}", path)
-                if is_shared(path, answers) or time.monotonic() > until:
+                answers = ask_all(port, path)
+                if is_shared(path, answers) or time.monotonic() > end:
                     return answers
                 time.sleep(1)
 

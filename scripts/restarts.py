@@ -19,12 +19,9 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
-SCRIPTS = Path(__file__).resolve().parent
-sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
-
-from restarting.web_servers import KINDS, Kind, WebServer, serving  # noqa: E402
+from restarting.web_servers import KINDS, Kind, WebServer, serving
+from rig import Process
 
 READERS = 2
 READ_KEYS = 20      # in one request
@@ -61,8 +58,8 @@ def observe(server: WebServer, keys: int, event: Event) -> str:
 
 
 def reload_beside_guests(server: WebServer) -> tuple[int, int]:
-    with subprocess.Popen([sys.executable, "-m", "restarting.jobs"], env=server.env, stdin=subprocess.PIPE,
-                          stdout=subprocess.PIPE) as jobs:  # fmt: skip
+    with Process([sys.executable, "-m", "restarting.jobs"], server.env, stdin=subprocess.PIPE,
+                 stdout=subprocess.PIPE) as jobs:
         time.sleep(1)
         server.reload()
         time.sleep(1)

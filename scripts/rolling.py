@@ -15,12 +15,9 @@ import argparse
 import json
 import sys
 import time
-from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent))
-
-from benching.nodes import Process, close_all, settings, start_fleet  # noqa: E402
+from benching.nodes import Process, close_all, settings, start_fleet
 
 KINDS = ("set", "loaded")
 BYTES = 100

@@ -26,17 +26,14 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-SCRIPTS = Path(__file__).resolve().parent
-sys.path[:0] = [str(SCRIPTS), str(SCRIPTS.parent / "tests/support")]
-
-from cluster import Cluster  # noqa: E402
-from environment import clean_environment  # noqa: E402
-from hosts import HUB, why_not  # noqa: E402
-from redis_server import PROGRAM, RedisServer  # noqa: E402
-from writing.clients import KEYS, Clients, Key  # noqa: E402
-from writing.faults import HOSTS, KINDS, NODES, Faults  # noqa: E402
-from writing.history import History, Level, Period, build_checker, now_ms  # noqa: E402
-from writing.neighbour import MEMORY_KIB, POLICIES, Neighbour  # noqa: E402
+from rig import new_fleet
+from rig.cluster import Cluster
+from rig.hosts import HUB, why_not
+from rig.redis_server import PROGRAM, RedisServer
+from writing.clients import KEYS, Clients, Key
+from writing.faults import HOSTS, KINDS, NODES, Faults
+from writing.history import History, Level, Period, build_checker, now_ms
+from writing.neighbour import MEMORY_KIB, POLICIES, Neighbour
 
 
 def audit(faults: Faults, key: Key) -> Iterator[str]:
@@ -132,8 +129,7 @@ def main() -> int:
     arguments, checker = parse_arguments(), build_checker()
     history = History(arguments.redis)
     clients, broken = Clients(history, arguments.seed), 0
-    env = clean_environment() | {
-        "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_TIMEOUT": arguments.timeout}  # fmt: skip
+    env = new_fleet(PEER_TIMEOUT=arguments.timeout)
     signal.signal(signal.SIGTERM, signal.default_int_handler)       # so that the namespaces are removed
     with contextlib.ExitStack() as stack:
         folder = (arguments.keep or Path(stack.enter_context(tempfile.TemporaryDirectory()))).resolve()

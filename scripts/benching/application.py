@@ -41,7 +41,7 @@ def application(size: Size, label: str) -> Iterator[Row]:
         sites |= {cache: site(cache) for cache in (*caches, "nothing")}
         for each in sites.values():
             each.await_start(workers)
-        assert len({each.get("/7") for each in sites.values()}) == 1
+        assert len({each.page("/7") for each in sites.values()}) == 1
         turns: dict[str, list[dict[str, float]]] = {who: [] for who in sites}
         for _ in range(size.calls(3, 1)):
             for who, each in sites.items():

@@ -9,7 +9,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from hosts import Hosts, why_not
+from rig.hosts import Hosts, why_not
 
 from . import rivals
 from .measure import Row, Size, private_dirty, row_of

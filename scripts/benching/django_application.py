@@ -21,7 +21,7 @@ COOKIE = "sessionid=visitor-%d"
 def whole_turn(site: WebServer) -> dict[str, float]:
     """wrk leaves requests in the server's queue. They must not run in the turn of the next backend."""
     figures = site.turn(1, COOKIE)
-    site.get("/empty")
+    site.page("/empty")
     return figures
 
 
@@ -51,7 +51,7 @@ def django_application(size: Size) -> Iterator[Row]:
             site.await_start(workers)
         time.sleep(SETTLED_S)
         for site in sites.values():
-            site.get("/fill")
+            site.page("/fill")
         order = random.Random(0)        # so none always follows diskcache, whose pages the kernel is still writing
         turns = [{who: whole_turn(sites[who]) for who in order.sample(list(sites), len(sites))}
                  for _ in range(size.calls(21, 1))]

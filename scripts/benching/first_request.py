@@ -7,42 +7,33 @@ from __future__ import annotations
 
 import os
 import statistics
-import subprocess
-import sys
 import time
-import urllib.request
 from collections.abc import Iterator
-from pathlib import Path
+
+from rig import Server, await_port
 
 from . import rivals
 from .measure import Row, Size
 from .nodes import settings
 
-SCRIPTS = Path(__file__).resolve().parents[1]
 HOOKS = "--config", "python:peerage.integrations.gunicorn"
 START_S = 2                     # then all workers are ready
 REQUESTS = 30                   # so many that each worker gets some
 
 
 def slowest_ms(arguments: tuple[str, ...], environment: dict[str, str]) -> float:
-    port = rivals.free_port()
-    server = subprocess.Popen(
-        [sys.executable, "-m", "gunicorn", "--workers", "3", "--log-level", "error", "--bind", f"127.0.0.1:{port}",
-         *arguments, "benching.first_request_app:app"],
-        env={**os.environ, "PYTHONPATH": os.pathsep.join([str(SCRIPTS), *sys.path]), **environment},
-    )  # fmt: skip
-    try:
-        rivals.await_port(port, 30)
+    command = ["gunicorn", "--workers", 3, "--log-level", "error", "--bind", "127.0.0.1:{port}", *arguments,
+               "benching.first_request_app:app"]
+    with Server(command, rivals.free_port(), os.environ | environment, start_new_session=True) as server:
+        await_port(server.port)
         time.sleep(START_S)
         took = []
         for _ in range(REQUESTS):
             began = time.perf_counter()
-            urllib.request.urlopen(f"http://127.0.0.1:{port}/", timeout=30).read()
+            assert server.get().status == 200
             took.append(time.perf_counter() - began)
-        return 1000 * max(took)
-    finally:
-        server.terminate()
-        server.wait(30)
+        server.shut_down()
+    return 1000 * max(took)
 
 
 def first_request(size: Size) -> Iterator[Row]:

@@ -13,11 +13,10 @@ import secrets
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import Sequence
-from pathlib import Path
 
-HERE = Path(__file__).resolve().parent
+import rig
+
 KB56 = 56 * 1024
 SETTLED_S = 7       # so long after a join, no owner asks a former one any more
 
@@ -79,12 +78,9 @@ class Process:
     that runs another one elsewhere."""
 
     def __init__(self, environment: dict[str, str], module: str = "nodes", on: Sequence[str] = ()) -> None:
-        self.process = subprocess.Popen(
-            [*on, sys.executable, "-c", f"from benching import {module}; {module}.main()"], text=True,
-            bufsize=1, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-            env={**os.environ, **environment,
-                 "PYTHONPATH": os.pathsep.join([str(HERE.parent), *sys.path])},
-        )  # fmt: skip
+        self.process = rig.Process(
+            [*on, sys.executable, "-c", f"from benching import {module}; {module}.main()"], os.environ | environment,
+            text=True, bufsize=1, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
     @property
     def pid(self) -> int:
@@ -128,11 +124,8 @@ def join(processes: list[Process]) -> list[Process]:
     try:
         for process in processes:
             process("start")
-        until = time.monotonic() + 60
-        while any(process("ready") != len(processes) for process in processes):
-            if time.monotonic() > until:
-                raise RuntimeError("the nodes did not find each other")
-            time.sleep(0.2)
+        rig.until(lambda: all(process("ready") == len(processes) for process in processes),
+                  what="the nodes did not find each other", pause_s=0.2)
     except BaseException:
         close_all(processes)
         raise
@@ -183,12 +176,8 @@ class Pair:
         return sum(caller.stats()["hits_owner"] for caller in self.callers)
 
     def _await_owners(self, count: int) -> None:
-        until = time.monotonic() + 15
-        while time.monotonic() < until:
-            if all(len(owners(caller)) == count for caller in self.callers):
-                return
-            time.sleep(0.05)
-        raise RuntimeError("the nodes did not find each other")
+        rig.until(lambda: all(len(owners(caller)) == count for caller in self.callers),
+                  what="the nodes did not find each other")
 
     def _owned(self, channel, count: int, prefix: str = "key") -> list[str]:
         found, n = [], 0

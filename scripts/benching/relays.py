@@ -7,17 +7,15 @@ import http.client
 import json
 import os
 import statistics
-import subprocess
-import sys
 import time
 from collections.abc import Iterator
-from pathlib import Path
+
+from rig import Server, await_port
 
 from . import rivals
 from .measure import Row, Size, row_of, time_calls
 from .nodes import settings
 
-SCRIPTS = Path(__file__).resolve().parents[1]
 ADDED_MS = 0.3
 
 
@@ -39,22 +37,14 @@ class Client:
 @contextlib.contextmanager
 def doors() -> Iterator[tuple[int, int, str]]:
     """The ports of two workers, and a name that the second one has."""
-    environment = {**os.environ, **settings(), "PYTHONPATH": os.pathsep.join([str(SCRIPTS), *sys.path])}
-    ports = [rivals.free_port(), rivals.free_port()]
-    workers = []
-    try:
+    command = "uvicorn benching.relay_app:app --port {port} --log-level error --timeout-keep-alive 60"
+    environment, ports = os.environ | settings(), [rivals.free_port(), rivals.free_port()]
+    with contextlib.ExitStack() as stack:
         for port, other in (ports, reversed(ports)):
-            workers.append(subprocess.Popen(
-                [sys.executable, "-m", "uvicorn", "benching.relay_app:app", "--port", str(port), "--log-level", "error",
-                 "--timeout-keep-alive", "60"],
-                env=environment | {"OTHER": f"http://127.0.0.1:{other}"}))
+            stack.callback(Server(command, port, environment | {"OTHER": f"http://127.0.0.1:{other}"}).shut_down)
         for port in ports:
-            rivals.await_port(port, 30)
+            await_port(port)
         yield *ports, name_of(Client(ports[0]), Client(ports[1]))
-    finally:
-        for worker in workers:
-            worker.terminate()
-            worker.wait(30)
 
 
 def name_of(first: Client, second: Client) -> str:

@@ -9,8 +9,8 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 
-from ports import Ports
-from restarting.web_servers import KINDS, fleet_settings, serving
+from restarting.web_servers import KINDS, serving
+from rig import Ports, new_fleet
 
 import peerage
 
@@ -55,7 +55,7 @@ def _save_and_restore(mebibytes: int) -> tuple[float, float]:
     """All of `close` and of `start`, with fsync and the search for peers."""
     entries = (mebibytes << 20) // VALUE_BYTES
     with contextlib.closing(Ports()) as ports, tempfile.TemporaryDirectory() as folder:
-        env = fleet_settings(ports.base) | {
+        env = new_fleet(ports.base) | {
             "PEER_STATE_DIR": folder, "PEER_JOURNAL": "false", "PEER_CACHE_BYTES": f"{2 * mebibytes}MiB"}
         old, new = peerage.Peers.from_env(env).start(), peerage.Peers.from_env(env)
         cache, value = old.cache(ttl="1h"), os.urandom(VALUE_BYTES)

@@ -3,12 +3,14 @@ here."""
 
 from __future__ import annotations
 
+import os
 import shutil
 import socket
 import subprocess
 import tempfile
-import time
 from pathlib import Path
+
+from rig import Process, await_port
 
 
 class Missing(Exception):
@@ -21,18 +23,6 @@ def free_port() -> int:
         return s.getsockname()[1]
 
 
-def await_port(port: int, seconds: float = 10) -> None:
-    until = time.monotonic() + seconds
-    while True:
-        try:
-            socket.create_connection(("127.0.0.1", port), 1).close()
-            return
-        except OSError:
-            if time.monotonic() > until:
-                raise
-            time.sleep(0.02)
-
-
 def program(name: str) -> str:
     found = shutil.which(name)
     if not found:
@@ -40,21 +30,14 @@ def program(name: str) -> str:
     return found
 
 
-class Server:
+class Server(Process):
     def __init__(self, command: list[str], port: int) -> None:
-        self.folder = tempfile.TemporaryDirectory(prefix="peerage-bench-")
-        self.port = port
-        self.process = subprocess.Popen(
-            command, cwd=self.folder.name, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        self.folder, self.port = tempfile.TemporaryDirectory(prefix="peerage-bench-"), port
+        super().__init__(command, log=Path(os.devnull), cwd=self.folder.name)
         await_port(port)
 
-    @property
-    def pid(self) -> int:
-        return self.process.pid
-
     def close(self) -> None:
-        self.process.terminate()
-        self.process.wait(10)
+        self.shut_down()
         self.folder.cleanup()
 
 

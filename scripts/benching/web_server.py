@@ -6,11 +6,10 @@ import json
 import os
 import re
 import subprocess
-import sys
 import tempfile
-import time
-import urllib.request
 from pathlib import Path
+
+from rig import Server
 
 from . import rivals
 from .measure import private_dirty
@@ -19,31 +18,23 @@ HERE = Path(__file__).resolve().parent
 PAGES, CONNECTIONS = 400, 32
 
 
-class WebServer:
-    """`command` is what follows `python -m`, with {port} in it. `redis` counts toward the server's memory."""
+class WebServer(Server):
+    """`redis` counts toward the server's memory."""
 
     def __init__(self, command: str, environment: dict[str, str], redis: rivals.Redis | None) -> None:
-        self.redis, port = redis, rivals.free_port()
-        self.url = f"http://127.0.0.1:{port}"
-        self.folder = tempfile.TemporaryDirectory(prefix="peerage-bench-")
-        self.log, self.loads = Path(self.folder.name) / "log", Path(self.folder.name) / "loads"
+        self.redis, self.folder = redis, tempfile.TemporaryDirectory(prefix="peerage-bench-")
+        self.loads = Path(self.folder.name) / "loads"
         self.loads.touch()      # the application appends a byte for each load
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen(
-                [sys.executable, "-m", *command.format(port=port).split()], stdout=log, stderr=log,
-                env={**os.environ, **environment, "LOADS": str(self.loads),
-                     "PYTHONPATH": os.pathsep.join([str(HERE.parent), *sys.path])})
+        super().__init__(command, rivals.free_port(), os.environ | environment | {"LOADS": str(self.loads)},
+                         Path(self.folder.name) / "log")
 
     def await_start(self, workers: int) -> None:
-        until = time.monotonic() + 120
-        while self.log.read_text().count("startup complete") < workers:
-            if self.process.poll() is not None or time.monotonic() > until:
-                raise RuntimeError(f"the application did not start:\n{self.log.read_text()[-4000:]}")
-            time.sleep(0.05)
+        self.await_log("startup complete", workers, seconds=120)
 
-    def get(self, path: str) -> bytes:
-        with urllib.request.urlopen(self.url + path) as answer:
-            return answer.read()
+    def page(self, path: str) -> bytes:
+        answer = self.get(path)
+        assert answer.status == 200, answer
+        return answer.body
 
     def turn(self, seconds: int, cookie: str = "") -> dict[str, float]:
         """Ask as fast as the application answers. `cookie` is a format for the number of the page."""
@@ -62,6 +53,5 @@ class WebServer:
         }
 
     def close(self) -> None:
-        self.process.terminate()
-        self.process.wait(60)
+        self.shut_down()
         self.folder.cleanup()

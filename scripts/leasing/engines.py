@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from peerage.leases._postgres_server import PostgresServer, make_tables
-from postgres import Postgres  # tests/support
-from redis_server import RedisServer
+from rig.postgres import Postgres
+from rig.redis_server import RedisServer
 
 FAKETIME = next(iter(sorted(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"))), None)
 STOP_S = 8.0

@@ -2,19 +2,17 @@
 
 import argparse
 import os
-import secrets
 import shutil
 import signal
-import socket
-import subprocess
 import sys
 import tempfile
 import time
-import urllib.request
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 from playwright.sync_api import Page, sync_playwright
+
+from rig import Ports, Process, new_fleet, try_fetch, until
 
 SHOP = Path(__file__).with_name("shop.py")
 WORKERS = 6
@@ -22,40 +20,15 @@ WIDE = {"viewport": {"width": 1200, "height": 900}}
 PHONE = {"viewport": {"width": 390, "height": 844}, "device_scale_factor": 2, "is_mobile": True, "has_touch": True}
 
 
-def free_ports(count: int) -> int:
-    """The first of `count` free ports in a row."""
-    for base in range(24576, 32000, count):
-        with ExitStack() as stack:
-            try:
-                for port in range(base, base + count):
-                    stack.enter_context(socket.socket()).bind(("127.0.0.1", port))
-            except OSError:
-                continue
-            return base
-    raise SystemExit("no free ports")
-
-
-def start(stack: ExitStack, visits: float, *more: str) -> tuple[list[subprocess.Popen[bytes]], str]:
+def start(stack: ExitStack, visits: float, *more: str) -> tuple[list[Process], str]:
     """The workers, and the address of the first one's page."""
-    base = free_ports(WORKERS + 16)
-    env = os.environ | {
-        "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_LABEL": secrets.token_hex(4),
-        "PEER_LISTEN": "127.0.0.1", "PEER_ADVERTISE_ADDR": "127.0.0.1", "PEER_PORT": str(base + WORKERS),
-        "PEER_STATE_DIR": stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)),
-    }  # fmt: skip
-    workers = []
-    for i in range(WORKERS):
-        command = [sys.executable, str(SHOP), str(base + i), "--visits", str(visits), *more]
-        workers.append(subprocess.Popen(command, env=env))
-        stack.callback(workers[-1].kill)
-    url = f"http://127.0.0.1:{base}/fleet/"
-    for _ in range(300):
-        try:
-            urllib.request.urlopen(url).close()
-            return workers, url
-        except OSError:
-            time.sleep(0.2)
-    raise SystemExit("the workers do not answer")
+    base = stack.enter_context(closing(Ports())).base
+    state = stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))
+    env = os.environ | new_fleet(base + WORKERS, PEER_STATE_DIR=state)
+    workers = [stack.enter_context(Process([sys.executable, SHOP, base + i, "--visits", visits, *more], env))
+               for i in range(WORKERS)]
+    until(lambda: try_fetch(base, "/fleet/"), what="the workers do not answer")
+    return workers, f"http://127.0.0.1:{base}/fleet/"
 
 
 def take(page: Page, file: Path, whole: bool = True) -> None:

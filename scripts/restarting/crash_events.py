@@ -15,7 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from redis_server import RedisServer
+from rig.redis_server import RedisServer
 
 from .ledger import UNCONFIRMED, Call, Ledger
 from .web_servers import PATIENCE_S, WebServer

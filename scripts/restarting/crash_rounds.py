@@ -14,8 +14,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from ports import Ports
-from redis_server import RedisServer
+from rig import Ports
+from rig.redis_server import RedisServer
 
 from .crash_events import EVENTS, Site, Stage, send
 from .ledger import Ledger
@@ -130,6 +130,6 @@ def play(series: Series, settings: Mapping[str, str], interrupted: threading.Eve
                 violations = play_round(stage, clients, event, number == len(series.events))
                 if violations or interrupted.is_set():
                     break
-        except (TimeoutError, RuntimeError, subprocess.SubprocessError) as error:
+        except (AssertionError, TimeoutError, RuntimeError, subprocess.SubprocessError) as error:
             violations = [str(error)]
         return Outcome(sum((ledger.counts for ledger in clients), counts), violations, stage.server.log.read_text())

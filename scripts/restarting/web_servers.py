@@ -6,11 +6,8 @@ import contextlib
 import http.client
 import json
 import os
-import secrets
 import shlex
 import signal
-import socket
-import subprocess
 import sys
 import tempfile
 import time
@@ -18,8 +15,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from environment import clean_environment
-from ports import Ports
+from rig import Ports, Process, fetch, new_fleet, try_fetch, until
+from rig.web import listens
 
 PATIENCE_S = 60
 GRACE_S = 10
@@ -60,28 +57,22 @@ class WebServer:
         names = {"python": sys.executable, "bin": Path(sys.executable).parent, "prefix": sys.prefix, "port": port,
                  "workers": workers, "site": "restarting.site"}  # fmt: skip
         self._command = [word.format_map(names) for word in shlex.split(command)]
-        path = os.pathsep.join([str(Path(__file__).parents[1]), os.environ.get("PYTHONPATH", "")])
-        self._port, self.env, self.log = port, {**env, "PYTHONPATH": path, "HOME": str(log.parent)}, log
+        self._port, self.env, self.log = port, {**env, "HOME": str(log.parent)}, log
         self.pids: set[int] = set()     # of the workers that have answered
 
     def start(self) -> None:
-        with self.log.open("ab") as log:
-            self.process = subprocess.Popen(self._command, env=self.env, cwd=self.log.parent, stdin=subprocess.DEVNULL,
-                                            stdout=log, stderr=log, start_new_session=True)  # fmt: skip
+        self.process = Process(self._command, self.env, self.log, cwd=self.log.parent, start_new_session=True)
 
     def kill(self) -> None:
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self.process.pid, signal.SIGKILL)
-        self.process.wait()
+        self.process.close()
 
     def stop(self) -> None:
-        self.process.terminate()
-        self.process.wait(PATIENCE_S)
+        self.process.shut_down()
 
     def workers(self) -> list[int]:
         """The master's living children, once it has any. The helper of `multiprocessing` is no worker."""
-        until = time.monotonic() + PATIENCE_S
-        while time.monotonic() < until and self.process.poll() is None:
+        end = time.monotonic() + PATIENCE_S
+        while time.monotonic() < end and self.process.poll() is None:
             found = []
             for stat in Path("/proc").glob("[0-9]*/stat"):
                 with contextlib.suppress(OSError):
@@ -98,16 +89,11 @@ class WebServer:
         """After the master was killed: SIGTERM, a grace period and SIGKILL, until the port is free."""
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.process.pid, signal.SIGTERM)
-        until = time.monotonic() + GRACE_S
-        while any(map(_is_running, workers)) and time.monotonic() < until:
+        end = time.monotonic() + GRACE_S
+        while any(map(_is_running, workers)) and time.monotonic() < end:
             time.sleep(0.01)
         self.kill()
-        while time.monotonic() < until + PATIENCE_S:
-            with socket.socket() as probe:
-                if probe.connect_ex(("127.0.0.1", self._port)):
-                    return
-            time.sleep(0.01)
-        raise TimeoutError("the port stays in use")
+        until(lambda: not listens(self._port), what="the port stays in use", pause_s=0.01)
 
     def reload(self) -> None:
         old = set(self.pids)
@@ -116,51 +102,35 @@ class WebServer:
 
     def await_successors(self, old: set[int]) -> None:
         """Until these workers have ended, and another one answers."""
-        until = time.monotonic() + PATIENCE_S
-        while any(map(_is_running, old)):
-            if time.monotonic() > until:
-                raise TimeoutError(f"the old workers stay:\n{self.log.read_text()[-3000:]}")
-            time.sleep(0.01)
+        until(lambda: not any(map(_is_running, old)), what=lambda: self._with_log("the old workers stay"), pause_s=0.01)
         self.get("/role")
 
     def get(self, path: str) -> Any:
         """Tries again while nobody listens, as a proxy would. An error page is an error."""
-        until = time.monotonic() + PATIENCE_S
-        while time.monotonic() < until:
-            connection = http.client.HTTPConnection("127.0.0.1", self._port, timeout=PATIENCE_S)
-            with contextlib.closing(connection):
-                try:
-                    connection.request("GET", path, headers={"Connection": "close"})
-                    response = connection.getresponse()
-                    body = response.read()
-                except (OSError, http.client.HTTPException):
-                    time.sleep(0.01)
-                    continue
-            if response.status != http.client.OK:
-                break
-            pid, result = json.loads(body)
-            self.pids.add(pid)
-            return result
-        raise RuntimeError(f"no page at {path}:\n{self.log.read_text()[-3000:]}")
+        answer = until(lambda: try_fetch(self._port, path), what=lambda: self._with_log("no answer"), pause_s=0.01)
+        if answer.status != http.client.OK:
+            raise RuntimeError(self._with_log(f"no page at {path}"))
+        pid, result = json.loads(answer.body)
+        self.pids.add(pid)
+        return result
+
+    def _with_log(self, problem: str) -> str:
+        return f"{problem}:\n{self.log.read_text()[-3000:]}"
 
     def post_once(self, body: bytes) -> bytes | None:
         """Waits until somebody listens, but never sends twice. None: the connection ended without an answer."""
-        until = time.monotonic() + PATIENCE_S
-        while time.monotonic() < until:
-            connection = http.client.HTTPConnection("127.0.0.1", self._port, timeout=PATIENCE_S)
-            with contextlib.closing(connection):
-                try:
-                    connection.request("POST", "/", body, headers={"Connection": "close"})
-                    response = connection.getresponse()
-                    answer = response.read()
-                except ConnectionRefusedError:
-                    time.sleep(0.02)
-                    continue
-                except (ConnectionError, http.client.HTTPException):
-                    return None
-            if response.status != http.client.OK:
-                raise RuntimeError(f"the server answered {response.status}")
-            return answer or None
+        end = time.monotonic() + PATIENCE_S
+        while time.monotonic() < end:
+            try:
+                answer = fetch(self._port, body=body)
+            except ConnectionRefusedError:
+                time.sleep(0.02)
+                continue
+            except (ConnectionError, http.client.HTTPException):
+                return None
+            if answer.status != http.client.OK:
+                raise RuntimeError(f"the server answered {answer.status}")
+            return answer.body or None
         raise TimeoutError("nobody listens")
 
     def fill(self, keys: int) -> None:
@@ -180,19 +150,11 @@ def _is_running(pid: int) -> bool:
     return os.path.exists(f"/proc/{pid}/cwd")
 
 
-def fleet_settings(port: int) -> dict[str, str]:
-    """The environment of a new fleet on loopback."""
-    return clean_environment() | {
-        "ENABLE_PEERS": "true", "PEER_SECRET": secrets.token_hex(32), "PEER_LABEL": secrets.token_hex(8),
-        "PEER_LISTEN": "127.0.0.1", "PEER_PORT": str(port),
-    }  # fmt: skip
-
-
 @contextlib.contextmanager
 def serving(command: str, workers: int = 2, **settings: str) -> Iterator[WebServer]:
     """A server with a fleet, ports and a folder of its own."""
     with contextlib.closing(Ports()) as ports, tempfile.TemporaryDirectory() as folder:
-        env = fleet_settings(ports.base) | settings
+        env = new_fleet(ports.base, PEER_ADVERTISE_ADDR=None) | settings
         server = WebServer(command, ports.base + 30, env, Path(folder, "log"), workers)
         server.start()
         try:

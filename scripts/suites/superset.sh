@@ -34,5 +34,5 @@ SESSION_TYPE = "cachelib"
 SESSION_CACHELIB = PeerageCache()
 SETTINGS
 
-PYTHONPATH=$root/tests/support "$PYTHON" -m pytest -c /dev/null --rootdir . -v "$root/scripts/suites/superset/charts.py" \
+PYTHONPATH=$root/scripts "$PYTHON" -m pytest -c /dev/null --rootdir . -v "$root/scripts/suites/superset/charts.py" \
     --junitxml="$WORK/result.xml"

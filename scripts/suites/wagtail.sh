@@ -66,5 +66,5 @@ def end_session(key):
         return cache.delete_pattern(f"*{key}")
 JOBS
 
-PYTHONPATH=$root/tests/support "$PYTHON" -m pytest -c /dev/null --rootdir . -v "$root/scripts/suites/wagtail/logins.py" \
+PYTHONPATH=$root/scripts "$PYTHON" -m pytest -c /dev/null --rootdir . -v "$root/scripts/suites/wagtail/logins.py" \
     --junitxml="$WORK/result.xml"

@@ -9,7 +9,7 @@ import threading
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from workers import Failed, Worker
+from rig import Failed, Worker
 
 from .history import VALUE_STEP, Call, History, Result, now_ms
 

@@ -6,9 +6,9 @@ import random
 import time
 from collections.abc import Callable, Sequence
 
-from cluster import Cluster, agree, stalled
-from redis_server import RedisServer
-from workers import Worker, until
+from rig import Worker, until
+from rig.cluster import Cluster, agree, stalled
+from rig.redis_server import RedisServer
 
 from .clients import KEYS, Clients
 from .history import VALUE_STEP, Level, Period, now_ms

@@ -6,7 +6,7 @@ import contextlib
 import random
 import threading
 
-from redis_server import RedisServer
+from rig.redis_server import RedisServer
 
 POLICIES = ("noeviction", "volatile-lru", "allkeys-lru")
 MEMORY_KIB = 6 * 1024

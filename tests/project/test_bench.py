@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from environment import PATIENT_S
+from rig import PATIENT_S
 
 ROOT = Path(__file__).resolve().parents[2]
 MAY_BE_ZERO = ("% ", "loads in")        # units of shares and counts
@@ -21,8 +21,7 @@ def bench(*arguments):
     return subprocess.run(
         [sys.executable, str(ROOT / "scripts" / "bench.py"), *arguments], text=True, timeout=280,
         capture_output=True,
-        env={**os.environ, "PYTHONPATH": os.pathsep.join(path for path in sys.path if path),
-             "PEER_TIMEOUT": str(PATIENT_S),
+        env={**os.environ, "PEER_TIMEOUT": str(PATIENT_S),
              # the same compiler as for the native tests, so that nothing is built twice
              "PEERAGE_BUILD": str(ROOT / "native" / "build" / "check"), "WERROR": "-Werror"},
     )  # fmt: skip

@@ -19,7 +19,7 @@ from typing import Any
 
 import pytest
 import requests
-from ports import Ports
+from rig import Ports
 
 WORKERS, ROWS, PATIENCE_S = 3, 100_000, 900
 SUPERSET = str(Path(sys.executable).with_name("superset"))

@@ -19,8 +19,8 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 import pytest
-from ports import Ports
-from redis_server import RedisServer
+from rig import Ports
+from rig.redis_server import RedisServer
 
 WORKERS, USERS, PAUSE_S = 4, 20, 3
 MAKE_USERS = f"""from django.contrib.auth.models import User
