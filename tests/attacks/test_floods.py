@@ -13,9 +13,9 @@ import threading
 import time
 
 import pytest
-from attack_fleet import Attacked, Datagrams
+from rig import until
+from rig.attack_fleet import Attacked, Datagrams
 from attacker import HELLO, PEEK, PUSH, VALUE, WELCOME, Client, fields_of
-from workers import until
 
 WINDOW = 200            # hits in each measurement
 SIZE = 1000

@@ -8,13 +8,13 @@ import struct
 import time
 
 import pytest
-from attack_fleet import Attacked, Datagrams
+from rig import Failed, a_key_of, until
+from rig.attack_fleet import Attacked, Datagrams
 from attacker import (
     ACCEPTED, AEAD, ASK, BUSY, CANCEL, DELETE, DONE, DROP, FAILED, FRAME_MAX, HEAD_MAX, HELLO, HMAC,
     JOIN, KEY_MAX, LOST, MISS, PEEK, PERMIT, PUSH, TABLE, TAG, UNSUPPORTED, VALUE, WELCOME, Client,
     Rogue, fields_of, gossip, random_id, update,
 )  # fmt: skip
-from workers import a_key_of, Failed, until
 
 
 @pytest.fixture(scope="module", params=["clear", "encrypted"])

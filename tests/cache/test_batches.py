@@ -1,7 +1,7 @@
 """`set_many` and `delete_many` in a fleet of processes."""
 
 import pytest
-from workers import joined
+from rig import joined
 
 
 @pytest.fixture(params=["thread", "loop"])

@@ -12,7 +12,7 @@ import weakref
 import pytest
 
 import peerage
-from workers import until_waiting
+from rig.workers import until_waiting
 
 pytestmark = pytest.mark.quick
 

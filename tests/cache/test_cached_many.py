@@ -13,7 +13,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from workers import DEADLINE_S, until, until_waiting
+from rig import DEADLINE_S, until
+from rig.workers import until_waiting
 
 import peerage
 import peerage.testing

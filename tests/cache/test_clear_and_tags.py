@@ -9,8 +9,9 @@ import threading
 import time
 
 import pytest
-from redis_server import PROGRAM, RedisServer
-from workers import joined, until, until_waiting
+from rig import joined, until
+from rig.redis_server import PROGRAM, RedisServer
+from rig.workers import until_waiting
 
 import peerage
 

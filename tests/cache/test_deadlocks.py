@@ -10,7 +10,8 @@ import threading
 import time
 
 import pytest
-from workers import Failed, until, until_waiting
+from rig import Failed, until
+from rig.workers import until_waiting
 
 import peerage
 

@@ -4,8 +4,8 @@ import contextlib
 import datetime
 
 import pytest
-from redis_server import RedisServer
-from workers import until
+from rig import until
+from rig.redis_server import RedisServer
 
 import peerage
 from peerage import checks

@@ -9,7 +9,7 @@ import weakref
 
 import pytest
 from threads import run_together
-from workers import until_waiting
+from rig.workers import until_waiting
 
 import peerage
 from peerage.errors import encode, rebuild

@@ -15,7 +15,7 @@ import pytest
 
 import peerage
 from peerage import loads
-from workers import until
+from rig import until
 
 pytestmark = pytest.mark.quick
 

@@ -8,8 +8,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from environment import PATIENT_S
-from workers import DEADLINE_S, until, until_waiting
+from rig import DEADLINE_S, PATIENT_S, until
+from rig.workers import until_waiting
 
 import peerage.testing
 

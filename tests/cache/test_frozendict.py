@@ -4,8 +4,7 @@ import dataclasses
 import subprocess
 
 import pytest
-import releases
-from environment import clean_environment
+from rig import clean_environment, releases
 
 from peerage import key_values
 from peerage._native import decode, encode

@@ -8,7 +8,8 @@ import threading
 import time
 
 import pytest
-from workers import stop, until
+from rig import until
+from rig.workers import stop
 
 import peerage
 from peerage.asking import KEYS_AT_ONCE

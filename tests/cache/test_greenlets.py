@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from environment import clean_environment
+from rig import clean_environment
 
 
 def run(program):

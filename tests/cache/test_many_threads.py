@@ -10,8 +10,8 @@ import sys
 import threading
 
 import pytest
-from environment import IS_FREE_THREADED
-from workers import DEADLINE_S
+from rig import DEADLINE_S
+from rig.environment import IS_FREE_THREADED
 
 import peerage
 from peerage.greenlets import start_thread

@@ -1,6 +1,6 @@
 """A process gives memory back when its entries are gone."""
 
-from workers import until
+from rig import until
 
 MB = 1 << 20
 

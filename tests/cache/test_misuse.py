@@ -15,7 +15,7 @@ import pytest
 
 import peerage
 from peerage import testing
-from workers import Failed, a_key_of, until
+from rig import Failed, a_key_of, until
 
 
 LONE = "x\udcff"         # Python reads bytes that are not UTF-8 as such text

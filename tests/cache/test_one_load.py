@@ -9,7 +9,8 @@ import time
 
 import pytest
 from threads import run_together
-from workers import until, until_waiting
+from rig import until
+from rig.workers import until_waiting
 
 import peerage
 

@@ -4,7 +4,7 @@ import subprocess
 import sys
 
 import pytest
-from environment import clean_environment
+from rig import clean_environment
 
 import peerage
 

@@ -6,7 +6,7 @@ import contextvars
 import tracemalloc
 
 import pytest
-from redis_server import RedisServer
+from rig.redis_server import RedisServer
 
 import peerage
 from peerage import testing

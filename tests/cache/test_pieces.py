@@ -4,7 +4,7 @@ import asyncio
 import random
 
 import pytest
-from workers import until
+from rig import until
 
 import peerage
 from peerage import testing

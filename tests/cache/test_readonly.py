@@ -11,9 +11,9 @@ import weakref
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from environment import IS_FREE_THREADED
 from random_results import Record, result_of
-from workers import until
+from rig import until
+from rig.environment import IS_FREE_THREADED
 
 import peerage
 from peerage import testing

@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-from environment import clean_environment
+from rig import clean_environment
 
 # The kernel ends the process above 512 MB, or if one call takes 5 s of CPU time.
 CAPPED = """

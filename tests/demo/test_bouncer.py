@@ -17,7 +17,7 @@ import threading
 import time
 
 import pytest
-from workers import until
+from rig import until
 
 from peerage_demo.bouncer.irc import Message, parse
 from peerage_demo.bouncer.server import Server

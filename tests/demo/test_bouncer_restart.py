@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from workers import until
+from rig import until
 
 from peerage_demo.bouncer.config import Config
 

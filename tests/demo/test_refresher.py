@@ -3,9 +3,9 @@
 import os
 import signal
 
+from rig import until
 from test_demo import get, log_of, serving
 from test_demo_limit import fleet, ready, stats
-from workers import until
 
 from peerage_demo.load.fleet import free_ports
 

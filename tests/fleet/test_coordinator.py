@@ -4,7 +4,7 @@ import contextlib
 import pickle
 
 import pytest
-from workers import until
+from rig import until
 
 import peerage
 

@@ -6,9 +6,9 @@ On a busy machine a healthy node may look silent at that timeout. So these tests
 import contextlib
 
 import pytest
-from cluster import Cluster, agree, stalled
-from redis_server import RedisServer
-from workers import until
+from rig import until
+from rig.cluster import Cluster, agree, stalled
+from rig.redis_server import RedisServer
 
 KEYS = [f"k{i}" for i in range(24)]
 CACHES = ("pages", "sessions")

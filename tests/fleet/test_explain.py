@@ -10,8 +10,7 @@ import time
 
 import pytest
 
-from environment import clean_environment
-from workers import until
+from rig import clean_environment, until
 
 import peerage
 

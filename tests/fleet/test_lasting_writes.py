@@ -6,10 +6,10 @@ import time
 from pathlib import Path
 
 import pytest
-from cluster import Cluster, agree, stalled
-from hosts import why_not
-from web_workers import Site
-from workers import until
+from rig import until
+from rig.cluster import Cluster, agree, stalled
+from rig.hosts import why_not
+from rig.web_workers import Site
 
 KEYS = [f"k{i}" for i in range(60)]
 CACHES = ("pages", "sessions")

@@ -11,7 +11,8 @@ import pytest
 import peerage
 from peerage import metrics
 from peerage.health import health
-from workers import stop, until
+from rig import until
+from rig.workers import stop
 from peerage._compat.renamed import STATISTICS
 
 

@@ -3,8 +3,8 @@
 import contextlib
 
 import pytest
-from redis_server import PROGRAM, RedisServer
-from workers import until
+from rig import until
+from rig.redis_server import PROGRAM, RedisServer
 
 import peerage
 

@@ -11,11 +11,10 @@ import urllib.parse
 
 import pytest
 import redis
-from environment import clean_environment
-from redis_cluster import RedisCluster
-from redis_sentinel import Sentinel
-from redis_server import PROGRAM, RedisServer
-from workers import until
+from rig import clean_environment, until
+from rig.redis_cluster import RedisCluster
+from rig.redis_sentinel import Sentinel
+from rig.redis_server import PROGRAM, RedisServer
 
 import peerage
 

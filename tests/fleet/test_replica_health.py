@@ -6,8 +6,8 @@ import subprocess
 import sys
 
 import pytest
-from cluster import Cluster, agree, stalled
-from workers import until
+from rig import until
+from rig.cluster import Cluster, agree, stalled
 
 import peerage
 from peerage import _replica_health

@@ -5,7 +5,7 @@ import subprocess
 import sys
 
 import pytest
-from environment import PATIENT_S, clean_environment
+from rig import PATIENT_S, clean_environment
 
 
 @pytest.mark.parametrize("how", [[], ["--overlap"]], ids=["", "overlap"])

@@ -4,8 +4,8 @@
 import secrets
 
 import pytest
-from attack_fleet import Attacked
-from workers import joined
+from rig import joined
+from rig.attack_fleet import Attacked
 
 
 @pytest.mark.parametrize("mode", ["clear", "encrypted"])

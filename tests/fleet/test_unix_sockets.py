@@ -8,9 +8,10 @@ import subprocess
 import sys
 
 import pytest
-from attack_fleet import Attacked
+from rig import Worker, a_key_of, joined
+from rig.attack_fleet import Attacked
 from attacker import HELLO
-from workers import Worker, a_key_of, joined, unix_path
+from rig.workers import unix_path
 
 
 def listens(address):

@@ -1,3 +1,3 @@
 """Servers that the tests share."""
 
-from servers import make_server, server_ports, servers  # noqa: F401
+from rig.servers import make_server, server_ports, servers  # noqa: F401

@@ -17,13 +17,13 @@ import time
 import django_site  # noqa: F401
 import pydantic
 import pytest
-import releases
 from asgiref.sync import sync_to_async
 from django.http import QueryDict
 from django.utils.datastructures import MultiValueDict
 from django.utils.http import urlencode
 from fastapi import Depends, FastAPI, Query
 from fastapi.testclient import TestClient
+from rig import releases
 from starlette.datastructures import FormData, QueryParams
 from werkzeug.datastructures import CombinedMultiDict, ImmutableMultiDict, MultiDict
 

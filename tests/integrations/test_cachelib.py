@@ -5,7 +5,7 @@ import datetime
 import flask
 import flask_caching
 import pytest
-from web_workers import Site
+from rig.web_workers import Site
 
 from peerage import testing
 from peerage.integrations.cachelib import PeerageCache

@@ -14,7 +14,6 @@ import django_site  # noqa: F401
 import pydantic
 import pytest
 import pytz
-import releases
 import socketio
 from asgiref.sync import async_to_sync
 from django.db.models import IntegerChoices, TextChoices
@@ -26,8 +25,9 @@ from markupsafe import Markup
 from rest_framework import serializers
 from rest_framework.exceptions import ErrorDetail
 from rest_framework.relations import Hyperlink
+from rig import releases, until
+from rig.workers import a_name_of
 from werkzeug.datastructures import ImmutableMultiDict
-from workers import a_name_of, until
 
 import peerage.testing
 from peerage._native import decode, encode

@@ -8,7 +8,7 @@ from functools import partial
 
 import django_site  # noqa: F401
 import pytest
-from workers import until
+from rig import until
 
 import peerage.testing
 from peerage.integrations.django import PeerageCache, backend

@@ -9,7 +9,7 @@ from datetime import timedelta
 import django_site  # noqa: F401
 import pytest
 from redis.exceptions import LockError, LockNotOwnedError
-from workers import until
+from rig import until
 
 import peerage.testing
 from peerage.integrations.django import PeerageCache

@@ -8,7 +8,7 @@ import pytest
 from limits.errors import ConfigurationError
 from limits.storage import storage_from_string
 from limits.strategies import FixedWindowRateLimiter, MovingWindowRateLimiter, SlidingWindowCounterRateLimiter
-from web_workers import Site
+from rig.web_workers import Site
 
 import peerage.integrations.limits  # noqa: F401
 from peerage import testing

@@ -10,11 +10,8 @@ import sys
 from pathlib import Path
 
 import pytest
-import releases
-from environment import PATIENT_S, clean_environment
-from ports import Ports
-from web_workers import SUPPORT
-from workers import until
+from rig import PATIENT_S, Ports, clean_environment, releases, until
+from rig.web_workers import SUPPORT
 
 httpx = pytest.importorskip("httpx")
 pytest.importorskip("allauth")

@@ -30,12 +30,12 @@ from django.utils.functional import SimpleLazyObject, cached_property
 from django.views import View
 from django.views.decorators.cache import cache_control
 from django.views.decorators.vary import vary_on_cookie
-from environment import clean_environment
 from ninja import NinjaAPI
 from ninja.decorators import decorate_view
 from rest_framework import authentication, permissions
 from rest_framework.response import Response
 from rest_framework.views import APIView
+from rig import clean_environment
 from werkzeug.local import LocalProxy
 
 import peerage.testing

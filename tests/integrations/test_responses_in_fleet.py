@@ -4,8 +4,8 @@ import asyncio
 import secrets
 
 import pytest
-from environment import PATIENT_S
 from fastapi import FastAPI, Request, Response
+from rig import PATIENT_S
 from test_response_changes import aask
 
 from peerage import testing

@@ -1,3 +1,3 @@
 """Servers that decide about leases (see tests/support/servers.py)."""
 
-from servers import make_server, server, server_ports, servers  # noqa: F401
+from rig.servers import make_server, server, server_ports, servers  # noqa: F401

@@ -17,7 +17,7 @@ from peerage.testing import fleet
 from rounds import TTL
 from simple_arbiter import SimpleArbiter
 from threads import run_together
-from workers import until
+from rig import until
 
 
 def arbiter_at(url, label):

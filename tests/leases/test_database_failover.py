@@ -3,8 +3,8 @@
 import os
 import time
 
-from web_workers import Site
-from workers import until
+from rig import until
+from rig.web_workers import Site
 
 AWAY_S = float(os.environ.get("PEERAGE_TEST_AWAY", "5"))
 

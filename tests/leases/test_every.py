@@ -8,9 +8,8 @@ import time
 
 import peerage
 import pytest
-from arbiters import SERVERS
-from environment import clean_environment
-from workers import until
+from rig import clean_environment, until
+from rig.arbiters import SERVERS
 
 SECONDS = int(os.environ.get("PEERAGE_TEST_SECONDS", "8"))
 PROGRAM = """

@@ -5,8 +5,7 @@ import subprocess
 import tarfile
 
 import pytest
-import releases
-from environment import clean_environment
+from rig import clean_environment, releases
 from test_leases import run
 
 import peerage

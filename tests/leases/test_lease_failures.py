@@ -13,8 +13,9 @@ from pathlib import Path
 import peerage
 import psycopg
 import pytest
-from arbiters import SERVERS
-from hosts import why_not
+from rig import until
+from rig.arbiters import SERVERS
+from rig.hosts import why_not
 from peerage import greenlets
 from peerage.leases import host, keeper
 from peerage.leases.clock import boot_time
@@ -23,7 +24,7 @@ from peerage.leases.redis import RedisArbiter
 from peerage.leases.rules import Session
 from rounds import open_arbiter
 from test_leases import LONG_TTL, STEADY_TTL, TTL, run
-from workers import stop, until
+from rig.workers import stop
 
 ROOT = Path(__file__).resolve().parents[2]
 needs_hosts = pytest.mark.skipif(bool(why_not()), reason=why_not() or "never")

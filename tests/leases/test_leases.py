@@ -13,10 +13,9 @@ import time
 
 import peerage
 import pytest
-from arbiters import SERVERS
-from environment import clean_environment
+from rig import clean_environment, until
+from rig.arbiters import SERVERS
 from rounds import open_arbiter
-from workers import until
 
 # A holder loses its lease if it stalls for 7/15 of the ttl.
 TTL = 3             # for a lease that may be lost

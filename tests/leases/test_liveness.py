@@ -3,8 +3,8 @@
 import contextlib
 
 import pytest
+from rig import until
 from test_leases import TTL, run
-from workers import until
 
 import peerage
 from peerage.leases import keeper

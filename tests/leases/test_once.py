@@ -9,9 +9,9 @@ import time
 
 import peerage
 import pytest
-from arbiters import SERVERS
+from rig import joined, until
+from rig.arbiters import SERVERS
 from threads import run_together
-from workers import joined, until
 
 AT_ONCE = 20
 KILLS_APART_S = float(os.environ.get("PEERAGE_TEST_KILLS_APART", "3"))

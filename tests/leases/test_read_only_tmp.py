@@ -3,10 +3,9 @@
 import subprocess
 import sys
 
-import hosts
 import pytest
-from environment import clean_environment
-from releases import PRESENT, V0_2, python
+from rig import clean_environment, hosts
+from rig.releases import PRESENT, V0_2, python
 
 pytestmark = pytest.mark.skipif(bool(hosts.why_not()), reason="needs namespaces")
 

@@ -4,9 +4,9 @@ import contextlib
 import time
 
 import pytest
-from redis_cluster import RedisCluster
+from rig import until
+from rig.redis_cluster import RedisCluster
 from rounds import TTL, Asker
-from workers import until
 
 import peerage
 from peerage.leases import _redis_pool

@@ -5,9 +5,9 @@ import subprocess
 import sys
 
 import pytest
-from arbiters import SERVERS
-from releases import PRESENT, PROTOCOL_1, python
-from workers import until
+from rig import until
+from rig.arbiters import SERVERS
+from rig.releases import PRESENT, PROTOCOL_1, python
 
 import peerage
 

@@ -6,9 +6,9 @@ import runpy
 
 import pytest
 from asgiref.sync import async_to_sync
+from rig import until
 from rounds import open_arbiter
 from test_leases import run
-from workers import until
 
 import peerage
 from peerage.leases._job_names import name_of

@@ -8,7 +8,7 @@ import zoneinfo
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
-from workers import until
+from rig import until
 
 import peerage
 from peerage import metrics

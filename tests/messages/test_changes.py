@@ -6,7 +6,7 @@ import signal
 import sys
 
 import pytest
-from workers import Worker, joined, until
+from rig import Worker, joined, until
 
 import peerage
 

@@ -4,7 +4,7 @@ import subprocess
 import sys
 
 import pytest
-from servers import make_server, server_ports, servers  # noqa: F401
+from rig.servers import make_server, server_ports, servers  # noqa: F401
 
 pytest.importorskip("django")
 

@@ -4,7 +4,7 @@ import asyncio
 import socket
 import sys
 
-from workers import until
+from rig import until
 
 
 def test_a_topic_stays_on_one_line(peers, caplog):

@@ -2,8 +2,8 @@
 
 import pytest
 import peerage
-from owned_site import Site
-from servers import make_server, server_ports, servers  # noqa: F401
+from rig.owned_site import Site
+from rig.servers import make_server, server_ports, servers  # noqa: F401
 
 
 @pytest.fixture

@@ -7,7 +7,7 @@ import socketserver
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
-from workers import until
+from rig import until
 
 PAGE = """
 <script>

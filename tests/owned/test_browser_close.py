@@ -1,6 +1,6 @@
 """A page closes a websocket that another worker answers."""
 
-from workers import until
+from rig import until
 
 
 def test_the_room_hears_that_a_page_closes_a_relayed_websocket(site, open_page):

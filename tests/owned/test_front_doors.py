@@ -10,7 +10,8 @@ import time
 import httpx
 import pytest
 import websockets
-from workers import stop, until
+from rig import until
+from rig.workers import stop
 from websockets.sync.client import connect
 
 

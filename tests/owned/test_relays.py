@@ -5,7 +5,7 @@ import time
 import uuid
 
 import pytest
-from workers import a_name_of
+from rig.workers import a_name_of
 
 from peerage import UnreachableError
 from peerage.testing import advance, fleet

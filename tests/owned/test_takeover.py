@@ -7,8 +7,9 @@ import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from arbiters import SERVERS
-from workers import stop, until
+from rig import until
+from rig.arbiters import SERVERS
+from rig.workers import stop
 
 TTL = 4.0
 LONG_TTL = 600      # a name that had to wait for its lease to expire would outlast the test

@@ -15,7 +15,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from workers import until
+from rig import until
 
 import peerage
 from peerage.owned._upstream import orphans

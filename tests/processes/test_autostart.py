@@ -4,7 +4,7 @@ import sys
 
 import pytest
 from restarting.web_servers import GUNICORN, KINDS, serving
-from workers import until
+from rig import until
 
 # Its startup takes longer than an interval. A run says whether that was over, and whether it is on the server's loop.
 APPLICATION = """

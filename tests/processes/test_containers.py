@@ -8,10 +8,9 @@ import subprocess
 import sys
 import threading
 
-import hosts
 import pytest
-from releases import PRESENT, V0_3, V0_4
-from workers import until
+from rig import hosts, until
+from rig.releases import PRESENT, V0_3, V0_4
 
 needs_namespaces = pytest.mark.skipif(bool(hosts.why_not()), reason="needs namespaces")
 ELSEWHERE = {"PEER_LISTEN": "127.0.0.2", "PEER_ADVERTISE_ADDR": "127.0.0.2"}

@@ -6,8 +6,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from environment import PATIENT_S
 from restarting.ledger import UNCONFIRMED, Ledger
+from rig import PATIENT_S
 
 SCRIPT = Path(__file__).resolve().parents[2] / "scripts" / "crashes.py"
 

@@ -7,9 +7,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from environment import PATIENT_S
 from restarting.web_servers import KINDS, serving
-from workers import until
+from rig import PATIENT_S, until
 
 KEYS = 200
 SETTINGS = {"PEER_TIMEOUT": str(PATIENT_S)}

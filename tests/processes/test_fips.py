@@ -3,7 +3,7 @@
 import functools
 
 import pytest
-from workers import until
+from rig import until
 
 
 @pytest.fixture

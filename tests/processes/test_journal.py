@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 from restarting.web_servers import KINDS, serving
-from workers import stop, until
+from rig import until
+from rig.workers import stop
 
 STATE = "peers.stats()['journal_state']"
 WHOLE, OTHER_HOSTS, NOT_SHARED, FAILING, FULL = 1, 3, 4, 5, 6

@@ -1,6 +1,6 @@
 """A worker stays near PEER_CACHE_BYTES, whichever threads fill its cache with values of whichever size."""
 
-from workers import until
+from rig import until
 
 MIB = 1 << 20
 RESIDENT = "int(open('/proc/self/statm').read().split()[1]) * os.sysconf('SC_PAGE_SIZE')"

@@ -7,7 +7,7 @@ import sys
 from types import SimpleNamespace
 
 import pytest
-from workers import until
+from rig import until
 
 import peerage
 from peerage.doctor import uneven_hosts

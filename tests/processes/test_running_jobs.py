@@ -7,7 +7,7 @@ import time
 
 import pytest
 from restarting.web_servers import GUNICORN, HOOKS, serving
-from workers import until
+from rig import until
 
 from peerage.processes import _granian
 

@@ -11,9 +11,8 @@ import threading
 from pathlib import Path
 
 import pytest
-from environment import PATIENT_S, clean_environment
 from restarting.web_servers import GUNICORN, HOOKS, serving
-from workers import until
+from rig import PATIENT_S, clean_environment, until
 
 import peerage
 from peerage import testing

@@ -1,8 +1,8 @@
 """The variants of a call, among processes and in Redis."""
 
 import pytest
-from redis_server import PROGRAM, RedisServer
-from workers import until
+from rig import until
+from rig.redis_server import PROGRAM, RedisServer
 
 APP = """
 import dataclasses, functools, os, re, peerage

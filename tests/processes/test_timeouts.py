@@ -8,9 +8,8 @@ import types
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from environment import PATIENT_S
 from restarting.web_servers import KINDS, serving
-from workers import until
+from rig import PATIENT_S, until
 
 from peerage.processes import _heartbeat
 

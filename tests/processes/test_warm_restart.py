@@ -10,7 +10,8 @@ import time
 from pathlib import Path
 
 import pytest
-from workers import stop, until
+from rig import until
+from rig.workers import stop
 
 
 @pytest.fixture

@@ -4,9 +4,8 @@ import os
 import signal
 
 import pytest
-from environment import PATIENT_S
 from restarting.web_servers import KINDS, serving
-from workers import until
+from rig import PATIENT_S, until
 
 import peerage
 

@@ -14,10 +14,9 @@ import sys
 import zipfile
 
 import pytest
-from environment import PATIENT_S
 from packaging.requirements import Requirement
+from rig import PATIENT_S, until
 from test_docs import ROOT, blocks
-from workers import until
 
 pytestmark = pytest.mark.timeout(900)
 

@@ -5,7 +5,7 @@ import sys
 from unittest import mock
 
 import pytest
-from environment import clean_environment
+from rig import clean_environment
 
 import peerage
 

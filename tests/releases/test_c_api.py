@@ -5,7 +5,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from releases import FIRST, PRESENT, RELEASES, ROOT, built, source
+from rig.releases import FIRST, PRESENT, RELEASES, ROOT, built, source
 
 pytestmark = pytest.mark.timeout(600)
 

@@ -4,7 +4,7 @@ from importlib.metadata import version
 
 import pytest
 from packaging.version import Version
-from releases import PRESENT, V0_2, V0_3
+from rig.releases import PRESENT, V0_2, V0_3
 
 pytestmark = [
     pytest.mark.timeout(600),

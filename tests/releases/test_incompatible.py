@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 import pytest
-from releases import FIRST, PRESENT, python
+from rig.releases import FIRST, PRESENT, python
 
 pytestmark = pytest.mark.timeout(600)
 

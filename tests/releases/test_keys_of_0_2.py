@@ -4,8 +4,8 @@ import json
 import subprocess
 
 import pytest
-from environment import clean_environment
-from releases import PRESENT, V0_2, python
+from rig import clean_environment
+from rig.releases import PRESENT, V0_2, python
 
 pytestmark = pytest.mark.timeout(600)
 

@@ -5,7 +5,7 @@ import shutil
 import subprocess
 import sys
 
-from releases import ROOT
+from rig.releases import ROOT
 
 OLD_TESTS = """
 import peerage

@@ -4,8 +4,8 @@ import ast
 import subprocess
 
 import pytest
-from environment import clean_environment
-from releases import PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, python
+from rig import clean_environment
+from rig.releases import PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, python
 
 pytestmark = pytest.mark.timeout(600)
 

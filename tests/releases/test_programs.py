@@ -8,8 +8,8 @@ import sys
 from pathlib import Path
 
 import pytest
-from environment import clean_environment
-from releases import FIRST, PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, source
+from rig import clean_environment
+from rig.releases import FIRST, PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, source
 
 import peerage
 

@@ -3,8 +3,8 @@
 import subprocess
 
 import pytest
-from environment import clean_environment
-from releases import PRESENT, ROOT, V0_4, python
+from rig import clean_environment
+from rig.releases import PRESENT, ROOT, V0_4, python
 
 pytestmark = pytest.mark.timeout(600)
 

@@ -3,7 +3,7 @@
 import ast
 
 import pytest
-from releases import PRESENT, V0_2, V0_3, V0_4
+from rig.releases import PRESENT, V0_2, V0_3, V0_4
 
 pytestmark = pytest.mark.timeout(600)
 

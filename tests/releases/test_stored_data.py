@@ -6,8 +6,8 @@ import subprocess
 import sys
 
 import pytest
-from releases import FIRST, PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4
-from workers import until
+from rig import until
+from rig.releases import FIRST, PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4
 
 pytestmark = pytest.mark.timeout(600)
 

@@ -7,8 +7,8 @@ import subprocess
 
 import pytest
 import surface
-from environment import clean_environment
-from releases import FIRST, PROTOCOL_1, RELEASES, ROOT, V0_2, V0_3, V0_4, python, source
+from rig import clean_environment
+from rig.releases import FIRST, PROTOCOL_1, RELEASES, ROOT, V0_2, V0_3, V0_4, python, source
 
 import peerage
 

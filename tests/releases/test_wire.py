@@ -4,7 +4,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from releases import PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, source
+from rig.releases import PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, source
 
 
 def layout_of(release, folder):

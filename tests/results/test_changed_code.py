@@ -3,8 +3,8 @@
 import json
 
 import pytest
-from releases import V0_3
-from workers import Failed, until
+from rig import Failed, until
+from rig.releases import V0_3
 
 SOURCE = """
 @cache.cached(tags=["t"])

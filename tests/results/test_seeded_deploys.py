@@ -12,7 +12,7 @@ import random
 from typing import NamedTuple
 
 import pytest
-from releases import PRESENT, V0_3
+from rig.releases import PRESENT, V0_3
 
 SEEDS = range(*map(int, os.environ.get("DEPLOY_SEEDS", "0:2").split(":")))
 ROWS, ROUNDS = range(6), 5
