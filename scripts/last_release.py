@@ -26,7 +26,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from rig import releases
+import rig.releases as releases
 
 ROOT = Path(__file__).resolve().parents[1]
 PARTS = "programs", "quick", "integrations"

@@ -1,7 +1,8 @@
 """Starts real workers and servers, for the tests and the scripts. tests/README.md says what to use when.
 
 A script finds this package beside itself, and pytest through `pythonpath` in pyproject.toml. The modules that are not
-in this folder are in tests/support, beside the programs that they start. The names below need only the standard library.
+in this folder are in tests/support, beside the programs that they start. The names below need only the standard
+library.
 """
 
 from pathlib import Path

@@ -48,7 +48,8 @@ class Process(subprocess.Popen[Any]):
         env = {**env, "PYTHONPATH": os.pathsep.join(dict.fromkeys(str(folder) for folder in folders if folder))}
         self.log, self._leads_group = log or Path(os.devnull), options.get("start_new_session")
         with self.log.open("ab") as output:
-            streams = {"stdin": subprocess.DEVNULL, **({"stdout": output, "stderr": output} if log else {})}
+            streams: dict[str, Any] = {"stdout": output, "stderr": output} if log else {}
+            streams["stdin"] = subprocess.DEVNULL
             super().__init__([str(word) for word in command], env=env, **(streams | options))
 
     def logged(self, text: str) -> int:
