@@ -150,6 +150,7 @@ def test_answers_are_checked_by_their_stamp():
 
 
 @pytest.mark.slow
+@pytest.mark.alone      # on a busy machine, no request may fall into that second
 def test_a_fleet_that_serves_results_a_second_too_long_fails(tmp_path):
     (tmp_path / "sitecustomize.py").write_text(
         "import os\n"
@@ -157,7 +158,7 @@ def test_a_fleet_that_serves_results_a_second_too_long_fails(tmp_path):
         "    from peerage import Peers\n"
         "    cache = Peers.cache\n"
         "    Peers.cache = lambda self, name, ttl: cache(self, name, ttl=ttl + 1)\n")
-    process = start("--nodes", "1", "--seconds", "5", "--ttl", "1", "--rate", "100", PYTHONPATH=str(tmp_path))
+    process = start("--nodes", "1", "--seconds", "8", "--ttl", "1", "--rate", "20", PYTHONPATH=str(tmp_path))
     _, err = process.communicate(timeout=120)
     assert process.returncode == 1 and "older than its TTL" in err, err
 
