@@ -113,7 +113,8 @@ def test_exactly_the_statistics_that_exist_are_documented(peers):
 
 
 def test_exactly_the_settings_that_exist_are_documented():
-    assert first_column(text_of("SETTINGS")) == {setting.variable for setting in settings.SETTINGS}
+    assert first_column(text_of("SETTINGS").split("\n## Redis URLs")[0]) == \
+        {setting.variable for setting in settings.SETTINGS}
 
 
 def test_exactly_the_extras_that_exist_are_documented():
@@ -133,7 +134,8 @@ def joined(path):
 
 def documented_lines():
     """The fixed parts of each log line of the manual."""
-    return [[part.strip(" :(),") for part in line.split("...")] for line in first_column(text_of("LOGS"))]
+    lines = first_column(text_of("LOGS").split("\n## What doctor finds")[0])
+    return [[part.strip(" :(),") for part in line.split("...")] for line in lines]
 
 
 def test_documented_log_lines_exist():
