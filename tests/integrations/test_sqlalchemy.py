@@ -78,6 +78,17 @@ def test_a_session_may_be_used_in_another_thread(shop):
 
 
 @pytest.mark.quick
+def test_a_connection_that_only_reads_does_not_take_an_invalidation_for_itself(shop):
+    with sa.create_engine("sqlite://").connect() as reader, Session(shop.engine) as db, ThreadPoolExecutor(1) as thread:
+        reader.execute(sa.text("SELECT 1"))
+        thread.submit(db.execute, sa.text("UPDATE product SET price = 12")).result()
+        shop.price.invalidate(pk=1)
+        assert shop.others(1) == 10
+        db.commit()
+    assert shop.others(1) == 12
+
+
+@pytest.mark.quick
 def test_a_nested_transaction_without_a_statement_drops_its_results(shop):
     with Session(shop.engine) as db, db.begin():
         product = db.get(shop.Product, 1)

@@ -2,8 +2,8 @@
 
 A transaction belongs to each context in which it has run a statement. Threads of an ASGI request get copies of its
 context, so a middleware gives them a `Request` in common. Without one, a session may have been used only in other
-threads or tasks than its invalidation. So an invalidation that finds no transaction is a *stray*, and all sessions that
-are open at that time repeat it.
+threads or tasks than its invalidation. So an invalidation that finds no written transaction is a *stray*, and all
+sessions that are open at that time repeat it.
 """
 
 from __future__ import annotations
@@ -294,7 +294,7 @@ def repeated(node: Node, terms: Terms, changes: list[Change], *, is_wide: bool =
         mine = current(terms.transactions)
         for one in mine:
             one.note_invalidation(invalidation)
-        if libraries.SQLALCHEMY in terms.transactions and not any(one.invalidations for one in mine):
+        if libraries.SQLALCHEMY in terms.transactions and not any(one.has_written() for one in mine):
             request = _request.get()
             if request is not None and request.is_open:
                 request.early.append(invalidation)
