@@ -270,7 +270,6 @@ Py_ssize_t call_key_write(const struct call_key *, PyObject *const *args, Py_ssi
 int inbox_types_add(PyObject *module);
 PyObject *inbox_publish(struct node_object *, PyObject *args);
 PyObject *inbox_publish_large(struct node_object *, PyObject *args);
-PyObject *inbox_publish_awaited(struct node_object *, PyObject *args);
 PyObject *inbox_message_backlog(struct node_object *, PyObject *unused);
 PyObject *inbox_message_ticket(struct node_object *, PyObject *unused);
 PyObject *inbox_messages_arrived(struct node_object *, PyObject *unused);

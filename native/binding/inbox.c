@@ -81,20 +81,11 @@ PyObject *inbox_publish(struct node_object *self, PyObject *args)
     return publish(self, args, &value_message_rules, peerage_publish) < 0 ? NULL : Py_NewRef(Py_None);
 }
 
-static const struct value_rules large_rules = {.what = "a message", .bytes_max = FRAME_BYTES_MAX};
-
-/* publish_awaited(topic: bytes, message) -> its bytes */
-PyObject *inbox_publish_awaited(struct node_object *self, PyObject *args)
-{
-    Py_ssize_t bytes = publish(self, args, &large_rules, peerage_publish_awaited);
-
-    return bytes < 0 ? NULL : PyLong_FromSsize_t(bytes);
-}
-
 /* publish_large(topic: bytes, message) -> its bytes */
 PyObject *inbox_publish_large(struct node_object *self, PyObject *args)
 {
-    Py_ssize_t bytes = publish(self, args, &large_rules, peerage_publish_large);
+    static const struct value_rules rules = {.what = "a message", .bytes_max = FRAME_BYTES_MAX};
+    Py_ssize_t bytes = publish(self, args, &rules, peerage_publish_large);
 
     return bytes < 0 ? NULL : PyLong_FromSsize_t(bytes);
 }

@@ -366,7 +366,6 @@ static PyMethodDef methods[] = {
     {"counter_take", METHOD_CAST(asking_counter_take), METH_VARARGS, NULL},
     {"publish", METHOD_CAST(inbox_publish), METH_VARARGS, NULL},
     {"publish_large", METHOD_CAST(inbox_publish_large), METH_VARARGS, NULL},
-    {"publish_awaited", METHOD_CAST(inbox_publish_awaited), METH_VARARGS, NULL},
     {"message_backlog", METHOD_CAST(inbox_message_backlog), METH_NOARGS, NULL},
     {"message_ticket", METHOD_CAST(inbox_message_ticket), METH_NOARGS, NULL},
     {"messages_arrived", METHOD_CAST(inbox_messages_arrived), METH_NOARGS, NULL},

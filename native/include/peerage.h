@@ -525,10 +525,6 @@ PEERAGE_API uint64_t peerage_message_ticket(peerage *);
 PEERAGE_API uint64_t peerage_messages_arrived(peerage *);
 #define PEERAGE_ARRIVALS "\0arrivals"
 #define PEERAGE_ARRIVALS_BYTES 9
-/* peerage_publish_large for a caller that takes a ticket next. The request for a confirmation then leaves
- * in the same write as the message. */
-PEERAGE_API int peerage_publish_awaited(peerage *, const void *topic, size_t topic_bytes, int value_type,
-                                        const void *at, size_t bytes);
 
 /* An inbox is for one event loop or thread at a time. Its descriptor is readable while messages
  * wait. */

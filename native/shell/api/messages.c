@@ -21,30 +21,16 @@ int peerage_publish(peerage *p, const void *topic, size_t topic_bytes, int value
                ? ERR_TOO_BIG : peerage_publish_large(p, topic, topic_bytes, value_type, at, bytes);
 }
 
-static int publish(peerage *p, struct span topic, int value_type, struct span value, bool is_awaited)
-{
-    uint64_t now_ms = clock_now_ms();
-
-    if (shell_is_foreign(p))
-        return ERR_FORKED;
-    bus_lock(p);
-    int rc = bus_publish_large(p->bus, topic, (uint8_t)value_type, value, now_ms);
-    if (is_awaited)
-        (void)bus_ticket(p->bus, now_ms);
-    bus_unlock(p, false);
-    return rc;
-}
-
 int peerage_publish_large(peerage *p, const void *topic, size_t topic_bytes, int value_type,
                           const void *at, size_t bytes)
 {
-    return publish(p, span_of(topic, topic_bytes), value_type, span_of(at, bytes), false);
-}
-
-int peerage_publish_awaited(peerage *p, const void *topic, size_t topic_bytes, int value_type,
-                            const void *at, size_t bytes)
-{
-    return publish(p, span_of(topic, topic_bytes), value_type, span_of(at, bytes), true);
+    if (shell_is_foreign(p))
+        return ERR_FORKED;
+    bus_lock(p);
+    int rc = bus_publish_large(p->bus, span_of(topic, topic_bytes), (uint8_t)value_type,
+                               span_of(at, bytes), clock_now_ms());
+    bus_unlock(p, false);
+    return rc;
 }
 
 size_t peerage_message_backlog(peerage *p)

@@ -22,17 +22,16 @@ PATIENCE_S = 1.0            # without progress; a stalled worker loses its queue
 
 
 class Sender:
-    """Call `wait` or `await_turn` before `publish`. `takes_tickets`: the caller then waits for the arrival."""
+    """Call `wait` or `await_turn` before `publish`."""
 
-    def __init__(self, bus: Bus, takes_tickets: bool = False) -> None:
+    def __init__(self, bus: Bus) -> None:
         self._bus, self._node = bus, bus._node
-        self._publish = self._node.native.publish_awaited if takes_tickets else self._node.native.publish_large
         self._bytes = 0     # since the last pause
         self._queues: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()    # by loop, while tasks wait
 
     def publish(self, topic: str, message: Any) -> None:
         self._node.start_soon()
-        publish = partial(self._publish, self._bus._topic(topic))
+        publish = partial(self._node.native.publish_large, self._bus._topic(topic))
         try:
             sent = publish(message)
         except TooBigError:

@@ -66,7 +66,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
             checks.mapping("lost is a message for consumers", lost)
         self._lost = None if lost is None else encode(dict(lost))
         self._bus = get_peers().bus(name)
-        self._sender = Sender(self._bus, takes_tickets=True)
+        self._sender = Sender(self._bus)
         self._readers = get_peers().presence(name, linger=0)
         self._begin()
         _layers.add(self)
