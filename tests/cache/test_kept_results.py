@@ -276,6 +276,8 @@ def test_hits_leak_nothing():
         for n in range(100):
             cached.invalidate(n)
         cached(0)
+        # Python's cache of attributes holds on to some thousand names.
+        (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
         gc.collect()
         return sys.getallocatedblocks() + sum(map(sys.getrefcount, (Record, Model, Pair, Colour.RED, random_results)))
 
