@@ -1,10 +1,8 @@
 """For SQLAlchemy 2, plain and async: cached functions that follow its transactions.
 
-    cache = peerage.cache(transactions=True)
+    cache = peerage.cache("shop", transactions=True)
 
-That is all for Flask, Celery and scripts. An ASGI application also needs a middleware:
-
-    app.add_middleware(Transactions)
+That is all for Flask, Celery and scripts. An ASGI application also needs the middleware `Transactions`.
 """
 
 from __future__ import annotations
