@@ -7,7 +7,7 @@ import contextlib
 import functools
 import inspect
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Protocol, TypeVar, cast, overload
 
 from . import _deletions as deletions
 from . import _native, checks
@@ -172,7 +172,7 @@ class Cache:
         if template is not None and not isinstance(template, str):
             raise TypeError(
                 f"cached takes a function, or a template of its key such as '{{name}}', not {checks.kind(template)}")
-        terms = self._make_terms(options)
+        terms = self._make_terms(cast(Options, options))
         ignored = tuple(checks.several("parameters to ignore", ignore))
         tags = tuple(checks.several("tags", tags))
         if template is not None and terms.early_ms and at_owner is None and around is None:

@@ -20,7 +20,7 @@ import threading
 import time
 from collections.abc import Callable, Coroutine
 from types import FrameType
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from ._native import Hit, Load, LoopClient, Node, UnsupportedError
 
@@ -112,7 +112,7 @@ def run_to_end(coroutine: Coroutine[Any, Any, T]) -> T:
         if not (isinstance(stop, StopIteration) and stop.__traceback__ and (
                 stop.__traceback__.tb_frame.f_globals.get("__name__", "").startswith("peerage."))):
             raise
-    raise stop
+    raise cast(StopIteration, stop)
 
 
 def restore(token: contextvars.Token[Any]) -> None:

@@ -15,6 +15,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from rig.processes import with_import_path
 from rig.redis_server import RedisServer
 
 from .ledger import UNCONFIRMED, Call, Ledger
@@ -133,8 +134,9 @@ class Stage:
         return "a restart"
 
     def _run(self, *words: str, stdin: str = "") -> str:
+        env = with_import_path(self.server.env)
         with self.server.log.open("ab") as log:
-            return subprocess.run([sys.executable, "-m", *words], env=self.server.env, cwd=self.server.log.parent,
+            return subprocess.run([sys.executable, "-m", *words], env=env, cwd=self.server.log.parent,
                                   input=stdin, stdout=subprocess.PIPE, stderr=log, text=True, timeout=PATIENCE_S,
                                   check=True).stdout  # fmt: skip
 

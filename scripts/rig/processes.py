@@ -38,14 +38,17 @@ async def auntil(condition: Callable[[], object], seconds: float = DEADLINE_S) -
         await asyncio.sleep(0.001)
 
 
+def with_import_path(env: Mapping[str, str], path: Path | str = "") -> dict[str, str]:
+    folders = env.get("PYTHONPATH"), os.environ.get("PYTHONPATH"), path, ROOT / "tests/support", ROOT / "scripts"
+    return {**env, "PYTHONPATH": os.pathsep.join(dict.fromkeys(str(folder) for folder in folders if folder))}
+
+
 class Process(subprocess.Popen[Any]):
     """Its output is appended to `log`. It can import from `path`, tests/support and scripts. `options` go to Popen."""
 
     def __init__(self, command: Iterable[object], env: Mapping[str, str] | None = None, log: Path | None = None,
                  path: Path | str = "", **options: Any) -> None:
-        env = os.environ if env is None else env
-        folders = env.get("PYTHONPATH"), os.environ.get("PYTHONPATH"), path, ROOT / "tests/support", ROOT / "scripts"
-        env = {**env, "PYTHONPATH": os.pathsep.join(dict.fromkeys(str(folder) for folder in folders if folder))}
+        env = with_import_path(os.environ if env is None else env, path)
         self.log, self._leads_group = log or Path(os.devnull), options.get("start_new_session")
         with self.log.open("ab") as output:
             streams: dict[str, Any] = {"stdout": output, "stderr": output} if log else {}

@@ -140,17 +140,17 @@ def test_one_worker_of_a_host_logs_a_change_of_members(base_port, caplog, monkey
 def test_delete_pattern_counts_the_keys_of_a_delete_that_was_sent_again(fleet, peer_env, monkeypatch, counted_max):
     monkeypatch.setattr(search, "COUNTED_MAX", counted_max)
     (stalling,) = fleet(1, PEER_TIMEOUT="0.1")
-    delete = search.change
+    delete = search.invalidate
 
-    def delete_during_a_stall(*arguments):
-        monkeypatch.setattr(search, "change", delete)
+    def delete_during_a_stall(*arguments, **options):
+        monkeypatch.setattr(search, "invalidate", delete)
         os.kill(stalling.pid, signal.SIGSTOP)
         threading.Timer(1, os.kill, (stalling.pid, signal.SIGCONT)).start()
-        delete(*arguments)
-        return delete(*arguments)
+        delete(*arguments, **options)
+        return delete(*arguments, **options)
 
     with peerage.Peers.from_env(peer_env(PEER_TIMEOUT="0.1")) as peers:
         cache = peers.cache("c", copies=False)
         cache.set_many({f"page:{number}": 1 for number in range(3000)})
-        monkeypatch.setattr(search, "change", delete_during_a_stall)
+        monkeypatch.setattr(search, "invalidate", delete_during_a_stall)
         assert cache.delete_pattern("page:*") == 3000 and cache.keys() == []

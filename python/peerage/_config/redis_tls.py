@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import socket
 import ssl
-from typing import Any
+from typing import Any, cast
 
 import redis
 
@@ -23,9 +23,9 @@ class TlsConnection(redis.SSLConnection):
 
     def _connect(self) -> Any:
         if self.ssl_validate_ocsp or self.ssl_validate_ocsp_stapled:        # only redis-py can do that
-            return super()._connect()
+            return cast(Any, super())._connect()
         context = self._make_context()
-        plain: socket.socket = redis.Connection._connect(self)
+        plain: socket.socket = cast(Any, redis.Connection)._connect(self)
         with plain:     # the TLS socket takes over its descriptor
             return context.wrap_socket(plain, server_hostname=self.host)
 

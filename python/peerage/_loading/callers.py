@@ -78,7 +78,8 @@ class Caller:
     async def read_pieces(self, terms: Terms, place: Place, flags: int, manifest: Hit) -> Hit | None:
         from .._pieces import read
 
-        return await self.run_blocking(read, self.node.native, terms, place, flags, manifest)
+        whole: Hit | None = await self.run_blocking(read, self.node.native, terms, place, flags, manifest)
+        return whole
 
 
 class TaskCaller(Caller):

@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+from collections.abc import Callable
 from typing import Any
 
 from .. import errors, tracing
@@ -34,7 +35,7 @@ from .callers import Caller
 log = logging.getLogger("peerage")
 
 UNREADABLE = "there is a value that can't be decoded here, and none was loaded in its place"
-UNTRACED = contextlib.nullcontext(lambda hit: hit)
+UNTRACED: contextlib.nullcontext[Callable[[Any], Any]] = contextlib.nullcontext(lambda hit: hit)
 
 
 async def load(caller: Caller, work: Work, flags: int = LOADS) -> Hit:
