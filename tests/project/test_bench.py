@@ -201,7 +201,8 @@ def test_the_benchmark_compares_the_bus_with_redis():
     rows = rows_of("--only", "bus_")
     assert set(rows) == {
         "bus_remote", "bus_remote_p99", "bus_host", "bus_deliveries", "bus_deliveries_channels", "bus_rooms",
-        "bus_restart", "bus_load_hit", "bus_load_memory", "bus_load_owner_hit",
+        "bus_restart", "bus_load_hit", "bus_load_memory", "bus_load_owner_hit", "bus_group_sends",
+        "bus_group_sends_stalled",
     }  # fmt: skip
     for row in rows.values():
         check_row(row)
