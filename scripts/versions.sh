@@ -54,7 +54,7 @@ WITHOUT_GIL=(pytest pytest-timeout pytest-xdist setuptools attrs httpx hypothesi
 prepare()
 {
     local environment=$folder/$1 pins=() packages=(--editable ".[smoke]")
-    [[ $1 != 3.*t ]] || packages=(--editable ".[cron,django,redis,sqlalchemy]" "${WITHOUT_GIL[@]}")
+    [[ $1 != 3.*t ]] || packages=(--editable ".[cron,django,prometheus,redis,sqlalchemy]" "${WITHOUT_GIL[@]}")
     "$uv" venv --clear --python "${1/lowest/3.11}" "$environment" || return
     if [ "$1" = lowest ]; then      # a bound rises only where another package of the extras needs that
         requirements "$environment/bin/python" >"$environment/extras.in" || return
