@@ -36,7 +36,7 @@ uint32_t replication_transit_ms(struct replication *r, const struct message *m, 
 
     r->now_ms = max_u64(r->now_ms, now_ms);
     uint64_t transit_ms = p ? transit_hear(r, p, m->clock) : 0;
-    /* Or the sender's clock has stood still, as in a paused virtual machine. A SYNC sets it. */
+    /* The sender's clock may have been paused, as in a virtual machine. A SYNC corrects it. */
     if (transit_ms > r->config.timeout_ms) {
         p->sync.errands |= ERRAND_TELL_NEWS;
         sync_soon(r, p);
