@@ -65,6 +65,10 @@ bool outage_awaits_successor(const struct cache *s, const struct flight *f, uint
     /* After one pause it asks again. A read without a function is parked instead. */
     if (!f->peeked.pauses && can_load(s, f) && has_asked_former_replica(&s->view, f))
         return true;
+    /* This node is a new replica, and a former one has failed before its handoff. */
+    if (f->peeked.failures && !can_load(s, f) && view_keeps(&s->view, f->channel_hash, true) &&
+        !view_is_calm(&s->view, f->channel_hash))
+        return true;
     unsigned at[RANKS_MAX], count = member_list_rank(s->view.list, f->channel_hash, 2, at);
     unsigned failed = f->peeked.failures;
     for (unsigned i = 0; i < count; i++)

@@ -49,6 +49,8 @@ static void mark(struct fleet *f, unsigned i, const char *group)
     assert_true(c->done && c->unreached == 0);
 }
 
+static struct store *store_of(struct fleet *f, unsigned i) { return cache_store(node_cache(fleet_node(f, i))); }
+
 static void a_mark_drops_its_tag_on_every_node(void **state)
 {
     static const char *const keys[] = {"pages=a+t", "pages=b", "other=a+t", "pages:f:a"};
@@ -137,6 +139,28 @@ static void a_node_that_joined_after_a_mark_shares_its_values(void **state)
     fleet_run(f, 10000);
     for (unsigned i = 0; i < NODES; i++)
         assert_int_equal(get(f, i, key), 1);
+    fleet_free(f);
+}
+
+/* So it is not enough to ask for the marks once, when ownership begins. */
+static void a_new_owner_learns_a_mark_that_another_reads_from_a_file_later(void **state)
+{
+    struct fleet *before = fleet_new(&usual), *f = fleet_new(&usual);
+
+    (void)state;
+    mark(before, 0, "pages");
+    struct blob *file = marks_write(store_marks(store_of(before, 0)), true);
+    fleet_kill(f, 3);
+    fleet_start(f, 3);
+    for (unsigned i = 0; i < NODES; i++)
+        fleet_set_members(f, i, 15, i == 3 ? 0 : 8);
+    fleet_run(f, 1000);
+    store_read_marks(store_of(f, 0), blob_span(file), true);
+    fleet_set_all_members(f, 15);
+    fleet_run(f, 10000);
+    assert_true(store_marks(store_of(f, 3))->last_id > 0);
+    blob_unref(file);
+    fleet_free(before);
     fleet_free(f);
 }
 
@@ -286,6 +310,7 @@ int main(void)
         cmocka_unit_test(a_load_that_runs_does_not_bring_the_old_value_back),
         cmocka_unit_test(a_set_before_a_mark_goes_and_one_after_it_stays),
         cmocka_unit_test(a_node_that_joined_after_a_mark_shares_its_values),
+        cmocka_unit_test(a_new_owner_learns_a_mark_that_another_reads_from_a_file_later),
         cmocka_unit_test(a_node_that_was_cut_off_learns_the_mark),
         cmocka_unit_test(nothing_from_before_an_acknowledged_mark_comes_back),
     };

@@ -36,6 +36,8 @@ static void the_promises_hold_in_rare_schedules(void **state)
         51, 1339,       /* a host restores a file from the moment when another started, and they part later */
         2248,           /* old files have a mark from before the clock was set back */
         3701,           /* a delete overtakes an add in Redis, and the process then stalls beyond the horizon */
+        3134,           /* all others are killed before they have handed a session to a new worker */
+        46, 68,         /* a new worker lacks a mark if only a recovery makes it ask */
 #ifndef PEERAGE_SMALL_LIMITS    /* more reads than its WAITING_LOADS_MAX wait for those files, so one is refused */
         4914,           /* a set comes before another host has read files from before the clock was set back */
 #endif
