@@ -4,10 +4,9 @@ import contextlib
 import time
 
 import pytest
-from environment import PATIENT_S
-from hosts import Hosts, why_not
 from restarting.web_servers import KINDS, serving
-from workers import until
+from rig import PATIENT_S, until
+from rig.hosts import Hosts, why_not
 
 NOWHERE = "127.0.0.2"       # no worker listens there
 UNANSWERED = "No worker has answered"
@@ -15,16 +14,17 @@ PATIENT = "import peerage.processes._stranded as stranded; stranded.PATIENCE_S =
 LOST = "No worker stays, and PEER_STATE_DIR is unset"
 
 
+def on_host(shell, hosts, host, role):
+    address = hosts.address(host)
+    return shell(hosts.container(host), PEER_ROLE=role, PEERS=hosts.address(0), PEER_LISTEN=address,
+                 PEER_ADVERTISE_ADDR=address)
+
+
 @pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
 @pytest.mark.parametrize("write", ["delete('price')", "invalidate_tag('prices')", "delete_pattern('pr*')"])
 def test_a_job_whose_network_is_late_waits_until_the_workers_have_its_writes(shell, write):
     with contextlib.closing(Hosts(2)) as hosts:
-        def start(host, role):
-            address = hosts.address(host)
-            return shell(hosts.container(host), PEER_ROLE=role, PEERS=hosts.address(0), PEER_LISTEN=address,
-                         PEER_ADVERTISE_ADDR=address)
-
-        web, job = start(0, "worker"), start(1, "guest")
+        web, job = on_host(shell, hosts, 0, "worker"), on_host(shell, hosts, 1, "guest")
         web("cache.set('price', 1, tags=['prices']); 0")
         hosts.cut(1)
         job(f"{PATIENT}; me(); 0")
@@ -33,6 +33,19 @@ def test_a_job_whose_network_is_late_waits_until_the_workers_have_its_writes(she
         hosts.mend(1)
         assert not [line for line in job.exit() if "has answered yet" not in line and "No peer answers" not in line]
         assert web("cache.get('price')") is None
+
+
+@pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")
+def test_a_job_that_is_cut_off_after_it_has_joined_warns_at_its_write(shell):
+    with contextlib.closing(Hosts(2)) as hosts:
+        web, job = on_host(shell, hosts, 0, "worker"), on_host(shell, hosts, 1, "guest")
+        web("cache.set('price', 1); 0")
+        until(lambda: job("cache.get('price')") == 1)
+        job("cache.delete('other'); 0")
+        assert UNANSWERED not in job.log.read_text()
+        hosts.cut(1)
+        job("cache.delete('price'); 0")
+        assert UNANSWERED in job.log.read_text()
 
 
 def test_a_job_that_finds_no_worker_warns_only_if_it_has_written(shell):

@@ -129,6 +129,7 @@ struct blob *replication_take_journal(struct replication *);    /* NULL: nothing
 struct replication_stats {
     uint64_t writes_applied, writes_unconfirmed;
     uint64_t writes_stranded;       /* that this guest has run without a worker, until workers have taken over */
+    bool is_cut_off;                /* this guest has run a write because its replicas did not answer */
     uint64_t stored, handed_off, taken, pushes_refused, repairs, entries_repaired;
     uint64_t sets_unstored, sets_emptied, times_emptied, replica_pairs_lost;
     uint64_t under_replicated, rebalancing, tombstones, horizon_ms;

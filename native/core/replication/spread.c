@@ -395,6 +395,8 @@ static void enter_spreading(struct replication *r, struct run *w)
     report_note(&w->report, &list->members[list->self].addr, true);
     if (list->members[list->self].guest && !member_list_has_worker(list))
         r->stats.writes_stranded += w->count;
+    else if (list->members[list->self].guest && !list->members[list->self].candidate && list->candidates)
+        r->stats.is_cut_off = true;
 }
 
 void spread_begin(struct replication *r, struct run *w)

@@ -24,6 +24,7 @@ struct custody {
     int journal;                        /* enum journal_state */
     bool has_recovered, has_access;     /* from the journal; to PEER_STATE_DIR, if there is one */
     uint64_t writes_stranded, sets;     /* of a guest, which no worker has; set values that it holds */
+    bool is_cut_off;                    /* as in replication_stats */
 };
 struct custody stats_custody(struct peerage *);
 

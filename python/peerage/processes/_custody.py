@@ -16,6 +16,7 @@ class Custody(NamedTuple):
     has_access: bool
     writes_stranded: int
     sets: int
+    is_cut_off: bool
 
     @classmethod
     def of(cls, native: _native.Node) -> Custody:

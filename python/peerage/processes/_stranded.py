@@ -1,7 +1,7 @@
 """A guest that has found none of the workers that PEERS or Redis names runs its writes itself. They would end with it.
 
 A job's network may begin to work seconds after its start, so such a guest waits at its end. It may also end by
-`os._exit`, as RQ's jobs do, so it warns as soon as it has written.
+`os._exit`, as RQ's jobs do, so it warns as soon as it has written. So does a guest whose workers have stopped answering.
 """
 
 from __future__ import annotations
@@ -45,7 +45,13 @@ class StrandedWrites:
         return not self._has_worker() and misses_hosts(self._native) and not self._stands_in()
 
     def note_write(self) -> None:
-        if not self._has_warned and self._has_any() and self._lacks_workers():
+        if self._has_warned:
+            return
+        custody = Custody.of(self._native)
+        if custody.is_cut_off:
+            self._has_warned = True
+            log.warning("No worker has answered a write of this process, so that write may be lost")
+        elif custody.writes_stranded and self._lacks_workers():
             self._has_warned = True
             log.warning("No worker has answered yet. If this process ends before one does, its writes are lost")
 
