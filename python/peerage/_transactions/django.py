@@ -18,7 +18,7 @@ from django.db.backends.signals import connection_created
 
 from . import libraries
 from .statements import aborts, is_snapshot
-from .transaction import Invalidation, Moments, Transaction, note_query, repeat
+from .transaction import Invalidation, Moments, Transaction, keep_from_new_threads, note_query, repeat
 
 _server_levels: dict[str, str] = {}     # the default isolation level of each PostgreSQL database, by its alias
 
@@ -149,6 +149,7 @@ def _find() -> None:
                 one.number, one.writes = 0, 1
 
 
+keep_from_new_threads()
 connection_created.connect(_on_connect)
 libraries.finders.append(_find)
 _find()

@@ -23,7 +23,9 @@ from sqlalchemy.util import await_only
 
 from . import libraries
 from .statements import aborts, is_snapshot
-from .transaction import Invalidation, Moments, Savepoint, Transaction, note_query, strays, watchers
+from .transaction import (
+    Invalidation, Moments, Savepoint, Transaction, keep_from_new_threads, note_query, strays, watchers,
+)  # fmt: skip
 
 KEY = "peerage.transaction"     # in the `info` of connections and sessions
 
@@ -255,5 +257,6 @@ LISTENERS: list[tuple[Any, str, Callable[..., None]]] = [
 ]
 
 if not sqlalchemy.__version__.startswith(("0.", "1.")):
+    keep_from_new_threads()
     for _listener in LISTENERS:
         event.listen(*_listener)

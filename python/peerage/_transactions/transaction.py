@@ -11,8 +11,11 @@ from __future__ import annotations
 import collections
 import contextlib
 import contextvars
+import functools
 import itertools
 import logging
+import sys
+import threading
 import weakref
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, ClassVar, NamedTuple, Protocol
@@ -337,6 +340,25 @@ def invalidators(terms: Terms) -> list[Transaction]:
         return []
     invalidating.difference_update([one for one in list(invalidating) if not one.is_open()])
     return [one for one in current(terms.transactions) if one.invalidations]
+
+
+@functools.cache
+def keep_from_new_threads() -> None:
+    """Without the GIL, a thread begins with a copy of its starter's context. But it has a connection of its own, and in
+    a pool it serves others. So it begins outside of transactions, as with the GIL. Python has no hook for that."""
+    if not getattr(sys.flags, "thread_inherit_context", False):
+        return
+    start = threading.Thread.start
+
+    @functools.wraps(start)
+    def start_outside(thread: threading.Thread) -> None:
+        context = contextvars.copy_context()
+        context.run(_mine.set, ())
+        context.run(_request.set, None)
+        context.run(watchers.set, ())
+        context.run(start, thread)
+
+    threading.Thread.start = start_outside  # type: ignore[method-assign,assignment]
 
 
 class Request:
