@@ -81,7 +81,7 @@ def commands(source):
         yield from commands(inner)
     joined = re.sub(r"\$\(([^()]*)\)", "made", joined)
     for line in joined.splitlines():
-        for part in re.split(r"&&|\|\||;|\|", line.split(" # ")[0]):
+        for part in re.split(r"(?:&&|\|\||;|\|)(?![^']*'$)", line.split(" # ")[0]):
             words = shlex.split(part, comments=True)
             while words and (re.fullmatch(r"[A-Z_][A-Z_0-9]*=.*", words[0]) or
                              words[0] in ("export", "sudo", "env")):
