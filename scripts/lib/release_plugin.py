@@ -12,6 +12,7 @@ import importlib
 import os
 import pkgutil
 import re
+import sys
 from collections.abc import Generator, Sequence
 from pathlib import Path
 from types import SimpleNamespace
@@ -88,6 +89,12 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         for item in items:
             if fnmatch.fnmatchcase(item.nodeid, f"tests/{pattern}".replace("[", "[[]")):
                 item.add_marker(pytest.mark.xfail(reason=reason, strict=True))
+
+
+def pytest_runtest_setup() -> None:
+    """A warning that a process logs only once must not depend on the tests before."""
+    if environment := sys.modules.get("peerage._config.environment"):
+        environment.warn_once.cache_clear()
 
 
 def _lacks_private_name(failure: pytest.ExceptionInfo[BaseException]) -> bool:
