@@ -5,8 +5,8 @@
 #
 # A TARGET is a version of Python, with the newest packages, or `lowest`: the lowest declared version of each
 # package in the extras, on Python 3.11, the oldest that has them all. The default is `3.10 3.15 3.14t lowest`.
-# A free-threaded one, such as 3.14t, runs the tests that need no library which lacks such a build, and threads that
-# use everything at once.
+# A free-threaded one, such as 3.14t, skips the tests of libraries that lack such a build. It also runs threads that
+# use everything at once. `-- -m ""` runs all plain tests.
 #
 # uv takes each Python from the PATH, or downloads it. The environments stay in build/versions.
 set -euo pipefail
@@ -36,27 +36,34 @@ if [ ! -x "$uv" ]; then
 fi
 unlock_setup
 
-# What the extras require. `smoke`, `test` and `bench` are our tools, and promise nothing to users.
+# requirements PYTHON [EXTRA]: what an extra requires, or those for users. `smoke`, `test` and `bench` are our tools.
 requirements()
 {
-    "$1" - <<'PYTHON'
-import tomllib
+    "$1" - "${@:2}" <<'PYTHON'
+import sys, tomllib
 with open("pyproject.toml", "rb") as file:
     extras = tomllib.load(file)["project"]["optional-dependencies"]
-for name in sorted(extras.keys() - {"smoke", "test", "bench"}):
-    print(*extras[name], sep="\n")
+def show(name):
+    for wanted in extras[name]:
+        if wanted.startswith("peerage["):
+            for inner in wanted[8:-1].split(","):
+                show(inner)
+        else:
+            print(wanted)
+for name in sys.argv[1:] or sorted(extras.keys() - {"smoke", "test", "bench"}):
+    show(name)
 PYTHON
 }
-
-# What the tests of a free-threaded Python need beside those extras. None of it turns the GIL on.
-WITHOUT_GIL=(pytest pytest-timeout pytest-xdist setuptools attrs httpx hypothesis numpy pydantic pyyaml uvicorn websockets)
 
 prepare()
 {
     local environment=$folder/$1 pins=() packages=(--editable ".[smoke]")
-    [[ $1 != 3.*t ]] || packages=(--editable ".[cron,django,prometheus,redis,sqlalchemy]" "${WITHOUT_GIL[@]}")
     "$uv" venv --clear --python "${1/lowest/3.11}" "$environment" || return
-    if [ "$1" = lowest ]; then      # a bound rises only where another package of the extras needs that
+    if [[ $1 == 3.*t ]]; then       # without what has no such build
+        requirements "$environment/bin/python" smoke |
+            sed -E '/^(gevent|psycopg2)/d; s/\[(binary|hiredis)\]//' >"$environment/smoke.txt" || return
+        packages=(--editable . --requirements "$environment/smoke.txt")
+    elif [ "$1" = lowest ]; then      # a bound rises only where another package of the extras needs that
         requirements "$environment/bin/python" >"$environment/extras.in" || return
         "$uv" pip compile --python "$environment" --resolution lowest-direct --annotation-style line --no-header \
             "$environment/extras.in" | grep -F extras.in >"$environment/pins.txt" || return
@@ -70,12 +77,11 @@ run_tests()
 {
     local target=$1 pytest=("$folder/$1/bin/python" -m pytest -q -n "$JOBS")
     shift
-    if [[ $target != 3.*t ]]; then
-        run "${pytest[@]}" --part plain -m quick "$@"
-    else
-        run "${pytest[@]}" tests/cache/test_many_threads.py "$@" &&
-            run "${pytest[@]}" --part plain -m quick tests/{cache,leases,messages,owned} "$@"
+    if [[ $target == 3.*t ]]; then
+        local -x PYTHON_GIL=0       # a library that has not declared its support would turn it on
+        run "${pytest[@]}" tests/cache/test_many_threads.py "$@" || return
     fi
+    run "${pytest[@]}" --part plain -m quick "$@"
 }
 
 failed=()

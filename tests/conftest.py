@@ -18,13 +18,11 @@ from pathlib import Path
 
 import parts
 import pytest
-import rig.workers
 from chromium import open_page  # noqa: F401
 from rig import PATIENT_S, Ports, Process, Server, Worker, new_fleet, settled, started
+from rig.environment import IS_FREE_THREADED
 from rig.redis_server import PROGRAM, RedisServer
 from rig.workers import COMMAND
-
-sys.modules["workers"] = rig.workers    # the same classes under both names
 
 # If a shell runs the tests in the background, SIGINT is ignored. Tests of Ctrl-C need the usual handler.
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
@@ -68,6 +66,9 @@ def pytest_collection_modifyitems(config, items):
             divided["plain" if parts.is_plain(item) else "rest"].append(item)
         items[:] = divided.pop(part)
         config.hook.pytest_deselected(items=divided.popitem()[1])
+    for item in items if IS_FREE_THREADED else ():
+        if "gevent" in item.nodeid:
+            item.add_marker(pytest.mark.skip(reason="gevent has no free-threaded build"))
     items.sort(key=lambda item: not is_alone(item))
 
 

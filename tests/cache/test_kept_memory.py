@@ -7,7 +7,7 @@ import sys
 import tracemalloc
 
 import pytest
-from environment import IS_FREE_THREADED, clean_environment
+from rig.environment import IS_FREE_THREADED, clean_environment
 
 import peerage
 

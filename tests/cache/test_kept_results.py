@@ -16,7 +16,7 @@ from decimal import Decimal
 
 import pytest
 import random_results
-from environment import IS_FREE_THREADED
+from rig.environment import IS_FREE_THREADED
 from random_results import Access, Colour, Frozen, Model, Pair, Point, Record, described, spoil
 
 import peerage

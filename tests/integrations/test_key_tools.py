@@ -20,7 +20,6 @@ import jinja2
 import markdown
 import markdown_it
 import psycopg
-import psycopg2
 import psycopg_pool
 import pymongo
 import pytest
@@ -215,7 +214,7 @@ def test_a_client_of_redis(key, servers):
 
 def test_connections_to_postgresql(key, servers):
     server = servers("postgresql")
-    for driver in psycopg, psycopg2:
+    for driver in psycopg, pytest.importorskip("psycopg2"):
         for opened in (lambda db: db), (lambda db: db.cursor()):
             links = [driver.connect(server.url, options=f"-csearch_path={name}") for name in ("ann", "ann", "bob")]
             used, same, other = (record_of(lambda db=db, tool=opened: tool(db)) for db in links)

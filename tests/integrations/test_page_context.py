@@ -1,6 +1,7 @@
 """`cache_page` sees what reaches a view indirectly: through another name, a closure or an earlier lookup."""
 
 import functools
+import importlib
 import logging
 import secrets
 import sqlite3
@@ -10,7 +11,6 @@ from datetime import datetime, timedelta, timezone
 from types import MethodType, SimpleNamespace
 
 import django_site  # noqa: F401
-import gevent.local
 import pymongo
 import pytest
 import redis
@@ -20,6 +20,7 @@ from django.db import connection, connections
 from django.http import HttpResponse
 from django.test import RequestFactory
 from django.utils.functional import SimpleLazyObject
+from rig.environment import IS_FREE_THREADED
 from sqlalchemy import create_engine
 from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
@@ -28,7 +29,8 @@ from peerage.integrations.django import cache_page
 
 pytestmark = pytest.mark.quick
 LOCAL, SESSION = threading.local(), scoped_session(sessionmaker())
-OF_WERKZEUG, STACK, OF_GEVENT = werkzeug.local.Local(), werkzeug.local.LocalStack(), gevent.local.local()
+OF_WERKZEUG, STACK = werkzeug.local.Local(), werkzeug.local.LocalStack()
+OF_GEVENT = importlib.import_module("threading" if IS_FREE_THREADED else "gevent.local").local()       # gevent needs the GIL
 VISITORS = "ann", "bob", "ann", "bob"
 HOURS = {"ann": 1, "bob": 2}
 

@@ -11,7 +11,7 @@ from typing import Annotated
 import httpx
 import pytest
 import sqlalchemy as sa
-from environment import clean_environment
+from rig.environment import clean_environment
 from fastapi import Depends, FastAPI
 from shops import AlchemyShop
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 from test_owned import until
 from test_relays import SCOPE
-from workers import a_name_of
+from rig.workers import a_name_of
 
 from peerage.owned import placement, relays
 from peerage.processes._shutdown import shutdown

@@ -4,7 +4,7 @@ import os
 import signal
 import time
 
-from workers import until
+from rig import until
 
 TTL_MS = 3_600_000
 STALL_S = 1.0

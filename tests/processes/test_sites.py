@@ -5,7 +5,7 @@ import signal
 
 import pytest
 from releases import V0_4
-from workers import until
+from rig import until
 
 READY = "from peerage.health import health; health(peers)['ready']"
 STATE_DIR = "peers.stats()['state_dir']"

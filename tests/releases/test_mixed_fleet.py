@@ -9,9 +9,9 @@ import secrets
 import threading
 
 import pytest
-from hosts import Hosts, why_not
+from rig.hosts import Hosts, why_not
 from releases import PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, python
-from workers import Worker, joined, until
+from rig import Worker, joined, until
 
 pytestmark = pytest.mark.timeout(600)       # the first run builds the release
 
