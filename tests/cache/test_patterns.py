@@ -43,6 +43,7 @@ def test_the_memory_of_a_delete_does_not_grow_with_its_keys(cache, monkeypatch):
             tracemalloc.stop()
 
     monkeypatch.setattr(search, "COUNTED_MAX", 1000)
+    peak_bytes(1)       # the first search imports its modules
     assert peak_bytes(50_000) < 2 * peak_bytes(5000)
 
 
