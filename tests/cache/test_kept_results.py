@@ -16,8 +16,8 @@ from decimal import Decimal
 
 import pytest
 import random_results
-from rig.environment import IS_FREE_THREADED
 from random_results import Access, Colour, Frozen, Model, Pair, Point, Record, described, spoil
+from rig.environment import IS_FREE_THREADED
 
 import peerage
 from peerage._native import decode, encode

@@ -11,8 +11,8 @@ from typing import Annotated
 import httpx
 import pytest
 import sqlalchemy as sa
-from rig.environment import clean_environment
 from fastapi import Depends, FastAPI
+from rig.environment import clean_environment
 from shops import AlchemyShop
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session

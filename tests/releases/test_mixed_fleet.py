@@ -9,9 +9,9 @@ import secrets
 import threading
 
 import pytest
-from rig.hosts import Hosts, why_not
 from releases import PRESENT, PROTOCOL_1, V0_2, V0_3, V0_4, python
 from rig import Worker, joined, until
+from rig.hosts import Hosts, why_not
 
 pytestmark = pytest.mark.timeout(600)       # the first run builds the release
 

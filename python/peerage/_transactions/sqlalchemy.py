@@ -24,7 +24,14 @@ from sqlalchemy.util import await_only
 from . import libraries
 from .statements import aborts, is_snapshot
 from .transaction import (
-    Invalidation, Moments, Savepoint, Transaction, keep_from_new_threads, note_query, strays, watchers,
+    Invalidation,
+    Moments,
+    Savepoint,
+    Transaction,
+    keep_from_new_threads,
+    note_query,
+    strays,
+    watchers,
 )  # fmt: skip
 
 KEY = "peerage.transaction"     # in the `info` of connections and sessions
