@@ -30,7 +30,7 @@ from peerage.integrations.django import cache_page
 pytestmark = pytest.mark.quick
 LOCAL, SESSION = threading.local(), scoped_session(sessionmaker())
 OF_WERKZEUG, STACK = werkzeug.local.Local(), werkzeug.local.LocalStack()
-OF_GEVENT = importlib.import_module("threading" if IS_FREE_THREADED else "gevent.local").local()       # gevent needs the GIL
+OF_GEVENT = importlib.import_module("threading" if IS_FREE_THREADED else "gevent.local").local()    # it needs the GIL
 VISITORS = "ann", "bob", "ann", "bob"
 HOURS = {"ann": 1, "bob": 2}
 

@@ -1,7 +1,7 @@
 """A guest that has found none of the workers that PEERS or Redis names runs its writes itself. They would end with it.
 
 A job's network may begin to work seconds after its start, so such a guest waits at its end. It may also end by
-`os._exit`, as RQ's jobs do, so it warns as soon as it has written. So does a guest whose workers have stopped answering.
+`os._exit`, as RQ's jobs do, so it warns as soon as it has written. So does a guest that is cut off later.
 """
 
 from __future__ import annotations
