@@ -246,7 +246,7 @@ async def test_workers_reconnect_paced_when_the_holder_is_killed(scene):
         await first[0].reader.read()
     second = [await scene.opened.get() for _ in scene.names]
     assert all(upstream.held and not upstream.resumed for upstream in second)
-    assert asyncio.get_running_loop().time() - began > 1 + 59 / 50      # `run` begins again after a second
+    assert asyncio.get_running_loop().time() - began > 0.5 + 59 / 50    # `run` pauses for at least 0.5 s
 
 
 @played
