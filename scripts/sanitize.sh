@@ -73,5 +73,5 @@ export UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1
 export PYTHONMALLOC=malloc PYTHONPATH=$build/lib
 status=0
 # some kernels randomize addresses more than an old sanitizer can bear
-run setarch -R "$VENV/bin/python" -m pytest -n $((JOBS + 1)) --dist worksteal "$@" || status=$?
+run setarch -R "$VENV/bin/python" -m pytest -n $((2 * JOBS + 1)) --dist worksteal "$@" || status=$?
 exit $status

@@ -32,7 +32,7 @@ from .transaction import (
     note_query,
     strays,
     watchers,
-)  # fmt: skip
+)
 
 KEY = "peerage.transaction"     # in the `info` of connections and sessions
 
