@@ -30,7 +30,8 @@ from peerage.integrations.django import cache_page
 pytestmark = pytest.mark.quick
 LOCAL, SESSION = threading.local(), scoped_session(sessionmaker())
 OF_WERKZEUG, STACK = werkzeug.local.Local(), werkzeug.local.LocalStack()
-OF_GEVENT = importlib.import_module("threading" if IS_FREE_THREADED else "gevent.local").local()    # it needs the GIL
+# gevent has no free-threaded build, so a plain local stands in there.
+OF_GEVENT = importlib.import_module("threading" if IS_FREE_THREADED else "gevent.local").local()
 VISITORS = "ann", "bob", "ann", "bob"
 HOURS = {"ann": 1, "bob": 2}
 
