@@ -66,10 +66,12 @@ def pytest_collection_modifyitems(config, items):
             divided["plain" if parts.is_plain(item) else "rest"].append(item)
         items[:] = divided.pop(part)
         config.hook.pytest_deselected(items=divided.popitem()[1])
-    for item in items if IS_FREE_THREADED else ():
-        if "gevent" in item.nodeid:
-            item.add_marker(pytest.mark.skip(reason="gevent has no free-threaded build"))
     items.sort(key=lambda item: not is_alone(item))
+
+
+def pytest_runtest_setup(item):
+    if IS_FREE_THREADED and item.get_closest_marker("gevent"):
+        pytest.skip("gevent has no free-threaded build")
 
 
 @contextlib.contextmanager

@@ -307,8 +307,10 @@ install_peerage()
         # A build without isolation keeps its objects for the next one. It needs setuptools in .venv.
         quietly pip-tools.log "$VENV/bin/python" -m pip install --disable-pip-version-check -U \
             "setuptools>=77" wheel || die "pip could not install setuptools, see above"
-        # With several threads, the build of uWSGI fails now and then with "Bad address".
-        CPUCOUNT=1 pip_install "[$extras]"
+        # uWSGI embeds the Python that builds it, but pip's cache would hand it to any other of that version.
+        [ "$extras" != test ] || local -x PIP_NO_CACHE_DIR=1
+        # With several threads, its build fails now and then with "Bad address". The tests don't need it optimized.
+        CPUCOUNT=1 APPEND_CFLAGS=-O0 pip_install "[$extras]"
         printf '%s\n' "$wanted" >"$VENV/peerage-extras-$extras"
         printf '%s\n' "$hash" >"$VENV/peerage-sources"
     elif [ "$(cat "$VENV/peerage-sources" 2>/dev/null)" != "$hash" ] ||

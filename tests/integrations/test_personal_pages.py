@@ -572,7 +572,7 @@ assert {pages.get(timeout=60) for _ in range(3)} == {view(RequestFactory().get("
 """
 
 
-@pytest.mark.parametrize("kind", ["gevent", "foreign", "pool"])
+@pytest.mark.parametrize("kind", [pytest.param("gevent", marks=pytest.mark.gevent), "foreign", "pool"])
 def test_each_kind_of_thread_shares_a_public_page(kind):
     subprocess.run([sys.executable, "-c", IN_THREADS, kind], env=clean_environment(), timeout=120, check=True)
 

@@ -55,7 +55,7 @@ def hears(client, *expected, seconds=10):
         return False
 
 
-@pytest.mark.parametrize("kind", SERVERS)
+@pytest.mark.parametrize("kind", ["asgi", "threading", pytest.param("gevent", marks=pytest.mark.gevent)])
 def test_events_reach_the_clients_of_all_workers_or_they_hear_of_the_loss(start, kind):
     (first, one), (_, two) = start(kind), start(kind)
 

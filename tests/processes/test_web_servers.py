@@ -20,7 +20,10 @@ with peerage.lease("migrate").hold():
 """
 
 
-@pytest.mark.parametrize("name", ["gunicorn -k gevent", "uvicorn", "uWSGI", "uWSGI --gevent", "granian", "hypercorn"])
+@pytest.mark.parametrize("name", [
+    pytest.param("gunicorn -k gevent", marks=pytest.mark.gevent), "uvicorn", "uWSGI", "uWSGI --gevent", "granian",
+    "hypercorn",
+])  # fmt: skip
 def test_a_reload_keeps_the_cache(name):
     with serving(KINDS[name].command, workers=2 if name == "uvicorn" else 1, **SETTINGS) as server:
         assert server.get("/role") == "worker"

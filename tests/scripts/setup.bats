@@ -145,6 +145,17 @@ for word do [ "$last" != -o ] || : >"$word"; last=$word; done'
     tail -n 1 "$PIP_LOG" | grep -qF -- "-c $TREE/scripts/lib/ceilings.txt"
 }
 
+@test "uWSGI does not come from pip's cache, which may hold one for another Python" {
+    mkdir -p "$TREE/.venv/bin"
+    export PIP_LOG=$BATS_TEST_TMPDIR/pip.log
+    printf '#!/bin/sh\n[ "$2" != pip ] || echo "${PIP_NO_CACHE_DIR:-0} $*" >>"$PIP_LOG"\n' >"$TREE/.venv/bin/python"
+    chmod +x "$TREE/.venv/bin/python"
+    unset PIP_NO_CACHE_DIR
+    script 'install_peerage test; install_peerage demo'
+    grep -q '^1 .*\[test\]$' "$PIP_LOG"
+    grep -q '^0 .*\[demo\]$' "$PIP_LOG"
+}
+
 ended()
 {
     local i
