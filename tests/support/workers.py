@@ -12,7 +12,8 @@ from pathlib import Path
 
 from rig.processes import DEADLINE_S, Process, until
 
-COMMAND = [sys.executable, "-c", "import peer_worker; peer_worker.main()"]
+# Collecting garbage during the imports would take a tenth of a worker's start.
+COMMAND = [sys.executable, "-c", "import gc; gc.disable(); import peer_worker; gc.enable(); peer_worker.main()"]
 
 
 class Failed(Exception):

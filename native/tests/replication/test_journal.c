@@ -11,8 +11,8 @@
 #include "tests/support/seeds.h"
 
 #define SEEDS SEEDS_OF(40u)
-#define TRIES_MAX 1000u
-#define LATE_APPEND_SEED 77u    /* few seeds need that rule, so the search begins at one */
+#define TRIES_MAX 2000u
+#define LATE_APPEND_SEED 651u   /* few seeds need that rule, so the search begins at one */
 
 static void the_promises_hold_under_every_fault(void **state)
 {
