@@ -30,6 +30,9 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
 
 ROOT = Path(__file__).resolve().parent.parent
 
+# No test leaves the machine, but each HTTP client would read all of the system's authorities, for a tenth of a second.
+os.environ["SSL_CERT_FILE"] = str(ROOT / "tests/support/authority.pem")
+
 
 def pytest_addoption(parser):
     parser.addoption("--part", choices=("plain", "rest"), help="only the tests of plain scripts/test.sh, or the others")

@@ -307,10 +307,7 @@ install_peerage()
         # A build without isolation keeps its objects for the next one. It needs setuptools in .venv.
         quietly pip-tools.log "$VENV/bin/python" -m pip install --disable-pip-version-check -U \
             "setuptools>=77" wheel || die "pip could not install setuptools, see above"
-        # uWSGI embeds the Python that builds it, but pip's cache would hand it to any other of that version.
-        [ "$extras" != test ] || local -x PIP_NO_CACHE_DIR=1
-        # With several threads, its build fails now and then with "Bad address". The tests don't need it optimized.
-        CPUCOUNT=1 APPEND_CFLAGS=-O0 pip_install "[$extras]"
+        if [ "$extras" = test ]; then install_for_all_tests; else pip_install "[$extras]"; fi
         printf '%s\n' "$wanted" >"$VENV/peerage-extras-$extras"
         printf '%s\n' "$hash" >"$VENV/peerage-sources"
     elif [ "$(cat "$VENV/peerage-sources" 2>/dev/null)" != "$hash" ] ||
@@ -319,6 +316,20 @@ install_peerage()
         pip_install ""
         printf '%s\n' "$hash" >"$VENV/peerage-sources"
     fi
+}
+
+# uv saves minutes here. It does not know pip's settings, such as a mirror, so pip installs what it could not.
+# No cache is used: uWSGI embeds the Python that builds it, and a cache would hand it to any other of that version.
+install_for_all_tests()
+{
+    # For uWSGI. With several threads, its build fails now and then with "Bad address". No test needs it optimized.
+    local -x CPUCOUNT=1 APPEND_CFLAGS=-O0
+    if ! quietly pip-uv.log "$VENV/bin/python" -m pip install --disable-pip-version-check -c "$CEILINGS" uv ||
+        ! quietly uv.log "$VENV/bin/python" -m uv pip install --no-cache -c "$CEILINGS" -r "$ROOT/pyproject.toml" \
+            --extra test; then
+        say "uv failed, so pip installs the packages"
+    fi
+    pip_install "[test]" --no-cache-dir
 }
 
 # Everything that a demo needs.
@@ -333,10 +344,11 @@ install_demo()
     unlock_setup
 }
 
+# pip_install EXTRAS [OPTION...]
 pip_install()
 {
-    local options=() build=python
-    [ -n "$1" ] || options=(--no-deps)
+    local options=("${@:2}") build=python
+    [ -n "$1" ] || options+=(--no-deps)
     [ -z "${PEERAGE_WERROR:-}" ] || build=python-strict     # other flags would rebuild every object
     PEERAGE_BUILD=$ROOT/native/build/$build PEERAGE_WERROR=${PEERAGE_WERROR:-} \
         quietly pip-peerage.log "$VENV/bin/python" -m pip install --disable-pip-version-check \

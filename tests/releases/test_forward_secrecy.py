@@ -10,6 +10,7 @@ import threading
 
 import pytest
 from attacker import AEAD, HELLO, WELCOME, keys, unseal
+from cryptography.exceptions import InvalidTag
 from rig import joined, started, until
 from rig.releases import PRESENT, V0_3, V0_4, python
 from rig.workers import unix_path
@@ -77,7 +78,7 @@ def complete_frames(data):
 
 
 def opened(key, nonce, bound, sealed):
-    with contextlib.suppress(AssertionError):
+    with contextlib.suppress(InvalidTag):
         return unseal(key, nonce, bound, sealed[:-16], sealed[-16:])
     return b""
 

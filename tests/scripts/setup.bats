@@ -16,7 +16,7 @@ setup()
     printf '[project]\nname = "x"\n' >"$TREE/pyproject.toml"
     echo "# nothing" >"$TREE/setup.py"
     echo "int x;" >"$TREE/native/core/x.c"
-    export APT_LOG=$BATS_TEST_TMPDIR/apt.log
+    export APT_LOG=$BATS_TEST_TMPDIR/apt.log PIP_LOG=$BATS_TEST_TMPDIR/pip.log
     stub apt-get 'echo "$DEBIAN_FRONTEND $NEEDRESTART_MODE apt-get $*" >>"$APT_LOG"'
 }
 
@@ -35,6 +35,14 @@ script()
     printf '#!/usr/bin/env bash\nset -euo pipefail\n. "%s/scripts/lib/setup.sh"\n%s\n' "$TREE" "$1" \
         >"$BATS_TEST_TMPDIR/script.sh"
     PATH=$STUBS:$PATH env --default-signal bash "$BATS_TEST_TMPDIR/script.sh"
+}
+
+# stub_python [SHELL]: the Python of .venv, which notes the modules that it is asked to run
+stub_python()
+{
+    mkdir -p "$TREE/.venv/bin"
+    printf '#!/bin/sh\n[ "$1" != -m ] || echo "$*" >>"$PIP_LOG"\n%s\n' "${1:-}" >"$TREE/.venv/bin/python"
+    chmod +x "$TREE/.venv/bin/python"
 }
 
 # A compiler that finds every header but libev's.
@@ -115,10 +123,7 @@ for word do [ "$last" != -o ] || : >"$word"; last=$word; done'
 }
 
 @test "peerage is built only if something has changed" {
-    mkdir -p "$TREE/.venv/bin"
-    export PIP_LOG=$BATS_TEST_TMPDIR/pip.log
-    printf '#!/bin/sh\n[ "$2" != pip ] || echo "$*" >>"$PIP_LOG"\n' >"$TREE/.venv/bin/python"
-    chmod +x "$TREE/.venv/bin/python"
+    stub_python
     script 'install_peerage demo'
     first=$(wc -l <"$PIP_LOG")
     [ "$first" -eq 2 ]
@@ -145,15 +150,19 @@ for word do [ "$last" != -o ] || : >"$word"; last=$word; done'
     tail -n 1 "$PIP_LOG" | grep -qF -- "-c $TREE/scripts/lib/ceilings.txt"
 }
 
-@test "uWSGI does not come from pip's cache, which may hold one for another Python" {
-    mkdir -p "$TREE/.venv/bin"
-    export PIP_LOG=$BATS_TEST_TMPDIR/pip.log
-    printf '#!/bin/sh\n[ "$2" != pip ] || echo "${PIP_NO_CACHE_DIR:-0} $*" >>"$PIP_LOG"\n' >"$TREE/.venv/bin/python"
-    chmod +x "$TREE/.venv/bin/python"
-    unset PIP_NO_CACHE_DIR
-    script 'install_peerage test; install_peerage demo'
-    grep -q '^1 .*\[test\]$' "$PIP_LOG"
-    grep -q '^0 .*\[demo\]$' "$PIP_LOG"
+@test "uWSGI comes from no cache, which may hold one for another Python" {
+    stub_python
+    script 'install_peerage test'
+    grep -q -- '-m uv pip install .*--no-cache' "$PIP_LOG"
+    tail -n 1 "$PIP_LOG" | grep -q -- '--no-cache-dir .*\[test\]$'
+}
+
+@test "if uv fails, pip installs the packages" {
+    stub_python '[ "$2" != uv ]'
+    run script 'install_peerage test'
+    [ "$status" -eq 0 ]
+    [[ $output == *"uv failed"* ]]
+    tail -n 1 "$PIP_LOG" | grep -q -- '-m pip install .*\[test\]$'
 }
 
 ended()

@@ -12,6 +12,7 @@ import threading
 import time
 from pathlib import Path
 
+from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from rig.workers import unix_path
 
 spec = importlib.util.spec_from_file_location(
@@ -61,7 +62,7 @@ class Identity:
         if self.mode == HMAC:
             return fixed + fields + frames.clear_tag(key, fixed + fields, bound, value)
         nonce = f["random"] + struct.pack(">Q", f["counter"])
-        return fixed + frames.xchacha(key["aead"], nonce, fixed + bound, fields)
+        return fixed + seal(key["aead"], nonce, fixed + bound, fields)
 
     def open(self, head, bound):
         """Check the tag of a header, without the part for the value. Returns its fixed part and its fields."""
@@ -81,16 +82,13 @@ class Identity:
         return self.head(GOSSIP, receiver, self.random, counter, fields, **wrong)
 
 
-def unseal(key, nonce, bound, sealed, tag):
-    subkey, nonce12 = frames.hchacha20(key, nonce[:16]), bytes(4) + nonce[16:]
-    if len(sealed) > 1 << 16:       # pure Python would take minutes, also after its test has ended
-        from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
+def seal(key, nonce, bound, text):
+    """XChaCha20-Poly1305."""
+    return ChaCha20Poly1305(frames.hchacha20(key, nonce[:16])).encrypt(bytes(4) + nonce[16:], text, bound)
 
-        return ChaCha20Poly1305(subkey).decrypt(nonce12, bytes(sealed) + bytes(tag), bytes(bound))
-    mac = frames.padded(bound) + frames.padded(sealed)
-    mac += struct.pack("<QQ", len(bound), len(sealed))
-    assert frames.poly1305(frames.chacha20(subkey, nonce12, 0, bytes(32)), mac) == tag, "the tag is wrong"
-    return frames.chacha20(subkey, nonce12, 1, sealed)
+
+def unseal(key, nonce, bound, sealed, tag):
+    return ChaCha20Poly1305(frames.hchacha20(key, nonce[:16])).decrypt(bytes(4) + nonce[16:], sealed + tag, bound)
 
 
 def fields_of(message):
@@ -153,7 +151,7 @@ class Link:
         )  # fmt: skip
         if value and self.me.mode == AEAD:
             nonce = self.random + struct.pack(">Q", counter + 1)
-            value = frames.xchacha(keys(self.me.secret)["aead"], nonce, head[-16:], value)
+            value = seal(keys(self.me.secret)["aead"], nonce, head[-16:], value)
         return head + value
 
     def send(self, *args, **kwargs):

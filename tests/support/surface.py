@@ -57,9 +57,8 @@ def public_things(documents):
             module = importlib.import_module(found.name)
             for name, thing in vars(module).items():
                 is_own = issubclass(type(thing), (type, FunctionType)) and thing.__module__.startswith(found.name)
-                is_named = re.search(
-                    rf"(### `|{found.name.rpartition('.')[2]}(\.| import [\w, ]*))\b{name}\b", documents)
-                if is_own and is_named:
+                if is_own and re.search(
+                        rf"(### `|{found.name.rpartition('.')[2]}(\.| import [\w, ]*))\b{name}\b", documents):
                     yield f"{found.name}:{name}", thing
 
 
