@@ -68,7 +68,7 @@ done
 export LD_PRELOAD
 # Python itself is not built with TSan, so reports about it are left out.
 export TSAN_OPTIONS=halt_on_error=1:ignore_noninstrumented_modules=1:report_signal_unsafe=0
-# Python has no frame pointers, so longer stacks of its allocations are all different, and slow to keep.
+# ASan keeps three frames of each allocation. More are slow, because Python is built without frame pointers.
 export ASAN_OPTIONS=detect_leaks=0:handle_abort=1:abort_on_error=1:malloc_context_size=3${ASAN_OPTIONS:+:$ASAN_OPTIONS}
 export UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1
 export PYTHONMALLOC=malloc PYTHONPATH=$build/lib

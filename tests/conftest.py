@@ -30,7 +30,8 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
 
 ROOT = Path(__file__).resolve().parent.parent
 
-# No test leaves the machine, but each HTTP client would read all of the system's authorities, for a tenth of a second.
+# Each HTTP client would spend a tenth of a second on reading the system's certificates, which no test needs.
+# This file has a single certificate, whose key was thrown away.
 os.environ["SSL_CERT_FILE"] = str(ROOT / "tests/support/authority.pem")
 
 

@@ -318,11 +318,11 @@ install_peerage()
     fi
 }
 
-# uv saves minutes here. It does not know pip's settings, such as a mirror, so pip installs what it could not.
+# uv saves minutes here. It ignores pip's settings, such as a mirror. If it fails, pip installs the packages.
 # No cache is used: uWSGI embeds the Python that builds it, and a cache would hand it to any other of that version.
 install_for_all_tests()
 {
-    # For uWSGI. With several threads, its build fails now and then with "Bad address". No test needs it optimized.
+    # With several threads, the build of uWSGI fails now and then with "Bad address". No test needs it optimized.
     local -x CPUCOUNT=1 APPEND_CFLAGS=-O0
     if ! quietly pip-uv.log "$VENV/bin/python" -m pip install --disable-pip-version-check -c "$CEILINGS" uv ||
         ! quietly uv.log "$VENV/bin/python" -m uv pip install --no-cache -c "$CEILINGS" -r "$ROOT/pyproject.toml" \

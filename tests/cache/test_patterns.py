@@ -44,7 +44,7 @@ def test_the_memory_of_a_delete_does_not_grow_with_its_keys(cache, monkeypatch):
 
     monkeypatch.setattr(search, "COUNTED_MAX", 1000)
     # Imports count too, and so does the rare rebuild of Python's table of interned strings. Neither comes twice.
-    assert min(peak_bytes(50_000), peak_bytes(50_000)) < 2 * peak_bytes(5000)
+    assert min(peak_bytes(50_000), peak_bytes(50_000)) < 2 * min(peak_bytes(5000), peak_bytes(5000))
 
 
 def test_each_key_is_listed_once_while_the_table_grows_and_shrinks(cache):

@@ -1,5 +1,5 @@
 """Clients, servers and members that can send wrong frames. They are written from docs/dev/PROTOCOL.md alone and
-share no code with the native part, not even the ciphers, which are in vectors/make_frames.py.
+share no code with the native part. Their ciphers come from vectors/make_frames.py and from `cryptography`.
 """
 
 import contextlib

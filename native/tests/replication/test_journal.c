@@ -12,7 +12,7 @@
 
 #define SEEDS SEEDS_OF(40u)
 #define TRIES_MAX 2000u
-#define LATE_APPEND_SEED 651u   /* few seeds need that rule, so the search begins at one */
+#define LATE_APPEND_SEED 651u   /* few seeds need that rule, so the search begins at a known one */
 
 static void the_promises_hold_under_every_fault(void **state)
 {
