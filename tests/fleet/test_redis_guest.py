@@ -214,12 +214,40 @@ def test_versions_compare_as_numbers_in_any_locale(redis, process, tmp_path):
     assert process()[1].get("a") is None and not redis.values()
 
 
+def postponed(version, ms):
+    return f"{int(version, 16) + (ms << 20):016x}"
+
+
+def test_after_the_clock_is_set_back_workers_continue_from_the_greatest_version(redis, fleet):
+    """The old versions are closer to each other than two clocks may differ."""
+    keys = [f"key{n}" for n in range(8)]
+    [earlier] = fleet(1, REDIS_URL=redis.url)
+    earlier("put_sized", keys, 1)
+    earlier("close")
+    [epoch] = redis.keys("*:epoch:*")
+    clock = redis("HGET", epoch, "clock")
+    for n, key in enumerate(keys):
+        [name] = redis.keys(f"*:version:*{key}")
+        redis("SET", name, postponed(clock, 3_600_000 + 100 * n), "KEEPTTL")
+    redis("HSET", epoch, "clock", redis("GET", name))
+    before = redis.values()
+
+    workers = fleet(2, REDIS_URL=redis.url)
+    for key in keys:
+        assert "redis" in workers[0]("put", key, 2)["acknowledged"]
+    after = redis.values()
+    assert after.keys() == before.keys() and not after.items() & before.items()
+
+
 def test_a_version_from_before_the_clock_was_set_back_stops_no_delete(redis, fleet):
+    """Redis has no record of its greatest version, as after 0.2.0. The delete advances the workers' clocks by an
+    hour, so the other key is two hours ahead."""
     workers = fleet(2, REDIS_URL=redis.url)
     workers[0]("put_sized", ["deleted", "overwritten"], 1)
     until(lambda: len(redis.values()) == 2)
-    for name in redis.keys("*:version:*"):
-        redis("SET", name, f"{int(redis('GET', name), 16) + (3_600_000 << 20):016x}", "KEEPTTL")
+    for key, hours in ("deleted", 1), ("overwritten", 2):
+        [name] = redis.keys(f"*:version:*{key}")
+        redis("SET", name, postponed(redis("GET", name), hours * 3_600_000), "KEEPTTL")
     assert "redis" in workers[0]("delete", "deleted")["acknowledged"]
     assert not redis.keys("*:value:*deleted")
     before = redis.values()
