@@ -29,6 +29,7 @@ need "the compiler's sanitizers" "gcc libc6-dev" has_sanitizers
 install_packages
 make_venv
 install_peerage test
+unlock_setup
 case ${SANITIZER:=address} in
     address)
         flags="-fsanitize=address,undefined -fno-sanitize-recover=all"
@@ -51,10 +52,11 @@ esac
 flags+=" -fno-omit-frame-pointer"
 say "Building the extension with $flags"
 build=$ROOT/build/sanitized-$SANITIZER
-CFLAGS="-O1 -g1 $flags" LDFLAGS="$flags" PEERAGE_BUILD=$build/native quietly sanitize-build.log \
-    "$VENV/bin/python" setup.py -q build --build-base "$build" --build-lib "$build/lib" ||
+mkdir -p "$build"
+# It writes only to its own folder, so other tests may run meanwhile.
+CFLAGS="-O1 -g1 $flags" LDFLAGS="$flags" PEERAGE_BUILD=$build/native quietly sanitize-build.log flock "$build" \
+    "$VENV/bin/python" setup.py -q egg_info --egg-base "$build" build --build-base "$build" --build-lib "$build/lib" ||
     die "the sanitized extension could not be built, see above"
-unlock_setup
 [ "${1:-}" != --prepare ] || exit 0
 
 # lists of names
