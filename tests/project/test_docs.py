@@ -58,8 +58,8 @@ def test_every_code_block_names_its_language():
 def test_python_examples_run(page, tmp_path):
     program = json.dumps([(str(page), *block) for block in blocks(page, "python")])
     env = os.environ | {"DJANGO_SETTINGS_MODULE": "documented"}
-    done = subprocess.run(
-        [sys.executable, "-c", RUNNER], input=program, text=True, capture_output=True, timeout=60, env=env, cwd=tmp_path)
+    done = subprocess.run([sys.executable, "-c", RUNNER], input=program, text=True, capture_output=True, timeout=60,
+                          env=env, cwd=tmp_path)
     assert done.returncode == 0, done.stderr
 
 
