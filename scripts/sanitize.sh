@@ -53,7 +53,7 @@ flags+=" -fno-omit-frame-pointer"
 say "Building the extension with $flags"
 build=$ROOT/build/sanitized-$SANITIZER
 mkdir -p "$build"
-# It writes only to its own folder, so other tests may run meanwhile.
+# The build writes only to its own folder, so other tests may run meanwhile.
 CFLAGS="-O1 -g1 $flags" LDFLAGS="$flags" PEERAGE_BUILD=$build/native quietly sanitize-build.log flock "$build" \
     "$VENV/bin/python" setup.py -q egg_info --egg-base "$build" build --build-base "$build" --build-lib "$build/lib" ||
     die "the sanitized extension could not be built, see above"

@@ -219,7 +219,7 @@ def postponed(version, ms):
 
 
 def test_after_the_clock_is_set_back_workers_continue_from_the_greatest_version(redis, fleet):
-    """The old versions are closer to each other than two clocks may differ."""
+    """The old versions are 100 ms apart. Without Redis' record, each would pass for a faster peer's write."""
     keys = [f"key{n}" for n in range(8)]
     [earlier] = fleet(1, REDIS_URL=redis.url)
     earlier("put_sized", keys, 1)
@@ -240,8 +240,8 @@ def test_after_the_clock_is_set_back_workers_continue_from_the_greatest_version(
 
 
 def test_a_version_from_before_the_clock_was_set_back_stops_no_delete(redis, fleet):
-    """Redis has no record of its greatest version, as after 0.2.0. The delete advances the workers' clocks by an
-    hour, so the other key is two hours ahead."""
+    """Redis' record lacks these versions, as if 0.2.0 had written them. The delete advances the workers' clocks by
+    an hour. So the other key must be two hours ahead to stay in the future."""
     workers = fleet(2, REDIS_URL=redis.url)
     workers[0]("put_sized", ["deleted", "overwritten"], 1)
     until(lambda: len(redis.values()) == 2)
