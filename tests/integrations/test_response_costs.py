@@ -10,7 +10,7 @@ from fastapi.responses import StreamingResponse
 from test_response_changes import SHARED, aask, app, ask, price  # noqa: F401
 
 import peerage
-from peerage import _door
+from peerage import _integration_api
 from peerage.integrations._responses import held, writes
 from peerage.integrations._responses.uncached import UNCACHED
 from peerage.integrations.fastapi import shared
@@ -20,9 +20,9 @@ pytestmark = pytest.mark.quick
 
 
 def counting(monkeypatch, name):
-    """The calls of this function of `_door`."""
-    calls, function = [], getattr(_door, name)
-    monkeypatch.setattr(_door, name, lambda *arguments: calls.append(1) or function(*arguments))
+    """The calls of this function of `_integration_api`."""
+    calls, function = [], getattr(_integration_api, name)
+    monkeypatch.setattr(_integration_api, name, lambda *arguments: calls.append(1) or function(*arguments))
     return calls
 
 

@@ -18,7 +18,7 @@ import zlib
 from collections.abc import Iterable
 from typing import Any
 
-from .. import _door
+from .. import _integration_api
 from .._config.environment import warn_once
 from .._native import MISS, Hit
 from ..cache import Cache
@@ -57,7 +57,7 @@ class Unprefixed:
 
     def warn_if_prefixed(self, keys: Iterable[Any]) -> None:
         """Call it when a delete without a prefix has found nothing. Before 0.3.0 it would have."""
-        if _door.peek_many(self._values, [with_prefix(FLASK_PREFIX, key) for key in keys if _is_plain(key)]):
+        if _integration_api.peek_many(self._values, [with_prefix(FLASK_PREFIX, key) for key in keys if _is_plain(key)]):
             warn_once("PeerageCache() found nothing to delete, but Flask-Caching has that key. To share its values, "
                       f'use PeerageCache(key_prefix="{FLASK_PREFIX}")')
 
@@ -71,7 +71,7 @@ class Unprefixed:
         """The older value that counts for this prefix."""
         if not _is_plain(key):
             return None
-        hit: Hit = _door.peek(self._values, key)
+        hit: Hit = _integration_api.peek(self._values, key)
         if hit is MISS:
             return None
         clear = self._markers.lookup(self._closed(prefix))
@@ -88,7 +88,7 @@ class Unprefixed:
     def get_many(self, prefix: str, keys: Iterable[Any]) -> dict[Any, Any]:
         plain = [key for key in keys if _is_plain(key)]
         if len(plain) > 1:      # mostly there is none, which one request to each owner shows
-            plain = list(_door.peek_many(self._values, plain))
+            plain = list(_integration_api.peek_many(self._values, plain))
         return {key: hit.value for key in plain if (hit := self.lookup(prefix, key))}
 
     def delete(self, prefix: str, keys: Iterable[Any]) -> bool:

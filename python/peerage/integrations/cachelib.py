@@ -25,7 +25,7 @@ from ._cachelib_values import with_prefix as _full
 from .._native import MISS
 from ..default import cache
 from ..errors import log_too_big
-from .. import _door
+from .. import _integration_api
 
 if TYPE_CHECKING:
     from cachelib import BaseCache
@@ -114,7 +114,7 @@ class PeerageCache(BaseCache):
 
     def set(self, key: str, value: Any, timeout: Timeout = None) -> bool:
         prefix = self._prefix_of_write([key])
-        is_stored = _door.set_one(self._cache, _full(prefix, key), value, self._ttl(timeout), _tags(prefix))
+        is_stored = _integration_api.set_one(self._cache, _full(prefix, key), value, self._ttl(timeout), _tags(prefix))
         if prefix:
             self._unprefixed.delete(prefix, [key])
         return is_stored
@@ -122,7 +122,7 @@ class PeerageCache(BaseCache):
     def set_many(self, mapping: dict[str, Any], timeout: Timeout = None) -> list[Any]:
         prefix = self._prefix_of_write(mapping)
         values = {_full(prefix, key): value for key, value in mapping.items()}
-        too_big = _door.set_many(self._cache, values, self._ttl(timeout), _tags(prefix))
+        too_big = _integration_api.set_many(self._cache, values, self._ttl(timeout), _tags(prefix))
         if prefix:
             self._unprefixed.delete(prefix, mapping)
         return [key for key in mapping if _full(prefix, key) not in too_big]

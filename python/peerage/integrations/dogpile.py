@@ -23,7 +23,7 @@ import peerage._release  # noqa: F401
 from .._native import UnreachableError
 from ..cache import Cache
 from ..default import cache
-from .. import _door
+from .. import _integration_api
 
 PAUSE_S, PAUSE_MAX_S = 0.002, 0.1
 
@@ -58,10 +58,10 @@ class PeerageBackend(BytesBackend):
         return [found.get(key, NO_VALUE) for key in keys]
 
     def set_serialized(self, key: str, value: bytes) -> None:
-        _door.set_one(self._cache, key, value)
+        _integration_api.set_one(self._cache, key, value)
 
     def set_serialized_multi(self, mapping: Mapping[str, bytes]) -> None:
-        _door.set_many(self._cache, mapping)
+        _integration_api.set_many(self._cache, mapping)
 
     def delete(self, key: str) -> None:
         self._cache.delete(key)

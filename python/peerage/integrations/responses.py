@@ -28,7 +28,7 @@ from typing import Any, NamedTuple
 
 import peerage._release  # noqa: F401
 
-from .. import _door, checks
+from .. import _integration_api, checks
 from .._native import MISS, NO_WAIT, STALE, Error, bypassing
 from .._loading.running import Running
 from .._loading.work import Work
@@ -86,14 +86,14 @@ class ResponseCache:
     ) -> None:
         self.app = app
         self.cache = cache_named("responses") if cache is None else cache
-        _door.define_pages(self.cache, *KEY_STARTS)
+        _integration_api.define_pages(self.cache, *KEY_STARTS)
         self.ignore_cookies = tuple(checks.several("names of cookies", ignore_cookies))
         self._is_ignored_cookie = re.compile("|".join(map(translate, ("", *self.ignore_cookies)))).match
         self._ignored_query, self._notes = IgnoredQuery(ignore_query), PathNotes(self.cache)
         self._writes, self._ignored_posts = Writes(self.cache, self._notes), _paths(ignore_posts)
         self._urls = UncachedUrls(self.cache, self._is_personal)
         self.name = f"ResponseCache({self.cache.name!r})"
-        self._uncached, self._usage = _door.uncached(self.cache), _door.terms(self.cache).usage
+        self._uncached, self._usage = _integration_api.uncached(self.cache), _integration_api.terms(self.cache).usage
         self._unvaried = (*HANDLED, *TRACING, *map(str.lower, checks.several("names of headers", ignore_headers)))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -127,7 +127,7 @@ class ResponseCache:
         """The usual hit, from this process. It takes half the time that `_serve` needs for it."""
         varied: Headers = []
         for _ in range(VARIANTS_MAX):
-            hit = _door.local_hit(self.cache, raw_key(scope, varied))
+            hit = _integration_api.local_hit(self.cache, raw_key(scope, varied))
             if hit is MISS or not (response := Response._make(hit.value)).is_usable:
                 return None
             varied = self._varied(scope, response)
@@ -152,7 +152,7 @@ class ResponseCache:
         for _ in range(VARIANTS_MAX):
             request = Request(self, exchange, varied, ttl_max)
             try:
-                hit = await _door.aload(self.cache, request.key, request)
+                hit = await _integration_api.aload(self.cache, request.key, request)
             except Error:
                 if request.has_run:
                     raise
@@ -186,7 +186,7 @@ class ResponseCache:
         has_entry = False
         with contextlib.suppress(Error):
             for _ in range(VARIANTS_MAX):
-                hit = await _door.apeek(self.cache, key_of(self.cache, scope, varied), STALE | NO_WAIT)
+                hit = await _integration_api.apeek(self.cache, key_of(self.cache, scope, varied), STALE | NO_WAIT)
                 if hit is MISS or not (response := Response._make(hit.value)).is_usable:
                     break
                 has_entry, varied = True, self._varied(scope, response)
@@ -240,7 +240,7 @@ class Request(Work):
     _timer: asyncio.TimerHandle | None = None
 
     def __init__(self, of: ResponseCache, exchange: Exchange, varied: Headers, ttl_max: float = math.inf) -> None:
-        super().__init__(_door.terms(of.cache), of.app, tags=tags_of(exchange.shared))
+        super().__init__(_integration_api.terms(of.cache), of.app, tags=tags_of(exchange.shared))
         self._of, self._exchange, self._varied, self._ttl_max = of, exchange, varied, ttl_max
         self.cache, self.key = of.cache, key_of(of.cache, exchange.shared, varied)
         self._scope = exchange.shared           # the application's, which it may change
@@ -281,7 +281,7 @@ class Request(Work):
         if running is None and self._whole is not None:
             # An earlier response could not be stored, so nobody waits. This one can be.
             with contextlib.suppress(Error):
-                await _door.ashare_again(self.cache, self.key, self._signpost(self._whole))
+                await _integration_api.ashare_again(self.cache, self.key, self._signpost(self._whole))
 
     def _signpost(self, whole: Loaded[Any]) -> Loaded[Any] | None:
         """Gives each kind of visitor a key of its own, so that one can't keep the page of another from being stored."""
@@ -358,7 +358,7 @@ class Request(Work):
         if said.keys() & {b"public", b"s-maxage"} and not said.keys() & {b"private", b"no-store", b"no-cache"} and (
                 self._knows_visitor() or is_for_one_visitor(headers, body)):
             name = self._endpoint()
-            _door.uncached(self.cache).report(name, (
+            _integration_api.uncached(self.cache).report(name, (
                 f"ResponseCache does not store the responses of {name}: they use the session, the user, a cookie or a "
                 "nonce. Serve the personal part by another request"))
 

@@ -24,7 +24,7 @@ from __future__ import annotations
 
 import secrets
 
-from ... import _door
+from ... import _integration_api
 from ..._native import FRESH, MISS, Error
 from ...cache import Cache
 from ...keys import Key
@@ -38,13 +38,15 @@ RENDER_S = 300      # a first rendering that takes longer is not stored
 class PathNotes:
     def __init__(self, cache: Cache) -> None:
         self._cache = cache
-        self._starts = _door.note_key(cache, b"rendered\n", copies=False), _door.note_key(cache, b"stored\n")
+        self._starts = (_integration_api.note_key(cache, b"rendered\n", copies=False),
+                        _integration_api.note_key(cache, b"stored\n"))
 
     def _stored(self, scope: Scope) -> Key:
-        return _door.note_key(self._cache, b"stored\n" + path_of(scope).encode(errors="surrogatepass"))
+        return _integration_api.note_key(self._cache, b"stored\n" + path_of(scope).encode(errors="surrogatepass"))
 
     def _rendered(self, scope: Scope) -> Key:
-        return _door.note_key(self._cache, b"rendered\n" + path_of(scope).encode(errors="surrogatepass"), copies=False)
+        path = path_of(scope).encode(errors="surrogatepass")
+        return _integration_api.note_key(self._cache, b"rendered\n" + path, copies=False)
 
     def _known(self, scope: Scope) -> Key:
         return key_of(self._cache, {**scope, "query_string": b""}, [(b":known", b"")])
@@ -55,18 +57,18 @@ class PathNotes:
         """The token, if one is needed."""
         if not scope["query_string"]:
             return None
-        stored = await _door.apeek(self._cache, self._stored(scope))
+        stored = await _integration_api.apeek(self._cache, self._stored(scope))
         if stored is not MISS and stored.ttl_ms > RENDER_S * 1000:
             return None
         new = Loaded(secrets.token_hex(8), ttl=RENDER_S)
-        token: str = (await _door.anote(self._cache, self._rendered(scope), new)).value
+        token: str = (await _integration_api.anote(self._cache, self._rendered(scope), new)).value
         return token
 
     async def was_written(self, scope: Scope, token: str | None) -> bool:
         """Since the token was taken. Call `note_stored` first."""
         if token is None:
             return False
-        now = await _door.apeek(self._cache, self._rendered(scope))
+        now = await _integration_api.apeek(self._cache, self._rendered(scope))
         return now is MISS or now.value != token
 
     async def note_stored(self, scope: Scope, seconds: float) -> None:
@@ -74,21 +76,22 @@ class PathNotes:
 
     def is_stored_here(self, scope: Scope) -> bool:
         """Each hit asks, so that a full cache keeps the note as long as the response."""
-        return _door.local_hit(self._cache, self._stored(scope)) is not MISS
+        return _integration_api.local_hit(self._cache, self._stored(scope)) is not MISS
 
     async def note_known(self, scope: Scope, seconds: float) -> None:
         await self._keep(self._known(scope), seconds, ())
 
     async def is_known(self, scope: Scope) -> bool:
         key = self._known(scope)
-        return _door.local_hit(self._cache, key) is not MISS or await _door.apeek(self._cache, key) is not MISS
+        return (_integration_api.local_hit(self._cache, key) is not MISS
+                or await _integration_api.apeek(self._cache, key) is not MISS)
 
     async def _keep(self, key: Key, seconds: float, tags: tuple[str, ...]) -> None:
         """Let the note last for at least so long. It gets twice that, so that the next response finds enough."""
         note = Loaded(True, ttl=2 * seconds, stale=0, tags=tags)
-        found = await _door.anote(self._cache, key, note)
+        found = await _integration_api.anote(self._cache, key, note)
         if found.ttl_ms is not None and found.ttl_ms < seconds * 1000:
-            await _door.anote(self._cache, key, note, FRESH)
+            await _integration_api.anote(self._cache, key, note, FRESH)
 
     # -- for writes ------------------------------------------------------------------------------
 
@@ -101,8 +104,8 @@ class PathNotes:
     async def note_write(self, scope: Scope, seconds: float) -> bool:
         """May the path have responses? It may if a lookup takes longer than `seconds`."""
         try:
-            if await _door.apeek_within(self._cache, token := self._rendered(scope), seconds):
+            if await _integration_api.apeek_within(self._cache, token := self._rendered(scope), seconds):
                 await self._cache.adelete(token)
-            return await _door.apeek_within(self._cache, self._stored(scope), seconds)
+            return await _integration_api.apeek_within(self._cache, self._stored(scope), seconds)
         except Error:
             return True

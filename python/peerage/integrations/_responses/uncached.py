@@ -14,7 +14,7 @@ import contextlib
 import functools
 from collections.abc import Callable
 
-from ... import _door
+from ... import _integration_api
 from ..._native import Error
 from ...cache import Cache
 from .._http_caching import Headers, stated_lifetime
@@ -85,4 +85,4 @@ class ShortWay:
         cache = self._of.cache
         self._of.note(url_of(self._asked), is_uncached=False)
         with contextlib.suppress(Error):
-            await _door.ashare_again(cache, key_of(cache, self._asked, []), None)
+            await _integration_api.ashare_again(cache, key_of(cache, self._asked, []), None)

@@ -12,7 +12,7 @@ import asyncio
 import contextlib
 import time
 
-from ... import _door
+from ... import _integration_api
 from ..._native import STALE, Error, LoadTimeout
 from ...cache import Cache
 from ..asgi import Application, Message, Receive, Scope, Send
@@ -32,7 +32,7 @@ class Writes:
     def __init__(self, cache: Cache, notes: PathNotes) -> None:
         self.cache, self.notes, self.endpoints = cache, notes, Endpoints()
         # Only paths are repeated: other tags may belong to values that the application has set after invalidating them.
-        self.of_paths = _door.tags_from(cache, "/")
+        self.of_paths = _integration_api.tags_from(cache, "/")
         self._timer: Timer | None = None
 
     def timer(self, loop: asyncio.AbstractEventLoop, now: float) -> Timer:
@@ -55,7 +55,7 @@ class Write:
         self._asked = dict(scope)       # as it came: routers change it
         self._loop = asyncio.get_running_loop()
         self._held: list[Message] = []
-        self._invalidated = _door.Invalidations(of.cache, of.of_paths)
+        self._invalidated = _integration_api.Invalidations(of.cache, of.of_paths)
 
     async def run(self, app: Application, receive: Receive) -> None:
         try:
@@ -131,8 +131,8 @@ class Write:
         urls = ({**asked, "query_string": b""}, asked) if asked["query_string"] else (asked,)
         keys = notes.keys(asked)
         for url in urls:
-            keys.append(_door.full_key(cache, raw_key(url, [])))
-        if await _door.are_absent(cache, keys, LOOKUP_S, self._loop):       # most paths have no responses
+            keys.append(_integration_api.full_key(cache, raw_key(url, [])))
+        if await _integration_api.are_absent(cache, keys, LOOKUP_S, self._loop):       # most paths have no responses
             return False
         try:
             if not (await notes.note_write(asked, NOTES_S) or await self._has_unnoted(urls)):
@@ -150,7 +150,7 @@ class Write:
         for url in urls:
             key = key_of(cache, url, [])
             try:
-                if await _door.apeek_within(cache, key, LOOKUP_S, STALE):
+                if await _integration_api.apeek_within(cache, key, LOOKUP_S, STALE):
                     return True
             except LoadTimeout:
                 if (await cache.adelete(key)).existed:

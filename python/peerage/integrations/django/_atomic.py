@@ -7,7 +7,7 @@ import random
 import time
 from typing import Any
 
-from ... import _door, _native, checks
+from ... import _integration_api, _native, checks
 from ...cache import NUMBER_MAX, Cache
 
 PATIENCE_S = 10.0
@@ -44,7 +44,7 @@ def _compare_and_add(cache: Cache, name: str, delta: Any, initial: int | None) -
         return initial + delta if cache.add(name, initial + delta) else None
     _check_number(f"the value of {name!r}", hit.value)
     total = hit.value + delta
-    return total if _door.replace(cache, name, total, None, hit.value) else None
+    return total if _integration_api.replace(cache, name, total, None, hit.value) else None
 
 
 def _check_number(what: str, value: Any) -> None:

@@ -24,7 +24,7 @@ from django.core.signals import setting_changed
 from django.utils.module_loading import import_string
 
 from ..._config.environment import warn_once
-from ..._door import define_pages, follow_settings
+from ..._integration_api import define_pages, follow_settings
 from ...cache import Cache
 
 PAGES = b""     # how their raw keys begin: the cache has no others

@@ -14,7 +14,7 @@ from asgiref.sync import sync_to_async
 from django.core.exceptions import SynchronousOnlyOperation
 from django.db.models import QuerySet
 
-from ... import _door
+from ... import _integration_api
 from ..._native import MISS, ClosedError, RecursiveLoadError, UnreachableError
 from ...cache import Cache
 from ...errors import log_too_big
@@ -25,25 +25,25 @@ NOT_STORED = ClosedError, SynchronousOnlyOperation, UnreachableError        # th
 
 
 def get_or_set(cache: Cache, name: str, default: Any, ttl: float | None) -> Any:
-    if (hit := _door.peek(cache, name)) is not MISS:
-        return _door.terms(cache).usage.count(hit).value
+    if (hit := _integration_api.peek(cache, name)) is not MISS:
+        return _integration_api.terms(cache).usage.count(hit).value
     value = _fill(cache, name, _Default(default, ttl))
-    if (hit := _door.peek(cache, name)) is not MISS:
+    if (hit := _integration_api.peek(cache, name)) is not MISS:
         return hit.value
     with log_too_big(name), contextlib.suppress(*NOT_STORED):
-        if cache.touch(name, ttl) and _door.peek(cache, name) is MISS:
+        if cache.touch(name, ttl) and _integration_api.peek(cache, name) is MISS:
             cache.set(name, value, ttl=ttl)
     return value
 
 
 async def aget_or_set(cache: Cache, name: str, default: Any, ttl: float | None) -> Any:
-    if (hit := await _door.apeek(cache, name)) is not MISS:
-        return _door.terms(cache).usage.count(hit).value
+    if (hit := await _integration_api.apeek(cache, name)) is not MISS:
+        return _integration_api.terms(cache).usage.count(hit).value
     value = await _afill(cache, name, _Default(default, ttl))
-    if (hit := await _door.apeek(cache, name)) is not MISS:
+    if (hit := await _integration_api.apeek(cache, name)) is not MISS:
         return hit.value
     with log_too_big(name), contextlib.suppress(*NOT_STORED):
-        if await cache.atouch(name, ttl) and await _door.apeek(cache, name) is MISS:
+        if await cache.atouch(name, ttl) and await _integration_api.apeek(cache, name) is MISS:
             await cache.aset(name, value, ttl=ttl)
     return value
 
@@ -69,11 +69,11 @@ class _Default:
 def _fill(cache: Cache, name: str, default: _Default) -> Any:
     if default.is_work and not in_loop():
         try:
-            return _door.fill(cache, name, default.load)
+            return _integration_api.fill(cache, name, default.load)
         except RecursiveLoadError:
             if default.has_run:     # the cycle is further in
                 raise
-    _door.terms(cache).usage.count(MISS)
+    _integration_api.terms(cache).usage.count(MISS)
     value = default.load().value
     with log_too_big(name), contextlib.suppress(*NOT_STORED):
         cache.add(name, value, ttl=default.ttl)
@@ -83,11 +83,11 @@ def _fill(cache: Cache, name: str, default: _Default) -> Any:
 async def _afill(cache: Cache, name: str, default: _Default) -> Any:
     if default.is_work:
         try:
-            return await _door.afill(cache, name, default.aload)
+            return await _integration_api.afill(cache, name, default.aload)
         except RecursiveLoadError:
             if default.has_run:
                 raise
-    _door.terms(cache).usage.count(MISS)
+    _integration_api.terms(cache).usage.count(MISS)
     value = (await default.aload()).value
     with log_too_big(name), contextlib.suppress(*NOT_STORED):
         await cache.aadd(name, value, ttl=default.ttl)

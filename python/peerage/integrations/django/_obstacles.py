@@ -14,7 +14,7 @@ from typing import Any
 from asgiref.sync import iscoroutinefunction
 from django.utils.cache import get_max_age, has_vary_header
 
-from ... import _door
+from ... import _integration_api
 from ..._native import Error, encode
 from ._anonymous import has_session, is_stranger
 from ._declarations import Declaration
@@ -183,6 +183,6 @@ def _of_response(response: Any) -> Iterator[Obstacle]:
         yield Obstacle("the response's Cache-Control or Vary forbids it", "Remove that header, or cache_page")
     for name, value in attributes_of(response).items() if _has_body(response) else ():
         try:
-            encode(value, False, _door.terms(results()).classes)
+            encode(value, False, _integration_api.terms(results()).classes)
         except (TypeError, Error):
             yield Obstacle(f"the response's attribute {name!r} can't be shared", ABOVE)

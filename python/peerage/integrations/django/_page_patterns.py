@@ -6,7 +6,7 @@ import hashlib
 import re
 from collections.abc import Callable
 
-from ... import _door
+from ... import _integration_api
 from ..._listing.glob import Glob
 from .results import results
 
@@ -26,7 +26,7 @@ def delete_pages(pattern: str, make_key: Callable[[str], str]) -> int:
         names = _names(found[1], found[2], pattern) if found else ()
         return any(glob.matches(make_key(name).encode()) for name in names)
 
-    return _door.delete_where(results(), matches)
+    return _integration_api.delete_where(results(), matches)
 
 
 def _names(prefix: str, url: str, pattern: str) -> tuple[str, str]:

@@ -6,7 +6,7 @@ import functools
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
-from ... import _door
+from ... import _integration_api
 from ...usage import STREAK
 from ._declarations import ADDRESS
 from ._inputs import CONTEXT
@@ -45,7 +45,7 @@ class Reports:
     def __init__(self, name: str) -> None:
         """SettingError if the settings of peerage are wrong."""
         self.name = name
-        self._uncached = _door.uncached(results())
+        self._uncached = _integration_api.uncached(results())
 
     def _report(self, line: str) -> None:
         self._uncached.report(self.name, line, results().key(self.url).channel if self.url else b"")

@@ -11,7 +11,7 @@ from django.conf import settings
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, MEMCACHE_MAX_KEY_LENGTH, default_key_func
 from django.core.exceptions import SynchronousOnlyOperation
 
-from ... import _door
+from ... import _integration_api
 from ... import default as of_process
 from ..._config.environment import warn_once
 from ..._native import SKIP_LOADS, NumberError, TooBigError
@@ -66,15 +66,15 @@ class PeerageCache(DjangoRedisMethods):
             raise ValueError("nx and xx exclude each other")
         if nx:
             return self.add(key, value, timeout, version)
-        store = _replace if xx else _door.set_one
+        store = _replace if xx else _integration_api.set_one
         return store(self._cache, self.make_and_validate_key(key, version), value, self._ttl(timeout))
 
     async def aset(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> None:
         arguments = self._cache, self.make_and_validate_key(key, version), value, self._ttl(timeout)
         try:
-            await _door.aset_one(*arguments)
+            await _integration_api.aset_one(*arguments)
         except SynchronousOnlyOperation:        # a lazy queryset asks the database when it is pickled
-            await sync_to_async(_door.set_one)(*arguments)
+            await sync_to_async(_integration_api.set_one)(*arguments)
 
     def add(self, key: Any, value: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None) -> bool:
         name = self.make_and_validate_key(key, version)
@@ -138,7 +138,7 @@ class PeerageCache(DjangoRedisMethods):
         else:
             name = self.key_func(key, prefix, self.version if version is None else version)
         self._locks.release([name])
-        return _door.delete(self._cache, [name]) > 0
+        return _integration_api.delete(self._cache, [name]) > 0
 
     async def adelete(self, key: Any, version: int | None = None) -> bool:
         name = self.make_and_validate_key(key, version)
@@ -170,7 +170,7 @@ class PeerageCache(DjangoRedisMethods):
     ) -> list[Any]:
         names = self._names(data, version)
         values = {name: data[key] for name, key in names.items()}
-        return [names[name] for name in _door.set_many(self._cache, values, self._ttl(timeout))]
+        return [names[name] for name in _integration_api.set_many(self._cache, values, self._ttl(timeout))]
 
     async def aset_many(
         self, data: Mapping[Any, Any], timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
@@ -186,7 +186,7 @@ class PeerageCache(DjangoRedisMethods):
         """Returns how many had a value, as in django-redis. Without keys, None, as in Django."""
         names = self._names(keys, version)
         self._locks.release(names)
-        return _door.delete(self._cache, names) if names else None
+        return _integration_api.delete(self._cache, names) if names else None
 
     async def adelete_many(self, keys: Iterable[Any], version: int | None = None) -> None:
         names = self._names(keys, version)
@@ -215,14 +215,14 @@ def _open(name: str) -> Cache:
         if not warning.is_silenced():
             warn_once(f"{warning.msg} {warning.hint}")
     cache = of_process.cache(name, copies=False, pickle=True)
-    _door.terms(cache).lookup_flags = SKIP_LOADS      # in Django, `get` never waits for a `get_or_set`
+    _integration_api.terms(cache).lookup_flags = SKIP_LOADS      # in Django, `get` never waits for a `get_or_set`
     return cache
 
 
 def _replace(cache: Cache, name: str, value: Any, ttl: float | None) -> bool:
     """A value that is too big is not stored, but its key must not keep the old one."""
     with log_too_big(name):
-        return _door.replace(cache, name, value, ttl)
+        return _integration_api.replace(cache, name, value, ttl)
     cache.delete(name)
     return False
 

@@ -21,7 +21,7 @@ from asgiref.sync import iscoroutinefunction, sync_to_async
 from django.http import HttpRequest
 from django.utils.cache import patch_vary_headers
 
-from ... import _door, checks
+from ... import _integration_api, checks
 from ..._config.environment import warn_once
 from ..._native import Error, bypassing
 from ..._values.signatures import POSITIONAL
@@ -131,7 +131,7 @@ def _caching(view: Callable[..., Any], name: str, options: _Options, declared: D
     def begin(request: HttpRequest, args: Any, kwargs: Any) -> _Visit | None:
         try:
             reports = Reports(name)
-            _door.define_pages(results(), PAGES)
+            _integration_api.define_pages(results(), PAGES)
         except Error as error:
             warn_once(f"cache_page does not store the pages of {name}: {error}")
             return None
@@ -148,9 +148,9 @@ def _caching(view: Callable[..., Any], name: str, options: _Options, declared: D
             return visit.survey(visit.obstacle)
         with WITHOUT_CACHE:
             while visit.key:
-                visit.take(_door.get_or_load(results(), visit.key, visit.load))
-            if visit.is_public and not _door.has_written(results()):
-                _door.share_again(results(), visit.full_key, visit.signpost)
+                visit.take(_integration_api.get_or_load(results(), visit.key, visit.load))
+            if visit.is_public and not _integration_api.has_written(results()):
+                _integration_api.share_again(results(), visit.full_key, visit.signpost)
         if visit.is_hit and Definition.verifier is not None:
             with visit.unconditional():
                 visit.compare(visit.rendered(visit.run()))
@@ -169,7 +169,7 @@ def _caching(view: Callable[..., Any], name: str, options: _Options, declared: D
             while visit.key:
                 visit.take(await results().aget_or_load(visit.key, visit.aload))
             if visit.is_public:
-                await _door.ashare_again(results(), visit.full_key, visit.signpost)
+                await _integration_api.ashare_again(results(), visit.full_key, visit.signpost)
         if visit.is_hit and Definition.verifier is not None:
             with visit.unconditional():
                 visit.compare(await visit.arendered(await visit.run()))
@@ -222,7 +222,7 @@ class _Visit:
                 meta.get("CONTENT_LENGTH") not in (None, "", "0")):
             return False
         if self.declared.is_client or not has_credentials(self.request):
-            return not (bypassing.get() or _door.has_invalidated(results()))
+            return not (bypassing.get() or _integration_api.has_invalidated(results()))
         if is_behind_checks(self.request):
             self._stop_at(NEEDS_TOKENS)
         else:
@@ -349,7 +349,7 @@ class _Visit:
         self.inspection.note_reads(response)
         if response.status_code != 200:
             self.reports.refused(response.status_code)
-        if response.status_code != 200 or _door.has_invalidated(results()):
+        if response.status_code != 200 or _integration_api.has_invalidated(results()):
             return Loaded(None, ttl=UNSTORED_S, shared=False)
         if obstacles := self.inspection.obstacles(response):
             self.reports.unstored(obstacles)

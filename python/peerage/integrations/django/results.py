@@ -16,7 +16,7 @@ from django.db import connections  # noqa: F401  (`watch` looks for it)
 from django.utils.timezone import get_current_timezone_name
 from django.utils.translation import get_language
 
-from ... import _door, checks
+from ... import _integration_api, checks
 from ... import default as of_process
 from ..._transactions import libraries
 from ...asking import Report
@@ -53,7 +53,7 @@ def results() -> Cache:
 
 def _varying_by(*vary: Callable[[], object]) -> Cache:
     cache = of_process.cache("django.results", vary=vary)
-    _door.follow_transactions(cache, libraries.DJANGO)
+    _integration_api.follow_transactions(cache, libraries.DJANGO)
     return cache
 
 
