@@ -48,7 +48,7 @@ def pytest_ignore_collect(collection_path, config):
 def pytest_sessionstart():
     """With PYTHONDONTWRITEBYTECODE, each of the tests' processes would compile the package anew."""
     if "PYTEST_XDIST_WORKER" not in os.environ:
-        for folder in "python", "scripts/rig", "tests/support":
+        for folder in "python", "tests/support":
             compileall.compile_dir(ROOT / folder, quiet=2)
 
 

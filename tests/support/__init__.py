@@ -1,13 +1,8 @@
 """Starts real workers and servers, for the tests and the scripts. tests/README.md says what to use when.
 
-A script finds this package beside itself, and pytest through `pythonpath` in pyproject.toml. The modules that are not
-in this folder are in tests/support, beside the programs that they start. The names below need only the standard
-library.
+This folder is the package `rig`, and also holds the programs that the rig starts. Scripts and tests import it through
+the link scripts/rig. The names below need only the standard library.
 """
-
-from pathlib import Path
-
-__path__.append(str(Path(__file__).resolve().parents[2] / "tests" / "support"))
 
 from rig.environment import PATIENT_S, changed, clean_environment, new_fleet
 from rig.ports import Ports
