@@ -20,7 +20,7 @@ jobs:
       fail-fast: false
       matrix:
         container: ["debian:12", "debian:13", "ubuntu:22.04", "ubuntu:24.04"]
-        steps: [lint fuzz, plain, sanitize, rest]
+        steps: [lint website fuzz, plain, sanitize, rest]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     container:

@@ -1,0 +1,36 @@
+# The settings of the documentation site, which scripts/website.sh builds. hooks.py makes the navigation.
+site_name: peerage
+site_description: A distributed cache inside your Python web workers
+docs_dir: ../../docs
+site_dir: ../../build/site
+# Pages are plain files, so the site also works when it is opened from the disk.
+use_directory_urls: false
+strict: true
+hooks: [hooks.py]
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  font: false       # The site loads nothing from other hosts.
+  logo: icon.svg
+  favicon: icon.svg
+  features: [content.code.copy, navigation.footer, navigation.top, search.highlight]
+  palette:
+    - media: "(prefers-color-scheme: light)"
+      scheme: default
+      primary: white
+    - media: "(prefers-color-scheme: dark)"
+      scheme: slate
+      primary: black
+
+markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      toc_depth: 3
