@@ -50,11 +50,11 @@ FASTAPI = {"peerage": "ours", "with `early=1`, `at_owner=True`": "ours early", "
            "cashews, with early refresh": "cashews", "a dict per worker": "dict"}
 
 TABLES = {
-    "main_job": Table("", beside("no peerage", "redis-py", "cachebox"), {
-        "loads for each key and TTL, six workers": "grow_nodes_6", "a hit at another worker, 1 KB": "owner_hit_sync_1k",
-        "a hit in this worker": "local_hit_decorated",
-        "the same of 50 rows, `readonly=True`": "result_hit_dicts_readonly",
-        "the same, with a copy for each caller": "result_hit_dicts"}),
+    "main_job": Table("", beside("cachebox", "cachetools"), {
+        "a small result": "local_hit_decorated", "50 rows, `readonly=True`": "result_hit_dicts_readonly",
+        "50 rows, with a copy for each caller": "result_hit_dicts"}),
+    "remote_hit": Table("", {"peerage": "ours", "redis-py": "redis-py", "redis-py, Unix socket": "redis-py Unix"}, {
+        "a result of 1 KB": "owner_hit_sync_1k", "a result of 56 KB": "owner_hit_sync_56k"}),
     "headline": Table("", DJANGO, {
         "requests of a whole application": "django_application", "`get`": "verbs_4_get", "`set`": "verbs_4_set",
         "`set`, 40 workers": "verbs_40_set", "`delete_many`, 100 keys": "verbs_4_delete_many"}),

@@ -1,4 +1,4 @@
-"""The README's first screen and docs/INSTALL.md, typed into bash as they stand, in a new virtual environment.
+"""The README's quick start and docs/INSTALL.md, typed into bash as they stand, in a new virtual environment.
 
 Only the surroundings differ from a user's: pip's index is a local folder, the ports are free ones, the compiler does
 not optimize, and `sudo` records its arguments. scripts/clean_room.sh runs the two scripts on a bare system.
@@ -20,8 +20,8 @@ from test_docs import ROOT, blocks
 
 pytestmark = pytest.mark.timeout(900)
 
-INSTALL, SERVE, ASK, _ = (source for _, source in blocks(ROOT / "README.md", "sh"))
-(APPLICATION,) = (source for _, source in blocks(ROOT / "README.md", "python"))
+_, INSTALL, SERVE, ASK = (source for _, source in blocks(ROOT / "README.md", "sh"))
+_, APPLICATION = (source for _, source in blocks(ROOT / "README.md", "python"))
 _, FROM_GIT, FROM_WHEEL = (source for _, source in blocks(ROOT / "docs/INSTALL.md", "sh"))
 NEW_PROJECT = "python3 -m venv venv && . venv/bin/activate\npip install flask gunicorn\n"
 
