@@ -1,0 +1,59 @@
+"""The recipe for sessions in docs/FROM_OTHER_CACHES.md runs, as it stands there, on three workers."""
+
+import json
+import re
+from http.cookies import SimpleCookie
+
+import pytest
+
+pytest.importorskip("fastapi")
+
+COOKIE = "__Host-session"
+
+
+def with_cookie(session_id):
+    return {"Cookie": f"{COOKIE}={session_id}"}
+
+
+def log_in(worker, password="example", old_id=""):
+    body = json.dumps({"name": "ann", "password": password}).encode()
+    return worker.get("/login", body=body, headers={"Content-Type": "application/json", **with_cookie(old_id)})
+
+
+def cookie_of(answer):
+    assert answer.status == 204
+    cookie = SimpleCookie(answer.headers["Set-Cookie"])[COOKIE]
+    assert (cookie["secure"], cookie["httponly"], cookie["samesite"]) == (True, True, "lax")
+    assert (cookie["path"], cookie["domain"]) == ("/", "")      # or browsers refuse a cookie with this prefix
+    return cookie
+
+
+def test_logins_and_logouts_hold_on_every_worker(serve, root, tmp_path):
+    section = (root / "docs/FROM_OTHER_CACHES.md").read_text().split("\n## Sessions in FastAPI")[1]
+    (tmp_path / "app.py").write_text(re.search(r"```python\n(.*?)```", section, re.DOTALL)[1])
+    workers = []
+    for _ in range(3):      # each has its own port, so the test chooses which worker answers
+        workers.append(serve("uvicorn app:app --port {port}"))
+        workers[-1].await_log("Uvicorn running")
+
+    def statuses(session_id):
+        return {worker.get("/me", headers=with_cookie(session_id)).status for worker in workers}
+
+    assert workers[0].get("/me").status == 401
+    refused = log_in(workers[0], password="wrong")
+    assert refused.status == 401 and "Set-Cookie" not in refused.headers
+
+    first = cookie_of(log_in(workers[0], old_id="planted")).value
+    assert json.loads(workers[1].get("/me", headers=with_cookie(first)).text) == {"user": "ann"}
+    assert statuses(first) == {200}
+    assert statuses("planted") == statuses("") == statuses("é" * 3000) == {401}
+
+    second = cookie_of(log_in(workers[1], old_id=first)).value
+    assert (statuses(first), statuses(second)) == ({401}, {200})
+
+    other_browser = cookie_of(log_in(workers[0])).value
+    assert cookie_of(workers[2].get("/logout", body=b"", headers=with_cookie(second)))["max-age"] == "0"
+    assert (statuses(second), statuses(other_browser)) == ({401}, {200})
+
+    workers.pop(0).kill()
+    assert (statuses(second), statuses(other_browser)) == ({401}, {200})
