@@ -33,18 +33,23 @@ def decorators(cache, flask_cache):
     return [functools.lru_cache, cachetools.cached(cachetools.LRUCache(1000), info=True), flask_cache.memoize(), cache.cached]
 
 
-@pytest.mark.parametrize("timeout, ttl, after_a_minute, after_an_hour", [(60, 60, 2, 3), (None, 300, 1, 2), (0, None, 1, 1)])
-def test_the_timeout_of_flask_caching_is_our_ttl(cache, flask_cache, monkeypatch, timeout, ttl, after_a_minute, after_an_hour):
-    now = time.time()
-    monkeypatch.setattr("cachelib.simple.time", lambda: now)
-    store = cachetools.TTLCache(1000, ttl=ttl, timer=lambda: now) if ttl else cachetools.LRUCache(1000)
-    translated = [decorate(counting())
-                  for decorate in (cachetools.cached(store), flask_cache.memoize(timeout=timeout), cache.cached(ttl=ttl))]
-    lasting = [cache.cached(timeout=60)(counting()), cache.cached(counting())]
-    for seconds, run in (1, 1), (61, after_a_minute), (3600, after_an_hour):
-        now += seconds
-        peerage.testing.advance(seconds)
-        assert [function(7) for function in translated + lasting] == [run, run, run, 1, 1]
+@pytest.mark.moves_clock
+def test_the_timeout_of_flask_caching_is_our_ttl(peers, flask_cache, monkeypatch):
+    now, cache = time.time(), peers.cache("without a ttl")
+
+    def clock():
+        return now
+
+    monkeypatch.setattr("cachelib.simple.time", clock)
+    for timeout, ttl, after_a_minute, after_an_hour in (60, 60, 2, 3), (None, 300, 1, 2), (0, None, 1, 1):
+        flask_cache.clear()
+        store = cachetools.TTLCache(1000, ttl=ttl, timer=clock) if ttl else cachetools.LRUCache(1000)
+        translated = cachetools.cached(store), flask_cache.memoize(timeout=timeout), cache.cached(ttl=ttl)
+        functions = [decorate(counting()) for decorate in (*translated, cache.cached(timeout=60), cache.cached)]
+        for seconds, run in (1, 1), (61, after_a_minute), (3600, after_an_hour):
+            now += seconds
+            peerage.testing.advance(seconds)
+            assert [function(7) for function in functions] == [run, run, run, 1, 1]
 
 
 def test_one_result_is_deleted(decorators, flask_cache):
