@@ -30,7 +30,8 @@ def flask_cache():
 @pytest.fixture
 def decorators(cache, flask_cache):
     """Return the plain decorators in the order of the table's columns."""
-    return [functools.lru_cache, cachetools.cached(cachetools.LRUCache(1000), info=True), flask_cache.memoize(), cache.cached]
+    of_cachetools = cachetools.cached(cachetools.LRUCache(1000), info=True)
+    return [functools.lru_cache, of_cachetools, flask_cache.memoize(), cache.cached]
 
 
 @pytest.mark.moves_clock
