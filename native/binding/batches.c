@@ -34,7 +34,7 @@ PyObject *batches_keys(PyObject *module, PyObject *args)
         return NULL;
     Py_ssize_t count = PyTuple_GET_SIZE(arguments), named = PyTuple_GET_SIZE(keywords);
     if (at < 0 || at >= count || named > count)
-        return PyErr_Format(PyExc_ValueError, "too few arguments");
+        return PyErr_Format(PyExc_ValueError, "too few arguments; pass one for the ids, and one for each keyword");
     PyObject **call = (PyObject **)PyMem_Calloc((size_t)count, sizeof(PyObject *));
     if (!call)
         return PyErr_NoMemory();
@@ -96,7 +96,7 @@ PyObject *batches_finish(struct node_object *self, PyObject *args)
         return NULL;
     size_t count = (size_t)PyList_GET_SIZE(items);
     if (count != (size_t)PyList_GET_SIZE(load_ids) || count > UINT_MAX)
-        return PyErr_Format(PyExc_ValueError, "each load needs one item");
+        return PyErr_Format(PyExc_ValueError, "the numbers of loads and items differ; pass one item for each load");
     struct native_node *native = node_enter(self);
     if (!native)
         return NULL;

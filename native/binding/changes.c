@@ -7,7 +7,7 @@
 static bool read_bytes(PyObject *from, const void **at, size_t *bytes)
 {
     if (!PyBytes_Check(from)) {
-        PyErr_Format(PyExc_TypeError, "bytes are needed, not %.100s", Py_TYPE(from)->tp_name);
+        PyErr_Format(PyExc_TypeError, "a part of an item is a %.100s; pass bytes", Py_TYPE(from)->tp_name);
         return false;
     }
     *at = PyBytes_AS_STRING(from);
@@ -19,7 +19,7 @@ static bool is_tuple_of(PyObject *tuple, Py_ssize_t count)
 {
     if (PyTuple_Check(tuple) && PyTuple_GET_SIZE(tuple) == count)
         return true;
-    PyErr_Format(PyExc_TypeError, "a tuple of %zd is needed", count);
+    PyErr_Format(PyExc_TypeError, "an item has the wrong shape; pass a tuple of %zd", count);
     return false;
 }
 
@@ -169,7 +169,8 @@ int changes_read(PyObject *args, struct peerage_changes *out)
         return -1;
     size_t count = (size_t)PyList_GET_SIZE(places), sets = (size_t)PyList_GET_SIZE(values);
     if (!count || count > UINT_MAX || (sets && sets != count)) {
-        PyErr_SetString(PyExc_ValueError, "a batch has some keys, and a value for each or for none");
+        PyErr_SetString(PyExc_ValueError, "the batch is empty, or its keys and values differ in number; "
+                                          "pass at least one key, and a value for each or for none");
         return -1;
     }
     struct peerage_ask *names = PyMem_Calloc(count, sizeof *names);

@@ -43,9 +43,10 @@ static PyObject *raise_for(int rc)
 {
     return errors_raise(rc, rc == PEERAGE_E_TOO_BIG
                                 ? "too big: a message has at most 1 MiB, and a topic with the name of "
-                                  "its bus 1,024 bytes"
+                                  "its bus 1,024 bytes; send less, or shorten the topic"
                             : rc == PEERAGE_E_FULL
-                                ? "there are more than 257 nodes: messages and presence work up to there"
+                                ? "there are more than 257 nodes, the limit of messages and presence; "
+                                  "use fewer workers"
                                 : NULL);
 }
 
@@ -69,7 +70,8 @@ static Py_ssize_t publish(struct node_object *self, PyObject *args, const struct
                   PyBytes_AS_STRING(bytes), (size_t)size);
     Py_DECREF(bytes);
     if (size > BUS_LARGE_BYTES_MAX)
-        errors_raise(PEERAGE_E_TOO_BIG, "too big: a message is smaller than 8 MiB, with 4 KiB for its heads");
+        errors_raise(PEERAGE_E_TOO_BIG, "too big: a message must be smaller than 8 MiB, with 4 KiB for its headers; "
+                                        "split it");
     else if (rc < 0)
         raise_for(rc);
     return rc < 0 ? -1 : size;

@@ -42,7 +42,7 @@ static PyObject *write_part(struct sink *s, PyObject *part)
     Py_buffer view;
 
     if (!s->rules)
-        return PyErr_Format(PyExc_ValueError, "the value has been pickled");
+        return PyErr_Format(PyExc_ValueError, "pickling has ended, so this file takes no more bytes; do not keep it");
     if (PyObject_GetBuffer(part, &view, PyBUF_ANY_CONTIGUOUS) < 0)
         return NULL;
     bool is_written = value_fits(s->rules, s->bytes + view.len);

@@ -26,7 +26,7 @@ static PyObject *encode_id(PyObject *id)
 static PyObject *decode_id(struct span id)
 {
     return id.bytes ? value_decode(id.at[0], id.at + 1, id.bytes - 1, false)
-                    : PyErr_Format(PyExc_ValueError, "an id without a type");
+                    : PyErr_Format(PyExc_ValueError, "an id in the presence is damaged: it has no type");
 }
 
 /* here(number, place: bytes, id, about, subscription or None) -> number */
@@ -52,9 +52,10 @@ PyObject *presence_here(struct node_object *self, PyObject *args)
         out = rc == 0 ? PyLong_FromUnsignedLongLong(is)
               : rc == PEERAGE_E_TOO_BIG
                   ? errors_raise(rc, "too big: a key with the name of its presence has at most 1,024 bytes, an "
-                                     "id 1,023, and what it says of itself 4 KiB")
+                                     "id 1,023, and `about` 4 KiB; pass smaller ones")
               : rc == PEERAGE_E_FULL
-                  ? errors_raise(rc, "there are more than 257 nodes, or more than 16 MiB of presence here")
+                  ? errors_raise(rc, "there are more than 257 nodes, or more than 16 MiB of presence here; "
+                                     "use fewer workers, or a smaller `about`")
                   : errors_raise(rc, NULL);
     }
     Py_XDECREF(id_bytes);
@@ -174,7 +175,7 @@ PyObject *presence_send_to(struct node_object *self, PyObject *args)
                           (size_t)PyBytes_GET_SIZE(bytes));
     Py_DECREF(bytes);
     if (rc == PEERAGE_E_UNREACHABLE)
-        return errors_raise(rc, "that connection is gone, or takes no messages");
+        return errors_raise(rc, "that connection is gone, or takes no messages; pick another, or give it receive=");
     return rc < 0 ? errors_raise(rc, NULL) : Py_NewRef(Py_None);
 }
 
@@ -183,7 +184,7 @@ PyObject *presence_news(PyObject *module, PyObject *news)
 {
     (void)module;
     if (!PyBytes_CheckExact(news))
-        return PyErr_Format(PyExc_TypeError, "news are bytes");
+        return PyErr_Format(PyExc_TypeError, "the news have the wrong type; pass bytes");
     struct reader r = reader_of(span_of(PyBytes_AS_STRING(news), (size_t)PyBytes_GET_SIZE(news)));
     int here = take_u8(&r);
     struct span place = take_span(&r, take_u16(&r));

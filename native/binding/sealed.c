@@ -16,7 +16,7 @@ PyObject *seal(PyObject *module, PyObject *args)
     int rc = out ? peerage_seal(&place, value, (size_t)bytes, PyBytes_AS_STRING(out)) : 0;
     if (rc < 0) {
         Py_CLEAR(out);
-        errors_raise(rc, "PEER_SECRET: takes 64 hex characters (openssl rand -hex 32)");
+        errors_raise(rc, "PEER_SECRET: got something else, takes 64 hex characters (openssl rand -hex 32)");
     }
     return out;
 }

@@ -94,7 +94,7 @@ static PyObject *encode_text(PyObject *text)
     PyObject *bytes = PyUnicode_AsUTF8String(text);
     if (!bytes && PyErr_ExceptionMatches(PyExc_UnicodeEncodeError)) {
         PyErr_Clear();
-        refuse(text, "text with lone surrogates");
+        refuse(text, "the text has lone surrogates; encode it to bytes first");
     }
     return bytes;
 }
@@ -218,7 +218,7 @@ static bool pack_row(struct packing *p, enum tag tag, PyObject *given)
     bool packed = row && pack_tag(p, tag) && pack_count(p, (uint64_t)count);
     for (Py_ssize_t i = 0; packed && i < count; i++)
         packed = i < PySequence_Fast_GET_SIZE(row) ? pack(p, PySequence_Fast_GET_ITEM(row, i))
-                                                   : refuse(row, "it changes meanwhile");
+                                                   : refuse(row, "it was changed while being encoded; pass a copy");
     Py_XDECREF(row);
     return packed;
 }
@@ -241,7 +241,7 @@ static bool pack_steady_dict(struct packing *p, PyObject *dict)
         packed = pack(p, key) && pack(p, value);
         Py_DECREF(value);
     }
-    return packed && (count == 0 || refuse(dict, "it changes meanwhile"));
+    return packed && (count == 0 || refuse(dict, "it was changed while being encoded; pass a copy"));
 }
 
 static bool pack_dict(struct packing *p, PyObject *given)
@@ -304,7 +304,7 @@ static bool pack_zone(struct packing *p, PyObject *value)
     if (key != Py_None)
         return pack_by(p, ZONEINFO, key);
     Py_DECREF(key);
-    return refuse(value, "it was made of a file, without a key");
+    return refuse(value, "it was made of a file, without a key; make it with ZoneInfo(name)");
 }
 
 /* A new reference, or NULL. */
@@ -314,7 +314,7 @@ static PyObject *stand_in(const struct value_rules *rules, PyObject *value)
     if (plain == Py_None) {
         Py_CLEAR(plain);
         refuse(value, PyDateTime_Check(value) || PyTime_Check(value)
-                          ? "its time zone gives no offset"
+                          ? "its time zone gives no offset; use datetime.timezone or ZoneInfo"
                           : "use plain values, such as a dict, or pickle=True in a cache");
     }
     return plain;
@@ -439,7 +439,7 @@ static bool may_come_again(const struct packing *p, PyObject *value)
 static bool pack(struct packing *p, PyObject *value)
 {
     if (p->depth == DEPTH_MAX)
-        return refuse(value, "it contains itself, or is too deep");
+        return refuse(value, "it contains itself, or is too deep; flatten it, or pass pickle=True");
     p->depth++;
     Py_INCREF(value);           /* an object's own code may change what holds it */
     bool packed = may_come_again(p, value) ? pack_once(p, value, pack_any) : pack_any(p, value);
@@ -882,11 +882,11 @@ PyObject *value_decode(int type, const void *at, size_t bytes, bool pickle)
     case PEERAGE_PICKLE:
         if (!pickle) {
             PyErr_SetString(state.error, "the value is pickled, and this reader did not ask for "
-                                       "pickle=True");
+                                       "pickle=True; pass that to its cache too");
             return NULL;
         }
         return unpickling_load(span_of(at, bytes));
     default:
-        return PyErr_Format(state.error, "the value has an unknown type, %d", type);
+        return PyErr_Format(state.error, "the value has an unknown type, %d; upgrade peerage in this process", type);
     }
 }

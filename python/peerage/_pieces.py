@@ -72,7 +72,7 @@ class Pieces(NamedTuple):
         """ValueError: a later release has written it."""
         version, *fields = decode(PLAIN, manifest.packed[1:], False)
         if version != FORMAT:
-            raise ValueError(f"its pieces have the unknown format {version}")
+            raise ValueError(f"its pieces have the unknown format {version}; upgrade peerage in this process")
         return cls(*fields)
 
     def numbers(self) -> range:
@@ -199,7 +199,7 @@ def _write_result(node: Node, terms: Terms, item: Item) -> Item:
             continue
         load = node.ask(*_request(key, b"", LOADS | FRESH | NO_WAIT))
         if type(load) is not Load:
-            raise LoadLostError("no worker took its pieces")
+            raise LoadLostError("no worker took the pieces of a large value; try again")
         node.finish(load.load_id, [piece])
     return new.manifest(item)
 

@@ -107,8 +107,8 @@ class Definition:
         self.terms = terms.of_function(self.function)
         prefix = self._prefix(names, version)
         if len(prefix) > LOADER_BYTES_MAX:
-            raise ValueError(f"{checks.shown(self.name)} and its cache have names above "
-                             f"{LOADER_BYTES_MAX} bytes; use name=")  # fmt: skip
+            raise ValueError(f"the names of {checks.shown(self.name)} and its cache together are longer than "
+                             f"{LOADER_BYTES_MAX} bytes; use name= with a shorter one")  # fmt: skip
         self.signature = Signature(prefix, self.function, declared, names.vary)
         self.at_owner, self.around, self.loader = declared.at_owner, declared.around, b""
         self.spelt_loader = b""     # for calls that spell out a default: an owner of f43e0bc could not read their keys
@@ -119,7 +119,8 @@ class Definition:
                 self.spelt_loader = prefix + b"="
         elif self.around is not None or terms.early_ms:
             raise ValueError(
-                f"{self.origin[1]}(): {'around=' if self.around is not None else 'early='} needs at_owner=True")
+                f"{self.origin[1]}(): {'around=' if self.around is not None else 'early='} needs at_owner=True, "
+                "which is missing; add it, or leave the option out")
         self.cached = self._make_callable()
         self.usage = self.terms.usage
         self.usage.quick.append(self.cached)
@@ -187,12 +188,15 @@ class Definition:
     def _check_at_owner(self, module: str, qualname: str, is_named: bool, is_alone: bool) -> None:
         """The owner finds the function by its name, and reads the arguments from the key."""
         why = (
-            "a function in another function is not found by its name" if "<" in qualname
+            "a function in another function is not found by its name; define it at the top level of a module"
+            if "<" in qualname
             else "a function typed at a prompt needs name=" if module == "__main__" and not is_named
             else "another function, or an older version of it, has its name; use name=" if is_alone
-            else "every parameter stands in the key, or in ignore= and has a default"
+            else "every parameter stands in the key, or in ignore= and has a default, if the owner is to rebuild the "
+                 "call. Here one does not: put it into the key, or give it a default"
             if not self.signature.complete
-            else "it does not know what the cache's vary= gives here" if self.signature.varies else ""
+            else "it does not know what the cache's vary= gives here; use a cache without vary="
+            if self.signature.varies else ""
         )  # fmt: skip
         if why:
             raise ValueError(f"{qualname}() can't run at the owner: {why}")
@@ -395,7 +399,8 @@ def _check(function: Any) -> None:
     """Can its calls have keys, and its results be shared?"""
     name = getattr(function, "__qualname__", None)
     if not callable(function) or isinstance(function, type) or not name or function.__module__ is None:
-        raise TypeError(f"cached() decorates a function, not {checks.kind(function)}")
+        raise TypeError(f"cached() decorates a function, not {checks.kind(function)}; call it from a function "
+                        "made with `def`, and decorate that")
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise TypeError(f"{name}() is a generator, whose items can be read only once: return a list")
 

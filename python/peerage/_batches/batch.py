@@ -265,7 +265,7 @@ def entries_of(terms: Terms, ids: list[Any], result: Any) -> dict[Any, Entry | L
         if not isinstance(value, Loaded):
             made[one] = () if value is MISS else (value,)
         elif value.also:
-            raise TypeError(f"{name}: cached_many does not support Loaded(also=...)")
+            raise TypeError(f"{name}: cached_many does not support Loaded(also=...); leave also= out")
         else:
             made[one] = Loaded((value.value,), None, value.ttl, value.stale, value.tags, value.shared)
     if result and not any(made.values()) and type(next(iter(result))) not in set(map(type, ids)):

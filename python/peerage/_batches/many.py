@@ -28,8 +28,8 @@ UNSUPPORTED = "at_owner", "around", "early"
 def refuse_unsupported(options: dict[str, Any]) -> None:
     for name in UNSUPPORTED:
         if options.get(name):
-            raise TypeError(f"cached_many does not support {name}=: the ids of one run have different owners"
-                            + ". If the cache has it, pass early=0" * (name == "early"))
+            raise TypeError(f"cached_many does not support {name}=: the ids of one run have different owners. "
+                            + ("If the cache has it, pass early=0" if name == "early" else "Leave the option out"))
 
 
 class ManyFunction:
@@ -69,12 +69,13 @@ class ListCall:
     def _distinct(self, ids: Any) -> tuple[Any, ...]:
         called = self._definition.origin[1]
         if isinstance(ids, (str, bytes, bytearray)) or not isinstance(ids, Iterable):
-            raise TypeError(f"{called}(): {self._name!r} is a list of ids, not one {checks.kind(ids)}")
+            raise TypeError(f"{called}(): {self._name!r} is a list of ids, not one {checks.kind(ids)}; pass [id] for a single id")
         listed = list(ids)
         try:
             return tuple(dict.fromkeys(listed))
         except TypeError as error:
-            raise TypeError(f"{called}(): the ids in {self._name!r} become the keys of a dict: {error}") from None
+            raise TypeError(f"{called}(): the ids in {self._name!r} must be hashable, because they become the keys of a "
+                            f"dict: {error}") from None
 
     def arguments(self, in_place: Any) -> Arguments:
         """The same call with this in place of the list."""
@@ -149,7 +150,8 @@ class ManyDefinition(Definition):
         self.list_parameter = _find_list(self.function, self.signature.parameters)
         if self.list_parameter[0] in self.signature.ignored:
             raise ValueError(
-                f"{self.origin[1]}(): {self.list_parameter[0]!r} is the list of ids, which can't be ignored"
+                f"{self.origin[1]}(): {self.list_parameter[0]!r} is the list of ids, which can't be ignored; "
+                "take it out of ignore="
             )
         return ManyFunction()
 
@@ -227,7 +229,8 @@ def _find_list(function: Callable[..., Any], parameters: list[Parameter]) -> tup
     """The name of the parameter that takes the ids, and its position if it has one."""
     at = int(bool(parameters) and parameters[0].name in ("self", "cls"))
     if at == len(parameters) or parameters[at].kind in VARIABLE:
-        raise TypeError(f"{function.__qualname__}(): cached_many needs a first parameter that takes the list of ids")
+        raise TypeError(f"{function.__qualname__}(): cached_many needs a first parameter that takes the list of ids, "
+                    "and this function has none; add one")
     return parameters[at].name, at if parameters[at].kind in POSITIONAL else None
 
 

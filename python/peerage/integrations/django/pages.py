@@ -185,7 +185,8 @@ def _fill_tags(tags: tuple[str, ...], signature: inspect.Signature, run: functoo
     try:
         return [tag.format(**named) for tag in tags]
     except KeyError as error:
-        raise ValueError(f"cache_page: a tag names {error}, which the view does not get from its URL") from None
+        raise ValueError(f"cache_page: a tag names {error}, which the view does not get from its URL; "
+                         "name a parameter of the URL pattern") from None
 
 
 class _Visit:
