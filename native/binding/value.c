@@ -218,7 +218,7 @@ static bool pack_row(struct packing *p, enum tag tag, PyObject *given)
     bool packed = row && pack_tag(p, tag) && pack_count(p, (uint64_t)count);
     for (Py_ssize_t i = 0; packed && i < count; i++)
         packed = i < PySequence_Fast_GET_SIZE(row) ? pack(p, PySequence_Fast_GET_ITEM(row, i))
-                                                   : refuse(row, "it was changed while being encoded; pass a copy");
+                                                   : refuse(row, "it changes meanwhile; pass a copy");
     Py_XDECREF(row);
     return packed;
 }
@@ -241,7 +241,7 @@ static bool pack_steady_dict(struct packing *p, PyObject *dict)
         packed = pack(p, key) && pack(p, value);
         Py_DECREF(value);
     }
-    return packed && (count == 0 || refuse(dict, "it was changed while being encoded; pass a copy"));
+    return packed && (count == 0 || refuse(dict, "it changes meanwhile; pass a copy"));
 }
 
 static bool pack_dict(struct packing *p, PyObject *given)

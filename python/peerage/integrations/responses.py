@@ -447,9 +447,9 @@ def _paths(patterns: Iterable[str]) -> re.Pattern[str] | None:
     given = tuple(checks.several("paths", patterns))
     for pattern in given:
         if not isinstance(pattern, str):
-            raise TypeError(f'ignore_posts: pass paths, such as "/graphql", not {checks.kind(pattern)}')
+            raise TypeError(f'ignore_posts: paths, such as "/graphql", not {checks.kind(pattern)}')
         if not pattern.startswith(("/", "*")):
-            raise ValueError(f'ignore_posts: {checks.shown(pattern)} is no path; begin it with "/" or "*"')
+            raise ValueError(f'ignore_posts: {checks.shown(pattern)} is no path; pass one that begins with "/" or "*"')
     return re.compile("|".join(map(translate, given))) if given else None
 
 
