@@ -1,4 +1,4 @@
-"""A write as a value, and what came of it. `asking.change` and `achange` carry it out."""
+"""Defines the records for a write and for its outcome. `asking.change` and `achange` carry out the write."""
 
 from __future__ import annotations
 
@@ -9,18 +9,19 @@ from typing import Any, NamedTuple
 
 from .keys import MARKS
 
-CHANGES_AT_ONCE = 1024      # the node holds its lock for those that it owns
+# The most keys in one batch, since the node holds its lock while it changes those that it owns.
+CHANGES_AT_ONCE = 1024
 
 Place = tuple[bytes, bytes]     # key and channel
 
-# Is told the name of each mark that is made in this context.
+# If set, this function is called with the name of each mark that is made in this context.
 on_mark: ContextVar[Callable[[bytes], None] | None] = ContextVar("on_mark", default=None)
 
 
 class Item(NamedTuple):
-    """A value as the engine takes it."""
+    """Holds an encoded value with its lifetime and tags, as the engine takes it."""
 
-    key: bytes      # of a load's further entry; else empty
+    key: bytes      # empty, except for an extra entry that a load stores
     value_type: int
     content: bytes
     ttl_ms: int
@@ -29,6 +30,8 @@ class Item(NamedTuple):
 
 
 class Verb(IntEnum):
+    """Names the kind of a write. The engine uses the same numbers."""
+
     ADD = 1
     INCR = 2
     TOUCH = 3
@@ -39,13 +42,14 @@ class Verb(IntEnum):
     RENEW = 8
 
 
-# For single sets and deletes: an enum's attribute and a NamedTuple's constructor each take a step in Python.
+# These aliases speed up single sets and deletes: an enum's attribute and a NamedTuple's constructor each run Python
+# code.
 SET, DELETE, TOUCH = Verb.SET, Verb.DELETE, Verb.TOUCH
 new_tuple = tuple.__new__
 
 
 class Change(NamedTuple):
-    """One verb for one key. SET and DELETE take any number of keys."""
+    """Describes one write: a verb and its key. SET and DELETE take any number of keys."""
 
     verb: Verb
     places: list[Place]
@@ -54,18 +58,18 @@ class Change(NamedTuple):
 
     @classmethod
     def mark(cls, name: bytes) -> Change:
-        """Drops all values of a tag, a function or a cache."""
+        """Return the change that drops all values of a tag, a function or a cache."""
         if tell := on_mark.get():
             tell(name)
         return cls(Verb.DELETE_CHANNEL, [(name, MARKS)])
 
     def single(self, quiet: bool = False) -> tuple[Any, ...]:
-        """The arguments of the engine's `change`."""
+        """Return the arguments for the engine's `change`, if this change has a single key."""
         verb, ((key, channel),), items, amount = self
         return key, channel, verb, amount, items[0] if items else None, quiet
 
     def batches(self, quiet: bool) -> list[tuple[Any, ...]]:
-        """The arguments of each `change_many`."""
+        """Split the change into batches, and return the arguments for the engine's `change_many` for each."""
         parts = (slice(at, at + CHANGES_AT_ONCE) for at in range(0, len(self.places), CHANGES_AT_ONCE))
         return [(self.places[part], self.items[part], quiet) for part in parts]
 
@@ -82,7 +86,7 @@ class Report(NamedTuple):
 
     @classmethod
     def merged(cls, reports: Iterable[Report]) -> Report:
-        """One report for several changes. `acknowledged` has the nodes that confirmed all of them."""
+        """Merge the reports of several changes into one. `acknowledged` has the nodes that confirmed all of them."""
         reports = list(reports)
         unreached = dict.fromkeys(a for r in reports for a in r.unreached)
         everywhere = dict.fromkeys(a for r in reports for a in r.acknowledged)
@@ -90,12 +94,12 @@ class Report(NamedTuple):
         return cls(tuple(a for a in everywhere if a not in unreached), tuple(unreached), existed)
 
 
-Report.__module__ = "peerage.asking"        # where earlier releases look for it in a pickle
+Report.__module__ = "peerage.asking"        # earlier releases look for the class there when they unpickle it
 
 
 class Outcome(list[Any]):
-    """The engine's answers: `(acknowledged, unreached, existed)` to a set or delete, `(applied, sum)` to an atomic
-    change."""
+    """Lists the engine's answers to a change: `(acknowledged, unreached, existed)` for a set or delete, and `(applied,
+    sum)` for an atomic change."""
 
     __slots__ = ()
 
@@ -106,7 +110,7 @@ class Outcome(list[Any]):
 
     @property
     def existed(self) -> int:
-        """How many of the keys had a value."""
+        """Return how many of the keys had a value."""
         return int(self[0][2]) if len(self) == 1 else sum(answer[2] for answer in self)
 
     @property
@@ -115,5 +119,5 @@ class Outcome(list[Any]):
 
     @property
     def number(self) -> int:
-        """The sum of an INCR. The engine gives its 64 bits without a sign."""
+        """Return the sum of an INCR as a signed number. The engine gives its 64 bits without a sign."""
         return int(self[0][1] - (self[0][1] >> 63 << 64))

@@ -1,4 +1,4 @@
-"""The changes that delete keys, with the variants that a call's key may have."""
+"""Builds the changes that delete keys, channels and tags, together with all variants of a call's key."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ Channel = str | bytes | None
 
 
 def of_keys(keys: Iterable[Key], channel: Channel = None) -> list[Change]:
-    """A key that varies is deleted by the channel of its variants."""
+    """Return the changes that delete these keys and their variants. A key with `vary` is deleted by its channel."""
     keys = list(keys)
     groups = [(place(key, channel)[1],) * 2 if key.varies else key.group for key in keys]
-    return _deleting([one for key in keys if not key.varies for one in (key, *key.others)], groups, channel)
+    return _deleting([variant for key in keys if not key.varies for variant in (key, *key.others)], groups, channel)
 
 
 def of_raw_keys(names: Names, keys: list[str | bytes], channel: Channel = None) -> list[Change]:
@@ -29,16 +29,20 @@ def of_channel(channel: str | bytes) -> list[Change]:
 
 
 def of_tag(names: Names, tag: str) -> list[Change]:
-    return [Change.mark(names.tag(one)) for one in spellings(tag)]
+    return [Change.mark(names.tag(spelling)) for spelling in spellings(tag)]
 
 
 def before_set(key: Key, channel: Channel) -> list[Change]:
-    """The other variants. If the key goes with its group, only its own deletion can say whether it had a value."""
+    """Return the changes that delete the other variants of a key before it is set.
+
+    If the group's deletion covers the key, the key is deleted singly too, because only that says whether it had a
+    value.
+    """
     return _deleting((key, *key.others) if key.is_variant and key.group else key.others, [key.group], channel)
 
 
 def after_refresh(key: Key) -> list[Change]:
-    """The other variants. The group stays if the key belongs to it."""
+    """Return the changes that delete the other variants of a refreshed key. The key's own group is not deleted."""
     return _deleting(key.others, [] if key.is_variant else [key.group], None)
 
 

@@ -9,26 +9,28 @@ import time
 import traceback
 from typing import Any
 
-# How a traceback begins the lines of a frame, also within a group of exceptions.
+# Matches the start of a frame's lines in a traceback, also within a group of exceptions.
 _FRAME = re.compile(r'[ |]*  File "')
 
 REPEAT_S = 60.0
-TEXTS_MAX = 5       # of one class and place in that time: a text may name the client or the message
-KINDS_MAX = 100     # classes and places in that time
+TEXTS_MAX = 5       # the most texts for one class and place in REPEAT_S, since a text may name the client or message
+KINDS_MAX = 100     # the most pairs of class and place in REPEAT_S
 CAUSES_MAX = 10
 
 
 class _Logged:
-    """The exceptions of one class and place."""
+    """Remembers which exceptions of one class and place were logged lately, and how many were left out."""
 
     def __init__(self, since: float) -> None:
         self.since, self.left_out = since, 0
-        self.texts: set[int] = set()        # their hashes
+        self.texts: set[int] = set()        # the hashes of the logged texts
 
 
 class Repeats:
-    """Lets each different exception into the log, and an equal one once a minute. Equal ones have the same class,
-    traceback, text and causes. The limits above bound a flood of different ones."""
+    """Rate-limits exceptions in the log: each different one is logged, and an equal one once a minute.
+
+    Equal exceptions have the same class, traceback, text and causes. The limits above bound a flood of different ones.
+    """
 
     def __init__(self) -> None:
         self._kinds: dict[object, _Logged] = {}
@@ -69,12 +71,15 @@ def _hash_of_texts(error: BaseException | None) -> int:
 
 
 def printable(text: str) -> str:
-    """With escapes in place of line breaks, control characters and lone surrogates."""
+    """Return the text with escapes in place of line breaks, control characters and lone surrogates."""
     return text if text.isprintable() else "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
 
 
 def escape_record(record: logging.LogRecord) -> bool:
-    """A filter for a logger. Harmless records keep their template, by which error trackers group them."""
+    """Escape a log record so that it stays on one line, and return True, as a logger's filter must.
+
+    Harmless records keep their template, by which error trackers group them.
+    """
     if record.exc_info and record.exc_info[1] is not None and not record.exc_text:
         record.exc_text = _escaped_traceback(record.exc_info[1])
     try:
@@ -87,7 +92,10 @@ def escape_record(record: logging.LogRecord) -> bool:
 
 
 def _escaped_traceback(error: BaseException) -> str | None:
-    """With the text of each exception on one line. None if it needs no escapes: a handler may have its own format."""
+    """Return the traceback with the text of each exception on one line.
+
+    Return None if it needs no escapes, so that a handler can use its own format.
+    """
     report = traceback.TracebackException.from_exception(error, compact=True)
     unescaped = list(report.format())
     _escape_notes(report)
@@ -99,12 +107,15 @@ def _escaped_traceback(error: BaseException) -> str | None:
 
 
 def _escape_notes(report: traceback.TracebackException) -> None:
-    """A traceback splits notes into lines, and shows the file of a SyntaxError like a frame."""
+    """Escape the notes of the exceptions in a report, and the file name of a SyntaxError.
+
+    A traceback would split notes into lines, and show that file like a frame.
+    """
     pending: list[Any] = [report]
     while pending:
-        if (one := pending.pop()) is not None:
-            if isinstance(getattr(one, "__notes__", None), list):
-                one.__notes__ = [printable(note) if isinstance(note, str) else note for note in one.__notes__]
-            if isinstance(getattr(one, "filename", None), str):
-                one.filename = printable(one.filename)
-            pending += one.__cause__, one.__context__, *(getattr(one, "exceptions", None) or ())
+        if (current := pending.pop()) is not None:
+            if isinstance(getattr(current, "__notes__", None), list):
+                current.__notes__ = [printable(note) if isinstance(note, str) else note for note in current.__notes__]
+            if isinstance(getattr(current, "filename", None), str):
+                current.filename = printable(current.filename)
+            pending += current.__cause__, current.__context__, *(getattr(current, "exceptions", None) or ())

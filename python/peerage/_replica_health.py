@@ -1,4 +1,4 @@
-"""Whether values that were set are safe, in one line for the dashboard, `peerage top` and `peerage status`."""
+"""Says in one line whether values that were set are safe, for the dashboard, `peerage top` and `peerage status`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 from .figures import REPLICA_STATS as STATS
 
 HORIZON_S = 900
-JOURNAL = ("off", "on", "filling", "other hosts", "not shared", "failing", "full")      # by journal_state
+JOURNAL = ("off", "on", "filling", "other hosts", "not shared", "failing", "full")      # indexed by `journal_state`
 WHY_AT_RISK = {
     "off": "there is no journal",
     "on": "a worker has no journal",
@@ -21,12 +21,15 @@ WHY_AT_RISK = {
 
 
 def total(workers: Sequence[Mapping[str, Any]]) -> dict[str, int]:
-    """The sums of their statistics, and the shortest horizon. Workers of older releases have none."""
-    found = {name: int(sum(one.get(name, 0) for one in workers)) for name in STATS}
-    found["horizon_seconds"] = int(min([HORIZON_S, *(one.get("horizon_seconds", HORIZON_S) for one in workers)]))
-    found["journal_state"] = int(max([0, *(one.get("journal_state", 0) for one in workers)]))
-    found["journal_durable"] = int(any(one.get("journal_durable") for one in workers))
-    found["hosts_missing"] = int(max([0, *(one.get("hosts_missing", 0) for one in workers)]))
+    """Combine the workers' statistics on replicas: sums of the counts, and the worst horizon and journal state.
+
+    Workers of older releases lack these statistics.
+    """
+    found = {name: int(sum(worker.get(name, 0) for worker in workers)) for name in STATS}
+    found["horizon_seconds"] = int(min([HORIZON_S, *(worker.get("horizon_seconds", HORIZON_S) for worker in workers)]))
+    found["journal_state"] = int(max([0, *(worker.get("journal_state", 0) for worker in workers)]))
+    found["journal_durable"] = int(any(worker.get("journal_durable") for worker in workers))
+    found["hosts_missing"] = int(max([0, *(worker.get("hosts_missing", 0) for worker in workers)]))
     return found
 
 
@@ -49,7 +52,7 @@ def missing_hosts(counts: Mapping[str, float]) -> str | None:
 
 
 def crash_cost(counts: Mapping[str, float]) -> str:
-    """What a crash of all workers would cost now."""
+    """Return a sentence that says what a crash of all workers would lose now."""
     if journal(counts) == "on" and not counts["sets_at_risk"]:
         limit = "" if counts["journal_durable"] else ", as long as the server's master lives"
         return f"A crash of all workers would lose no set value{limit}"
@@ -68,7 +71,10 @@ def loss(counts: Mapping[str, float]) -> str | None:
 
 
 def risk(counts: Mapping[str, float], workers: int) -> str | None:
-    """A single worker has no second replica, and nobody to be absent from."""
+    """Return a sentence that says why set values are at risk, or None.
+
+    With a single worker only the journal counts, because there is no second replica and no horizon to miss.
+    """
     if fault := journal_fault(counts):
         return fault.capitalize()
     if workers > 1 and counts["under_replicated"]:

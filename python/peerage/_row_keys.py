@@ -1,4 +1,4 @@
-"""The texts of arguments that may hold database rows (_values/rows). key_values.py writes everything else.
+"""Writes the key text of arguments that may hold database rows (_values/rows). key_values.py writes the rest.
 
 Rows stand only in the arguments that a caller has passed. So a default that is a row, a row in the place of an ignored
 argument, and the inputs of pages keep the keys that they have in earlier releases.
@@ -17,13 +17,13 @@ from ._values.rows.versions import Version
 from ._values.variants import VARIANT, UncachedError
 
 ROW = b"R="                     # begins the text of a row
-RELATED_IN_ALL_MAX = 10_000     # of all rows in one argument, each of which is read with its own
+RELATED_IN_ALL_MAX = 10_000     # the most related rows that all rows of one argument may have loaded together
 
 _ROW = re.compile(rb"[:/(,=]R=\(")
 
 
 def argument_text(value: Any) -> bytes:
-    """`key_values.text_in_python` for an argument."""
+    """Return the key text of an argument: as `key_values.text_in_python` does, but with support for rows."""
     kind: Any = type(value)
     model = model_of(kind)
     if model is None or model.is_record or hasattr(kind, "__cache_key__"):
@@ -32,36 +32,42 @@ def argument_text(value: Any) -> bytes:
 
 
 def identity_text(value: Any) -> bytes:
-    """`argument_text`, in which the rows that are records stand by their identity too."""
+    """Return the text that `argument_text` does, but represent rows that are records by table and primary key too."""
     return _ArgumentWriter(takes_fields=False).text(value)
 
 
 def has_row(text: bytes) -> bool:
-    """Does a row stand by its identity in the text of a call?"""
+    """Return whether the key text of a call has a row that is represented by its table and primary key."""
     return bool(_ROW.search(text))
 
 
 def lacks_fields(row: Any) -> bool:
-    """Is a row that is a record unable to load a field, so that it can't give the key that its fields would have?"""
+    """Return whether a row that is a record can't load one of its fields, so that its usual key is unknown."""
     writer = _ArgumentWriter()
     writer.text(row)
     return writer.lacks_fields
 
 
 def _identity(row: Any, model: Model) -> bytes:
-    """Even a row that runs uncached has one, which is all that an invalidation needs. A primary key of an unknown type
-    stands by its `str`, since the version tells such values apart."""
+    """Return the key text of a row's table and primary key.
+
+    Even a row whose calls run uncached has this identity, which is all that an invalidation needs. A primary key of an
+    unknown type is written as its `str`, since the version tells such values apart.
+    """
     identity = model.identity(row)
     return key_text(identity) or key_values.text(
         tuple(part if part is None or type(part) in key_values.SCALARS else str(part) for part in identity))
 
 
 class _NoFieldsError(Exception):
-    """The fields of a row have no key."""
+    """Signals that the fields of a row can't be written into a key."""
 
 
 class _ArgumentWriter(key_values.Writer):
-    """A row that is a record stands by its fields, if `takes_fields` and if they have a key."""
+    """Writes the key text of an argument with rows.
+
+    A row that is a record is represented by its fields, if `takes_fields` is set and the fields have a key.
+    """
 
     __slots__ = ("_records", "_related", "_takes_fields", "lacks_fields")
 
@@ -83,7 +89,10 @@ class _ArgumentWriter(key_values.Writer):
         return ROW + _identity(value, model) + VARIANT + self._version(value, model)
 
     def _write_fields(self, row: Any, model: Model) -> bytes:
-        """Empty if they have no key, as in a cycle of rows. Then the outermost row stands for all that it holds."""
+        """Return the key text of a row's fields, or b"" if they have no key, as in a cycle of rows.
+
+        The outermost row then represents all that it holds.
+        """
         if id(row) in self._records:
             raise _NoFieldsError
         is_outermost, before = not self._records, (self._bytes, self._values, set(self._open))
@@ -110,7 +119,10 @@ class _ArgumentWriter(key_values.Writer):
             raise _NoFieldsError
 
     def digest(self, record: Any, beside: dict[str, Any]) -> bytes:
-        """The safety net reads no related rows, but a version covers them."""
+        """Return the digest of a record's extra attributes.
+
+        For a row that the safety net can't read, return its version, which also covers related rows.
+        """
         model = model_of(type(record))
         if model is None:
             return super().digest(record, beside)

@@ -105,10 +105,11 @@ class Bus:
         must not change it. Inside a plain callback, `with` does not wait until the other workers know of the new
         subscriber."""
         if callback is None and lost is not None:
-            raise TypeError("lost= belongs to a callback: an iteration raises a LostError")
+            raise TypeError("lost= belongs to a callback, and none was given; pass one, or leave lost= out and catch the "
+                            "LostError that an iteration raises")
         if callback is not None and lost is None:
-            raise TypeError("a callback needs lost=, a function of the reason: it is called where messages may be "
-                            "missing")
+            raise TypeError("lost= is missing: a callback needs lost=, a function of the reason, which is called where "
+                            "messages may be missing")
         for function in (callback, lost):
             if function is not None:
                 checks.function("a callback is a function", function)
@@ -194,9 +195,10 @@ class Subscription:
     def __enter__(self) -> Subscription:
         self._check_new()
         if in_loop():
-            raise RuntimeError("on an event loop, use `async with` or `async for`")
+            raise RuntimeError("a plain `with` or `for` would block the event loop; use `async with` or `async for`")
         if any(map(inspect.iscoroutinefunction, (self._callback, self._lost))):
-            raise TypeError("a thread has no event loop for coroutine functions: give plain ones as callbacks")
+            raise TypeError("a callback is async, and a thread has no event loop to run it; pass plain functions, or "
+                            "subscribe with `async with`")
         self._node.ready()
         try:
             self._begin_here()

@@ -31,11 +31,15 @@ if TYPE_CHECKING:
     from typing_extensions import Unpack
 
     from ._batches.types import ById, CachedMany, ManyDecorator
-    from ._listing.search import Search
+    from ._listing.search import KeySearch
     from ._native import CachedFunction, ClassFunction
 
 UNSET: Any = object()
 NUMBER_MAX = 2**63 - 1
+# The keyword arguments that calls take besides the `Options`. Errors suggest them for misspelt names.
+CACHE_KEYWORDS = "name", "version", "vary", "copies", "transactions"
+CACHED_MANY_KEYWORDS = "channel", "ignore", "name", "version", "tags"
+CACHED_KEYWORDS = *CACHED_MANY_KEYWORDS, "at_owner", "around"
 P = ParamSpec("P")
 R = TypeVar("R")
 T = TypeVar("T")
@@ -79,7 +83,7 @@ class Cache:
     ) -> None:
         self._node, self.name = node, name
         self._names = Names(name, version, vary, copies)
-        self._options = check(options, STANDARD)
+        self._options = check(options, STANDARD, CACHE_KEYWORDS)
         self._terms = Terms(self._names, **self._options)
         self._terms.lookalike = ttl_lookalike(options, name=name)
         detours: object = ()
@@ -112,10 +116,10 @@ class Cache:
     def __repr__(self) -> str:
         return f"<peerage.Cache {self.name!r}>"
 
-    def _make_terms(self, changes: Options, template: str | None = None) -> Terms:
+    def _make_terms(self, changes: Options, keywords: Iterable[str], template: str | None = None) -> Terms:
         if not changes and template is None:
             return self._terms
-        terms = Terms(self._names, **check(changes, self._options))
+        terms = Terms(self._names, **check(changes, self._options, keywords))
         terms.usage, terms.transactions = self._usage, self._terms.transactions
         terms.lookalike = ttl_lookalike(changes, self._terms.lookalike, template=template)
         return terms
@@ -181,7 +185,7 @@ class Cache:
         if template is not None and not isinstance(template, str):
             raise TypeError(
                 f"cached takes a function, or a template of its key such as '{{name}}', not {checks.kind(template)}")
-        terms = self._make_terms(cast(Options, options), template)
+        terms = self._make_terms(cast(Options, options), CACHED_KEYWORDS, template)
         ignored = tuple(checks.several("parameters to ignore", ignore))
         tags = tuple(checks.several("tags", tags))
         if template is not None and terms.early_ms and at_owner is None and around is None:
@@ -225,7 +229,7 @@ class Cache:
             return self.cached_many(
                 channel=channel, ignore=ignore, name=name, version=version, tags=tags, **options)(template)
         refuse_unsupported({**self._options, **options})
-        terms = self._make_terms(options, template)
+        terms = self._make_terms(options, CACHED_MANY_KEYWORDS, template)
         ignored = tuple(checks.several("parameters to ignore", ignore))
         tags = tuple(checks.several("tags", tags))
         declared = Declaration(template, channel, ignored, tags, name, version)
@@ -265,8 +269,9 @@ class Cache:
     def _work(self, key: str | bytes, channel: str | bytes | None, loader: Callable[[], Any], options: Options) -> Work:
         checks.function("a loader is a function without arguments", loader)
         if options.get("early"):
-            raise ValueError("early needs a decorated function with at_owner=True")
-        return Work(self._make_terms(options), loader, tags=tuple(tags_for(key)), place=self._names.place(key, channel))
+            raise ValueError("early needs a decorated function with at_owner=True, so get_or_load can't use it; leave it out")
+        return Work(self._make_terms(options, ("channel",)), loader, tags=tuple(tags_for(key)),
+                    place=self._names.place(key, channel))
 
     # -- one key -------------------------------------------------------------------------------
 
@@ -314,7 +319,7 @@ class Cache:
         stale_ms = item.stale_ms if stale is UNSET else 0 if stale is None else to_ms(stale, "stale")
         if ttl_ms == FOREVER_MS and stale_ms:
             if stale is not UNSET:
-                raise ValueError("stale needs a ttl: without one, a value does not end")
+                raise ValueError("stale needs a ttl, and this value has none; pass ttl= too, or leave stale= out")
             stale_ms = 0
         return Item(item.key, item.value_type, item.content, ttl_ms, stale_ms, item.tags)
 
@@ -486,10 +491,10 @@ class Cache:
 
     # -- patterns --------------------------------------------------------------------------------
 
-    def _search(self, pattern: str | bytes, channel: str | bytes | None) -> Search:
-        from ._listing.search import Search
+    def _search(self, pattern: str | bytes, channel: str | bytes | None) -> KeySearch:
+        from ._listing.search import KeySearch
 
-        return Search(self._node, self._terms, pattern, channel)
+        return KeySearch(self._node, self._terms, pattern, channel)
 
     def iter_keys(self, pattern: str | bytes = "*", *, channel: str | bytes | None = None) -> Iterator[Any]:
         """The keys that match a pattern such as `user:*`, in no order, fetched a page at a time. They are bytes if the

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from . import checks, key_values, keys
 from ._config.environment import warn_once
 from ._native import key_text
+from ._suggestions import advice
 from ._values import variants
 from ._values.plain import SCALARS, WRITTEN
 from ._values.signatures import POSITIONAL, Outer, signature_of
@@ -125,10 +126,12 @@ class Signature:
         else:
             chosen = list(dict.fromkeys(n for _, n in template_parts(template, "key") if n))
             if not chosen and checks.is_duration(template):
-                raise TypeError(f"{self._called}(): a time to live is given as ttl={template!r}")
+                raise TypeError(f"{self._called}(): the first argument of cached is the template of the key, but "
+                                f"{template!r} is a duration; pass it as ttl={template!r}")
         self._check_known(*chosen, *ignore)
         if set(ignore) & set(chosen):
-            raise ValueError(f"{self._called}(): {sorted(set(ignore) & set(chosen))} are in the key")
+            raise ValueError(f"{self._called}(): {sorted(set(ignore) & set(chosen))} are in the key and in ignore=; "
+                             "take them out of one of the two")
         for name in self._parameters:
             if name not in chosen and name not in ignore:
                 raise TypeError(
@@ -141,11 +144,12 @@ class Signature:
         named = {name.partition(".")[0] for _, name in parts if name}
         self._check_known(*named)
         if any(self._parameters[name].kind in VARIABLE for name in named):
-            raise ValueError(f"{self._called}(): a {what} is made of single arguments")
+            raise ValueError(f"{self._called}(): the {what} names *args or **kwargs; name only single arguments")
         if named - set(self._chosen):
             raise ValueError(
                 f"{self._called}(): {sorted(named - set(self._chosen))} stand in the {what} but not in "
-                f"the key: one key would have several {'owners' if what == 'channel' else 'tags'}")
+                f"the key: one key would have several {'owners' if what == 'channel' else 'tags'}. "
+                "Put them into the key too")
         return parts
 
     def _check_known(self, *names: str) -> None:
@@ -153,7 +157,8 @@ class Signature:
             if name in self._supplied:
                 raise ValueError(f"{self._called}(): a decorator supplies {name!r}, so put `cached` below that one")
             if name not in self._parameters:
-                raise ValueError(f"{self._called}() has no parameter {checks.shown(name)}")
+                raise ValueError(f"{self._called}() has no parameter {checks.shown(name)}"
+                                 + advice(name, self._parameters, "its parameters"))
 
     def _plan(self) -> tuple[Any, ...]:
         ordered = sorted(self._parameters.values(), key=lambda p: p.kind in VARIABLE)
@@ -407,7 +412,8 @@ class Signature:
                         return args, kwargs
         except Exception:
             pass
-        raise ValueError(f"{checks.shown(key)} does not say which call of {self._called}() it is")
+        raise ValueError(f"{checks.shown(key)} does not say which call of {self._called}() it is; "
+                         "name the call by its arguments")
 
     def _call(self, given: dict[str, Any], omitted: list[str]) -> Arguments:
         """A decorator may supply what the caller has left out, so it is left out again."""
@@ -452,16 +458,17 @@ def _standard(parameter: Parameter) -> Any:
 def template_parts(template: str, what: str) -> list[tuple[str, str]]:
     """[(literal, field or "")] of a template. A field is a parameter's name, to which a tag may add attributes."""
     if not isinstance(template, str):
-        raise TypeError(f"{what}: a template such as '{{name}}', not {checks.kind(template)}")
+        raise TypeError(f"{what}: pass a template such as '{{name}}', not {checks.kind(template)}")
     parts: list[tuple[str, str]] = []
     try:
         parsed = list(string.Formatter().parse(template))
     except ValueError as error:
-        raise ValueError(f"{what} {checks.shown(template)}: {error}") from None
+        raise ValueError(f"{what} {checks.shown(template)}: {error}; write a field as {{name}}, and double other braces") from None
     for literal, name, spec, conversion in parsed:
         if name is not None and (not _is_field(name, what) or spec or conversion):
             raise ValueError(
-                f"{what} {checks.shown(template)}: fields are plain names of parameters{FURTHER_FIELDS[what]}")
+                f"{what} {checks.shown(template)} has a field that is not allowed; use plain names of parameters"
+                + FURTHER_FIELDS[what])
         parts.append((literal, name or ""))
     return parts
 

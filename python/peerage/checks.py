@@ -39,9 +39,9 @@ def shown(value: Any) -> str:
 def encoded(what: str, value: str | bytes) -> bytes:
     """Clients may send lone surrogates, so these must be no error."""
     if not isinstance(value, (str, bytes)):
-        raise TypeError(f"{what} is str or bytes, not {kind(value)}")
+        raise TypeError(f"{what} is str or bytes, not {kind(value)}; convert it first")
     if len(value) > KEY_TEXT_MAX:
-        raise TooBigError(f"too big: {what} has more than {KEY_TEXT_MAX >> 20} MiB")
+        raise TooBigError(f"too big: {what} has more than {KEY_TEXT_MAX >> 20} MiB; pass a shorter one")
     return value.encode("utf-8", "surrogatepass") if isinstance(value, str) else value
 
 
@@ -50,17 +50,17 @@ def bounded(what: str, value: str | bytes, most: int, prefix: bytes = b"") -> by
     raw = prefix + encoded(what, value[: most + 1] if isinstance(value, (str, bytes)) else value)
     if len(raw) > most:
         counted = f", with its prefix {shown(prefix.decode(errors='replace'))}" if prefix else ""
-        raise TooBigError(f"too big: {what} has at most {most:,} bytes{counted}")
+        raise TooBigError(f"too big: {what} has at most {most:,} bytes{counted}; pass a shorter one")
     return raw
 
 
 def name(what: str, value: Any, most: int = KEY_TEXT_MAX) -> bytes:
     if not isinstance(value, str):
-        raise TypeError(f"{what} has a name, a str, not {kind(value)}")
+        raise TypeError(f"wrong type of name: {what} has a name, a str, not {kind(value)}")
     if not value:
-        raise ValueError(f"{what} has a name, not an empty one")
+        raise ValueError(f"{what} needs a name, not an empty one; pass at least one character")
     if most < KEY_TEXT_MAX and len(encoded(what, value[: most + 1])) > most:
-        raise ValueError(f"{what} has a name of at most {most} bytes: {shown(value)}")
+        raise ValueError(f"{what} has a name of at most {most} bytes: {shown(value)} is too long; shorten it")
     return encoded(f"the name of {what}", value)
 
 
@@ -68,24 +68,24 @@ def readable(what: str, value: Any) -> str:
     """A name that other programs store as text."""
     raw = name(what, value)
     if b"\0" in raw or raw.decode("utf-8", "ignore") != value:
-        raise ValueError(f"{what} has a name in UTF-8, without NUL, not {shown(value)}")
+        raise ValueError(f"{what} needs a name in UTF-8, without NUL, not {shown(value)}")
     return str(value)
 
 
 def function(what: str, value: Any) -> None:
     if not callable(value):
-        raise TypeError(f"{what}, not {kind(value)}")
+        raise TypeError(f"{what}, not {kind(value)}; pass something that can be called")
 
 
 def mapping(what: str, value: Any) -> None:
     if not isinstance(value, Mapping):
-        raise TypeError(f"{what}, such as a dict, not {kind(value)}")
+        raise TypeError(f"{what}, such as a dict, not {kind(value)}; pass a mapping")
 
 
 def several(what: str, value: Any) -> Any:
     """Refuse a single text: iterating over it would give its characters."""
     if isinstance(value, (str, bytes)) or not isinstance(value, Iterable):
-        raise TypeError(f"several {what}, such as a list, not one {kind(value)}")
+        raise TypeError(f"pass several {what}, such as a list, not one {kind(value)}")
     return value
 
 
@@ -149,7 +149,7 @@ def reads_as_duration(text: str) -> bool:
 
 def _read_seconds(what: str, text: str) -> float:
     if len(text) > DURATION_CHARS_MAX:
-        raise ValueError(f"{what}: a duration has at most {DURATION_CHARS_MAX} characters, not {len(text):,}")
+        raise ValueError(f"{what}: the duration has {len(text):,} characters; pass at most {DURATION_CHARS_MAX}")
     parts = text.strip()
     if parts.replace(".", "", 1).isdigit():
         parts += "s"

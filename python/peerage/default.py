@@ -14,6 +14,7 @@ from collections.abc import Callable
 from datetime import tzinfo
 from typing import TYPE_CHECKING, Any
 
+from ._suggestions import suggests_keywords
 from .asking import Report
 from .cache import Cache
 from .checks import Seconds
@@ -64,16 +65,19 @@ def cache(
 vars(cache).update(Cache=Cache, Report=Report, KEY_BYTES_MAX=KEY_BYTES_MAX, CHANNEL_BYTES_MAX=CHANNEL_BYTES_MAX)
 
 
+@suggests_keywords
 def counter(name: str, *, window: Seconds = 60.0) -> Counter:
     """The counter of this name, summed over all workers. `Peers.counter` explains the parameters."""
     return get_peers().counter(name, window=window)
 
 
+@suggests_keywords
 def lease(name: str, *, best_effort: bool = False) -> Lease:
     """Work of this name is done by one worker at a time. `Peers.lease` explains the parameters."""
     return get_peers().lease(name, best_effort=best_effort)
 
 
+@suggests_keywords
 def every(
     interval: Seconds, *, offset: Seconds = 0.0, name: str | None = None, grace: Seconds = "1h", best_effort: bool = False
 ) -> Callable[[F], F]:
@@ -81,6 +85,7 @@ def every(
     return get_peers().every(interval, offset=offset, name=name, grace=grace, best_effort=best_effort)
 
 
+@suggests_keywords
 def cron(
     expression: str, *, tz: str | tzinfo = "UTC", name: str | None = None, grace: Seconds = "1h", best_effort: bool = False
 ) -> Callable[[F], F]:
@@ -88,6 +93,7 @@ def cron(
     return get_peers().cron(expression, tz=tz, name=name, grace=grace, best_effort=best_effort)
 
 
+@suggests_keywords
 def once(name: str, *, ttl: Seconds) -> Once:
     """Codes that work once, and things that only the first caller may do. They end after `ttl`."""
     return get_peers().once(name, ttl=ttl)
@@ -98,6 +104,7 @@ def bus(name: str) -> Bus:
     return get_peers().bus(name)
 
 
+@suggests_keywords
 def presence(
     name: str, *, linger: Seconds | None = None, on_change: Callable[[str, Any, bool], Any] | None = None
 ) -> Presence:
@@ -105,6 +112,7 @@ def presence(
     return get_peers().presence(name, linger=linger, on_change=on_change)
 
 
+@suggests_keywords
 def owned(name: str, names: Names, *, best_effort: bool = False) -> Owned:
     """A set of names that have one worker each. `Peers.owned` explains the parameters."""
     return get_peers().owned(name, names, best_effort=best_effort)

@@ -22,7 +22,7 @@ from ._values.plain import FROZENDICT, zone_name
 from ._values.variants import VARIANT, UncachedError
 
 if TYPE_CHECKING:
-    from ._safety_net.held import Reader
+    from ._safety_net.held import HeldReader
 
 VALUES_MAX = 1 << 20        # in one argument
 SORTED_BYTES_MAX = 1 << 20  # of an argument whose sets and dicts are put in order for a tag or channel
@@ -153,7 +153,7 @@ class Writer:
         self._bytes = self._values = 0
         self._infers = infers
         self._open: set[int] = set()        # the ids of the values around the present one
-        self._reader: Reader | None = None
+        self._reader: HeldReader | None = None
         self._seen: dict[int, tuple[bytes, int, Any]] = {}      # by id: its text, how many values it has, and itself
         self._large = 0                     # the id of the only long text among these
         self._names: dict[type, bytes] = {}
@@ -194,7 +194,7 @@ class Writer:
             self._values += values
             return found
         if id(value) in self._open:
-            raise TypeError(f"a {checks.kind(value)} contains itself")
+            raise TypeError(f"a {checks.kind(value)} contains itself; pass a value without a cycle")
         before = self._values
         self._open.add(id(value))
         found = self._write_composite(value)
@@ -256,9 +256,9 @@ class Writer:
         return class_digest(cls)
 
     def digest(self, record: Any, beside: dict[str, Any]) -> bytes:
-        from ._safety_net.held import Reader
+        from ._safety_net.held import HeldReader
 
-        self._reader = self._reader or Reader(VALUES_MAX)
+        self._reader = self._reader or HeldReader(VALUES_MAX)
         return self._reader.digest(record, beside)
 
     def _write_each(self, members: Iterable[Any], count: int) -> Iterator[bytes]:
@@ -285,7 +285,8 @@ def _check_name(kind: Any, missing: Any) -> None:
     in another class or a function, `Box[int]`, and Python's own."""
     name = kind.__qualname__
     if _is_checked(kind) and getattr(sys.modules.get(kind.__module__), name, missing) is not kind:
-        raise TypeError(f"the class {name} must be found by this name in its module {kind.__module__}")
+        raise TypeError(f"the class {name} must be found by this name in its module {kind.__module__}, and is not; "
+                        "give it a name of its own there")
 
 
 def _is_checked(kind: type) -> bool:

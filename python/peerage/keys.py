@@ -92,7 +92,8 @@ def named(what: str, name: str, version: int | str | None) -> bytes:
         found += b"(" + escaped(str(version)[:NAME_BYTES_MAX]) + b")"
     if len(found) > NAME_BYTES_MAX:
         counted = "as it is quoted in keys" if version is None else "with its version"
-        raise ValueError(f"{what} has a name of at most {NAME_BYTES_MAX} bytes: {checks.shown(name)}, {counted}")
+        raise ValueError(f"{what} has a name of at most {NAME_BYTES_MAX} bytes: {checks.shown(name)} is too long "
+                         f"{counted}; shorten it")
     return found
 
 
@@ -144,7 +145,7 @@ class Names:
             return key
         raw = checks.encoded("a key", key)
         if not raw:
-            raise ValueError("a key is not empty")
+            raise ValueError("the key is empty; pass at least one character")
         whole = self.prefix + b"=" + raw
         # If something follows the raw key, `/` stands in front of it, not `=`. So no other raw key can look
         # the same.
@@ -180,7 +181,7 @@ class Names:
             return b""
         found = dict.fromkeys(self.tag(tag) for tag in checks.several("tags", tags))
         if len(found) > TAGS_MAX:
-            raise ValueError(f"a value has at most {TAGS_MAX} tags, not {len(found)}")
+            raise ValueError(f"the value has too many tags; pass at most {TAGS_MAX} tags, not {len(found)}")
         return b",".join(found)
 
 
@@ -193,7 +194,7 @@ def channel_name(channel: str | bytes) -> bytes:
     """A channel as it travels."""
     raw = checks.encoded("a channel", channel)
     if not raw:
-        raise ValueError("a channel is not empty")
+        raise ValueError("the channel is empty; pass at least one character")
     return shortened(raw, CHANNEL_BYTES_MAX)
 
 

@@ -37,7 +37,7 @@ class Registry:
         old = self._functions.get(prefix)
         if old is not None and old.origin != function.origin:
             raise ValueError(
-                f"two functions named {checks.shown(function.name)} in one cache; use name=")
+                f"there are two functions named {checks.shown(function.name)} in one cache; use name= to tell them apart")
         self._functions[prefix] = function
         self._versions.setdefault(without_versions(prefix), set()).add(prefix)
         self._tell(function)

@@ -327,7 +327,7 @@ class Node:
     def check_open(self) -> None:
         self._check_fork()
         if self._closed:
-            raise ClosedError("the peer layer is closed")
+            raise ClosedError("the peer layer is closed; make this call before close(), or call configure() to use it again")
 
     # -- ending ----------------------------------------------------------------------------------
 

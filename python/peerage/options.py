@@ -7,6 +7,7 @@ from typing import Any, TypedDict
 
 from . import checks
 from ._compat import warn
+from ._suggestions import advice
 from .checks import Seconds
 
 
@@ -48,15 +49,16 @@ STANDARD: dict[str, Any] = {
 }  # fmt: skip
 
 
-def check(given: Options, standard: dict[str, Any]) -> dict[str, Any]:
-    """All options, with times as seconds: those that are given, and `standard` for the rest."""
+def check(given: Options, standard: dict[str, Any], keywords: Iterable[str] = ()) -> dict[str, Any]:
+    """All options, with times as seconds: those that are given, and `standard` for the rest. `keywords` are the call's
+    other keyword arguments, which a misspelt name may mean too."""
     found = dict(standard)
     for name, value in given.items():
         if name not in STANDARD:
             if name == "raises":
                 warn("raises=", "leave it out, since every exception keeps its class")
                 continue
-            raise TypeError(f"there is no option {checks.shown(name)}")
+            raise TypeError(f"there is no option {checks.shown(name)}" + advice(name, [*STANDARD, *keywords], "the options"))
         if name == "expected":
             found[name] = _exception_classes(value)
             continue

@@ -14,7 +14,8 @@ from . import _native, checks, settings
 from ._compat import OldAttribute, module_names, warn
 from ._compat.renamed import STATISTICS
 from ._config import environment
-from .cache import Cache
+from ._suggestions import suggests_keywords
+from .cache import Cache, is_property
 from .checks import Seconds
 from .functions import Definition
 from .keys import Key, Vary, channel_name
@@ -190,6 +191,9 @@ class Peers:
           nothing that was made of uncommitted rows, and invalidations happen again after the commit. Each declaration
           of this name must say the same.
         - For the other options see `Options`."""
+        if not isinstance(name, str) and (callable(name) or isinstance(name, classmethod) or is_property(name)):
+            raise TypeError("cache() makes a cache, and is no decorator; write `cache = peerage.cache(...)`, and decorate "
+                            "with `@cache.cached`")
         if not isinstance(transactions, bool):
             raise TypeError(f"transactions: True or False, not {checks.kind(transactions)}")
         made = Cache(self._node, name, version, vary, copies, options, transactions)
@@ -206,6 +210,7 @@ class Peers:
                              "Declare it once, and import it where you need it")
         self._with_transactions.add(made.name)
 
+    @suggests_keywords
     def counter(self, name: str, *, window: Seconds = 60.0) -> Counter:
         """A counter that is summed over all nodes, and begins anew with each window of time. The same name and window
         are the same counts."""
@@ -222,6 +227,7 @@ class Peers:
 
     # -- what must happen once -------------------------------------------------------------------
 
+    @suggests_keywords
     def lease(self, name: str, *, best_effort: bool = False) -> Lease:
         """Work of this name is done by one worker at a time. `PEER_ARBITER` says who decides. If nobody does, `hold`
         raises a SettingError. With `best_effort=True` the workers decide: while they can't reach each other, each side may
@@ -230,6 +236,7 @@ class Peers:
 
         return Lease(self._leases, name, best_effort)
 
+    @suggests_keywords
     def every(
         self, interval: Seconds, *, offset: Seconds = 0.0, name: str | None = None, grace: Seconds = "1h",
         best_effort: bool = False,
@@ -254,6 +261,7 @@ class Peers:
 
         return self._schedules.decorator(Interval(interval, offset), name, grace, best_effort)
 
+    @suggests_keywords
     def cron(
         self, expression: str, *, tz: str | tzinfo = "UTC", name: str | None = None, grace: Seconds = "1h",
         best_effort: bool = False,
@@ -268,6 +276,7 @@ class Peers:
 
         return self._schedules.decorator(Cron(expression, tz), name, grace, best_effort)
 
+    @suggests_keywords
     def owned(self, name: str, names: Names, *, best_effort: bool = False) -> Owned:
         """A set of names that have one worker each. Their work runs there, and requests for them are answered there,
         whichever worker gets them.
@@ -279,6 +288,7 @@ class Peers:
 
         return Owned(self._node, self._leases, self._relays, name, names, best_effort)
 
+    @suggests_keywords
     def once(self, name: str, *, ttl: Seconds) -> Once:
         """Codes that work once, and things that only the first caller may do. They end after `ttl`."""
         from .leases.once import Once
@@ -293,6 +303,7 @@ class Peers:
 
         return Bus(self._node, name)
 
+    @suggests_keywords
     def presence(
         self, name: str, *, linger: Seconds | None = None, on_change: Callable[[str, Any, bool], Any] | None = None
     ) -> Presence:
@@ -377,7 +388,7 @@ class Peers:
         if isinstance(getattr(key, "definition", None), Definition):
             key = key.key(*args, **kwargs)
         elif args or kwargs or not isinstance(key, Key):
-            raise TypeError("explain takes a decorated function and its arguments, or a Key")
+            raise TypeError(f"explain can't use this {checks.kind(key)}; pass a decorated function and its arguments, or a Key alone")
         self._node.ready()
         return locate(self._node, key, channel)
 

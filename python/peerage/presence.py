@@ -73,7 +73,7 @@ class Here:
     def update(self, about: Any) -> None:
         """Change what others see in `Holder.about`. A RuntimeError outside of `with` and `async with`."""
         if not self._number:
-            raise RuntimeError("it is not there: use it inside `with` or `async with`")
+            raise RuntimeError("update() was called while this connection is not present; use it inside `with` or `async with`")
         self._about = about
         self._tell()
 
@@ -108,7 +108,7 @@ class Here:
 
     def __enter__(self) -> Here:
         if in_loop():
-            raise RuntimeError("on an event loop, use `async with`")
+            raise RuntimeError("a plain `with` would block the event loop; use `async with`")
         self._node.ready()
         if self._mail is not None:
             self._mail.__enter__()
@@ -145,7 +145,7 @@ class Presence:
         if on_change is not None:
             checks.function("on_change is a function of a key, an id, and whether it has come", on_change)
             if inspect.iscoroutinefunction(on_change):
-                raise TypeError("on_change runs in a thread without an event loop: give a plain function")
+                raise TypeError("on_change is async, but runs in a thread without an event loop; pass a plain function")
             node.at_start((self._prefix, on_change), _watch, node, self._prefix, on_change)
 
     def __repr__(self) -> str:
@@ -225,7 +225,7 @@ class Presence:
         """One connection of this id, each in turn. An UnreachableError if it has none."""
         found = self.holders(key, id)
         if not found:
-            raise _native.UnreachableError(f"{checks.shown(id)} is not there")
+            raise _native.UnreachableError(f"{checks.shown(id)} is not there: it has no connection under this key")
         return found[next(_turns) % len(found)]
 
     def _place(self, key: str | bytes) -> bytes:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from . import checks
 from ._compat import module_names, renamed
 from ._native import SettingError
+from ._suggestions import did_you_mean
 from .checks import line, shown
 
 FLAGS = {"true": True, "1": True, "yes": True, "on": True,
@@ -283,7 +284,7 @@ def check(given: Mapping[str, Any]) -> dict[str, Any]:
     for keyword, value in renamed.translate(given, renamed.KEYWORDS).items():
         setting = BY_KEYWORD.get(keyword)
         if setting is None:
-            raise TypeError(f"Peers() got an unexpected setting {shown(keyword)}")
+            raise TypeError(f"Peers() got an unexpected setting {shown(keyword)}" + _advice(keyword))
         if value is None:
             continue
         try:
@@ -297,6 +298,11 @@ def check(given: Mapping[str, Any]) -> dict[str, Any]:
             raise SettingError("PEER_SECRET_FILE: got PEER_SECRET as well, takes only one of the two")
         checked["secret"] = checked.pop("secret_file")
     return checked
+
+
+def _advice(keyword: str) -> str:
+    """Suggest a setting for an unknown keyword, which may be spelt like the variable."""
+    return did_you_mean(keyword.lower().removeprefix("peer_"), [*BY_KEYWORD, "observer"]) or "; see docs/SETTINGS.md"
 
 
 def native_options(settings: Mapping[str, Any], observer: bool) -> dict[str, Any]:

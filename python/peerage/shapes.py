@@ -169,7 +169,7 @@ def pack(name: str, value: Any) -> Packed:
     if made_by.__name__ != "__newobj__" or items != [None, None] or lost:
         raise TypeError(
             f"a value of type {type(value).__name__} can't be shared as it is: its class has a way of its own "
-            "to be pickled")
+            "to be pickled; return plain values, or pass pickle=True")
     if type(state) is dict and "_sa_instance_state" in state.get("__dict__", state):
         raise TypeError(f"a value of type {type(value).__name__} can't be shared as it is: {ROW_CURE}")
     if type(state) is dict and "__orig_class__" in state:       # `Box[int](1)` notes how it was made
@@ -249,7 +249,7 @@ class Builders(dict[str, Builder]):
         for returned in list(_unread):
             returned.read()
         if name not in self:
-            raise LookupError(f"no cached function here returns such a class: {name}")
+            raise LookupError(f"no cached function here returns such a class: {name}; name it in a return annotation")
         return self[name]
 
 

@@ -78,7 +78,7 @@ class Loaded(Generic[T]):
         if also is not None:
             checks.mapping("also: keys and their values", also)
             if len(also) > ALSO_MAX:
-                raise ValueError(f"also: at most {ALSO_MAX} entries, not {len(also)}")
+                raise ValueError(f"also: at most {ALSO_MAX} entries, not {len(also)}; return fewer")
         to_ttl_ms(ttl)
         to_ms(stale, "stale")
         self.value = value
@@ -114,11 +114,12 @@ class Terms:
             ("jitter", jitter), ("stale", stale), ("negative_ttl", negative_ttl), ("early", early),
         ):  # fmt: skip
             if not value >= 0:
-                raise ValueError(f"{what}: seconds, not negative, not {checks.shown(value)}")
+                raise ValueError(f"{what}: seconds, not negative, not {checks.shown(value)}; pass 0 or more")
         if ttl is None and (jitter or early or stale):
-            raise ValueError("jitter, early and stale need a ttl: without one, a value does not end")
+            raise ValueError("jitter, early and stale need a ttl, and none is set; pass ttl= too, or leave them out")
         if ttl is not None and max(jitter, early) >= ttl:
-            raise ValueError("jitter and early are parts of the ttl, and must be less than it")
+            raise ValueError(f"jitter and early are parts of the ttl, and must be less than it, but {max(jitter, early):g} s "
+                             f"is not less than {ttl:g} s; lower them, or raise the ttl")
         for what, value in (("pickle", pickle), ("readonly", readonly)):
             if not isinstance(value, bool):
                 raise TypeError(f"{what}: True or False, not {checks.kind(value)}")

@@ -436,7 +436,7 @@ def test_a_channel_must_be_text_or_bytes(channel):
 
 
 def test_an_empty_channel_cannot_be_invalidated():
-    with pytest.raises(ValueError, match="a channel is not empty"):
+    with pytest.raises(ValueError, match="the channel is empty"):
         peerage.Peers().cache("c", ttl=1).invalidate_channel("")
 
 

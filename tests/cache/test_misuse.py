@@ -242,7 +242,7 @@ def test_an_error_made_with_a_number_reaches_its_caller(peers):
     (lambda c, p: p.cache("other", version=1.5), TypeError, "version: a number or a text, not float"),
     (lambda c, p: p.cache("n" * 256), ValueError, "a cache has a name of at most 255 bytes: 'nnn"),
     (lambda c, p: p.cache([]), TypeError, "a cache has a name, a str, not list"),
-    (lambda c, p: p.cache(""), ValueError, "a cache has a name, not an empty one"),
+    (lambda c, p: p.cache(""), ValueError, "a cache needs a name, not an empty one"),
     (lambda c, p: c.cached("{x}", name=5)(one), TypeError, "a function has a name, a str, not int"),
     (lambda c, p: c.cached("{x}", ignore=5), TypeError, "several parameters to ignore, .* one int"),
     (lambda c, p: c.cached("{x}")(5), TypeError, r"cached\(\) decorates a function, not int"),
@@ -284,7 +284,7 @@ def test_an_empty_channel_means_no_channel(peers, channel):
         assert asyncio.run(_awaited(cache.aget(key, channel=channel))) == b"v"
     assert cache.get("nowhere", channel=channel) is None
     assert cache.cached("{x}", channel="{x}")(one)("") == b"v"
-    with pytest.raises(ValueError, match="a channel is not empty"):
+    with pytest.raises(ValueError, match="the channel is empty"):
         cache.invalidate_channel(b"")
 
 

@@ -62,10 +62,10 @@ def test_each_key_is_listed_once_while_the_table_grows_and_shrinks(cache):
 
 def test_pages_stay_short_where_nothing_is_left_to_list(peers, cache):
     cache.set_many(KEYS)
-    found = list(pages.read(peers._node, pages.HERE, pages.Request(b"other", None, True)))
+    found = list(pages.read(peers._node, pages.HERE, pages.ListRequest(b"other", None, True)))
     assert len(found) >= 3 and not any(found)
     cache.clear()       # the sweep frees these entries too, so the number of pages varies
-    assert not any(pages.read(peers._node, pages.HERE, pages.Request(b"", None, True)))
+    assert not any(pages.read(peers._node, pages.HERE, pages.ListRequest(b"", None, True)))
 
 
 def test_long_keys_match_by_their_beginning(cache, caplog):

@@ -1,4 +1,4 @@
-"""What programs of earlier releases need. docs/UPGRADING.md tells users what to write instead.
+"""Keeps programs of earlier releases working. docs/UPGRADING.md tells users what to write instead.
 
 An old name stands in the module or class that had it, and uses the helpers here.
 
@@ -19,7 +19,7 @@ from typing import Any
 
 
 def warn(old: str, advice: str) -> None:
-    """A DeprecationWarning for the application's line, however many of our frames lie between."""
+    """Issue a DeprecationWarning that points to the application's line, however many of our frames lie between."""
     frame, level = inspect.currentframe(), 1
     while frame is not None and frame.f_globals.get("__name__", "").partition(".")[0] == "peerage":
         frame, level = frame.f_back, level + 1
@@ -27,7 +27,7 @@ def warn(old: str, advice: str) -> None:
 
 
 class OldAttribute:
-    """Warns when it is read. Unlike a property, it yields to an attribute that a subclass sets."""
+    """Provides a deprecated attribute that warns when it is read. Unlike a property, it lets a subclass set its own."""
 
     def __init__(self, successor: str, read: Callable[[Any], Any]) -> None:
         self._successor, self._read = successor, read
@@ -43,8 +43,11 @@ class OldAttribute:
 
 
 def module_names(module: str, /, *submodules: str, **old: tuple[str, str]) -> Callable[[str], Any]:
-    """A `__getattr__` for a module. `submodules` were attributes without an import of their own. Each `old` name has
-    the place of its value, as `module:name`, and what to use instead."""
+    """Return a module's `__getattr__` that serves deprecated names.
+
+    `submodules` were attributes without an import of their own. Each `old` name has the place of its value, as
+    `module:name`, and what to use instead.
+    """
 
     def find(name: str) -> Any:
         if name in submodules:

@@ -1,4 +1,4 @@
-"""How the arbiter read its URL up to 0.3.0: by redis-py, which has no limits of length and takes more spellings."""
+"""Reads the arbiter's URL as releases up to 0.3.0 did: by redis-py, which has no length limits and takes more forms."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Reading(NamedTuple):
 
 
 def former_reading(url: str, redis: Any) -> Reading | None:
-    """None if those releases refused the URL."""
+    """Return the URL as releases up to 0.3.0 read it, or None if they refused it."""
     try:
         read = _read(re.sub("^valkey", "redis", url), redis)
         redis.ConnectionPool(**read.options).make_connection()      # connects to nothing
@@ -37,5 +37,5 @@ def _read(url: str, redis: Any) -> Reading:
         return Reading(options, sentinels, unquote(service), login)
     parts = urlsplit(url)
     if parts.scheme != "unix" and "@" in parts.path + parts.fragment + parts.query.partition("=")[0]:
-        raise ValueError("a piece of the password would be taken for the address")
+        raise ValueError("a piece of the password would be taken for the address; percent-encode the password")
     return Reading(redis.connection.parse_url(url), [], "", {})

@@ -1,4 +1,4 @@
-"""Settings and statistics that have another name now: the old name, and today's."""
+"""Maps the old names of settings and statistics to their current names."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ STATISTICS: dict[str, str | None] = {
 
 
 def translate(given: Mapping[str, T], names: Mapping[str, str]) -> dict[str, T]:
-    """The settings under today's names. If both names are given, today's wins."""
+    """Return the settings under their current names, and warn of old ones. If both are given, the current name wins."""
     found = dict(given)
     for old, new in names.items():
         if old in found:

@@ -1,2 +1,4 @@
-"""Where settings come from: the environment, which the application shares, and env files. `settings.py` lists the
-settings and checks their values."""
+"""Reads settings from the environment, which the application shares, and from env files.
+
+`settings.py` lists the settings and checks their values.
+"""

@@ -18,7 +18,7 @@ _ESCAPES = {"n": "\n", "t": "\t", "\n": "", '"': '"', "\\": "\\", "$": "$", "`":
 
 
 class EnvFileError(ValueError):
-    """Names the wrong line by its number alone, because its text may be a secret."""
+    """Reports a wrong line of an env file. It gives only the line's number, because the text may be a secret."""
 
     def __init__(self, path: str, before: str, problem: str) -> None:
         number = before.count("\n") + 1
@@ -26,7 +26,7 @@ class EnvFileError(ValueError):
 
 
 def read(path: str) -> dict[str, str]:
-    """The variables of the file. Raises EnvFileError or OSError."""
+    """Return the variables of the file. Raise EnvFileError or OSError if it can't be read."""
     text = _decode(path) + "\n"
     variables, at = {}, 0
     while at < len(text):
@@ -35,10 +35,11 @@ def read(path: str) -> dict[str, str]:
             continue
         name = _NAME.match(text, at)
         if name is None:
-            raise EnvFileError(path, text[:at], "is not NAME=value")
+            raise EnvFileError(path, text[:at], "is not NAME=value; correct it, or begin it with #")
         value = _value(text, name.end())
         if value is None:
-            raise EnvFileError(path, text[:at], "has an unclosed or typographic quote, or text after the closing one")
+            raise EnvFileError(path, text[:at], "has an unclosed or typographic quote, or text after the closing one; "
+                                                "put the whole value between straight quotes")
         variables[name[1]], at = value
     return variables
 
@@ -49,14 +50,15 @@ def _decode(path: str) -> str:
     try:
         text = re.sub(r"\r\n?", "\n", raw.decode(encoding))
     except UnicodeDecodeError as error:
-        raise EnvFileError(path, raw[: error.start].decode(encoding), f"is not {encoding}") from None
+        before = raw[: error.start].decode(encoding)
+        raise EnvFileError(path, before, f"is not {encoding}; save the file as UTF-8") from None
     if control := _CONTROL.search(text):
-        raise EnvFileError(path, text[: control.start()], "has a control character")
+        raise EnvFileError(path, text[: control.start()], "has a control character; remove it")
     return re.sub(r"(?m)^\ufeff", "", text)     # concatenated files have several byte order marks
 
 
 def _value(text: str, at: int) -> tuple[str, int] | None:
-    """The value that starts here, and where the next line starts. None: its quotes are wrong."""
+    """Return the value that starts at `at`, and where the next line starts. Return None if its quotes are wrong."""
     if quoted := _QUOTED.match(text, at):
         if quoted[1] is not None:
             return quoted[1], quoted.end()

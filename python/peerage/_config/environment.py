@@ -20,9 +20,10 @@ from .._compat import renamed
 
 log = logging.getLogger("peerage")
 
-OF_DEPLOY = {"PEER_BIND", "PEER_CIDR", "PEER_DOCKER_SUBNET", "PEER_PORT_LAST"}      # deploy/ passes them to workers
+# The scripts in deploy/ pass these variables to workers. They are no settings, and no misspellings either.
+DEPLOY_VARIABLES = {"PEER_BIND", "PEER_CIDR", "PEER_DOCKER_SUBNET", "PEER_PORT_LAST"}
 PATHS = {"PEER_HOLDER", "PEER_SECRET_FILE", "PEER_STATE_DIR"}
-# These take effect without the peer layer, and no other program has such names.
+# Variables with these prefixes take effect without the peer layer, and no other program has such names.
 ALWAYS_OURS = ("ENABLE_PEERS", "PEER_ARBITER", "PEER_CACHE_", "PEER_LEASE_", "PEER_LOAD_", "PEER_REDIS_", "PEER_STATE_")
 
 
@@ -32,7 +33,7 @@ def warn_once(text: str) -> None:
 
 
 def variables(env: Mapping[str, Any] | None) -> dict[str, settings.Hidden]:
-    """The variables that are set, hidden from tracebacks. An empty one counts as unset."""
+    """Return the variables that are set, with their values hidden from tracebacks. An empty one counts as unset."""
     env = os.environ if env is None else env
     checks.mapping("env: variables and their values", env)
     found = {name: settings.Hidden(value if name in PATHS else as_utf8(value))
@@ -41,7 +42,10 @@ def variables(env: Mapping[str, Any] | None) -> dict[str, settings.Hidden]:
 
 
 def as_utf8(value: Any) -> Any:
-    """In an ASCII locale, Python gives surrogates for the bytes of an accent. Only a path needs them like that."""
+    """Decode a variable's value as UTF-8, whatever the locale.
+
+    In an ASCII locale, Python gives surrogates for the bytes of an accent, which only a path needs.
+    """
     if isinstance(value, str):
         with contextlib.suppress(UnicodeError):
             return value.encode(errors="surrogateescape").decode()
@@ -57,21 +61,33 @@ def _is_set(name: str, value: Any) -> bool:
     return bool(value.strip()) and not is_service_link
 
 
-def misspelt(found: Mapping[str, settings.Hidden]) -> Iterator[str]:
-    """Names that look like settings and are none, each with the nearest setting."""
+def misspelt(found: Mapping[str, settings.Hidden]) -> Iterator[tuple[str, str]]:
+    """Yield each name that looks like a setting and is none, together with the nearest setting."""
     known = {setting.variable for setting in settings.SETTINGS}
-    for name in sorted(found.keys() - known - OF_DEPLOY):
+    for name in sorted(found.keys() - known - DEPLOY_VARIABLES):
         if name.startswith(("PEER_", "ENABLE_PEER")):
             near = difflib.get_close_matches(name, known, 1, 0.0)
         elif re.match(r"(?i)PE|ENABL", name):
             near = difflib.get_close_matches(name.upper(), known, 1, 0.85)
         else:
             continue
-        yield from (f"{checks.line(name)} (did you mean {right}?)" for right in near)
+        yield from ((checks.line(name), right) for right in near)
+
+
+def misspelling_of(variable: str, found: Mapping[str, settings.Hidden] | None = None) -> str:
+    """Return the end of an error about a missing variable, which names a misspelt one that is set. It may be empty."""
+    meant = {variable, "PEER_SECRET_FILE"} if variable == "PEER_SECRET" else {variable}
+    for name, right in misspelt(variables(None) if found is None else found):
+        if right in meant:
+            return f". {name} is set, but is no setting; did you mean {right}?"
+    return ""
 
 
 def odd_state_dir(value: Any) -> str | None:
-    """Any text is a path, also one that was meant as a switch, or for a shell."""
+    """Return a warning if PEER_STATE_DIR looks like a switch or like unexpanded shell syntax, and else None.
+
+    Any text is accepted as a path.
+    """
     text = value.strip() if isinstance(value, str) else ""
     if text.lower() in (*settings.FLAGS, "none", "null"):
         advice = "it is no switch: leave it unset, or give a path"
@@ -85,8 +101,11 @@ def odd_state_dir(value: Any) -> str | None:
 def select(
     found: Mapping[str, settings.Hidden], overrides: Mapping[str, Any], warn: Callable[[str], None] = warn_once
 ) -> dict[str, Any]:
-    """Keyword arguments for `Peers`: the overrides, and the variables that they leave. Raises SettingError."""
-    if unknown := ", ".join(misspelt(found)):
+    """Return the keyword arguments for `Peers`: the overrides, and the variables that they don't replace.
+
+    Raise SettingError for a wrong one.
+    """
+    if unknown := ", ".join(f"{name} (did you mean {right}?)" for name, right in misspelt(found)):
         warn(f"no settings of peerage: {unknown}")
     overrides = renamed.translate(overrides, renamed.KEYWORDS)
     replaced = set(overrides)
@@ -104,16 +123,20 @@ def select(
             return given
         if problem.startswith("REDIS_URL") and "PEER_REDIS_URL" in used:
             problem = "PEER_" + problem
-        # By prefix: a port that is too high shows as a problem of PEER_PORT_RANGE.
+        # The variable is found by prefix, because a port that is too high shows as a problem of PEER_PORT_RANGE.
         name = max(filter(problem.startswith, used), key=len, default=None)
         if name is None or not isinstance(found[name].shown, str) or _is_ours(name, given, "REDIS_URL" not in used):
-            raise _native.SettingError(problem)
+            missing, is_missing, _ = problem.partition(": got nothing")
+            raise _native.SettingError(problem + (misspelling_of(missing, found) if is_missing else ""))
         warn(f"{name} is ignored, because it may be meant for another program ({problem})")
         del used[name]
 
 
 def _problem(given: Mapping[str, Any]) -> str | None:
-    """The first wrong setting. The native part checks some, and a node that is only made starts nothing."""
+    """Return the message for the first wrong setting, or None.
+
+    The native part checks some settings, so this makes a node, which starts nothing.
+    """
     try:
         _native.Node(settings.native_options(settings.check(given), False), lambda: None)
     except _native.SettingError as error:
@@ -132,7 +155,7 @@ def _is_ours(name: str, given: Mapping[str, Any], is_redis_ours: bool) -> bool:
 
 
 def checked(env: Mapping[str, Any] | None = None, warn: Callable[[str], None] = warn_once) -> dict[str, Any]:
-    """The settings of the environment, in their own types."""
+    """Return the settings of the environment, checked and converted to their types."""
     found = variables(env)
     del env     # a traceback may show local variables
     return settings.check(select(found, {}, warn))

@@ -1,4 +1,4 @@
-"""Django's LOCATION as it stands in keys. `peerage migrate` needs it too, without Django."""
+"""Turns Django's LOCATION into the form that it has in keys. `peerage migrate` needs that too, without Django."""
 
 from __future__ import annotations
 
@@ -6,7 +6,10 @@ import re
 
 
 def without_password(location: str) -> str:
-    """Passwords often have unquoted `@`, `/` and `&`, so this removes more than a URL parser would."""
+    """Return the location without its user and password.
+
+    Passwords often have unquoted `@`, `/` and `&`, so this removes more than a URL parser would.
+    """
     address, *secret_query = re.split(r"(?i)[?&,;]\w*password=", location, maxsplit=1)
     database = re.findall(r"&db=\d+", "".join(secret_query))
     return re.sub(r"(?s)^(\s*[\w+]+://|[^:]*:).*@", r"\1", address) + "".join(database)

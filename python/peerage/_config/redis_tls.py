@@ -1,4 +1,4 @@
-"""TLS for redis-py 5 and 6, as the engine and later versions do it.
+"""Makes redis-py 5 and 6 set up TLS as the engine and later versions of redis-py do.
 
 They can't trust an intermediate authority, 5 does not verify the name, and its first releases lack some options.
 """
@@ -22,11 +22,11 @@ class TlsConnection(redis.SSLConnection):
         self.ssl_min_version, self.ssl_ciphers = ssl_min_version, ssl_ciphers
 
     def _connect(self) -> Any:
-        if self.ssl_validate_ocsp or self.ssl_validate_ocsp_stapled:        # only redis-py can do that
+        if self.ssl_validate_ocsp or self.ssl_validate_ocsp_stapled:        # only redis-py can check OCSP
             return cast(Any, super())._connect()
         context = self._make_context()
         plain: socket.socket = cast(Any, redis.Connection)._connect(self)
-        with plain:     # the TLS socket takes over its descriptor
+        with plain:     # the TLS socket takes over the descriptor
             return context.wrap_socket(plain, server_hostname=self.host)
 
     def _make_context(self) -> ssl.SSLContext:

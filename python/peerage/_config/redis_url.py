@@ -1,4 +1,4 @@
-"""A Redis URL as options of redis-py. The engine's parser reads it, so a URL means the same wherever it is given."""
+"""Turns a Redis URL into options of redis-py. The engine's parser reads it, so a URL means the same everywhere."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from .. import _native
 from .._compat.redis_url import former_reading
 
 Address = tuple[str, int]
-# An unescaped / or ? in the password: a piece of it would be taken for the address.
-_TORN_LOGIN = re.compile(r"[^/]*//[^/?]*(/[^?]*|[^?]*\?[^=]*)@")
-_INTERMEDIATES = "ssl_include_verify_flags=VERIFY_X509_PARTIAL_CHAIN"       # as the engine trusts them
+# Matches a URL with an unescaped / or ? in its password, a piece of which would be taken for the address.
+_UNESCAPED_PASSWORD = re.compile(r"[^/]*//[^/?]*(/[^?]*|[^?]*\?[^=]*)@")
+_INTERMEDIATES = "ssl_include_verify_flags=VERIFY_X509_PARTIAL_CHAIN"       # the engine trusts intermediates too
 
 
 class RedisUrl:
-    """`redis` is that package. ValueError if the URL can't be read.
+    """Holds a parsed Redis URL. `redis` is the redis-py package. A URL that can't be read raises ValueError.
 
     With a `service`, the `servers` are its Sentinels. `options` suit a `ConnectionPool`."""
 
@@ -36,17 +36,17 @@ class RedisUrl:
             self.is_one_word = False
             if self.options.get("connection_class") is redis.SSLConnection:
                 self.options["connection_class"] = _tls_connection(redis)
-        if former is not None:      # that database has the leases and codes
+        if former is not None:      # keep the database of earlier releases, which has the leases and codes
             self.options["db"] = former.options.get("db", 0)
 
     def _read(self, url: str, redis: Any) -> None:
         parts = _native.redis_url(url)
-        if not parts["path"] and _TORN_LOGIN.match(url):
-            raise ValueError("the password is not percent-encoded")
+        if not parts["path"] and _UNESCAPED_PASSWORD.match(url):
+            raise ValueError("the password is not percent-encoded; use urllib.parse.quote(password, safe='')")
         self.servers = [(host.decode(), port) for host, port in parts["servers"]]
         self.service = os.fsdecode(parts["service"])
         self.sentinel_login = _login(*parts["sentinel_login"])
-        self.is_one_word = bool(parts["is_one_word"])       # redis://word@host
+        self.is_one_word = bool(parts["is_one_word"])       # true for redis://word@host
         own = {"db": parts["db"], **_login(*parts["login"])}
         if parts["path"]:
             own |= {"connection_class": redis.UnixDomainSocketConnection, "path": os.fsdecode(parts["path"])}
@@ -80,7 +80,7 @@ def _tls_options(parts: dict[str, Any]) -> dict[str, Any]:
 
 
 def _driver_options(url: str, own: dict[str, Any], redis: Any) -> dict[str, Any]:
-    """The engine ignores options such as `socket_timeout`. Those that redis-py can use count here."""
+    """Return the options in the URL that redis-py can use, such as `socket_timeout`. The engine ignores these."""
     usable: dict[str, Any] = {}
     for text in *url.partition("?")[2].partition("#")[0].split("&"), _INTERMEDIATES:
         with contextlib.suppress(ValueError, TypeError, AttributeError, redis.RedisError):

@@ -1,1 +1,1 @@
-"""Old import paths and names that need the whole package. Each is loaded only by its old name."""
+"""Holds old import paths and names that need the whole package. Each is loaded only by its old name."""

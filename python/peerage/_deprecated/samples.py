@@ -1,4 +1,4 @@
-"""`metrics.samples` of 12028b4."""
+"""Provides `metrics.samples` as release 12028b4 had it."""
 
 from __future__ import annotations
 

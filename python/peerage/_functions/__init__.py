@@ -1,1 +1,1 @@
-"""The parts of cached functions. `functions.py` puts them together."""
+"""Holds the parts of cached functions, which `functions.py` puts together."""

@@ -1,4 +1,4 @@
-"""Which calls the arguments of an invalidation stand for, and warnings where they may miss the one that was meant."""
+"""Works out which calls the arguments of an invalidation mean, and warns where it may miss the intended one."""
 
 from __future__ import annotations
 
@@ -22,23 +22,25 @@ from .descriptions import UNIONS
 
 log = logging.getLogger("peerage")
 
-LETTERS = {int: b"i", str: b"s", UUID: b"u", NoneType: b"n"}        # with which their texts in a key begin
+# The key text of a value of these types begins with this letter.
+LETTERS = {int: b"i", str: b"s", UUID: b"u", NoneType: b"n"}
 
 
 class Readings:
-    """Of the arguments of one function."""
+    """Interprets the arguments that `invalidate`, `refresh` and the like get for one function."""
 
     def __init__(self, function: Callable[..., Any], signature: Signature, label: str) -> None:
         self._function, self._signature, self.label = function, signature, label
         self._parameters = [p for p in signature.parameters if p.kind not in VARIABLE]
         self._positional = [p.name for p in self._parameters if p.kind in POSITIONAL]
-        # The class in whose body it stands, if it is a method.
+        # This is the name of the class that defines the function, if the function is a method.
         self._class = function.__qualname__.rpartition(".")[0] if self._positional[:1] in (["self"], ["cls"]) else ""
         self._warned: set[tuple[str, str]] = set()
-        self.list_parameter = ""        # of `cached_many`: it is annotated as a list, and gets one id here
+        # The list of ids of `cached_many`: it is annotated as a list, but gets one id here.
+        self.list_parameter = ""
 
     def calls(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Arguments]:
-        """All calls that an invalidation with these arguments may mean."""
+        """Return all calls that an invalidation with these arguments may mean."""
         meant = [(args, kwargs)]
         if not self._lacks_object(args, kwargs):
             self.check_types(args, kwargs)
@@ -48,7 +50,7 @@ class Readings:
         else:
             self.check_object(args, kwargs)
         meant += [completed for call in meant if (completed := self.with_ignored(*call))]
-        if len(meant) > 1:      # if none fits, the last one raises
+        if len(meant) > 1:      # if no call fits the signature, the last one is kept to raise the error
             meant = [call for call in meant if self._signature.accepts(*call)] or meant[-1:]
         return meant + [declared for call in meant if (declared := self._with_declared_defaults(*call))]
 
@@ -57,14 +59,18 @@ class Readings:
         return bool(self._class) and self._positional[0] in self._signature.ignored
 
     def _lacks_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
-        """A decorator above `cached` copies `invalidate` and the like, but Python binds no object to them."""
+        """Return whether the function is a method, and the arguments lack its `self` or `cls`.
+
+        That happens because a decorator above `cached` copies `invalidate` and the like, but Python binds no object to
+        them.
+        """
         if not self._class or not args:
             return bool(self._class) and self._positional[0] not in kwargs
         bases = (*type(args[0]).__mro__, *(args[0].__mro__ if issubclass(type(args[0]), type) else ()))
         return all(base.__qualname__ != self._class for base in bases)
 
     def check_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-        """None may stand for an ignored object."""
+        """Warn if the arguments of a method lack its object. None may be passed for an ignored object."""
         if self._lacks_object(args, kwargs) and not (self.ignores_object and (not args or args[0] is None)):
             self._warn(self._positional[0], "object", (
                 f"got no {self._class} for {self._positional[0]!r}, so another call may be meant. If a decorator "
@@ -82,14 +88,17 @@ class Readings:
         return args, kwargs | added
 
     def with_ignored(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
-        """The call with None for the ignored arguments that it lacks, if it lacks any."""
+        """Return the call with None added for each ignored argument that it lacks, or None if it lacks none."""
         lacking = [
             p.name for p in self._omitted(args, kwargs) if p.default is p.empty and p.name in self._signature.ignored
         ]
         return self._with(args, kwargs, dict.fromkeys(lacking)) if lacking else None
 
     def _with_declared_defaults(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
-        """The call as FastAPI makes it, which passes 1 for a parameter whose default is `Query(1)`."""
+        """Return the call as FastAPI makes it, which passes 1 for a parameter whose default is `Query(1)`.
+
+        Return None if no omitted parameter has such a default.
+        """
         declared = {}
         for p in self._omitted(args, kwargs):
             if p.name in self._signature.ignored or p.default is p.empty:
@@ -119,17 +128,18 @@ class Readings:
 
     @functools.cached_property
     def _annotated(self) -> list[tuple[Parameter, int, tuple[type, ...]]]:
-        """The parameters that take ids, each with its position and its classes."""
+        """Return the parameters that are annotated as ids (int, str or UUID), each with its position and its
+        classes."""
         names, found = getattr(inspect.unwrap(self._function), "__globals__", {}), []
         for at, p in enumerate(self._parameters):
             if p.annotation is p.empty or p.name in self._signature.ignored:
                 continue
-            with contextlib.suppress(Exception):        # a name that only type checkers know
+            with contextlib.suppress(Exception):        # the annotation may have a name that only type checkers know
                 hint = evaluate(p.annotation, names, {} if "UUID" in names else {"UUID": UUID})
                 if p.name == self.list_parameter:
                     hint = typing.get_args(hint)[0]
                 members = typing.get_args(hint) if typing.get_origin(hint) in UNIONS else (hint,)
-                classes = tuple(getattr(one, "__supertype__", one) for one in members)
+                classes = tuple(getattr(member, "__supertype__", member) for member in members)
                 if hint is not NoneType and all(cls in LETTERS for cls in classes):
                     has_position = p.kind in POSITIONAL and self._signature.is_certain
                     found.append((p, at if has_position else sys.maxsize, classes))
@@ -142,12 +152,12 @@ class Readings:
 
 
 def _has_key_of(value: Any, classes: tuple[type, ...]) -> bool:
-    """Some subclasses count as their base."""
+    """Return whether the value gets the same key as a value of one of these classes, as some subclasses do."""
     return any(isinstance(value, cls) and key_values.text(value).startswith(LETTERS[cls]) for cls in classes)
 
 
 def _declared_default(default: Any) -> Any:
-    """The default within a FieldInfo of Pydantic, if it has one with a key. Otherwise `Parameter.empty`."""
+    """Return the default inside a FieldInfo of Pydantic if it can be part of a key, and else `Parameter.empty`."""
     fields = sys.modules.get("pydantic.fields")
     if fields is not None and isinstance(default, fields.FieldInfo):
         with contextlib.suppress(Exception):        # a factory may need a request

@@ -1,4 +1,4 @@
-"""`peerage.bypass`. Its context variable belongs to the extension, which reads it before each local hit."""
+"""Implements `peerage.bypass`. The extension owns its context variable, and reads it before each local hit."""
 
 from __future__ import annotations
 

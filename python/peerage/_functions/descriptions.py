@@ -1,4 +1,4 @@
-"""What belongs to a function's definition (docs/CHANGED_CODE.md), as plain data.
+"""Describes a function's definition as plain data, so that changed code can be detected (docs/CHANGED_CODE.md).
 
 Workers with the same code must get the same description. So it has no `repr`, no length of a ttl, and nothing whose
 order depends on a hash seed or on earlier imports. To change it makes every stored result a miss.
@@ -26,7 +26,10 @@ CLASSES_MAX = 4096
 
 
 def describe_source(function: Callable[..., Any]) -> str | None:
-    """A digest of its text, with its decorator lines. Call it at decoration: a deploy may replace the file later."""
+    """Return a digest of the function's source with its decorator lines, or None if the source is unavailable.
+
+    Call this at decoration, because a deploy may replace the file later.
+    """
     inner = inspect.unwrap(function)
     code = getattr(inner, "__code__", None)
     known = _source_slot(code, id(code))
@@ -40,28 +43,35 @@ def describe_source(function: Callable[..., Any]) -> str | None:
 
 @functools.lru_cache(maxsize=1024)
 def _source_slot(_code: object, _identity: int) -> list[str | None]:
-    """A function within a function may be decorated for each request. Equal code can have other decorator lines."""
+    """Return the list in which the digest of a code object is remembered.
+
+    It saves time for an inner function that is decorated for each request. The id is part of the key, because equal
+    code can have other decorator lines.
+    """
     return []
 
 
-class _Part(NamedTuple):
-    """An annotation or a class as text, without the fields of the classes in it."""
+class _Description(NamedTuple):
+    """Holds the text of an annotation or a class, without the fields of the classes that it names."""
 
     text: str
-    named: tuple[Any, ...] = ()     # those classes, and whatever else it names
-    is_complete: bool = True        # no name in it is undefined
+    named: tuple[Any, ...] = ()     # the classes and aliases that the text names
+    is_complete: bool = True        # false if a name in the annotation is undefined
 
 
-# By the id of a class or alias: itself, and its part. Many functions return the same classes.
-_complete: dict[int, tuple[Any, _Part]] = {}
+# Remembers each class or alias and its description, by its id, because many functions return the same classes.
+_complete: dict[int, tuple[Any, _Description]] = {}
 
 
 def describe_returned(function: Callable[..., Any], *, is_early: bool) -> list[str] | None:
-    """A return annotation, with the fields and field types of its classes. If it `is_early`, None says to ask again at
-    the first call: the annotation has something lazy, or an undefined name, whose class may stand further down."""
+    """Describe a function's return annotation, with the fields and field types of its classes.
+
+    With `is_early`, return None if the annotation has something lazy or an undefined name, whose class may be defined
+    further down. The caller then asks again at the first call.
+    """
     inner = inspect.unwrap(function)
     returned = _read(annotations_of(inner).get("return"), getattr(inner, "__globals__", {}), is_early)
-    classes: dict[int, _Part] = {}
+    classes: dict[int, _Description] = {}
     waiting = [returned]
     while waiting:
         part = waiting.pop()
@@ -74,17 +84,17 @@ def describe_returned(function: Callable[..., Any], *, is_early: bool) -> list[s
     return [returned.text, *sorted({part.text for part in classes.values()} - {""})]
 
 
-def _describe_class(hint: Any, is_early: bool) -> _Part:
-    """Also an alias or a NewType. The text is empty if there is nothing inside."""
+def _describe_class(hint: Any, is_early: bool) -> _Description:
+    """Describe the fields of a class, or the target of an alias or NewType. The text is empty if there are none."""
     if known := _complete.get(id(hint)):
         return known[1]
     try:
         inside = {label: _read(field, names, is_early) for label, field, names in _inside(hint)}
     except Exception:  # noqa: BLE001  (the value of an alias is any expression)
-        return _Part("", is_complete=False)
+        return _Description("", is_complete=False)
     fields = ",".join(label + part.text for label, part in inside.items())
-    made = _Part(f"{_plain_name(hint)}({fields})" if inside else "",
-                 tuple(one for part in inside.values() for one in part.named),
+    made = _Description(f"{_plain_name(hint)}({fields})" if inside else "",
+                 tuple(named for part in inside.values() for named in part.named),
                  all(part.is_complete for part in inside.values()))
     if made.is_complete and inside:
         if len(_complete) >= CLASSES_MAX:
@@ -94,38 +104,38 @@ def _describe_class(hint: Any, is_early: bool) -> _Part:
 
 
 def _inside(hint: Any) -> list[tuple[str, Any, dict[str, Any]]]:
-    """Each annotation in it, with its label and the global names of its place."""
+    """Return each annotation inside a class or alias, with its label and the globals of the module that declares it."""
     if isinstance(hint, type):
         fields = fields_of(hint) or {}
         return [(f"{name}:", field, _names_at(_declaring(hint, name))) for name, field in fields.items()]
-    for attribute in "__value__", "__supertype__":      # of an alias, and of a NewType
+    for attribute in "__value__", "__supertype__":      # an alias has the first, and a NewType the second
         with contextlib.suppress(AttributeError):
             return [("", getattr(hint, attribute), _names_at(hint))]
     return []
 
 
-def _read(hint: Any, names: dict[str, Any], is_early: bool) -> _Part:
-    """An empty class stands in for each undefined name."""
+def _read(hint: Any, names: dict[str, Any], is_early: bool) -> _Description:
+    """Evaluate an annotation and describe it. An empty class takes the place of each undefined name."""
     undefined: dict[str, Any] = {}
     while True:
         try:
             named: list[Any] = []
             text = _name(evaluate(hint, names, undefined, is_passive=is_early), named)
-            return _Part(text, tuple(named), not undefined)
+            return _Description(text, tuple(named), not undefined)
         except Exception as error:  # noqa: BLE001, PERF203  (an annotation is any expression)
             name = error.name if isinstance(error, NameError) else None
             if is_early or not name or name in undefined:
-                return _Part(hint if issubclass(type(hint), str) else "", is_complete=False)
+                return _Description(hint if issubclass(type(hint), str) else "", is_complete=False)
             undefined[name] = type(name, (), {"__class_getitem__": classmethod(types.GenericAlias)})
 
 
 def _name(hint: Any, named: list[Any]) -> str:
-    """Appends the classes that it meets to `named`."""
+    """Return the text of a type hint, and append the classes in it to `named`."""
     origin, arguments = typing.get_origin(hint), typing.get_args(hint)
-    if origin in UNIONS or origin is typing.Literal:        # `typing` reuses an equal one with another order
-        return "|".join(sorted(_name(one, named) for one in arguments))
+    if origin in UNIONS or origin is typing.Literal:        # sorted, as `typing` may reuse one in another order
+        return "|".join(sorted(_name(argument, named) for argument in arguments))
     if origin is not None:
-        return f"{_name(origin, named)}[{','.join(_name(one, named) for one in arguments)}]"
+        return f"{_name(origin, named)}[{','.join(_name(argument, named) for argument in arguments)}]"
     if isinstance(hint, Enum):
         return f"{type(hint).__name__}.{hint.name}"
     if type(hint) in (str, bytes, int, bool):
@@ -135,7 +145,7 @@ def _name(hint: Any, named: list[Any]) -> str:
 
 
 def _plain_name(hint: Any) -> str:
-    """Pydantic writes the reprs of a generic model's arguments into its name."""
+    """Return the name of a class without generic arguments, whose reprs Pydantic writes into a model's name."""
     return str(getattr(hint, "__name__", type(hint).__name__)).partition("[")[0]
 
 

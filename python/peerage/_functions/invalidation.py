@@ -31,22 +31,25 @@ from .versions import Versions, mark_of
 RELEASES_WITHOUT_FUNCTION_MARKS = b"0.0.", b"0.1.", b"0.2.", b"0.3."
 
 
-class Invalidation:
-    """Of one function."""
+class Invalidator:
+    """Deletes the results of one cached function."""
 
     def __init__(self, node: Node, terms: Terms, signature: Signature, readings: Readings, versions: Versions) -> None:
         self._node, self._terms, self._names, self._signature = node, terms, terms.names, signature
         self._readings, self._versions = readings, versions
 
     def warn_if_private(self) -> None:
-        """The other workers confirm a delete of keys that they have never used."""
+        """Warn if the function is private to this process.
+
+        The other workers would confirm a delete of keys that they have never used, and keep their own results.
+        """
         if self._versions.is_private and self._node.enabled:
             warn_once(f"{self._readings.label}() is not shared between workers, so an invalidation may leave their "
                       "results. It is a lambda, uses variables of a function around it, or has another function's "
                       "name. Give it a name= to share it")
 
     def keys(self, args: tuple[Any, ...], kwargs: dict[str, Any], others: Iterable[bytes]) -> list[Key]:
-        """All keys that `invalidate(*args, **kwargs)` deletes. `others` are those of `Versions`."""
+        """Return all keys that `invalidate(*args, **kwargs)` deletes. `others` are the prefixes of other versions."""
         self.warn_if_private()
         calls = self._readings.calls(args, kwargs)
         versions = [(self._signature, self._names)]
@@ -57,7 +60,10 @@ class Invalidation:
         return list({key.channel if key.varies else key: key for key in found}.values())
 
     def _record_rows(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[tuple[Any, Model]]:
-        """The arguments that are rows and records. Each stands by its fields if it can, and else by its identity."""
+        """Return the arguments that are both rows and records, each with its Model.
+
+        Such a row is keyed by its fields if possible, and else by its identity.
+        """
         if "sqlalchemy.orm" not in sys.modules:
             return []
         found = [(row, model_of(type(row))) for row in search(self._signature.split(args, kwargs)[0])]
@@ -68,7 +74,10 @@ class Invalidation:
         ]
 
     def changes(self, calls: list[Arguments], others: list[bytes]) -> list[Change]:
-        """Those that delete the results of these calls. If a row can't load the fields of its key, all results go."""
+        """Return the changes that delete the results of these calls.
+
+        If a row can't load the fields of its key, they delete all results of the function.
+        """
         changes = deletions.of_keys(key for call in calls for key in self.keys(*call, others))
         if any(lacks_fields(row) for call in calls for row, _ in self._record_rows(*call)):
             changes += map(mark_of, (self._versions.prefix, *others))
@@ -93,36 +102,40 @@ class Invalidation:
         return await asyncio.to_thread(_name_older_workers, node, report) if node.enabled else report
 
     async def change(self, caller: Caller, changes: list[Change]) -> None:
-        """Carry out those of a refresh, as the caller's own invalidations."""
+        """Carry out the changes of a refresh, and record them as the caller's own invalidations."""
         with own.during(self._node.native, changes):
             await caller.change(*changes)
 
     async def end_refresh(self, caller: Caller, call: Call, key: Key, begun: float) -> None:
-        """Drop the older copies of `key`, and the call's results under other versions. The caller has its result, so a
-        failure here is none of the refresh."""
+        """Finish a refresh: drop the older copies of `key`, and the call's results under other versions.
+
+        Errors are ignored, because the caller has its result.
+        """
         with contextlib.suppress(Error):
             if self._node.enabled:
                 await self.change(caller, [_renewal(key, begun)])
             # A key that varies is deleted by its channel, which may hold the new result.
             await self.change(caller, deletions.of_keys(
-                one for one in await self._outdated_by_refresh(caller, call)
-                if (one.channel != key.channel if key.varies else one != key)))
+                outdated for outdated in await self._outdated_by_refresh(caller, call)
+                if (outdated.channel != key.channel if key.varies else outdated != key)))
 
     async def end_private_refresh(self, caller: Caller, call: Call) -> None:
-        """Only a transaction has the new result, so the old one goes."""
+        """Finish a refresh whose result only a transaction has, by deleting the old result."""
         changes = deletions.of_keys(await self._outdated_by_refresh(caller, call))
         with repeated(self._node.native, self._terms, changes, is_wide=False):
             await self.change(caller, changes)
         renew(self._terms, call.key)
 
     async def _outdated_by_refresh(self, caller: Caller, call: Call) -> list[Key]:
-        """The call's keys under all versions, except for its neighbours."""
+        """Return the call's keys under all versions of the function, except those that one process defines together
+        with this one."""
         others = await self._versions.aothers() if caller.is_async else self._versions.others()
         neighbours = self._versions.neighbours()
-        return self.keys(call.args, call.kwargs, [one for one in others if one not in neighbours])
+        return self.keys(call.args, call.kwargs, [prefix for prefix in others if prefix not in neighbours])
 
     def own_deletes(self, call: Call) -> contextlib.AbstractContextManager[None]:
-        """Around those of a refresh."""
+        """Return a context manager for the deletes of a refresh, so that they don't outdate the refresh's own
+        result."""
         return excused(self._node.native, current(self._terms.transactions), [call.key])
 
     def sees_uncommitted(self) -> bool:
@@ -130,7 +143,8 @@ class Invalidation:
         return any(transaction.has_changes() for transaction in current(self._terms.transactions))
 
     def is_pending(self) -> bool:
-        """Has an open transaction of the caller invalidated something? Then a local hit may not be for it."""
+        """Return whether an open transaction of the caller has invalidated something, so a local hit may be wrong for
+        it."""
         return bool(invalidators(self._terms))
 
 
@@ -139,7 +153,7 @@ def _renewal(key: Key, begun: float) -> Change:
 
 
 def drop_all(node: Node, versions: Versions) -> Report:
-    """Mark all results of a function, under each of its versions."""
+    """Delete all results of a function, with one mark for each of its versions."""
     prefixes = versions.prefix, *versions.others()
     return _with_older_workers(node, change(node, *map(mark_of, prefixes)).report)
 
@@ -149,7 +163,13 @@ def _with_older_workers(node: Node, report: Report) -> Report:
 
 
 def _name_older_workers(node: Node, report: Report) -> Report:
-    """They confirm a function's mark, and ignore it. Each answer about an entry begins with the release."""
+    """Add the workers of releases before 0.4 to the report's `unreached`.
+
+    They confirm a function's mark, but ignore it. Each answer about an entry begins with the worker's release.
+    """
     older = tuple(address for address, said in node.native.inquire("entry", MARKS, True)
                   if said and said.startswith(RELEASES_WITHOUT_FUNCTION_MARKS, 1) and address in report.acknowledged)
     return Report.merged([report, Report((), older)])
+
+
+Invalidation = Invalidator      # functions.py still uses this name

@@ -1,4 +1,4 @@
-"""Cached functions as members of classes: below a property, and in a model of SQLModel."""
+"""Supports cached functions as members of classes: as the getter of a property, and in a model of SQLModel."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ OUTDATING = "refresh", "invalidate", "ainvalidate"
 
 
 class CachedProperty(property):
-    """A property that shows the methods of its cached getter, as in `Product.label.invalidate(product)`."""
+    """Exposes the methods of its cached getter on a property, as in `Product.label.invalidate(product)`."""
 
     def __getattr__(self, name: str) -> Any:
         if name not in getattr(getattr(self.fget, "definition", None), "methods", ()):
@@ -20,7 +20,7 @@ class CachedProperty(property):
 
 
 def cache_property(given: Any, decorate: Callable[[Any], Any]) -> Any:
-    """Returns a property of the same kind, whose getter is cached."""
+    """Return a property of the same kind as `given`, whose getter is cached."""
     if type(given) is property:
         made = CachedProperty(decorate(given.fget), given.fset, given.fdel)
         made.__doc__ = given.__doc__
@@ -35,7 +35,7 @@ def cache_property(given: Any, decorate: Callable[[Any], Any]) -> Any:
 
 
 def _forgetting(member: Any, method: Callable[..., Any]) -> Callable[..., Any]:
-    """A `cached_property` keeps its value in the object. That copy goes with the result."""
+    """Wrap `invalidate` or `refresh`, so that it also drops the value that a `cached_property` keeps in the object."""
 
     @functools.wraps(method)
     def forget_and_call(instance: Any, /) -> Any:
@@ -47,7 +47,7 @@ def _forgetting(member: Any, method: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def tell_sqlmodel(kind: type) -> None:
-    """Lets a cached method of this type stand in a model of SQLModel, which would take it for a field.
+    """Allow a cached method of this type in the models of SQLModel, which would otherwise take it for a field.
 
     Pydantic copies the option `ignored_types` from the bases of each new class, so all present models get it."""
     base = getattr(sys.modules.get("sqlmodel.main"), "SQLModel", None)

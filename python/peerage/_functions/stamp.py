@@ -1,5 +1,4 @@
-"""When a function tells the node its definition: at decoration if that can be read by then, or else at its first
-use."""
+"""Registers a function's definition with the node: at decoration if it can be read by then, or else at first use."""
 
 from __future__ import annotations
 
@@ -17,8 +16,11 @@ COMPUTED = "<computed>"
 
 
 class Stamp:
-    """`declared` describes the function without its return annotation. None: only the release counts.
-    `is_private`: no other process has its keys, so it needs no stamp."""
+    """Registers the digest of one function's definition, with which its results are stamped.
+
+    `declared` describes the function without its return annotation; if it is None, only the release counts. With
+    `is_private`, no other process has the function's keys, so it needs no stamp.
+    """
 
     def __init__(
         self, node: Node, prefix: bytes, function: Callable[..., Any], declared: list[Any] | None, *, is_private: bool
@@ -32,14 +34,19 @@ class Stamp:
         return self._node.stamps.digest_of(self._start)
 
     def omit_computed(self, earlier: Stamp) -> None:
-        """An option that differs between two decorations of the same code is computed, perhaps for each request.
-        Workers would never agree on it."""
+        """Leave out of the definition each option that differs from an earlier decoration of the same code.
+
+        Such an option is computed, perhaps for each request, so workers would never agree on it.
+        """
         if self._declared and earlier._declared and _code(self._function) is _code(earlier._function):
             pairs = zip(self._declared, earlier._declared, strict=True)
             self._declared = earlier._declared = [now if now == before else COMPUTED for now, before in pairs]
 
     def define(self, *, is_early: bool = False) -> None:
-        """`is_early`: evaluate nothing lazy, and leave undefined names for the first call."""
+        """Register the definition with the node, unless that is done.
+
+        With `is_early`, evaluate nothing lazy, and wait for the first call if a name is undefined.
+        """
         if self.is_defined:
             return
         description = None
@@ -51,7 +58,10 @@ class Stamp:
         self.is_defined = self._node.stamps.define(self._start.partition(b":")[0], self._start, description)
 
     def warn_guest(self, label: str) -> None:
-        """Workers meet other definitions at each deploy. A guest that does has probably been left out of it."""
+        """Warn once if this guest has another definition of the function than the workers.
+
+        Workers meet other definitions at each deploy, but a guest that does has probably been left out of the deploy.
+        """
         if self._node.is_guest and not self._has_warned and self._node.native.met_other_definition(self._start):
             self._has_warned = True
             log.warning("%s() has another definition here than in the workers, so they share no results. Give this "

@@ -1,4 +1,4 @@
-"""The versions under which a function has results, so that an invalidation also holds after a rollback.
+"""Tracks the versions under which a function has results, so that an invalidation still holds after a rollback.
 
 Versions stand in the keys. So before its first call, a version adds the prefix of its keys to a list that the fleet
 shares, and `invalidate` deletes the call under each listed prefix. Versions that one process defines are *neighbours*,
@@ -24,29 +24,33 @@ from ..terms import FOREVER_MS, Terms
 PLACES_MAX = 4
 LIST_AGAIN_S = 600.0        # the list is a cached value, and may be lost
 RETRY_S = 5.0
-TRIES = 8                   # each failure means that another worker has changed the list
+# The most attempts to change the list; each failure means that another worker has changed it.
+TRIES = 8
 REDIS_MS = 86_400_000       # Redis keeps no value for longer
 
-LISTS = "peerage.versions"  # the cache that holds them
+LISTS = "peerage.versions"  # the name of the cache that holds the lists of versions
 
 _NAMES = Names(LISTS)
 _TERMS = Terms(_NAMES, None, 0, 0, 0, None, None, False)
 
 
 def mark_of(prefix: bytes) -> Change:
-    """The mark that drops all results with this prefix (native/core/store/marks.h)."""
+    """Return the mark that drops all results with this prefix (native/core/store/marks.h)."""
     return Change.mark(prefix.replace(b":", b","))
 
 
 class Versions:
-    """Of the function whose keys begin with `prefix`: `cache(version):function(version)`."""
+    """Keeps the fleet's list of one function's versions.
+
+    The function's keys begin with `prefix`, which has the form `cache(version):function(version)`.
+    """
 
     def __init__(self, node: Node, prefix: bytes, *, is_private: bool = False) -> None:
         self._node, self.prefix, self.is_private = node, prefix, is_private
         self._plain = without_versions(prefix)
         self._key = bytes(_NAMES.key(self._plain))
-        self._places: list[list[bytes]] = []        # as last read; it stands in while the list is unavailable
-        self._due, self._node_life = 0.0, -1        # a node that starts anew may join another fleet
+        self._places: list[list[bytes]] = []        # the list as last read, used while it is unavailable
+        self._due, self._node_life = 0.0, -1        # a restarted node may join another fleet
         self._is_new = True
 
     @property
@@ -55,12 +59,15 @@ class Versions:
 
     @property
     def is_due(self) -> bool:
-        """Must `enlist` come before the next load?"""
+        """Return whether `enlist` must be called before the next load."""
         return self.prefix != self._plain and self._is_shared and (
             self._node_life != self._node.life or time.monotonic() >= self._due)
 
     def enlist(self) -> None:
-        """Blocks. A failure never reaches the function's caller."""
+        """Add this version to the fleet's list, and block until that is done.
+
+        A failure is ignored, and retried later.
+        """
         is_listed = False
         with contextlib.suppress(Error):
             for _ in range(TRIES):
@@ -76,8 +83,8 @@ class Versions:
         node, hit = self._node, self._look_up()
         places = self._read(hit)
         if self._is_new or not any(self.prefix in place for place in places):
-            places = _with_last(places, [one for one in self._defined_here() if one != self._plain])
-        change(node, *(mark_of(one) for place in places[:-PLACES_MAX] for one in place))
+            places = _with_last(places, [prefix for prefix in self._defined_here() if prefix != self._plain])
+        change(node, *(mark_of(prefix) for place in places[:-PLACES_MAX] for prefix in place))
         value = b" ".join(map(b"\t".join, places[-PLACES_MAX:]))
         entry = [(self._key, b"")], [Item(b"", *encode(value, False), FOREVER_MS if node.enabled else REDIS_MS)]
         if hit is MISS:
@@ -87,15 +94,16 @@ class Versions:
         return not node.has_redis or change(node, Change(Verb.TOUCH, *entry)).applied
 
     def others(self) -> list[bytes]:
-        """The other prefixes that an invalidation must reach."""
+        """Return the prefixes of the function's other versions, which an invalidation must reach too."""
         return self._others(self._look_up() if self._is_shared else MISS)
 
     async def aothers(self) -> list[bytes]:
         return self._others(await alookup(self._node, _TERMS, self._key, b"", SKIP_LOADS) if self._is_shared else MISS)
 
     def neighbours(self) -> set[bytes]:
-        """The prefixes that are in use beside this one, as far as the last `others` has told."""
-        return {*self._defined_here(), *(one for place in self._places if self.prefix in place for one in place)}
+        """Return the prefixes of the versions that are in use together with this one, as of the last call of
+        `others`."""
+        return {*self._defined_here(), *(prefix for place in self._places if self.prefix in place for prefix in place)}
 
     def _defined_here(self) -> list[bytes]:
         return self._node.registry.prefixes_like(self.prefix)
@@ -111,18 +119,20 @@ class Versions:
     def _others(self, hit: Any) -> list[bytes]:
         if self.is_private:
             return []
-        listed = [*(one for place in self._read(hit) for one in place), *self._defined_here()]
+        listed = [*(prefix for place in self._read(hit) for prefix in place), *self._defined_here()]
         # Release 0.3.0 has listed nothing. Its results are reached if they lack a version that there is now.
         cache, function = self.prefix.split(b":")
         plainer = [
             b"%s:%s" % (a, b) for a in (cache, without_versions(cache)) for b in (function, without_versions(function))
         ]
-        return [one for one in dict.fromkeys([*listed, *plainer]) if one != self.prefix]
+        return [prefix for prefix in dict.fromkeys([*listed, *plainer]) if prefix != self.prefix]
 
 
 def _with_last(places: list[list[bytes]], own: list[bytes]) -> list[list[bytes]]:
-    """The list after a process with these versions has started. If it has only some of a place, as a cron job may, the
-    others stay their neighbours."""
+    """Return the list with the versions `own` of a starting process in the last place.
+
+    If the process has only some versions of a place, as a cron job may, the others stay their neighbours.
+    """
     last = next((place for place in places if set(own) <= set(place)), own)
-    rests = ([one for one in place if one not in last] for place in places)
+    rests = ([prefix for prefix in place if prefix not in last] for place in places)
     return [*filter(None, rests), last]

@@ -1,4 +1,4 @@
-"""Patterns as Redis reads them: `*`, `?`, `[a-c]`, `[^a]`, and a backslash to quote. They match bytes.
+"""Matches bytes against patterns as Redis reads them: `*`, `?`, `[a-c]`, `[^a]`, and a backslash to quote.
 
 `fnmatch` knows neither the backslash nor `^`.
 """
@@ -23,7 +23,10 @@ def escape(text: str) -> str:
 
 
 class Glob:
-    """Every match starts with `prefix`. `is_open`: the pattern ends with a star."""
+    """Holds a compiled pattern.
+
+    Every match starts with `prefix`, and `is_open` says that the pattern ends with a star.
+    """
 
     def __init__(self, pattern: str | bytes) -> None:
         self.prefix, is_literal = b"", True

@@ -1,4 +1,4 @@
-"""What the workers know of a cache or function that an operator has named (STATS in docs/dev/PROTOCOL.md)."""
+"""Asks the workers about a cache or function that an operator has named (STATS in docs/dev/PROTOCOL.md)."""
 
 from __future__ import annotations
 
@@ -13,25 +13,28 @@ from ..keys import Names
 from ..node import Node
 from ..processes import _django_caches
 
-NEAR = 3        # names that are offered for a misspelt one
-TRIES = 8       # each waits for PEER_TIMEOUT, and a worker's Python may be busy
+NEAR = 3        # this many names are suggested for a misspelt one
+TRIES = 8       # each try waits for PEER_TIMEOUT, and a worker's Python may be busy
 
 
 class Known(NamedTuple):
-    is_complete: bool               # each worker has answered
-    versions: dict[str, bool]       # "": none. True: it varies
+    """Holds the merged answers of the workers about one name."""
+
+    is_complete: bool               # true if every worker has answered
+    versions: dict[str, bool]       # for each version of the cache ("" for none): whether it has `vary`
     near: list[str]                 # other caches, with similar names
-    renamed: list[str]              # if it is an alias of Django's CACHES: the name of that cache
-    keys: list[str]                 # what Django's key functions make of the text,
-    patterns: list[str]             # and of the text as a pattern
+    renamed: list[str]              # the real name of the cache, if the name is an alias of Django's CACHES
+    keys: list[str]                 # what Django's key functions make of the text as a key
+    patterns: list[str]             # what Django's key functions make of the text as a pattern
     functions: list[str]            # the prefixes of the functions of this name, in hex
-    names: list[str]                # of all caches and functions
-    is_without_pages: bool          # it is one of Django's CACHES, but its `clear` leaves results and pages
+    names: list[str]                # the names of all caches and functions
+    is_without_pages: bool          # the cache is one of Django's CACHES, but its `clear` leaves results and pages
 
     def why_not(self, name: str) -> str:
-        """For a cache, or a version of it, that no worker has."""
+        """Return the error message for a cache, or a version of it, that no worker has."""
         if self.versions:
-            having = " or ".join(f"--cache-version {one}" if one else "no --cache-version" for one in self.versions)
+            having = " or ".join(
+                f"--cache-version {version}" if version else "no --cache-version" for version in self.versions)
             return f"the workers have another version of the cache {checks.shown(name)}: give {having}"
         if self.renamed:
             return f"no cache {checks.shown(name)}; that one of Django's CACHES is named {self.renamed[0]}"
@@ -39,20 +42,23 @@ class Known(NamedTuple):
 
 
 def ask(node: Node, name: str, text: str) -> Known:
-    """`text` is a key or a pattern as typed. Earlier releases don't answer."""
+    """Ask all workers about `name`, and merge their answers.
+
+    `text` is a key or a pattern as the operator typed it. Workers of earlier releases don't answer.
+    """
     question = f"cache {json.dumps([name, text])}"
     if len(question) > QUESTION_BYTES_MAX:
         question = f"cache {json.dumps([name, None])}"
     owners = {member.address for member in node.native.members() if member.owns and not member.self}
     said: dict[str, bytes] = {}
     for _ in range(TRIES if len(question) <= QUESTION_BYTES_MAX else 0):
-        said |= {address: one for address, one in node.native.inquire(question, b"", True)[1:] if one}
+        said |= {address: reply for address, reply in node.native.inquire(question, b"", True)[1:] if reply}
         if owners <= said.keys():
             break
-    answers = [json.loads(one) for one in said.values()]
+    answers = [json.loads(reply) for reply in said.values()]
 
     def union(field: str) -> list[str]:
-        return sorted({one for found in answers for one in found.get(field, ())})
+        return sorted({item for found in answers for item in found.get(field, ())})
 
     versions = {version: varies for found in answers for version, varies in found["versions"].items()}
     return Known(bool(owners) and owners <= said.keys(), versions, union("near")[:NEAR], union("renamed"),
@@ -62,20 +68,20 @@ def ask(node: Node, name: str, text: str) -> Known:
 
 def answer(node: Node, question: str) -> bytes:
     name, text = json.loads(question)
-    backends = {alias: one for alias, one in _django_caches.backends().items() if one._cache._node is node}
-    named = [one for one in backends.values() if one._cache.name == name]
+    backends = {alias: backend for alias, backend in _django_caches.backends().items() if backend._cache._node is node}
+    named = [backend for backend in backends.values() if backend._cache.name == name]
     spelling = named if text else []
     caches = [(*_name_and_version(names), names.vary is not None) for names in node.figures.all_names()]
     found: dict[str, Any] = {
-        "versions": {version: varies for one, version, varies in caches if one == name},
-        "near": difflib.get_close_matches(name, {one for one, _, _ in caches}, NEAR, 0.5),
+        "versions": {version: varies for cache, version, varies in caches if cache == name},
+        "near": difflib.get_close_matches(name, {cache for cache, _, _ in caches}, NEAR, 0.5),
         "renamed": [backends[name]._cache.name] if name in backends else [],
-        "keys": [str(one.make_key(text)) for one in spelling],
-        "patterns": [one._pattern(text, None) for one in spelling],
-        "functions": [prefix.hex() for prefix, one in node.registry.by_prefix().items()
-                      if name in (one.name, ".".join(one.origin))],
-        "names": [*{one for one, _, _ in caches}, *node.registry.names()],
-        "is_without_pages": bool(named) and not any(one._has_pages for one in named),
+        "keys": [str(backend.make_key(text)) for backend in spelling],
+        "patterns": [backend._pattern(text, None) for backend in spelling],
+        "functions": [prefix.hex() for prefix, function in node.registry.by_prefix().items()
+                      if name in (function.name, ".".join(function.origin))],
+        "names": [*{cache for cache, _, _ in caches}, *node.registry.names()],
+        "is_without_pages": bool(named) and not any(backend._has_pages for backend in named),
     }
     return json.dumps(found).encode()
 

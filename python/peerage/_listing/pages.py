@@ -10,13 +10,15 @@ from .. import greenlets
 from .._native import UnreachableError
 from ..node import Node
 
-PATIENCE_S = 20.0       # for one page; the fleet finds a dead member sooner
+PAGE_TIMEOUT_S = 20.0       # the longest wait for one page; the fleet detects a dead member sooner
 RETRY_S = 0.05
 CURSOR_BYTES = 8
-REDIS_IN_USE = (1, 2, 3)        # `redis_state`: connecting, connected, unavailable
+REDIS_IN_USE = (1, 2, 3)        # these values of `redis_state` mean connecting, connected and unavailable
 
 
 class Source(NamedTuple):
+    """Names a place that has keys: this node, another member, or Redis."""
+
     address: str
     node_id: int = 0        # a cursor is valid for one node, not for its successor at the address
 
@@ -24,9 +26,11 @@ class Source(NamedTuple):
 HERE, REDIS = Source(""), Source("redis")
 
 
-class Request(NamedTuple):
+class ListRequest(NamedTuple):
+    """Says which keys a source should list."""
+
     prefix: bytes
-    channel: bytes | None       # None: any; empty: keys that are their own channel
+    channel: bytes | None       # None matches any channel, and b"" the keys that are their own channel
     owned_only: bool
     settle_until: float = 0.0   # until this monotonic time, wait for keys that are on their way to the source
 
@@ -37,7 +41,7 @@ class Request(NamedTuple):
 
 
 def members(node: Node) -> dict[Source, bool]:
-    """The nodes that may keep entries, and whether each owns some."""
+    """Return the nodes that may keep entries, each with whether it owns keys."""
     return {HERE: False} | {
         HERE if member.self else Source(member.address, member.node_id): member.owns
         for member in node.native.members() if member.owns or not member.observer
@@ -48,8 +52,8 @@ def uses_redis(node: Node) -> bool:
     return node.native.stats()["redis_state"] in REDIS_IN_USE
 
 
-def read(node: Node, source: Source, request: Request) -> Iterator[list[bytes]]:
-    """Full keys, page by page. It ends early if the source leaves the fleet."""
+def read(node: Node, source: Source, request: ListRequest) -> Iterator[list[bytes]]:
+    """Yield the full keys of one source, page by page. The listing ends early if the source leaves the fleet."""
     cursor = bytes(CURSOR_BYTES)
     while page := _fetch(node, source, request, cursor):
         keys, at, end = [], 0, len(page) - CURSOR_BYTES
@@ -63,16 +67,20 @@ def read(node: Node, source: Source, request: Request) -> Iterator[list[bytes]]:
             return
 
 
-def _fetch(node: Node, source: Source, request: Request, cursor: bytes) -> bytes | None:
-    deadline = time.monotonic() + PATIENCE_S
+def _fetch(node: Node, source: Source, request: ListRequest, cursor: bytes) -> bytes | None:
+    deadline = time.monotonic() + PAGE_TIMEOUT_S
     while not (page := greenlets.run_blocking(node.native.list_keys, source.address, request.encode(cursor))):
         node.check_open()
         if not (uses_redis(node) if source == REDIS else source in members(node)):
             return None
         if source == REDIS and (node.native.stats()["redis_state"] == REDIS_IN_USE[-1] or time.monotonic() > deadline):
-            raise UnreachableError("Redis is unavailable, and may have more keys that match")
+            raise UnreachableError("Redis is unavailable, and may have more keys that match; try again when it is back")
         if time.monotonic() > deadline:
             raise UnreachableError(
-                f"{source.address or 'this worker'} did not list its keys: it stalls, or runs an older release")
+                f"{source.address or 'this worker'} did not list its keys: it stalls, or runs an older release; "
+                "try again, or upgrade it")
         time.sleep(RETRY_S)
     return page
+
+
+Request = ListRequest       # _commands/ still uses this name

@@ -26,16 +26,19 @@ from .glob import Glob
 
 log = logging.getLogger("peerage")
 
-PASSES_MAX = 3      # in a fleet that keeps recycling workers, a long search would otherwise never end
+PASSES_MAX = 3      # bounds the passes over the members, or a search would never end while workers keep being replaced
 COUNTED_MAX = 20_000        # a delete remembers this many keys, and after that only unconfirmed ones
 SETTLE_S = 5.0      # the longest wait for handoffs in one pass
 _HASHED = re.compile(rb".{%d}/=[0-9a-f]{64}" % READABLE_BYTES, re.DOTALL)
 T = TypeVar("T")
 
 
-class Search:
-    """`of_all_variants`: list what any caller has stored in a cache that varies, not only what this one would find.
-    `without`: no key that contains these bytes matches. `where`: a further condition for keys."""
+class KeySearch:
+    """Lists or deletes the keys of one cache that match a pattern.
+
+    With `of_all_variants`, a cache with `vary` lists what any caller has stored, not only what this caller would find.
+    Keys that contain the bytes `without` are skipped, and so are those that `where` rejects.
+    """
 
     def __init__(
         self, node: Node, terms: Terms, pattern: str | bytes, channel: str | bytes | None,
@@ -50,31 +53,33 @@ class Search:
         self._has_warned, self._settle_until = False, 0.0
 
     def find(self) -> Iterator[list[str | bytes]]:
-        """The keys, page by page."""
+        """Yield the matching keys, page by page."""
         self._node.ready()
         uses_redis = pages.uses_redis(self._node)
-        listed: set[str | bytes] = set()        # Redis has most keys too
+        listed: set[str | bytes] = set()        # avoids duplicates, since Redis has most keys too
         for source in self._members():
             for page in self._pages(source, is_listing=True):
                 listed.update(page if uses_redis else ())
                 yield page
-        with contextlib.suppress(UnreachableError):     # reads go on without Redis
+        with contextlib.suppress(UnreachableError):     # the listing does without Redis, as reads do
             for page in self._pages(pages.REDIS, is_listing=True) if uses_redis else ():
-                # Only a read tells whether a value there has been cleared.
+                # Only a read tells whether a value in Redis has been cleared.
                 new = list(set(page) - listed)
                 yield list(get_many(self._node, self._terms, new, self._names.places(new, self._channel)))
                 listed.update(page)
 
     def delete(self) -> Iterator[int]:
-        """Delete page by page, and yield how many keys of each are new. The listing counts, not the delete's answer:
-        a delete that is sent again after a stall finds its keys gone."""
+        """Delete the matching keys page by page, and yield how many keys of each page were not counted before.
+
+        The count comes from the listing, because a delete that is sent again after a stall finds its keys gone.
+        """
         self._node.ready()
         if self._node.private_cache:
             self._node.private_cache.check(has_deleted=True)
         self._node.await_worker()       # a pattern can't be handed to the workers later, as a delete can
         was_apart = _roster.is_apart(self._node.native)
         uses_redis = pages.uses_redis(self._node)       # Redis confirms no delete
-        counted: set[int] = set()       # hashes of the keys: whoever has missed a delete lists them once more
+        counted: set[int] = set()       # hashes of the keys, since a node that has missed a delete lists them again
         for source in self._members():
             for page in self._pages(source, is_listing=False):
                 report, _ = self._delete(page)
@@ -83,22 +88,23 @@ class Search:
                     counted |= new
                 yield len(new)
         for page in self._pages(pages.REDIS, is_listing=False) if uses_redis else ():
-            # Only the delete tells whether a value there had been cleared.
+            # Only the delete tells whether a value in Redis had been cleared.
             self._delete([key for key in page if hash(key) in counted])
             yield self._delete([key for key in page if hash(key) not in counted])[1]
         if _stranded.misses_hosts(self._node.native):
             log.warning("A pattern was deleted while hosts are missing, so the keys that only they have are left")
         if was_apart or _roster.is_apart(self._node.native):
             raise UnreachableError(
-                "this process can't join the workers that use its PEER_STATE_DIR: their keys are left")
+                "this process can't join the workers that use its PEER_STATE_DIR: their keys are left; "
+                "give it the workers' settings")
 
     def _delete(self, keys: list[str | bytes]) -> tuple[Report, int]:
         changes = deletions.of_raw_keys(self._names, keys, self._channel)
         done = invalidate(self._node, self._terms, changes, is_wide=False)
-        return done.report, len(keys) if self._variant else done.existed        # nobody counts variants
+        return done.report, len(keys) if self._variant else done.existed        # the nodes don't count variants
 
     def _members(self) -> Iterator[pages.Source]:
-        """Each member, and each again if owners have changed meanwhile: keys may have moved behind the cursor."""
+        """Yield each member, and all of them again if owners have changed meanwhile, since keys may have moved."""
         for _ in range(PASSES_MAX):
             before, deadline = pages.members(self._node), time.monotonic() + SETTLE_S
             for source, owns in before.items():
@@ -114,11 +120,12 @@ class Search:
         if not self._variant:
             prefixes.append((self._names.prefix + b"=" + self._glob.prefix)[:KEY_BYTES_MAX])
         for prefix in prefixes:
-            for page in pages.read(self._node, source, pages.Request(prefix, channel, is_listing, self._settle_until)):
+            request = pages.ListRequest(prefix, channel, is_listing, self._settle_until)
+            for page in pages.read(self._node, source, request):
                 yield list({key: None for full in page if (key := self._match(full, is_listing))})
 
     def _match(self, full: bytes, is_listing: bool) -> str | bytes | None:
-        """The key as the application has named it, if it matches."""
+        """Return the key as the application has named it if the full key matches, and else None."""
         start = len(self._names.prefix) + 1
         key = full[start:]
         if full[start - 1] == ord("/"):
@@ -152,6 +159,9 @@ def _owners(members: dict[pages.Source, bool]) -> set[pages.Source]:
 
 
 async def in_thread(steps: Iterator[T]) -> AsyncIterator[T]:
-    """Take each step outside the event loop. A cancelled caller starts no further one."""
+    """Run each step of a blocking iterator in a thread, and yield its result. Cancelling starts no further step."""
     while (step := await asyncio.to_thread(lambda: next(steps, None))) is not None:
         yield step
+
+
+Search = KeySearch      # _commands/ and _integration_api.py still use this name

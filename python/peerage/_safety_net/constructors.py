@@ -1,4 +1,4 @@
-"""What the code of a record's class says about the attributes that it keeps beside its fields."""
+"""Inspects the bytecode of a record's class, to learn how it fills the attributes that it keeps besides its fields."""
 
 from __future__ import annotations
 
@@ -16,11 +16,12 @@ CONSTRUCTORS = "__init__", "__post_init__", "__attrs_post_init__", "model_post_i
 
 @functools.lru_cache(maxsize=1024)
 def opens(cls: Any, attribute: str) -> bool:
-    """Does the class itself fill this attribute, from its fields or the context?"""
+    """Return whether the class fills this attribute itself, from its fields or the context, and no caller passes it
+    in."""
     fields = getattr(cls, "__dataclass_fields__", None) or getattr(cls, "model_fields", {})
-    if any(getattr(getattr(one, "_field_type", None), "name", "") == "_FIELD_INITVAR" for one in fields.values()):
+    if any(getattr(getattr(field, "_field_type", None), "name", "") == "_FIELD_INITVAR" for field in fields.values()):
         return False
-    attrs = [one.name for one in getattr(cls, "__attrs_attrs__", ())]
+    attrs = [field.name for field in getattr(cls, "__attrs_attrs__", ())]
     names = {name.lstrip("_") for name in (*fields, *attrs)}
     code = getattr(cls.__init__, "__code__", None)
     parameters = code.co_varnames[1 : code.co_argcount + code.co_kwonlyargcount] if code else ()
@@ -34,29 +35,30 @@ def opens(cls: Any, attribute: str) -> bool:
 
 @functools.lru_cache(maxsize=1024)
 def _names(cls: Any) -> frozenset[str]:
-    """The names in its constructors and validators, and in the methods that they call."""
+    """Return the names that the class's constructors and validators use, also through the methods that they call."""
     validators = getattr(getattr(cls, "__pydantic_decorators__", None), "model_validators", ())
     found, pending, names = list(methods(cls)), [*CONSTRUCTORS, *validators], set()
     while pending:
         if (name := pending.pop()) not in names:
             names.add(name)
-            for code in (method.__code__ for one, method in found if one == name):
-                pending += [*code.co_names, *code.co_freevars, *(one for one in code.co_consts if isinstance(one, str))]
+            for code in (method.__code__ for method_name, method in found if method_name == name):
+                texts = [const for const in code.co_consts if isinstance(const, str)]
+                pending += [*code.co_names, *code.co_freevars, *texts]
     return frozenset(names)
 
 
 def assigned(cls: Any) -> set[str]:
-    """The attributes that any of its methods sets."""
+    """Return the names of the attributes that any method of the class sets."""
     return {attribute for _, method in methods(cls) for attribute, _ in _stores(method)}
 
 
 def _stores(method: FunctionType) -> Iterator[tuple[str, bool]]:
-    """The attributes that it may set, and whether it sets them to None."""
+    """Yield each attribute that the method may set, and whether it sets it to None."""
     steps = [step for step in dis.get_instructions(method) if step.opname != "EXTENDED_ARG"]
-    sets_by_name = not {"__setattr__", "setattr"}.isdisjoint(method.__code__.co_names)      # as in a frozen record
+    sets_by_name = not {"__setattr__", "setattr"}.isdisjoint(method.__code__.co_names)      # frozen records do
     for before, step, after in zip([steps[0], steps[0], *steps], steps, steps[1:], strict=False):
         if step.opname == "STORE_ATTR":
-            yield step.argval, before.argrepr == "None"     # between them, `self` is loaded
+            yield step.argval, before.argrepr == "None"     # `self` is loaded between these two steps
         elif sets_by_name and step.opname == "LOAD_CONST" and isinstance(step.argval, str):
             yield step.argval, after.argrepr == "None"
 
@@ -68,7 +70,7 @@ def _takes_arguments(method: FunctionType) -> bool:
 
 
 def shared_names(cls: Any) -> dict[int, str]:
-    """The variables of its module or class that the constructor uses, by the ids of their values."""
+    """Return the names of the module's and class's variables that the constructor uses, by the ids of their values."""
     return {id(variables[name]): name for variables, name in reversed(_variables(cls)) if name in variables}
 
 
@@ -84,6 +86,6 @@ def methods(cls: Any) -> Iterator[tuple[str, Any]]:
         for name, member in () if base.__module__.startswith("pydantic.") else list(vars(base).items()):
             function = member.__func__ if type(member) in (classmethod, staticmethod) else member
             function = function.__wrapped__ if type(function) in (CachedFunction, CacheMethod) else function
-            for one in (member.fget, member.fset) if type(member) is property else (function,):
-                if type(one) is FunctionType and type(method := inspect.unwrap(one)) is FunctionType:
+            for accessor in (member.fget, member.fset) if type(member) is property else (function,):
+                if type(accessor) is FunctionType and type(method := inspect.unwrap(accessor)) is FunctionType:
                     yield name, method

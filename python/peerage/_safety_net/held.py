@@ -1,4 +1,4 @@
-"""A digest of what a record keeps beside its fields, such as the filters that `__post_init__` has prepared.
+"""Computes a digest of what a record keeps besides its fields, such as filters that `__post_init__` has prepared.
 
 These objects need no `__cache_key__`: all that they hold stands for them. If a part can't be read, there is no digest.
 There are two exceptions. The name of a module's variable stands for its unreadable parts, because all records share
@@ -48,52 +48,55 @@ from .memos import unexplained
 
 COLLECTIONS = (list, tuple, set, frozenset, *DICTS, deque, SimpleNamespace)
 OWN_KEY = operator.methodcaller("__cache_key__")
-TABLE_MIN = 100     # members of a collection in a module's variable that are too many for each call
-FEW = 8             # members of a sequence that is read at once, if all are scalars
-PACKED_MIN = 1000   # members of a collection that is read in C, if all are plain
-PACKED_BYTES = 32   # so many packed bytes count as one value
-SHORT_BYTES = 128   # a million of these fit into memory several times
-COST = 4            # reading an object takes as long as writing so many values
-HASHED_BYTES = 256  # so many bytes of an array or a text count as one value
-COSTLY_VALUES = 200         # from here on, the log names the cheaper way
-SLOW_VALUES = 20_000        # a hit takes milliseconds from here on. A module's variable has at most so many
-CHANGING_MAX = 4096         # digests in `_changing`; further such classes count by their identity
+TABLE_MIN = 100     # a collection of this size in a module's variable is too large to read at each call
+FEW = 8             # a sequence of at most this many scalars is read in one step
+PACKED_MIN = 1000   # a collection of at least this many plain members is read in C
+PACKED_BYTES = 32   # this many packed bytes count as one value
+SHORT_BYTES = 128   # scalars up to this size are not hashed: a million of them fit into memory several times
+COST = 4            # reading one object takes as long as writing this many values
+HASHED_BYTES = 256  # this many bytes of an array or a text count as one value
+COSTLY_VALUES = 200         # above this many values, a warning advises `__cache_key__`
+SLOW_VALUES = 20_000        # above this many values, a hit takes milliseconds; also the limit of a module's variable
+CHANGING_MAX = 4096         # the most digests in `_changing`; further such classes count by their identity
 
 _changing: set[bytes] = set()       # the digests of classes whose closures may change
-# By id, for as long as the object lives.
-_tokens: dict[int, bytes] = {}      # of connections
-_sizes: dict[int, int] = {}         # of libraries' objects that were too large: they have at least so many values
+# These tables are indexed by an object's id, and keep an entry for as long as the object lives.
+_tokens: dict[int, bytes] = {}      # a random token for each connection
+_sizes: dict[int, int] = {}         # the least number of values in each library object that was too large
 
 
 class _Unreadable(Exception):
-    """The object hides its state, or holds one that does."""
+    """Signals that an object hides its state, or holds an object that does."""
 
 
 class _TooLarge(Exception): ...
 
 
 class _Place(NamedTuple):
-    """The attribute of a record that is being read."""
+    """Names the attribute of a record that is being read."""
 
     cls: Any
     name: str
     is_memo: bool = False
-    is_shared: bool = False     # inside the value of a variable of the module or class
+    is_shared: bool = False     # true inside the value of a variable of the module or class
 
 
-class Reader:
-    """Reads all the records of one argument, and what they share only once."""
+class HeldReader:
+    """Computes the digests of all records in one argument. An object that several records share is read only once."""
 
     def __init__(self, values_max: int, is_of_class: bool = False) -> None:
         self.spent, self._values_max, self._is_of_class = 0, values_max, is_of_class
-        self._open: dict[int, int] = {}     # the objects around the present one, with their depth
-        self._reach = 0                     # the least of these depths that the present one refers to
+        self._open: dict[int, int] = {}     # by id: the depth of each object that encloses the current one
+        self._reach = 0                     # the least of these depths that the current object refers to
         self._done: dict[tuple[int, _Place], tuple[bytes, Any]] = {}
         self._variables: dict[type, dict[int, str]] = {}
         self._failure = self._cost = ""
 
     def digest(self, record: Any, held: dict[str, Any]) -> bytes:
-        """Empty if the attributes hold only None and locks. Unknown: calls with this record must share no result."""
+        """Return the digest of a record's extra attributes, or b"" if they hold only None and locks.
+
+        Return a unique digest (`variants.unknown`) if calls with this record must share no result.
+        """
         cls: Any = type(record)
         name, advice = cls.__name__, f"Give {cls.__name__} a __cache_key__()"
         if self._failure:
@@ -105,7 +108,7 @@ class Reader:
             self._failure = f"{error}, which has no key. {advice}"
         except (_TooLarge, RecursionError):
             self._failure = f"a {name} keeps too much beside its fields for a key. {advice}"
-        except Exception as error:      # another thread changes it, for example. The call must not fail for that
+        except Exception as error:      # another thread may be changing the object, and the call must not fail for that
             self._failure = f"a {name} holds an object, which has no key ({type(error).__name__}). {advice}"
         else:
             if self._cost:
@@ -132,18 +135,21 @@ class Reader:
         return sorted(found)
 
     def _pairs(self, pairs: Collection[tuple[Any, Any]], place: _Place) -> list[bytes]:
-        listed = list(pairs)        # another thread may change it meanwhile
+        listed = list(pairs)        # a copy, since another thread may change the pairs
         keys, values = (self._members([pair[at] for pair in listed], place) for at in (0, 1))
         return [key + value for key, value in zip(keys, values, strict=True)]
 
     def _members(self, members: list[Any], place: _Place) -> list[bytes]:
         self._count(len(members))
         if SCALARS.issuperset(map(type, members)) and max(map(sys.getsizeof, members), default=0) <= SHORT_BYTES:
-            return list(map(marshal.dumps, members, itertools.repeat(2)))       # as `_read` does, but in C
+            return list(map(marshal.dumps, members, itertools.repeat(2)))       # gives what `_read` would, but faster
         return [self._read(member, place) for member in members]
 
     def _read(self, value: Any, place: _Place) -> bytes:
-        """No result is the beginning of another. Version 2 of `marshal` depends on nothing but the value."""
+        """Return the bytes that represent a value.
+
+        No result is a prefix of another. Version 2 of `marshal` is used because its output depends only on the value.
+        """
         cls: Any = type(value)
         if cls in SCALARS:
             self._count(len(value) // HASHED_BYTES if cls in (str, bytes) else 0)
@@ -164,7 +170,8 @@ class Reader:
         reach, self._reach = self._reach, len(self._open)
         name = None if place.is_shared or self._is_of_class else self._variable(place.cls, value)
         found = self._object(value, place) if name is None else self._shared(name, value, place)
-        # A reference to an enclosing object is relative. So elsewhere, a serial number must tell such objects apart.
+        # A reference to an enclosing object is relative to its depth. If the object has one, a serial number must tell
+        # it apart where it appears again.
         elsewhere = found if self._reach >= len(self._open) else _hash([found, b"%d" % len(self._done)])
         self._done[id(value), place], self._reach = (elsewhere, value), min(reach, self._reach)
         return found
@@ -177,7 +184,7 @@ class Reader:
         return None if name is None or is_proxy(kind) else name
 
     def _shared(self, name: str, value: Any, place: _Place) -> bytes:
-        """A variable counts by its name, and by its readable parts, such as a token."""
+        """Return the digest of a module's or class's variable: its name, and its readable parts, such as a token."""
         values_max = self._values_max
         self._values_max = min(values_max, self.spent + SLOW_VALUES)
         try:
@@ -206,6 +213,7 @@ class Reader:
             del self._open[id(value)]
 
     def _parts(self, value: Any, place: _Place) -> list[bytes]:
+        """Return the bytes of the parts that represent an object, apart from its class."""
         cls: Any = type(value)
         if cls in CONTENTS and cls is not OrderedDict:
             return self._contents(value, place)
@@ -221,15 +229,23 @@ class Reader:
             return []
         if is_refused(cls) and not hasattr(cls, "__cache_key__"):
             raise _Unreadable(_holding(place, cls))
-        if is_proxy(cls):
-            place = place._replace(is_shared=False)
+        return self._instance_parts(value, place._replace(is_shared=False) if is_proxy(cls) else place)
+
+    def _instance_parts(self, value: Any, place: _Place) -> list[bytes]:
+        """Choose how to read an object of any other class: by its attributes, its identity, or selected parts."""
+        cls: Any = type(value)
         stand_in = OWN_KEY if hasattr(cls, "__cache_key__") else tools.stand_in_for(cls) or stand_in_for(cls)
         if stand_in is not OWN_KEY and tools.is_connection(cls) and not is_of_application(cls.__module__):
             self._cost = self._cost or f"{_holding(place, cls)}, which is read at each call"
         if not stand_in and shows_state(cls):
             return self._attributes(value, place)
-        if not stand_in and tools.is_connection(cls):       # of an unknown kind
+        if not stand_in and tools.is_connection(cls):       # no table describes this kind of connection
             return [] if place.is_shared else [self._identity(value, place)]
+        return self._selected_parts(value, stand_in, place)
+
+    def _selected_parts(self, value: Any, stand_in: Any, place: _Place) -> list[bytes]:
+        """Read the parts that the function `stand_in` selects from an object, or without one its pickled state."""
+        cls: Any = type(value)
         try:
             self._count(SIZES[stand_in](value) // HASHED_BYTES if stand_in in SIZES else 0)
             parts = (stand_in or pickled_state)(value)
@@ -260,7 +276,10 @@ class Reader:
         return [_hash(named), *self._contents(value, place)]
 
     def _identity(self, connection: Any, place: _Place) -> bytes:
-        """The caller may have chosen a tenant or begun a transaction, and only the server knows."""
+        """Return a random token that is unique to this connection object.
+
+        The caller may have chosen a tenant or begun a transaction on it, which only the server knows.
+        """
         if id(connection) not in _tokens and not _note(_tokens, connection, secrets.token_bytes(16)):
             raise _Unreadable(_holding(place, type(connection)))
         self._cost = (f"{_holding(place, type(connection))}, which has no key: calls share a result only if they hold "
@@ -292,7 +311,7 @@ class Reader:
 
 
 def with_held(value: Any, state: Any) -> Any:
-    """The state of an object, as a Record if it or its class holds more than its fields show."""
+    """Return the state of an object, wrapped in a Record if the object or its class holds more than the fields show."""
     cls: Any = type(value)
     if type(state) is not Record:
         return Record(state, {}) if has_variables(cls) else state
@@ -302,12 +321,13 @@ def with_held(value: Any, state: Any) -> Any:
 
 @functools.lru_cache(maxsize=1024)
 def class_digest(cls: Any) -> bytes:
-    """The digest of a class that a function has made. It is computed once, so a counter in a closure changes no key.
+    """Return the digest of a class that a function has made. It is computed once, so a counter in a closure changes no
+    key.
 
     It is random if the class can't be read, or if an earlier class had the same digest and their closures may change.
     """
     with contextlib.suppress(Exception):
-        found = Reader(SLOW_VALUES, is_of_class=True)._read(cls, _Place(cls, "__class__"))[1:].hex().encode()
+        found = HeldReader(SLOW_VALUES, is_of_class=True)._read(cls, _Place(cls, "__class__"))[1:].hex().encode()
         if not may_change(cls):
             return found
         if found not in _changing and len(_changing) < CHANGING_MAX:
@@ -317,16 +337,22 @@ def class_digest(cls: Any) -> bytes:
 
 
 def readable_digest(value: Any) -> str | None:
-    """Covers what can be read of an object, such as a connection's address, but never its identity. None: it is too
-    large, or another thread changes it."""
+    """Return a digest of the readable parts of an object, such as a connection's address, but never its identity.
+
+    Return None if the object is too large, or if another thread changes it.
+    """
     with contextlib.suppress(Exception):
-        return Reader(SLOW_VALUES)._read(value, _Place(type(value), "", is_shared=True)).hex()
+        return HeldReader(SLOW_VALUES)._read(value, _Place(type(value), "", is_shared=True)).hex()
     return None
 
 
 @functools.lru_cache(maxsize=1024)
 def _needs_digest(cls: Any) -> bool:
-    """A known library may make a class for each client or relation. The parts of its objects say enough."""
+    """Return whether a class must be represented by its digest, because its name does not identify it.
+
+    Known libraries are exempt: they may make a class for each client or relation, and the parts of their objects say
+    enough.
+    """
     return is_made(cls) and package_of(cls) not in KNOWN_LIBRARIES
 
 
@@ -335,7 +361,7 @@ def _holding(place: _Place, kind: type) -> str:
 
 
 def _note(notes: dict[int, Any], value: Any, note: Any) -> bool:
-    """False if the object allows no weak reference."""
+    """Store a note under the object's id until the object dies. Return False if it allows no weak reference."""
     if not type(value).__weakrefoffset__:
         return False
     if id(value) not in notes:

@@ -1,4 +1,4 @@
-"""How `held.py` reads the objects of each class: by their attributes, by parts that stand for them, or not at all."""
+"""Tells `held.py` how to read the objects of each class: by their attributes, by selected parts, or not at all."""
 
 from __future__ import annotations
 
@@ -38,19 +38,20 @@ from .._values.plain import BOOKKEEPING, CONTENTS, attributes_of, zone_name
 from .constructors import assigned
 from .memos import getters, names_in
 
-# The libraries whose objects this module and tools.py describe. An application may be installed beside them.
+# This module and tools.py describe the objects of these libraries. An application may be an installed package too.
 KNOWN_LIBRARIES = {
     "botocore", "dateutil", "django", "jinja2", "msgspec", "numpy", "pandas", "peerage", "pydantic_core", "pytz",
     "sqlalchemy", "werkzeug", "yarl"}
-# Rows and queries depend on more than they show. Reading a lazy object would run the application's code.
+# Objects of these classes have no key. Rows and queries depend on more than they show, and reading a lazy object would
+# run the application's code.
 REFUSED = {
     "django.db.models.base.Model", "django.db.models.manager.BaseManager", "django.db.models.query.QuerySet",
     "django.utils.functional.LazyObject", "django.utils.functional.Promise", "sqlalchemy.orm.query.Query",
     "sqlalchemy.sql.selectable.SelectBase", "werkzeug.local.LocalProxy"}
-# Their objects keep state elsewhere, also if they are written in Python.
-OF_SYSTEM = {"anyio", "asyncio", "gevent", "multiprocessing", "socket", "ssl", "trio", "unittest"}
+# Objects of these packages keep state outside their attributes, even if they are written in Python.
+SYSTEM_PACKAGES = {"anyio", "asyncio", "gevent", "multiprocessing", "socket", "ssl", "trio", "unittest"}
 PROXIES = {"BaseConnectionProxy", "ContextVar", "Local", "_local"}
-PICKLED_MIN = 1000      # objects in an array that are too many to read one by one
+PICKLED_MIN = 1000      # an array with this many objects is pickled, because reading them one by one is too slow
 
 
 def _of_function(function: FunctionType) -> Any:
@@ -63,7 +64,7 @@ def _of_function(function: FunctionType) -> Any:
 
 
 def _of_alias(alias: Any) -> Any:
-    """Such as `list[int]`."""
+    """Return the parts that represent a generic alias, such as `list[int]`."""
     return alias.__origin__, alias.__args__, getattr(alias, "__metadata__", None)
 
 
@@ -83,13 +84,16 @@ def _of_buffer(file: Any) -> Any:
 
 
 def _of_frame(frame: Any) -> Any:
-    """A DataFrame or Series."""
+    """Return the parts that represent a DataFrame or Series of pandas."""
     columns = [frame] if frame.ndim == 1 else [column for _, column in frame.items()]
     return [list(axis.names) for axis in frame.axes], list(map(_of_column, (*frame.axes, *columns))), frame.attrs
 
 
 def _of_column(column: Any) -> Any:
-    """As an array if it can be one. `asi8` has times as numbers."""
+    """Return the parts that represent a column or index of pandas, with its cells as an array if possible.
+
+    `asi8` gives times as numbers.
+    """
     dtype = column.dtype
     cells = column.to_numpy() if hasattr(dtype, "hasobject") else getattr(column.array, "asi8", None)
     order = (list(dtype.categories), dtype.ordered) if hasattr(dtype, "categories") else None
@@ -107,7 +111,7 @@ def _of_jinja(page: Any) -> Any:
     return page.name, code, dict(page.globals), page.environment
 
 
-# For classes in C.
+# These functions return the parts that represent an object of a class written in C.
 PARTS: dict[type, Callable[[Any], Any]] = {
     re.Pattern: operator.attrgetter("pattern", "flags"),
     FunctionType: _of_function,
@@ -127,16 +131,18 @@ PARTS: dict[type, Callable[[Any], Any]] = {
     **dict.fromkeys((type({}.keys()), type({}.values()), type({}.items())), list),
     bytearray: bytes,
     **dict.fromkeys((io.BytesIO, io.StringIO), _of_buffer),
-    array: lambda one: (one.typecode, one.tobytes()),
+    array: lambda value: (value.typecode, value.tobytes()),
     MappingProxyType: dict,
     memoryview: lambda view: (view.format, view.shape, view.tobytes()),
     property: operator.attrgetter("fget"),
     struct.Struct: operator.attrgetter("format"),
     **dict.fromkeys((CachedFunction, CacheMethod), operator.attrgetter("definition.name")),
 }  # fmt: skip
-# For classes of libraries, and their subclasses. The attributes of most of them change as they are used.
+# These functions do the same for classes of libraries and their subclasses. The attributes of most of these objects
+# change with use.
 PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
-    **dict.fromkeys(("_blake2.blake2b", "_blake2.blake2s", "_hashlib.HASH"), lambda one: (one.name, one.digest())),
+    **dict.fromkeys(("_blake2.blake2b", "_blake2.blake2s", "_hashlib.HASH"),
+                    lambda value: (value.name, value.digest())),
     "_json.Scanner": attributes_of,
     "datetime.tzinfo": lambda zone: zone_name(zone) or zone.utcoffset(None),
     "logging.Logger": operator.attrgetter("name"),
@@ -160,9 +166,9 @@ PARTS_BY_NAME: dict[str, Callable[[Any], Any]] = {
     "weakref.ReferenceType": lambda reference: reference(),
     "yarl.URL": str,
 }  # fmt: skip
-# Their parts leave out what a subclass adds.
+# These functions leave out the attributes that a subclass adds, so the reader must add them.
 SUBCLASSED = set(PARTS_BY_NAME.values())
-# How many bytes a stand-in would read.
+# For some of the functions above, this table estimates how many bytes they would read.
 SIZES: dict[Callable[[Any], Any], Callable[[Any], int]] = {
     _of_array: operator.attrgetter("nbytes"),
     _of_buffer: lambda file: len(file.getvalue()),
@@ -171,7 +177,7 @@ SIZES: dict[Callable[[Any], Any], Callable[[Any], int]] = {
 
 
 def own_attributes(value: Any, fields: Container[str] = ()) -> dict[str, Any]:
-    """Without these fields, and those attributes that appear merely because the object is used."""
+    """Return an object's attributes, except for `fields` and those that appear merely because the object is used."""
     cls: Any = type(value)
     lazy = _lazy_names(cls)
     return {
@@ -181,23 +187,24 @@ def own_attributes(value: Any, fields: Container[str] = ()) -> dict[str, Any]:
 
 
 def added_attributes(value: Any) -> dict[str, Any]:
-    """Those that an application's subclass has beyond its library's class."""
+    """Return the attributes that an application's subclass has added to those of its library's class."""
     cls: Any = type(value)
     inherited = _inherited(cls)
     held = {} if inherited is None else dict(getattr(value, "__dict__", ()))
-    return {name: one for name, one in held.items() if name not in (inherited or ())}
+    return {name: attribute for name, attribute in held.items() if name not in (inherited or ())}
 
 
 @functools.lru_cache(maxsize=1024)
 def _inherited(cls: Any) -> set[str] | None:
-    """None for a library's own class."""
+    """Return the names of the attributes that a class gets from its libraries, or None if it is a library's own
+    class."""
     theirs = [base for base in cls.__mro__ if package_of(base) in KNOWN_LIBRARIES | sys.stdlib_module_names]
     return None if cls in theirs else _lazy_names(cls).union(*map(assigned, theirs))
 
 
 @functools.lru_cache(maxsize=1024)
 def _lazy_names(cls: Any) -> set[str]:
-    """The names of the cached properties, except those that a record's own methods assign."""
+    """Return the names of the cached properties, except those that a record's own methods assign."""
     names = set(getters(cls))
     return names - assigned(cls) if names and is_record(cls) else names
 
@@ -226,8 +233,11 @@ def _name(cls: type) -> str:
 
 @functools.lru_cache(maxsize=1024)
 def shows_state(cls: Any) -> bool:
-    """Is all that its objects hold in their attributes or contents? A class in C may hide more."""
-    is_plain = cls is not object and package_of(cls) not in OF_SYSTEM
+    """Return whether all state of the class's objects is in their attributes or contents.
+
+    A class in C may hide more.
+    """
+    is_plain = cls is not object and package_of(cls) not in SYSTEM_PACKAGES
     return is_plain and all(map(_adds_nothing_hidden, cls.__mro__))
 
 
@@ -241,16 +251,16 @@ def _adds_nothing_hidden(cls: Any) -> bool:
 
 @functools.lru_cache(maxsize=1024)
 def is_proxy(cls: Any) -> bool:
-    """Such as Django's `connection`: one object that stands for many."""
+    """Return whether one object of this class forwards to many, as Django's `connection` does."""
     return any(base.__name__ in PROXIES for base in cls.__mro__)
 
 
 def pickled_state(value: Any) -> Any:
-    """What an object of a class in C hands to pickle. Raises if it has no such state."""
+    """Return the state that an object of a class written in C gives to pickle. Raise if it has no such state."""
     cls = type(value)
-    if package_of(cls) in (*OF_SYSTEM, "itertools"):       # the last one warns
+    if package_of(cls) in (*SYSTEM_PACKAGES, "itertools"):       # pickling an object of itertools warns
         raise TypeError
     found = copyreg.dispatch_table[cls](value) if cls in copyreg.dispatch_table else value.__reduce_ex__(4)
-    if isinstance(found, str):      # the name of a global
+    if isinstance(found, str):      # pickle refers to this object by its global name
         return found
     return found[:3], [list(members or ()) for members in found[3:5]], dict(getattr(value, "__dict__", ()))

@@ -1,4 +1,7 @@
-"""Classes that a function makes. Several may have one name, so what they hold must tell them apart."""
+"""Describes classes that a function makes.
+
+Several of them may have one name, so their contents must tell them apart.
+"""
 
 from __future__ import annotations
 
@@ -15,19 +18,19 @@ from .._values.plain import DATA
 from .memos import getters
 
 FRAMEWORKS = {"attr", "builtins", "collections", "dataclasses", "enum", "pydantic", "reprlib", "typing"}
-# What Python and these frameworks note in a class.
+# Python and the frameworks above keep their own data in class attributes of these names.
 BOOKKEEPING = re.compile(
     r"__(abstractmethods|annotat\w+|attrs_(attrs|own\w+|props)|class_vars|classdictcell|dataclass\w+|dict|doc|"
     r"firstlineno|hash|match_args|module|orig_bases|parameters|private_attributes|pydantic\w+|signature|slot\w+|"
     r"static_attributes|type_params|weakref)__|"
     r"_abc_impl|_field_defaults|_fields|model_(computed_fields|config|fields)")
-WRAPPED = "__func__", "fget", "func", "__wrapped__"     # where descriptors keep their functions
+WRAPPED = "__func__", "fget", "func", "__wrapped__"     # descriptors keep their functions in these attributes
 CONSTANT = type(None), bool, int, float, str, bytes, type, FunctionType
-OF_MEMBERS = re.compile(r"_(name|value|sort_order|inverted)_|__objclass__")      # what `enum` notes in each
+ENUM_ATTRIBUTES = re.compile(r"_(name|value|sort_order|inverted)_|__objclass__")      # `enum` sets these in each member
 
 
 def traits(cls: Any) -> Any:
-    """What stands for such a class."""
+    """Return the parts that represent a class that a function has made: its bases, fields, options and members."""
     if issubclass(cls, enum.Enum):
         members = {name: (member.value, _attributes(member)) for name, member in cls.__members__.items()}
         return cls.__bases__, members, _own(cls)
@@ -37,13 +40,13 @@ def traits(cls: Any) -> Any:
 
 @functools.lru_cache(maxsize=1024)
 def has_variables(cls: Any) -> bool:
-    """May objects with equal fields behave differently in two classes of this name?"""
+    """Return whether objects with equal fields may behave differently in two classes of this name."""
     if not is_made(cls):
         return False
     members = cls.__members__.values() if issubclass(cls, enum.Enum) else ()
     if any(_attributes(member) or not isinstance(member.value, DATA) for member in members):
         return True
-    fields = getattr(cls, "__match_args__", ())     # their defaults are attributes of the class
+    fields = getattr(cls, "__match_args__", ())     # the defaults of the fields are attributes of the class
     is_derived = any(package_of(base) not in FRAMEWORKS for base in cls.__bases__)
     try:
         return is_derived or any(_options(cls)) or not all(
@@ -53,17 +56,17 @@ def has_variables(cls: Any) -> bool:
 
 
 def may_change(cls: Any) -> bool:
-    """Does a method close over an object that can be filled later?"""
-    methods = [_function_of(one) for base in filter(is_made, cls.__mro__) for one in _own(base).values()]
+    """Return whether a method of the class has a mutable or unassigned variable in its closure."""
+    methods = [_function_of(member) for base in filter(is_made, cls.__mro__) for member in _own(base).values()]
     cells = [cell for method in methods if type(method) is FunctionType for cell in method.__closure__ or ()]
     try:
         return not all(isinstance(cell.cell_contents, CONSTANT) for cell in cells)
-    except ValueError:      # a variable that is not assigned yet
+    except ValueError:      # a variable is not assigned yet
         return True
 
 
 def _attributes(member: enum.Enum) -> dict[str, Any]:
-    return {name: one for name, one in vars(member).items() if not OF_MEMBERS.fullmatch(name)}
+    return {name: value for name, value in vars(member).items() if not ENUM_ATTRIBUTES.fullmatch(name)}
 
 
 def _options(cls: Any) -> list[Any]:
@@ -75,7 +78,7 @@ def _options(cls: Any) -> list[Any]:
 
 
 def _own(cls: Any) -> dict[str, Any]:
-    """The members that the application has written."""
+    """Return the members of the class that the application has written, without generated ones."""
     is_enum = issubclass(cls, enum.Enum)
     return {
         name: member for name, member in {**vars(cls), **getters(cls)}.items()
@@ -103,7 +106,7 @@ def _is_generated(member: Any) -> bool:
 
 
 def _is_constant(cls: Any, method: Any) -> bool:
-    """Is it the same each time that the class is made?"""
+    """Return whether the method is the same each time that the class is made: it has no defaults and no closure."""
     if type(method) is not FunctionType or not method.__qualname__.startswith(f"{cls.__qualname__}."):
         return False
     return not (method.__defaults__ or method.__kwdefaults__ or {*method.__code__.co_freevars} - {

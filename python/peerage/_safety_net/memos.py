@@ -11,8 +11,8 @@ from typing import Any
 from .._native import TooBigError, decode, encode
 from .._values.plain import attributes_of
 
-BYTES_MAX = 4096        # of a getter's input, and of its result
-# All that a getter can reach when it is checked. Without `range`, its time depends on the size of its input.
+BYTES_MAX = 4096        # the largest input and result of a getter that is checked
+# A getter can reach only these builtins while it is checked. Without `range`, the size of its input bounds its time.
 PURE = {name: getattr(builtins, name) for name in (
     "abs", "all", "any", "bool", "dict", "divmod", "enumerate", "filter", "float", "frozenset", "int", "isinstance",
     "len", "list", "map", "max", "min", "reversed", "round", "set", "sorted", "str", "sum", "tuple", "zip")}
@@ -20,21 +20,21 @@ PURE = {name: getattr(builtins, name) for name in (
 
 @functools.lru_cache(maxsize=1024)
 def getters(cls: Any) -> dict[str, Any]:
-    """The getter of each cached property of the class, by name."""
+    """Return the getter of each cached property of the class, by name."""
     found: dict[str, Any] = {}
     for members in map(vars, reversed(cls.__mro__)):
         for name, member in members.items():
             found.pop(name, None)
             if type(member).__name__ == "cached_property":
                 found[name] = getattr(member, "func", None) or getattr(member, "fget", None)
-        if "__attrs_attrs__" in members:        # with slots, attrs hands them to a `__getattr__` of its own
+        if "__attrs_attrs__" in members:        # with slots, attrs passes the getters to a `__getattr__` of its own
             defaults = getattr(members.get("__getattr__"), "__defaults__", None) or [None]
             found |= defaults[0] if type(defaults[0]) is dict else {}
     return found
 
 
 def unexplained(owner: Any) -> dict[str, Any]:
-    """The values that don't evidently follow from the owner's other attributes."""
+    """Return the values of the cached properties that don't evidently follow from the owner's other attributes."""
     cls: Any = type(owner)
     if not getters(cls):
         return {}
@@ -45,7 +45,7 @@ def unexplained(owner: Any) -> dict[str, Any]:
 
 def _follows(held: dict[str, Any], name: str, getter: Any) -> bool:
     if type(getter) is FunctionType and not getter.__closure__:
-        given = {one: held[one] for one in names_in(getter.__code__) if one in held and one != name}
+        given = {used: held[used] for used in names_in(getter.__code__) if used in held and used != name}
         with contextlib.suppress(TypeError, TooBigError):
             return _packed(held[name]) == _result(getter.__code__, _packed(given))
     return False
@@ -57,7 +57,10 @@ def _packed(value: Any) -> tuple[int, bytes]:
 
 @functools.lru_cache(maxsize=1024)
 def _result(code: CodeType, given: tuple[int, bytes]) -> tuple[int, bytes] | None:
-    """The getter runs on a copy and without its module, so it has no effects. None if it needs more."""
+    """Run a getter on a copy of the attributes, and return its packed result, or None if it fails.
+
+    The getter can't reach its module, so it has no side effects.
+    """
     try:
         return _packed(FunctionType(code, {"__builtins__": PURE})(SimpleNamespace(**decode(*given, False))))
     except Exception:
@@ -66,4 +69,4 @@ def _result(code: CodeType, given: tuple[int, bytes]) -> tuple[int, bytes] | Non
 
 @functools.lru_cache(maxsize=1024)
 def names_in(code: CodeType) -> frozenset[str]:
-    return frozenset(code.co_names).union(*(names_in(one) for one in code.co_consts if type(one) is CodeType))
+    return frozenset(code.co_names).union(*(names_in(const) for const in code.co_consts if type(const) is CodeType))

@@ -1,4 +1,4 @@
-"""How `held.py` reads locks, clients, connections and other tools, so that a change counts and mere use does not.
+"""Tells `held.py` how to read locks, clients and connections, so that a changed setting counts and mere use does not.
 
 Tables name a class by its package and its name, and hold for its subclasses too.
 """
@@ -21,26 +21,30 @@ from .held_parts import own_attributes
 Name = tuple[str, str]
 Parts = Callable[[Any], Any]
 
-OF_RUNTIME = {
+RUNTIME_PACKAGES = {
     "_asyncio", "_thread", "anyio", "asyncio", "concurrent", "gevent", "multiprocessing", "threading", "trio", "uvloop"}
 LOCKS = re.compile(r"(?i)(Lock|Semaphore|Condition|Barrier|Limiter|Executor|Loop|Thread|Timer|Handle)$")
 CONNECTIONS = re.compile(r"(?i)(Channel|Client|Connection|Engine|Pool|Session|Socket|Transport)$")
-OF_BALANCERS = re.compile("AWSALB|AWSELB|ARRAffinity|__cf|_cfuvid")     # cookies; some change with each response
-SAME_AS = {"httpcore2": "httpcore", "httpx2": "httpx"}      # packages with the classes of another
+# Cookies of load balancers, which may change with each response.
+BALANCER_COOKIES = re.compile("AWSALB|AWSELB|ARRAffinity|__cf|_cfuvid")
+SAME_AS = {"httpcore2": "httpcore", "httpx2": "httpx"}      # these packages have the same classes as another one
 FILE_BYTES_MAX = 1 << 20        # a larger file counts by the time of its last change
 
 
 def _of_cookies(jar: Any) -> Any:
-    return [(one.name, one.value, one.domain, one.path) for one in jar if not OF_BALANCERS.match(one.name)]
+    return [(cookie.name, cookie.value, cookie.domain, cookie.path)
+            for cookie in jar if not BALANCER_COOKIES.match(cookie.name)]
 
 
 def _of_aiohttp_cookies(jar: Any) -> Any:
-    return [(one.key, one.value, one["domain"], one["path"]) for one in jar if not OF_BALANCERS.match(one.key)]
+    return [(cookie.key, cookie.value, cookie["domain"], cookie["path"])
+            for cookie in jar if not BALANCER_COOKIES.match(cookie.key)]
 
 
 def _of_file(file: Any) -> Any:
-    """A write-only file, such as a log, counts by its name."""
-    file = getattr(file, "_file", file)     # `fileno` would move a spooled one to disk
+    """Return the parts that represent an open file: its contents and position, or only the name of a write-only
+    file."""
+    file = getattr(file, "_file", file)     # `fileno` would move a spooled file to disk
     if file.closed or not file.readable():
         return file.closed, getattr(file, "name", None)
     file.flush()
@@ -53,10 +57,13 @@ def _of_file(file: Any) -> Any:
 
 
 def _of_sqlite(db: Any) -> Any:
-    """Temporary tables and a database in memory belong to this connection alone."""
+    """Return the parts that represent an SQLite connection.
+
+    They include the contents of temporary tables and of databases in memory, which belong to this connection alone.
+    """
     try:
         changes = db.total_changes
-    except db.ProgrammingError:     # it is closed
+    except db.ProgrammingError:     # the connection is closed
         return None
     cursor = db.cursor()
     cursor.row_factory = None
@@ -65,9 +72,9 @@ def _of_sqlite(db: Any) -> Any:
         'pragma "{}".page_count'.format(name.replace('"', '""'))).fetchall()[0][0]]
     if hasattr(db, "serialize"):
         contents = [db.serialize(name=name) for name in in_memory]
-    else:       # Python 3.10 dumps only the main one
+    else:       # Python 3.10 can dump only the main database
         contents = ["".join(db.iterdump()) if name == "main" else changes for name in in_memory]
-    return [one for one in files if one[1]], contents, db.in_transaction and changes, db.row_factory, db.text_factory
+    return [row for row in files if row[1]], contents, db.in_transaction and changes, db.row_factory, db.text_factory
 
 
 def _of_postgres(db: Any) -> Any:
@@ -76,9 +83,10 @@ def _of_postgres(db: Any) -> Any:
 
 
 def _of_redis_pool(pool: Any) -> Any:
-    """The handlers and placeholders that the pool adds to its options are left out."""
-    options = {name: one for name, one in pool.connection_kwargs.items()
-               if type(one) is not object and not name.endswith(("_handler", "_registry", "_pool"))}
+    """Return the parts that represent a Redis pool, without the handlers and placeholders that it adds to its
+    options."""
+    options = {name: value for name, value in pool.connection_kwargs.items()
+               if type(value) is not object and not name.endswith(("_handler", "_registry", "_pool"))}
     sentinels = getattr(getattr(pool, "sentinel_manager", None), "sentinels", ())      # their order changes with use
     service = getattr(pool, "service_name", None), getattr(pool, "is_master", None), set(sentinels)
     return pool.connection_class, options, service
@@ -91,7 +99,8 @@ def _listeners(events: Any) -> Any:
 
 
 def _of_engine(engine: Any) -> Any:
-    on_connect = [one for one in engine.pool.dispatch.connect if not one.__module__.startswith("sqlalchemy.")]
+    on_connect = [listener for listener in engine.pool.dispatch.connect
+                  if not listener.__module__.startswith("sqlalchemy.")]
     return (engine.url.render_as_string(False), dict(engine.get_execution_options()), engine.pool._creator, on_connect,
             list(engine.pool.dispatch.checkout), _listeners(engine.dispatch))
 
@@ -100,7 +109,8 @@ def _of_orm_session(session: Any) -> Any:
     changes = [*session.new], [*session.dirty], [*session.deleted]
     options = getattr(session, "execution_options", None)
     binds = session.binds if hasattr(session, "binds") else session._Session__binds     # before SQLAlchemy 2.1
-    info = {name: value for name, value in session.info.items() if name != "peerage.transaction"}       # our own note
+    # Peerage's own entry is left out.
+    info = {name: value for name, value in session.info.items() if name != "peerage.transaction"}
     return session.bind, dict(binds), info, changes, options, _listeners(session.dispatch)
 
 
@@ -115,9 +125,10 @@ def _of_boto(client: Any) -> Any:
     handlers, pending = [], [("", meta.events._emitter._handlers._root)]
     while pending:
         event, node = pending.pop()
-        handlers += [(event, one) for ones in node["values"] or () for one in ones if not _is_of_boto(one)]
+        handlers += [(event, handler) for group in node["values"] or () for handler in group
+                     if not _is_of_boto(handler)]
         pending += [(f"{event}.{name}", child) for name, child in node["children"].items()]
-    user = getattr(login, "_access_key", None) or getattr(login, "access_key", None)    # the latter may refresh it
+    user = getattr(login, "_access_key", None) or getattr(login, "access_key", None)    # `access_key` may refresh it
     return meta.endpoint_url, meta.region_name, meta.config, user, handlers
 
 
@@ -126,7 +137,7 @@ def _is_of_boto(handler: Any) -> bool:
 
 
 def _of_future(future: Any) -> Any:
-    """A pending future has no key."""
+    """Return the result of a finished future. Raise LookupError for a pending one, which has no key."""
     if not future.done():
         raise LookupError
     return future.result()
@@ -141,7 +152,7 @@ def _of_variable(variable: Any) -> Any:
 def _nothing(_: Any) -> None: ...
 
 
-# Attributes that change when the object is used, and have no effect on what it does next.
+# These attributes are ignored: they change when the object is used, and have no effect on what it does next.
 TRANSIENT: dict[Name, set[str]] = {
     ("httpcore", "AsyncConnectionPool"): {"_connections", "_network_backend", "_requests"},
     ("httpcore", "ConnectionPool"): {"_connections", "_requests"},
@@ -152,12 +163,12 @@ TRANSIENT: dict[Name, set[str]] = {
     ("markdown", "InlineProcessor"): {"ancestors", "parent_map", "stashed_nodes"},
     ("markdown", "Markdown"): {"htmlStash", "lines"},
     ("markdown", "Registry"): {"_is_sorted"},
-    ("markdown_it", "ParserInline"): {"terminator_re"},     # follows from a set, in any order
+    ("markdown_it", "ParserInline"): {"terminator_re"},     # it is built from a set, so its order varies
     ("markdown_it", "Ruler"): {"__cache__"},
     ("requests", "HTTPAdapter"): {"proxy_manager"},
     ("urllib3", "PoolManager"): {"pools"},
 }
-# The parts that stand for a tool, beside the attributes that the application has added.
+# These functions return the parts that represent a tool. Attributes that the application has added count too.
 PARTS: dict[Name, Parts] = {
     ("_asyncio", "Future"): _of_future,
     ("_contextvars", "ContextVar"): _of_variable,
@@ -182,7 +193,8 @@ PARTS: dict[Name, Parts] = {
     ("tempfile", "_TemporaryFileWrapper"): _of_file,
     ("threading", "Event"): operator.methodcaller("is_set"),
 }
-# These tools also have state that Python does not see, such as a transaction or a client certificate.
+# These functions do the same for tools with state that Python does not see, such as a transaction or a client
+# certificate.
 SESSIONS: dict[Name, Parts] = {
     ("django", "BaseDatabaseWrapper"): operator.attrgetter("alias", "settings_dict"),
     ("psycopg", "BaseConnection"): _of_postgres,
@@ -218,7 +230,8 @@ def stand_in_for(cls: Any) -> Parts | None:
     if name is None or issubclass(cls, io.BytesIO | io.StringIO):
         return None
     parts = (PARTS | SESSIONS)[name]
-    own = {one for base in cls.__mro__ if _package(base) == name[0] for one in (*assigned(base), *vars(base))}
+    library_bases = [base for base in cls.__mro__ if _package(base) == name[0]]
+    own = {attribute for base in library_bases for attribute in (*assigned(base), *vars(base))}
     return lambda tool: (parts(tool), own_attributes(tool, own))
 
 
@@ -229,11 +242,14 @@ def has_session(cls: Any) -> bool:
 
 @functools.lru_cache(maxsize=1024)
 def is_lock(cls: Any) -> bool:
-    """Threads, executors and event loops count as locks: they decide only when and where code runs."""
-    return _package(cls) in OF_RUNTIME and bool(LOCKS.search(cls.__name__))
+    """Return whether the class is a lock, thread, executor or event loop.
+
+    These decide only when and where code runs.
+    """
+    return _package(cls) in RUNTIME_PACKAGES and bool(LOCKS.search(cls.__name__))
 
 
 @functools.lru_cache(maxsize=1024)
 def is_connection(cls: Any) -> bool:
-    """The name of the class decides. A mock counts as a connection."""
+    """Return whether the class looks like a connection, judged by its name. A mock counts as a connection."""
     return _package(cls) == "unittest" or any(CONNECTIONS.search(base.__name__) for base in cls.__mro__)

@@ -1,1 +1,1 @@
-"""What applications pass in, made fit to share: signatures, arguments for keys, and values."""
+"""Turns the arguments and results of an application into plain values that can stand in keys and be shared."""

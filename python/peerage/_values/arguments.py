@@ -1,4 +1,4 @@
-"""The plain value that stands for an object in a key. It covers all that the object holds, or the object is refused.
+"""Finds the plain value that represents an object in a key. It covers the whole object, or the object is refused.
 
 Workers of two releases must agree on keys, or one could not invalidate the results of the other. So a form here may
 change only where it gave two different objects one key.
@@ -18,22 +18,28 @@ from .modules import is_made, is_of_library, package_of
 from .plain import BOOKKEEPING, CONTENTS, DATA, DICTS, attributes_of, base_of
 from .variants import UncachedError
 
-# Python's own classes whose text says all about their objects.
-TOLD_BY_TEXT = {"fractions", "ipaddress", "pathlib"}
-# Where the multi-dicts of Werkzeug, Django and Starlette keep their items and their settings.
-OF_MULTI_DICTS = {"dicts", "_hash_cache", "_mutable", "_encoding", "_dict", "_list"}
+# These standard modules have classes whose str() describes an object completely.
+DESCRIBED_BY_STR = {"fractions", "ipaddress", "pathlib"}
+# The multi-dicts of Werkzeug, Django and Starlette keep their items and settings in these attributes.
+MULTI_DICT_ATTRIBUTES = {"dicts", "_hash_cache", "_mutable", "_encoding", "_dict", "_list"}
 _UNSET = object()
 
 
 class Record(NamedTuple):
-    """One that has attributes beside its fields. Those may be anything, so the safety net reads them."""
+    """Holds the state of a record (a dataclass or the like) that has attributes besides its declared fields.
+
+    Those attributes may be anything, so the safety net reads them.
+    """
 
     fields: Any
     beside: dict[str, Any]
 
 
 def state_of(value: Any, cls: Any) -> Any:
-    """TypeError: its class does not say what tells its objects apart. It evaluates no lazy object."""
+    """Return the plain value that represents `value` in a key, without evaluating a lazy object.
+
+    Raise TypeError if its class does not say what tells its objects apart.
+    """
     if issubclass(cls, enum.Enum):
         if value.name is None:
             return value.value
@@ -42,7 +48,7 @@ def state_of(value: Any, cls: Any) -> Any:
         return value.name if is_named and not has_namesakes else (value.name, value.value)
     if hasattr(cls, "model_fields"):        # a Pydantic model
         return _of_model(value)
-    if cls.__module__.partition(".")[0] in TOLD_BY_TEXT:
+    if cls.__module__.partition(".")[0] in DESCRIBED_BY_STR:
         return str(value)
     if form := form_of(cls):
         return form.contents(value)
@@ -72,7 +78,7 @@ def _of_record(value: Any, names: list[str]) -> Any:
 
 
 def _fields_of(value: Any, names: Iterable[str]) -> dict[str, Any]:
-    """A field with `init=False` may have no value yet."""
+    """Return the named fields with their values. A field with `init=False` is left out while it has no value."""
     return {name: found for name in names if (found := getattr(value, name, _UNSET)) is not _UNSET}
 
 
@@ -86,7 +92,7 @@ def _of_container(value: Any) -> Any:
     cls = type(value)
     base = base_of(cls)
     attributes = attributes_of(value).keys() if base or hasattr(cls, "getlist") else set()
-    if hasattr(cls, "getlist") and attributes <= OF_MULTI_DICTS:
+    if hasattr(cls, "getlist") and attributes <= MULTI_DICT_ATTRIBUTES:
         if hasattr(cls, "multi_items"):
             return list(value.multi_items())
         if hasattr(cls, "lists"):
@@ -96,15 +102,15 @@ def _of_container(value: Any) -> Any:
             raise UncachedError("the factory of a defaultdict has no key, unless it is a class. Pass dict(...) instead")
         return value.default_factory, _contents(value, dict)
     if base is None or attributes:
-        # f43e0bc did not see the fields of a class in C, so it took such arguments.
+        # Release f43e0bc did not see the fields of a class written in C, so it accepted such arguments.
         is_in_c = base in (str, int, float, dict, OrderedDict) and not getattr(value, "__dict__", None) and not any(
-            getattr(one, "__slots__", None) for one in cls.__mro__)
+            getattr(ancestor, "__slots__", None) for ancestor in cls.__mro__)
         raise (UncachedError if is_in_c else TypeError)(why_keyless(cls))
     return _contents(value, base)
 
 
 def why_keyless(cls: type) -> str:
-    """Says that the objects of a class have no key, and what the application can do about it."""
+    """Return the message that a class has no key, with what the application can do about it."""
     if is_of_library(cls):
         return (
             f"{cls.__name__} is a class of {package_of(cls)} without a key. Pass an id instead, or a wrapper of your "
@@ -117,6 +123,6 @@ def _contents(value: Any, base: type) -> Any:
     held = CONTENTS[base](value)
     if base is OrderedDict:
         return list(held.items())
-    if base in (*DICTS, list, tuple) and (shown := base(value)) != held:      # it overrides how it is read
+    if base in (*DICTS, list, tuple) and (shown := base(value)) != held:      # the subclass overrides iteration
         return held, shown
     return held

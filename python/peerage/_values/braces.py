@@ -1,4 +1,4 @@
-"""One spelling for the f-strings of equal sets and dicts, whose order differs between calls and processes."""
+"""Gives equal sets and dicts one spelling in f-strings, where their order differs between calls and processes."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def shows_address(text: str) -> bool:
 
 
 def in_order(text: str) -> str:
-    """With the members between each pair of braces sorted."""
+    """Return the text with the members between each pair of braces sorted."""
     parts: list[str] = []
     at = unclosed = 0
     while (start := text.find("{", at)) >= 0 and unclosed < UNCLOSED_MAX:
@@ -28,8 +28,11 @@ def in_order(text: str) -> str:
 
 
 def _group(text: str, start: int) -> tuple[str, int]:
-    """The group that opens at `start`, and where it ends. Of one that never closes, only the brace."""
-    groups: list[tuple[str, list[list[str]]]] = []      # the open ones: the bracket, and the tokens of each member
+    """Return the sorted text of the group that opens at `start`, and the position after it.
+
+    If the group never closes, return only its brace.
+    """
+    groups: list[tuple[str, list[list[str]]]] = []      # each open group has its bracket, and the tokens of each member
     for found in _TOKEN.finditer(text, start):
         token = found[0]
         if token in ("{", "[", "("):

@@ -1,4 +1,4 @@
-"""Evaluates annotations, and leaves no trace of it.
+"""Evaluates annotations without changing what `typing` has cached for the application.
 
 `typing` makes `Optional["User"]` once for the whole program, and notes in its ForwardRef what "User" meant when
 somebody last asked. So `typing` gets only references of our own, whose text no annotation has.
@@ -16,18 +16,21 @@ import typing
 from enum import Enum
 from typing import Any, ForwardRef
 
-# What the objects of these modules do in an annotation is Python's own code.
+# Objects of these modules run only Python's own code when an annotation is evaluated.
 PLAIN_MODULES = {"builtins", "collections.abc", "types", "typing", "typing_extensions"}
 PLAIN_SYNTAX = ast.Expression, ast.Constant, ast.Subscript, ast.Tuple, ast.List, ast.BinOp, ast.BitOr, ast.Load
 
 
 class LazyError(Exception):
-    """To read this annotation may run the application's code."""
+    """Signals that evaluating an annotation might run the application's code."""
 
 
 def evaluate(hint: Any, names: dict[str, Any], local: dict[str, Any], *, is_passive: bool = False) -> Any:
-    """A hint without quotes and `Annotated`. Raises whatever its text raises. `is_passive`: raise LazyError rather than
-    call a function, import a lazy module or touch a lazy object."""
+    """Return a type hint with its quoted parts evaluated and `Annotated` removed.
+
+    Errors of the quoted code pass through. With `is_passive`, raise LazyError rather than call a function, import a
+    lazy module or touch a lazy object.
+    """
     def stand_in() -> None: ...
 
     reader = _Reader(names, local, is_passive)
@@ -36,7 +39,7 @@ def evaluate(hint: Any, names: dict[str, Any], local: dict[str, Any], *, is_pass
 
 
 def _check_plain(value: Any) -> None:
-    """Raises LazyError unless it is a class, a member of an enum, or an object of Python's own."""
+    """Raise LazyError unless the value is a class, a member of an enum, or an object of Python's own."""
     kind = type(value)
     if kind.__name__ == "TypeAliasType" or not (issubclass(kind, type | Enum) or kind.__module__ in PLAIN_MODULES):
         raise LazyError
@@ -47,17 +50,21 @@ class _Reader:
         self._names, self._local, self._is_passive = names, local, is_passive
 
     def own(self, hint: Any, module: str | None, *, is_text: bool) -> Any:
-        """The same hint with references that call `read`. `is_text`: a str in this place is quoted code."""
+        """Return a copy of the hint whose forward references are evaluated by `read`.
+
+        `is_text` says that a str in this place is quoted code.
+        """
         if self._is_passive:
             _check_plain(hint)
-        if type(hint) is ForwardRef and sys.version_info < (3, 14):     # from then on, they note nothing
+        if type(hint) is ForwardRef and sys.version_info < (3, 14):     # from 3.14 on, a ForwardRef caches nothing
             may_be_final = getattr(hint, "__forward_is_class__", False) or not hint.__forward_is_argument__
             return _reference(hint.__forward_arg__, hint.__forward_module__ or module, may_be_final)
         if is_text and issubclass(type(hint), str):
             return _reference(hint, module)
         arguments = getattr(hint, "__args__", ()) if typing.get_origin(hint) else ()
         is_builtin = isinstance(hint, types.GenericAlias)
-        own = tuple(self.own(one, module, is_text=is_builtin and sys.version_info >= (3, 11)) for one in arguments)
+        quotes_code = is_builtin and sys.version_info >= (3, 11)
+        own = tuple(self.own(argument, module, is_text=quotes_code) for argument in arguments)
         if all(map(operator.is_, own, arguments)):
             return hint
         if is_builtin:
@@ -92,7 +99,7 @@ def _check_text(node: ast.AST, names: dict[str, Any]) -> None:
 
 
 def _look_up(node: ast.AST, names: dict[str, Any]) -> Any:
-    """What a dotted name stands for, if the dicts of modules tell."""
+    """Return the object that a dotted name refers to. Raise LazyError unless the dicts of modules have it."""
     if isinstance(node, ast.Name):
         return names.get(node.id, vars(builtins).get(node.id))
     if isinstance(node, ast.Attribute):

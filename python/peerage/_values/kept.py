@@ -1,4 +1,4 @@
-"""What native/binding/kept.h must know about classes: which objects all hits can share, and when a class is outdated.
+"""Tells native/binding/kept.h which decoded objects all hits can share, and when a class has been replaced.
 
 `builders` is that of shapes.py. Objects are made by its functions, as in any other hit.
 """
@@ -14,18 +14,20 @@ from typing import Any
 from . import subclasses
 from .plain import base_of
 
-Guard = tuple[dict[str, Any], str, Any]     # holds while the dict has this very object under the key
+Guard = tuple[dict[str, Any], str, Any]     # a guard holds while the dict has this very object under the key
 
 
 def constant(builders: Any, name: str, state: Any, mutables: int) -> Any:
-    """The object if nobody can change it, else None. `mutables`: how many lists, dicts, sets and unbuilt records its
-    state has."""
+    """Build and return the object if it is immutable, or else return None.
+
+    `mutables` is the number of lists, dicts, sets and unbuilt records in its state.
+    """
     if name == subclasses.NAME:
-        has_no_attributes = mutables == 1 and state[-1] == {}       # that dict is the one
+        has_no_attributes = mutables == 1 and state[-1] == {}       # the only mutable is the empty dict of attributes
         made = builders[name](state) if has_no_attributes else None
         cls: Any = type(made)
         return made if _is_sealed(cls) else None
-    annotated = builders.classes.get(name)      # else it is a library type
+    annotated = builders.classes.get(name)      # None for a type of library_types.py
     if mutables or (annotated is not None and not _is_sealed(annotated)):
         return None
     made = builders[name](state)
@@ -34,7 +36,7 @@ def constant(builders: Any, name: str, state: Any, mutables: int) -> Any:
 
 @functools.lru_cache(256)
 def _is_sealed(cls: Any) -> bool:
-    """Is it an enum, or a subclass of an immutable plain type whose objects have no room for attributes?"""
+    """Return whether the class is an enum, or a subclass of an immutable plain type that can't have attributes."""
     base = base_of(cls)
     return issubclass(cls, Enum) or (
         base is not None and base.__hash__ is not None and cls.__basicsize__ == base.__basicsize__
@@ -50,7 +52,7 @@ def _is_hashable(value: Any) -> bool:
 
 
 def guards(builders: Any, classes: list[type]) -> tuple[Guard, ...]:
-    """They hold until decoding would find other classes in the place of these."""
+    """Return guards that hold for as long as decoding would find these very classes."""
     found = [guard for cls in classes for guard in _guards_of_module(cls)]
     annotated = filter(None, map(builders.fingerprints.get, classes))
     found += [(builders.classes, name, builders.classes[name]) for name in annotated]
@@ -58,7 +60,7 @@ def guards(builders: Any, classes: list[type]) -> tuple[Guard, ...]:
 
 
 def _guards_of_module(cls: type) -> Iterator[Guard]:
-    """They break when the module of the class is reloaded, or imported anew."""
+    """Yield guards that fail once the module of the class is reloaded or imported again."""
     name, outermost = cls.__module__, cls.__qualname__.partition(".")[0]
     module = sys.modules.get(name) if type(name) is str else None
     names = getattr(module, "__dict__", None)

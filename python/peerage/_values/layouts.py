@@ -1,4 +1,4 @@
-"""Where the objects of a class keep the state that `arguments.state_of` finds, so that C can read it there.
+"""Describes where the objects of a class keep the state that `arguments.state_of` finds, so that C can read it.
 
 A class has a layout only if reading that state runs none of its code, other than `__cache_key__()`.
 """
@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from types import GetSetDescriptorType, MemberDescriptorType
 from typing import Any, NamedTuple
 
-from .arguments import TOLD_BY_TEXT, field_names
+from .arguments import DESCRIBED_BY_STR, field_names
 from .library_types import form_of
 from .modules import package_of
 from .plain import BOOKKEEPING, base_of, slots_of
@@ -20,18 +20,18 @@ OTHER, DECLARED, ENUM, FLAG, RECORD = range(5)      # as in native/binding/key_v
 
 class Layout(NamedTuple):
     form: int = OTHER
-    members: tuple[tuple[str, Any], ...] = ()       # of an enum
-    fields: tuple[tuple[str, bool], ...] = ()       # each name, and whether it is in `__dict__`
+    members: tuple[tuple[str, Any], ...] = ()       # the names and members, if the class is an enum
+    fields: tuple[tuple[str, bool], ...] = ()       # each field's name, and whether it is kept in `__dict__`
     empty: tuple[str, ...] = ()                     # attributes that must hold nothing
-    dict_size: int = -1                             # -1: there is no `__dict__`
+    dict_size: int = -1                             # the expected size of `__dict__`, or -1 if there is none
 
 
-SLOTS = MemberDescriptorType, type(vars(Layout)["form"])        # the latter of named tuples
+SLOTS = MemberDescriptorType, type(vars(Layout)["form"])        # the second is the type of a named tuple's field
 
 
 def layout_of(cls: Any) -> Layout:
     if hasattr(cls, "__cache_key__"):
-        return Layout(OTHER if issubclass(cls, (str, bytes)) else DECLARED)     # these may be too long
+        return Layout(OTHER if issubclass(cls, (str, bytes)) else DECLARED)     # a text may be too long for C
     if _declared(cls, "__getattribute__") is not _declared(base_of(cls) or object, "__getattribute__"):
         return Layout()
     if issubclass(cls, enum.Enum):
@@ -42,7 +42,7 @@ def layout_of(cls: Any) -> Layout:
         if [package_of(base) for base in cls.__mro__ if "model_extra" in vars(base)] != ["pydantic"]:
             return Layout()
         return _of_record(cls, cls.model_fields, ("__pydantic_extra__", "__pydantic_private__"))
-    if package_of(cls) in TOLD_BY_TEXT or form_of(cls) or base_of(cls) not in (None, tuple):
+    if package_of(cls) in DESCRIBED_BY_STR or form_of(cls) or base_of(cls) not in (None, tuple):
         return Layout()
     names = field_names(cls)
     return Layout() if names is None else _of_record(cls, names, ())
@@ -63,5 +63,5 @@ def _of_record(cls: Any, names: Iterable[str], empty: tuple[str, ...]) -> Layout
 
 
 def _declared(cls: type, name: str) -> Any:
-    """What the class or a base has under this name, or None. No descriptor runs."""
+    """Return what the class or a base defines under this name, or None. No descriptor runs."""
     return next((vars(base)[name] for base in cls.__mro__ if name in vars(base)), None)

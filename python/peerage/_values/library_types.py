@@ -1,4 +1,4 @@
-"""Value types of Python, Pydantic and NumPy that often stand in a model's fields: paths, addresses, URLs and the like.
+"""Packs and rebuilds common value types of Python, Pydantic and NumPy, such as paths, addresses and URLs.
 
 They are parts of keys and of functions' results. A reader calls only the constructors that are listed here. A release
 that does not know this form takes the value for a miss. `SecretStr` is left out on purpose: keys show in logs, and
@@ -20,7 +20,7 @@ from types import SimpleNamespace
 from typing import Any, NamedTuple
 from zoneinfo import ZoneInfo
 
-NAME = "library.1"      # in place of a fingerprint; the number is the version of the state
+NAME = "library.1"      # is sent in place of a class's fingerprint; the number is the version of the format
 
 State = tuple[str, str, Any]        # module, class, contents
 
@@ -32,7 +32,7 @@ class Form(NamedTuple):
 
 def _zone_key(zone: ZoneInfo) -> str:
     if not zone.key:
-        raise TypeError("a ZoneInfo from a file has no name")
+        raise TypeError("a ZoneInfo from a file has no name; make it with ZoneInfo(name)")
     return zone.key
 
 
@@ -51,7 +51,7 @@ FORMS: dict[type, Form] = {
     struct_time: Form(lambda value: (*value, value.tm_zone, value.tm_gmtoff)),
     SimpleNamespace: Form(vars, lambda cls, attributes: cls(**attributes)),
 }  # fmt: skip
-URL_MODULES = {"pydantic.networks", "pydantic_core._pydantic_core"}     # the latter before Pydantic 2.10
+URL_MODULES = {"pydantic.networks", "pydantic_core._pydantic_core"}     # the second is for Pydantic before 2.10
 NUMPY_NUMBER = re.compile(r"bool_?|u?int(8|16|32|64)|float(16|32|64)")
 AS_NUMBER = Form(lambda number: number.item())
 
@@ -66,7 +66,8 @@ def form_of(cls: type) -> Form | None:
 def pack(form: Form, value: Any) -> tuple[str, State]:
     cls, contents = type(value), form.contents(value)
     if form is AS_TEXT and str(cls(contents)) != contents:      # such as a URL with `preserve_empty_path`
-        raise TypeError(f"a value of type {cls.__name__} can't be shared as it is: its text would change")
+        raise TypeError(f"a value of type {cls.__name__} can't be shared as it is: its text would change; "
+                        "return a str, or pass pickle=True")
     return NAME, (cls.__module__, cls.__name__, contents)
 
 
@@ -75,5 +76,5 @@ def build(state: State) -> Any:
     cls = getattr(sys.modules.get(module), "__dict__", {}).get(name)
     form = form_of(cls) if isinstance(cls, type) else None
     if form is None:
-        raise LookupError(f"this process has no such class: {module}.{name}")
+        raise LookupError(f"this process has no such class: {module}.{name}; import its module")
     return form.build(cls, contents)

@@ -1,4 +1,4 @@
-"""Where classes and functions come from."""
+"""Finds out which module a class or function comes from, and whether it is a library's or the application's."""
 
 from __future__ import annotations
 
@@ -9,14 +9,16 @@ import sys
 from types import ModuleType
 from typing import Any
 
-HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8      # in `type.__flags__`
+HEAP_TYPE, IMMUTABLE_TYPE = 1 << 9, 1 << 8      # bits of `type.__flags__`
 
 
 def module_name(named: Any) -> str:
-    """The module from which other processes import a function or class. The script that was started is
-    `__main__`, and so is every other script, so it goes by its file's name: `app` for `python app.py`."""
+    """Return the name of the module from which other processes import a function or class.
+
+    Every started script is `__main__`, so a script goes by its file's name: `app` for `python app.py`.
+    """
     name: str = named.__module__
-    if name not in ("__main__", "__mp_main__"):     # the latter in a process of multiprocessing
+    if name not in ("__main__", "__mp_main__"):     # multiprocessing uses the second name in its children
         return name
     main = sys.modules.get(name)
     spec, file = getattr(main, "__spec__", None), getattr(main, "__file__", None)
@@ -26,7 +28,7 @@ def module_name(named: Any) -> str:
 
 
 def is_named(named: Any) -> bool:
-    """Does its name find this very function or class in its module?"""
+    """Return whether looking up the qualified name of a function or class in its module finds this very object."""
     found = sys.modules.get(named.__module__)
     for name in named.__qualname__.split("."):
         found = getattr(found, name, None)
@@ -35,7 +37,10 @@ def is_named(named: Any) -> bool:
 
 @functools.lru_cache(maxsize=1024)
 def is_made(cls: Any) -> bool:
-    """Has a function made this class, so that others may have its name?"""
+    """Return whether the class can't be found by its name, as when a function has made it.
+
+    Other classes may then have the same name.
+    """
     cls = getattr(cls, "__pydantic_generic_metadata__", {}).get("origin") or cls
     is_python = cls.__flags__ & (HEAP_TYPE | IMMUTABLE_TYPE) == HEAP_TYPE and cls.__module__ != "unittest.mock"
     return is_python and not is_named(cls)
@@ -46,7 +51,7 @@ def package_of(cls: type) -> str:
 
 
 def is_of_library(cls: type) -> bool:
-    """Is the class part of Python or of an installed package, so that the application can't add a method to it?"""
+    """Return whether the class belongs to Python or an installed package, so the application can't add a method."""
     package = package_of(cls)
     file = str(getattr(sys.modules.get(package), "__file__", None) or "")
     is_of_python = package in sys.stdlib_module_names and (not file or file.startswith(os.path.dirname(os.__file__)))

@@ -1,4 +1,4 @@
-"""The plain value inside an object of a subclass: the text of a `SafeString`, the number of an `IntEnum`.
+"""Extracts the plain value from an object of a subclass: the text of a `SafeString`, the number of an `IntEnum`.
 
 Messages, codes and values that are set travel as that value, as with JSON or MessagePack, so every release reads them.
 native/binding/value.c calls `stand_in` for each object whose type it does not know.
@@ -22,11 +22,12 @@ from uuid import UUID
 
 Moment = TypeVar("Moment", datetime, time)
 SCALARS = {type(None), bool, str, bytes, int, float}
-WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)      # their text says all about them
-DATA = (*SCALARS, *WRITTEN, Enum)      # a key spells them out
-FROZENDICT: Any = getattr(builtins, "frozendict", dict)     # from Python 3.15 on
+WRITTEN = (Decimal, UUID, date, datetime, time, timedelta)      # the text of such a value describes it completely
+DATA = (*SCALARS, *WRITTEN, Enum)      # a key has the whole value of these types
+FROZENDICT: Any = getattr(builtins, "frozendict", dict)     # Python has a frozendict from 3.15 on
 DICTS = (dict, FROZENDICT)
-# What the base type holds, whatever a subclass overrides: `str(member)` of an enum is not its value.
+# These functions read what the base type holds, whatever a subclass overrides. For example, `str(member)` of an enum is
+# not its value.
 CONTENTS: dict[type, Callable[[Any], Any]] = {
     str: str.__str__,
     int: int.__int__,
@@ -40,9 +41,9 @@ CONTENTS: dict[type, Callable[[Any], Any]] = {
     dict: lambda value: dict(dict.items(value)),
     OrderedDict: lambda value: dict(OrderedDict.items(value)),
 }
-# What attrs, SQLAlchemy and Pydantic note in an object.
+# attrs, SQLAlchemy and Pydantic keep their own data in attributes that begin with these names.
 BOOKKEEPING = ("_attrs_cached_hash", "_sa_instance_state", "__pydantic")
-AS_JSON = ContextVar("as_json", default=False)      # a multi-dict gives one value for each name, not a list
+AS_JSON = ContextVar("as_json", default=False)      # if set, a multi-dict gives one value for each name, not a list
 _STAND_INS: dict[type, Callable[[Any], Any]] = {
     **CONTENTS,
     dict: lambda value: dict(value.lists() if hasattr(type(value), "lists") and not AS_JSON.get() else value.items()),
@@ -59,7 +60,10 @@ _STAND_INS: dict[type, Callable[[Any], Any]] = {
 
 
 def stand_in(value: Any) -> Any:
-    """A plain value in place of this one, or None. Its members may need stand-ins too."""
+    """Return a plain value to send in place of `value`, or None if there is none.
+
+    Its members may need converting too.
+    """
     if type(value) in (datetime, time):
         return in_standard_zone(value)
     for cls in type(value).__mro__:
@@ -69,12 +73,12 @@ def stand_in(value: Any) -> Any:
 
 
 def base_of(cls: type) -> type | None:
-    """The nearest base that `CONTENTS` can read."""
+    """Return the nearest base class that `CONTENTS` can read, or None."""
     return next(filter(CONTENTS.__contains__, cls.__mro__), None)
 
 
 def attributes_of(value: Any) -> dict[str, Any]:
-    """What an object holds beside the contents of its base: its `__dict__`, slots, and fields of a class in C."""
+    """Return an object's attributes: its `__dict__`, its slots, and the fields of a class written in C."""
     cls: Any = type(value)
     found = dict(getattr(value, "__dict__", ()))
     for name in slots_of(cls):
@@ -85,7 +89,7 @@ def attributes_of(value: Any) -> dict[str, Any]:
 
 @functools.lru_cache(maxsize=1024)
 def slots_of(cls: type) -> list[str]:
-    # Numbers have getters that only derive values, such as those of NumPy.
+    # Getters of numbers are skipped, because they only derive values, as those of NumPy do.
     kinds = MemberDescriptorType if issubclass(cls, (int, float, str)) else (MemberDescriptorType, GetSetDescriptorType)
     return [
         name for base in cls.__mro__ if base not in CONTENTS for name, member in vars(base).items()
@@ -97,13 +101,16 @@ def slots_of(cls: type) -> list[str]:
 
 
 def zone_name(zone: tzinfo | None) -> str | None:
-    """Its IANA name, if it has one. dateutil only remembers the file that it read."""
+    """Return the IANA name of a time zone, or None. dateutil only remembers the file that it read."""
     name: str | None = getattr(zone, "key", None) or getattr(zone, "zone", None)
     return name or getattr(zone, "_filename", "").partition("/zoneinfo/")[2] or None
 
 
 def in_standard_zone(moment: Moment) -> Moment | None:
-    """The same wall time and offset, in a ZoneInfo if one agrees, else at a fixed offset. None: it has no offset."""
+    """Return the same wall time and offset in a time zone of the standard library, or None if it has no offset.
+
+    The zone is a ZoneInfo if one agrees, and else a fixed offset.
+    """
     try:
         offset = moment.utcoffset()
     except NotImplementedError:

@@ -1,5 +1,8 @@
-"""Whether two objects hold the same, as far as pickle can see. `==` ignores too much to notice a change: a Django model
-compares its primary key alone, and a dataclass only its fields."""
+"""Compares two objects by all the state that pickle sees.
+
+`==` ignores too much to notice a change: a Django model compares its primary key alone, and a dataclass only its
+fields.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +12,9 @@ from typing import Any
 from .plain import SCALARS
 
 
-def are_same(one: Any, other: Any) -> bool:
-    pairs = [(one, other)]
-    seen: dict[tuple[int, int], Any] = {}       # it holds the pairs, so that no id is used again
+def are_same(first: Any, other: Any) -> bool:
+    pairs = [(first, other)]
+    seen: dict[tuple[int, int], Any] = {}       # keeps the compared pairs alive, so that no id is reused
     while pairs:
         a, b = pair = pairs.pop()
         if a is b or seen.setdefault((id(a), id(b)), pair) is not pair:
@@ -43,6 +46,6 @@ def _parts(value: Any) -> list[Any]:
         return list(value.items())
     try:
         _, *parts = value.__reduce_ex__(2)
-    except Exception:       # such as a lock that `__setstate__` has made
+    except Exception:       # it can't be pickled, like a lock that `__setstate__` has made
         return []
     return [list(part) if isinstance(part, Iterator) else part for part in parts]

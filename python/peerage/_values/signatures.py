@@ -1,4 +1,4 @@
-"""Signatures and annotations, read without evaluating names that are not defined yet.
+"""Reads signatures and annotations without evaluating names that are not defined yet.
 
 Python 3.14 evaluates annotations on first access, and `inspect.signature` accesses them. A decorator runs before its
 own class exists, and some names exist only for type checkers.
@@ -16,9 +16,9 @@ POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 
 
 class Outer(NamedTuple):
-    signature: inspect.Signature            # without the positional parameters that wrappers supply
-    is_certain: bool = True                 # that they supply no others
-    may_fill: bool = False                  # a wrapper may put in another default for what the caller leaves out
+    signature: inspect.Signature            # what callers see, without the parameters that wrappers supply
+    is_certain: bool = True                 # true if the wrappers surely supply no further parameters
+    may_fill: bool = False                  # true if a wrapper may pass its own default for an omitted argument
 
 
 if sys.version_info >= (3, 14):

@@ -1,4 +1,4 @@
-"""Enums and subclasses of plain types in the result of a function, where no annotation names them.
+"""Packs and rebuilds enums and subclasses of plain types in a function's result, where no annotation names them.
 
 A hit must behave like the call that ran the function: a `SafeString` that came back as a `str` would be escaped twice.
 So these objects travel with the name of their class. The reader imports nothing, and runs no constructor of a
@@ -14,11 +14,12 @@ from typing import Any
 
 from .plain import CONTENTS, attributes_of, base_of
 
-NAME = "subclass.1"     # in place of a fingerprint; the number is the version of the state
-FACTORIES = {cls.__name__: cls for cls in (bool, *CONTENTS)}        # of a defaultdict
+NAME = "subclass.1"     # is sent in place of a class's fingerprint; the number is the version of the format
+FACTORIES = {cls.__name__: cls for cls in (bool, *CONTENTS)}        # the factories that a defaultdict may have
 FILL: dict[type, Any] = {list: list.extend, set: set.update, dict: dict.update}
-# `serializer.data` and its hyperlinks refer to the serializer and to model instances.
-ASKS_FOR_PLAIN = {"rest_framework.utils.serializer_helpers", "rest_framework.relations"}
+# Classes of these modules are sent as their plain base, because `serializer.data` and its hyperlinks refer to the
+# serializer and to model instances.
+SENT_AS_PLAIN = {"rest_framework.utils.serializer_helpers", "rest_framework.relations"}
 
 State = tuple[str, str, tuple[str, ...], Any, dict[str, Any]]   # module, class, its fields, contents, attributes
 
@@ -33,10 +34,10 @@ def pack(value: Any) -> tuple[str, State]:
     attributes = {}
     if isinstance(value, Enum):
         contents = value._name_ if value._name_ in cls.__members__ else (value._value_,)
-    elif cls.__module__ in ASKS_FOR_PLAIN:
+    elif cls.__module__ in SENT_AS_PLAIN:
         cls, contents = base, base(value)
     else:
-        base.__new__(cls)       # a TypeError for a class in C that needs its own constructor
+        base.__new__(cls)       # raises TypeError for a class in C that needs its own constructor
         contents, attributes = CONTENTS[base](value), attributes_of(value)
         if isinstance(value, defaultdict) and value.default_factory in FACTORIES.values():
             attributes["default_factory"] = attributes["default_factory"].__name__
@@ -47,7 +48,7 @@ def build(state: State) -> Any:
     module, name, fields, contents, attributes = state
     cls = _find(module, name)
     if not isinstance(cls, type) or not can_pack(cls) or _fields(cls) != fields:
-        raise LookupError(f"this process has no such class: {module}.{name}")
+        raise LookupError(f"this process has no such class: {module}.{name}; import its module")
     if issubclass(cls, Enum):
         return cls[contents] if isinstance(contents, str) else cls(contents[0])
     made = _filled(cls, contents)
@@ -61,7 +62,7 @@ def build(state: State) -> Any:
 def _filled(cls: type, contents: Any) -> Any:
     base: Any = base_of(cls)
     if type(contents) is not (dict if base is OrderedDict else base):
-        raise LookupError(f"the class {cls.__qualname__} has another base here")
+        raise LookupError(f"the class {cls.__qualname__} has another base here; give the function a new version=")
     made = base.__new__(cls, contents)      # mutable types begin empty
     if base is OrderedDict:
         for key, value in contents.items():

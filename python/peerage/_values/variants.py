@@ -1,5 +1,5 @@
-"""Variants: the keys of calls that differ only in a default that is spelt out, or in what a record keeps beside its
-fields. The *plain* key has neither. An invalidation of one deletes them all.
+"""Handles *variants*: the keys of calls that differ only in a default that is passed explicitly, or in what a record
+keeps besides its fields. The *plain* key has neither. An invalidation of one variant deletes them all.
 
 A few spellings can be listed. All others form a *group*: a channel of their own, or a tag if the application has named
 a channel, since that may hold other values.
@@ -14,21 +14,21 @@ import zlib
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-VARIANT = b"=~"     # behind a default that is spelt out, and with a digest behind a record
+VARIANT = b"=~"     # follows an explicitly passed default in a key, and precedes the digest of a record
 UNKNOWN = b"0" * 16     # begins the digest of an argument that can't be read
-SPELT_MAX = 8       # defaults of a call whose spellings are listed
-TAGS = 4096         # a cache's groups share them, because nodes and Redis remember only so many invalidated tags
-GROUP_TAG = "=~"    # begins each of them
-RUNS_MAX = 20       # variants of one plain key that may run before it is reported
+SPELT_MAX = 8       # the most defaults in a call whose variants are still listed one by one
+TAGS = 4096         # a cache's groups share this many tags, because nodes and Redis remember only so many invalidations
+GROUP_TAG = "=~"    # begins the tag of each group
+RUNS_MAX = 20       # this many variants of one plain key may run before a warning is logged
 WATCHED_MAX = 1024
 
 _DIGEST = re.compile(rb"=~[0-9a-f]{32}")
 _RECORD = re.compile(rb"=\(?m\(")
-_reasons: dict[bytes, str] = {}     # by the six digits behind UNKNOWN
+_reasons: dict[bytes, str] = {}     # why arguments have no key, by the six digits that follow UNKNOWN
 
 
 class UncachedError(TypeError):
-    """An argument has no key, but its call must not fail for that. The text is the reason and the cure."""
+    """Signals that an argument has no key, so the call runs uncached. The message has the reason and the fix."""
 
 
 def plain(text: bytes) -> bytes:
@@ -36,31 +36,31 @@ def plain(text: bytes) -> bytes:
 
 
 def unknown(reason: str) -> bytes:
-    """A digest that no other call has, and that `why_unknown` can explain."""
+    """Return a unique digest for an argument without a key. `why_unknown` finds the reason in it later."""
     which = b"%06x" % (zlib.crc32(ascii(reason).encode()) >> 8)
     _reasons[which] = reason
     return UNKNOWN + which + secrets.token_hex(5).encode()
 
 
 def why_unknown(text: bytes) -> str:
-    """Why the result of the call with this key is not stored. Empty if it is."""
+    """Return why the result of the call with this key is not stored, or "" if it is stored."""
     _, found, rest = text.partition(VARIANT + UNKNOWN)
     return _reasons.get(rest[:6], "an argument has no key") if found else ""
 
 
 class Variant(NamedTuple):
-    """How a call's key stands to the plain one."""
+    """Says how the key of a call differs from its plain key."""
 
     differs: bool = False
-    has_digest: bool = False    # of a record's further attributes
-    has_record: bool = False    # one without them counts too, since an equal record may have some
+    has_digest: bool = False    # the key has a digest of a record's extra attributes
+    has_record: bool = False    # the key has a record; even without extra attributes, an equal one may have some
 
 
 PLAIN = Variant()
 
 
 def read(text: bytes, end: bytes) -> tuple[Variant, str]:
-    """What the writer of a key has noted in it: the variant, and `why_unknown`. `end` has the part that varies."""
+    """Return the Variant of a key's text, and the result of `why_unknown`. `end` is the part that `vary` adds."""
     has_digest = bool(_DIGEST.search(text))
     return Variant(VARIANT in text, has_digest, has_digest or bool(_RECORD.search(text))), why_unknown(text + end)
 
@@ -70,19 +70,20 @@ def tag_of(text: bytes) -> str:
 
 
 def spellings(arguments: Iterable[tuple[bytes, bool]]) -> Iterator[bytes]:
-    """For the text of each argument, and whether it is a default."""
+    """Return the texts of all variants of a call, given each argument's text and whether it equals its default."""
     choices = [(text, text + VARIANT) if is_default else (text,) for text, is_default in arguments]
     return map(b"/".join, itertools.product(*choices))
 
 
 class Churn:
-    """Notices if a function's records never repeat, as with a timestamp."""
+    """Detects that a function's record arguments never repeat, as when they hold a timestamp."""
 
     def __init__(self) -> None:
-        self._runs: dict[int, tuple[int, int]] = {}     # by plain key: how many variants ran, and the last one
+        # By plain key: how many variants have run, and the last one's hash.
+        self._runs: dict[int, tuple[int, int]] = {}
 
     def is_too_many(self, text: bytes) -> bool:
-        """Count a run."""
+        """Count a run of this key, and return whether its plain key has had too many variants."""
         if len(self._runs) >= WATCHED_MAX:
             self._runs.clear()
         which = hash(plain(text))

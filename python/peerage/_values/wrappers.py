@@ -1,4 +1,4 @@
-"""The parameters that the callers of a wrapped function fill.
+"""Works out which parameters the callers of a decorated function pass, and which its wrappers supply.
 
 `functools.wraps` shows the signature of the inner function, even if the wrapper calls `inner(db, *args)`. A caller's
 first argument would then pass for `db`. A wrapper may also have defaults of its own. Only its source tells.
@@ -17,7 +17,7 @@ from typing import Any
 
 from .signatures import POSITIONAL, Outer, signature_of
 
-# These call a function with the arguments that follow it.
+# Functions of these names call their argument with the arguments that follow it.
 CALLERS = {"partial", "to_thread", "run_in_executor", "run_in_threadpool", "run_sync", "submit"}
 # The decorators of these libraries add no argument.
 PASSING_ON = {
@@ -40,9 +40,10 @@ def outer_signature(function: Any) -> Outer:
     supplied, passes_on = _read_source(function.__code__, _maker(function), _name_of_inner(function))
     defaults = _defaults(function)
     kept = [
-        one.replace(default=defaults[one.name]) if one.name in defaults and one.default is not one.empty else one
-        for at, one in enumerate(inner.signature.parameters.values())
-        if at not in (supplied or ()) or one.kind not in POSITIONAL
+        parameter.replace(default=defaults[parameter.name])
+        if parameter.name in defaults and parameter.default is not parameter.empty else parameter
+        for at, parameter in enumerate(inner.signature.parameters.values())
+        if at not in (supplied or ()) or parameter.kind not in POSITIONAL
     ]  # fmt: skip
     is_certain = inner.is_certain and supplied is not None
     has_other_names = not defaults.keys() - (function.__kwdefaults__ or ()) <= inner.signature.parameters.keys()
@@ -51,7 +52,10 @@ def outer_signature(function: Any) -> Outer:
 
 
 def _maker(wrapper: Any) -> str:
-    """The module of the decorator. With wrapt, an object calls its function."""
+    """Return the name of the module that defines the decorator.
+
+    With wrapt, the wrapper is an object with a function.
+    """
     wrapper = getattr(wrapper, "_self_wrapper", wrapper)
     return str(wrapper.__globals__.get("__name__")) if type(wrapper) is FunctionType else type(wrapper).__module__
 
@@ -62,7 +66,7 @@ def _defaults(wrapper: FunctionType) -> dict[str, Any]:
 
 
 def settings_of(wrapper: Any) -> dict[str, Any]:
-    """The plain values that its decorator was given."""
+    """Return the plain values in a wrapper's closure, which are the arguments of its decorator."""
     variables = _variables(wrapper) if type(wrapper) is FunctionType else ()
     return {name: value for name, value in variables if issubclass(type(value), str | bytes | int | float | Enum)}
 
@@ -74,16 +78,18 @@ def _name_of_inner(wrapper: Any) -> str:
 def _variables(wrapper: FunctionType) -> list[tuple[str, Any]]:
     found = []
     for name, cell in zip(wrapper.__code__.co_freevars, wrapper.__closure__ or (), strict=True):
-        with contextlib.suppress(ValueError):       # nothing is in it yet
+        with contextlib.suppress(ValueError):       # the variable is not assigned yet
             found.append((name, cell.cell_contents))
     return found
 
 
 @functools.lru_cache(maxsize=256)
 def _read_source(wrapper: CodeType, module: str, inner: str) -> tuple[frozenset[int] | None, bool]:
-    """Returns the positions that the wrapper fills when it calls `inner` (None: unknown), and whether it passes on the
-    other arguments as they are."""
-    # For bare code, `inspect` would look into every module, and so import the lazy ones.
+    """Return which positional arguments the wrapper adds when it calls `inner`, or None if that is unknown.
+
+    Also return whether it passes on the other arguments unchanged.
+    """
+    # The code is wrapped in a function, since for bare code `inspect` would search all modules and import lazy ones.
     function = FunctionType(wrapper, {"__name__": module}, closure=tuple(CellType() for _ in wrapper.co_freevars))
     try:
         tree = ast.parse(textwrap.dedent(inspect.getsource(function))).body[0]
@@ -95,7 +101,7 @@ def _read_source(wrapper: CodeType, module: str, inner: str) -> tuple[frozenset[
 
 
 def _supplied(tree: ast.FunctionDef | ast.AsyncFunctionDef, inner: str) -> frozenset[int] | None:
-    own = [one.arg for one in tree.args.posonlyargs + tree.args.args]
+    own = [parameter.arg for parameter in tree.args.posonlyargs + tree.args.args]
     if rest := tree.args.vararg:
         own.append(f"*{rest.arg}")
     found = set()
@@ -108,7 +114,7 @@ def _supplied(tree: ast.FunctionDef | ast.AsyncFunctionDef, inner: str) -> froze
 
 
 def _passed(call: ast.Call, inner: str) -> list[str] | None:
-    """The positional arguments for `inner`, if this calls it."""
+    """Return the source of the positional arguments that this call passes to `inner`, or None for any other call."""
     called, arguments = ast.unparse(call.func), list(map(ast.unparse, call.args))
     if called == inner:
         return arguments
@@ -118,21 +124,24 @@ def _passed(call: ast.Call, inner: str) -> list[str] | None:
 
 
 def _added(own: list[str], passed: list[str]) -> frozenset[int] | None:
-    if [one for one in passed if one in own or one[0] == "*"] != own or any(one[0] == "*" for one in passed[:-1]):
+    """Return the positions in `passed` that are not the wrapper's `own` parameters, or None if that is uncertain."""
+    passes_all_in_order = [text for text in passed if text in own or text[0] == "*"] == own
+    unpacks_before_last = any(text[0] == "*" for text in passed[:-1])
+    if not passes_all_in_order or unpacks_before_last:
         return None
-    return frozenset(at for at, one in enumerate(passed) if one not in own)
+    return frozenset(at for at, text in enumerate(passed) if text not in own)
 
 
 def _only_passes_on(tree: ast.FunctionDef | ast.AsyncFunctionDef, inner: str) -> bool:
-    """Does it do nothing with its `*args` and `**kwargs` but to log them and to give them to `inner`?"""
-    variable = {one.arg for one in (tree.args.vararg, tree.args.kwarg) if one}
+    """Return whether the wrapper only logs its `*args` and `**kwargs` and passes them to `inner`."""
+    variable = {parameter.arg for parameter in (tree.args.vararg, tree.args.kwarg) if parameter}
     harmless: set[ast.AST] = set()
     for node in ast.walk(tree):
         if isinstance(node, ast.Call) and _passed(node, inner) is not None:
-            unpacked = [one.value for one in node.keywords if one.arg is None]
+            unpacked = [keyword.value for keyword in node.keywords if keyword.arg is None]
             if not variable.issuperset(map(ast.unparse, unpacked)):
                 return False
-            harmless.update(unpacked, (one.value for one in node.args if isinstance(one, ast.Starred)))
+            harmless.update(unpacked, (argument.value for argument in node.args if isinstance(argument, ast.Starred)))
         elif isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] in LOGGERS:
             harmless.update(ast.walk(node))
     return all(node in harmless for node in ast.walk(tree) if isinstance(node, ast.Name) and node.id in variable)

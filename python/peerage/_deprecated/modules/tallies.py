@@ -1,4 +1,4 @@
-"""The old name of `peerage.counters`."""
+"""Keeps `peerage.tallies` working, which is the old name of `peerage.counters`."""
 
 from peerage._compat import warn
 from peerage.counters import WINDOW_MS_MAX, Counter, Taken

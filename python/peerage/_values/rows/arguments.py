@@ -1,4 +1,4 @@
-"""Finds the arguments of a call whose key does not say all about them."""
+"""Finds the arguments of a call that hold more than its key shows: declared objects, and rows with deferred fields."""
 
 from __future__ import annotations
 
@@ -19,14 +19,17 @@ COLLECTIONS: tuple[Any, ...] = list, tuple, set, frozenset, deque
 
 
 class Objects(NamedTuple):
-    """Of the arguments that count."""
+    """Lists the objects among a call's arguments that hold more than the key shows."""
 
     declared: list[Any]                             # rows and other objects with `__cache_key__`
-    deferred: list[tuple[Any, frozenset[str]]]      # rows in a version, each with the columns that it has not loaded
+    deferred: list[tuple[Any, frozenset[str]]]      # other rows, each with the columns that it has not loaded
 
     @classmethod
     def among(cls, values: Iterable[Any], *, opens_keys: bool) -> Objects | None:
-        """None if there are none. `opens_keys`: a `__cache_key__` may have returned a row."""
+        """Collect such objects from the values, or return None if there are none.
+
+        With `opens_keys`, also search what `__cache_key__` returns, which may be a row.
+        """
         declared: list[Any] = []
         versioned: dict[int, Any] = {}
         for found in search(values, opens_keys=opens_keys):
@@ -38,7 +41,7 @@ class Objects(NamedTuple):
         return cls(declared, deferred) if declared or deferred else None
 
     def why_uncached(self) -> str:
-        """The reason if the call must run uncached. All unsaved rows would share the key None."""
+        """Return why the call must run uncached, or "". All unsaved rows would share a key that holds None."""
         for found in self.declared:
             model = model_of(type(found))
             if model is not None and model.is_unsaved(found) and _holds_none(found.__cache_key__()):
@@ -49,7 +52,8 @@ class Objects(NamedTuple):
         return ""
 
     def why_unshared(self) -> str:
-        """After a run: the reason if it has loaded a column. An edit of that one would change no key."""
+        """Return why the result of a finished run must not be shared, or "". That is so if the run has loaded a
+        deferred column, because an edit of that column would change no key."""
         for row, lacking in self.deferred:
             if loaded := lacking.intersection(vars(row)):
                 return f"it loads the deferred field {type(row).__name__}.{min(loaded)}. Load that with the row. {CURE}"
@@ -68,7 +72,7 @@ def _holds_none(key: Any) -> bool:
 
 
 def with_related(row: Any) -> list[Any]:
-    """The row, and the related rows that it has loaded, up to the limit of a version."""
+    """Return the row and the related rows that it has loaded, as many as a version covers."""
     model: Any = model_of(type(row))
     version = Version(row, model)
     version.digest()
@@ -76,8 +80,10 @@ def with_related(row: Any) -> list[Any]:
 
 
 def search(values: Iterable[Any], *, opens_keys: bool = False, values_max: int = 1 << 22) -> Iterator[Any]:
-    """The rows and the objects with `__cache_key__` among these values, also in collections and records. It evaluates
-    no lazy object. `opens_keys`: also look at what `__cache_key__` returns."""
+    """Yield the rows and the objects with `__cache_key__` among these values, also inside collections and records.
+
+    No lazy object is evaluated. With `opens_keys`, also search what `__cache_key__` returns.
+    """
     waiting = [value for value in values if type(value) not in ATOMS]
     seen: dict[int, Any] = {}
     while waiting and values_max > 0:
@@ -93,7 +99,7 @@ def search(values: Iterable[Any], *, opens_keys: bool = False, values_max: int =
         elif model_of(cls) is not None:
             yield value
         elif _has_members(cls):
-            with contextlib.suppress(RuntimeError):     # another thread changes it
+            with contextlib.suppress(RuntimeError):     # another thread is changing the collection
                 members = list(itertools.islice(_members_of(value), values_max))
         values_max -= len(members) + 1
         if not ATOMS.issuperset(map(type, members)):
@@ -109,7 +115,7 @@ def _has_members(cls: Any) -> bool:
 
 
 def _members_of(value: Any) -> Iterable[Any]:
-    """As their base types hold them, so that no code of the application runs."""
+    """Return the members of a collection or record as its base type holds them, so that no application code runs."""
     cls: Any = type(value)
     if is_lazy(cls):
         return [behind(value, evaluates=False)]

@@ -1,4 +1,4 @@
-"""Django's models as classes of rows."""
+"""Implements the interface of models.py for Django's models."""
 
 from __future__ import annotations
 
@@ -36,12 +36,12 @@ class _OfDjango(Model):
         if issubclass(cls, FieldFile):
             if not value._committed:
                 raise UncachedError("a file that is not saved")
-            return value.name       # as the row held it before the field was read
+            return value.name       # the row held this name before the field was read
         return NotImplemented
 
 
 class _AnonymousUser(_OfDjango):
-    """It takes the place of a user's row."""
+    """Treats Django's AnonymousUser as a row without a primary key, since it takes the place of a user's row."""
 
     def primary_key(self, _row: Any) -> list[Any]:
         return []
@@ -49,7 +49,10 @@ class _AnonymousUser(_OfDjango):
 
 class _DjangoModel(_OfDjango):
     def __init__(self, cls: Any) -> None:
-        """A proxy, and a child that has its parent's primary key, stand for the parent's row."""
+        """Find the table and primary key.
+
+        A proxy, or a child with its parent's primary key, counts as the parent's row.
+        """
         own = root = cls._meta.concrete_model._meta
         while root.pk.remote_field is not None and root.pk.remote_field.parent_link:
             root = root.pk.remote_field.model._meta.concrete_model._meta
@@ -65,15 +68,15 @@ class _DjangoModel(_OfDjango):
                 value = held.get(name_in_root)
             try:
                 key.append(None if value is None else convert(value))       # Product(pk="7") is the row 7
-            except Exception:       # it is not valid, so no saved row has it
+            except Exception:       # the key is invalid, so no saved row has it
                 key.append(None)
         return key
 
     def loaded(self, row: Any) -> dict[str, Any]:
         held = super().loaded(row)
         state = held.pop("_state")
-        held.pop("_django_version", None)       # of a row that was pickled
-        if not held.get(PREFETCHED, True):      # as after `refresh_from_db`
+        held.pop("_django_version", None)       # only a row that was pickled has this attribute
+        if not held.get(PREFETCHED, True):      # `refresh_from_db` leaves an empty dict here
             del held[PREFETCHED]
         held[DATABASE], held[IS_NEW] = state.db, state.adding
         if related := state.__dict__.get("fields_cache"):

@@ -1,4 +1,4 @@
-"""The interface between the rules for rows and a database library."""
+"""Defines what the rules for rows need from a database library, and finds the adapter for a class."""
 
 from __future__ import annotations
 
@@ -13,62 +13,73 @@ from ..arguments import field_names
 from ..modules import module_name
 from ..plain import CONTENTS, attributes_of, base_of, slots_of
 
-# The adapter of each library, by the module that shows that it may have rows.
+# Names the adapter of each library, by a module that is imported once the library can have rows.
 ADAPTERS = {"django.db.models.base": "django", "sqlalchemy.orm": "sqlalchemy"}
-DATABASE, IS_NEW = "(database)", "(is new)"     # in `Model.loaded`, where no attribute has these names
+DATABASE, IS_NEW = "(database)", "(is new)"     # entries of `Model.loaded`; no attribute has these names
 
 
 class Model:
-    """One class of rows."""
+    """Describes one class of rows. Each database library has a subclass."""
 
-    has_related_fields = False      # it is a record, and a relationship is among its fields
+    has_related_fields = False      # true if the class is a record with a relationship among its fields
 
     def __init__(self, cls: Any, table: str, columns: frozenset[str]) -> None:
-        """`table` is the same for all classes that show the same rows. `columns` are names of attributes."""
+        """Describe `cls`.
+
+        `table` is the same for all classes that show the same rows. `columns` are attribute names.
+        """
         self.cls, self.table, self.columns = cls, table, columns
         self.name = f"{module_name(cls)}.{cls.__qualname__} {table}"
         self.is_record = hasattr(cls, "model_extra") or field_names(cls) is not None
         self._has_slots = bool(slots_of(cls))
 
     def primary_key(self, row: Any) -> list[Any]:
-        """The value of each of its columns. None stands for one that an unsaved row lacks."""
+        """Return the value of each column of the primary key, with None for one that an unsaved row lacks."""
         raise NotImplementedError
 
     def loaded(self, row: Any) -> dict[str, Any]:
-        """All that counts of the row: its attributes, its related objects and its database. UncachedError: it has no
-        version now."""
+        """Return all that belongs in the row's version: its attributes, its related objects and its database.
+
+        Raise UncachedError if the row has no version at present.
+        """
         return attributes_of(row) if self._has_slots else row.__dict__.copy()
 
     def stand_in(self, _value: Any) -> Any:
-        """What counts of an object that the library has put into a row. NotImplemented for any other object."""
+        """Return the value that represents a library's own object inside a row, or NotImplemented for other objects."""
         return NotImplemented
 
     def state(self, _row: Any) -> Any:
-        """The library's own object for this row, which is hashed by identity and can be referred to weakly."""
+        """Return the library's state object for this row. It is hashed by identity, and allows weak references."""
         return None
 
     def related(self, _row: Any) -> list[Any]:
-        """The rows that it has loaded through its relations."""
+        """Return the rows that this row has loaded through its relations."""
         return []
 
     def is_new(self, _row: Any) -> bool:
-        """Has the application made it, and not yet saved it?"""
+        """Return whether the application has created the row, and not yet saved it."""
         return False
 
     def is_expired(self, _row: Any) -> bool:
-        """Will it load its columns anew when one is read?"""
+        """Return whether the row will load its columns again when one of them is read."""
         return False
 
     def load_fields(self, _row: Any) -> list[str]:
-        """Let a record load its fields. Returns those that it can't load here. Only this method may run a query."""
+        """Make a row that is a record load its fields, and return the names of those that it can't load here.
+
+        Only this method may run a query.
+        """
         return []
 
     def is_empty_relation(self, _error: Exception) -> bool:
-        """Does this error of an attribute only say that no row is related?"""
+        """Return whether this error from reading an attribute only means that no row is related."""
         return False
 
     def identity(self, row: Any) -> tuple[Any, ...]:
-        """The table and the primary key. A member of `TextChoices` counts as its text, which the database returns."""
+        """Return the row's table and primary key.
+
+        A member of `TextChoices` counts as its text, as the database returns it.
+        """
         return self.table, *[part if type(part) is int else _plain(part) for part in self.primary_key(row)]
 
     def is_unsaved(self, row: Any) -> bool:
@@ -87,14 +98,14 @@ def _adapters() -> list[Any]:
 
 
 def _model_of(cls: type) -> Model | None:
-    """None if the objects of this class are not rows, or are those of a library's version that is not supported."""
+    """Return the Model of a class of rows, or None for any other class or for an unsupported version of its library."""
     with contextlib.suppress(Exception):
         return next(filter(None, (adapter.model_of(cls) for adapter in _adapters())), None)
     return None
 
 
 def _is_lazy(cls: type) -> bool:
-    """Is it the class of Django's `request.user`?"""
+    """Return whether the class is Django's SimpleLazyObject, as that of `request.user` is, and declares no key."""
     lazy = getattr(sys.modules.get("django.utils.functional"), "SimpleLazyObject", None)
     return lazy is not None and issubclass(cls, lazy) and not hasattr(cls, "__cache_key__")
 
@@ -104,8 +115,10 @@ is_lazy: Callable[[Any], bool] = functools.lru_cache(maxsize=1024)(_is_lazy)
 
 
 def behind(value: Any, *, evaluates: bool = True) -> Any:
-    """The object behind a lazy one, or else the value itself. To evaluate it may run a query. Without that, an object
-    that was never used gives a bare `object()`."""
+    """Return the object behind a lazy object, or else the value itself.
+
+    Evaluating a lazy object may run a query. Without `evaluates`, one that was never used gives a bare `object()`.
+    """
     while is_lazy(type(value)):
         if evaluates:
             value.__class__     # noqa: B018  (evaluates it)

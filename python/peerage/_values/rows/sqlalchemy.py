@@ -1,4 +1,4 @@
-"""SQLAlchemy's mapped classes, and so those of SQLModel, as classes of rows."""
+"""Implements the interface of models.py for the mapped classes of SQLAlchemy and SQLModel."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from ..variants import UncachedError
 from .models import DATABASE, IS_NEW, Model
 
 STATE = "_sa_instance_state"
-# What SQLAlchemy and Pydantic note in a row. An association proxy only shows a relationship.
+# SQLAlchemy and Pydantic keep their own data in these attributes. An association proxy only mirrors a relationship.
 BOOKKEEPING = STATE, "_AssociationProxy_", "__pydantic_fields_set__"
-OPTIONAL = "__pydantic_extra__", "__pydantic_private__"     # None in a new row, and absent in one from the database
+OPTIONAL = "__pydantic_extra__", "__pydantic_private__"     # these are None in a new row, and absent in a loaded one
 
-_addresses: weakref.WeakKeyDictionary[Any, str] = weakref.WeakKeyDictionary()       # of engines
+_addresses: weakref.WeakKeyDictionary[Any, str] = weakref.WeakKeyDictionary()       # the URL of each engine
 
 
 def model_of(cls: type) -> Model | None:
@@ -32,7 +32,7 @@ def model_of(cls: type) -> Model | None:
 
 class _MappedModel(Model):
     def __init__(self, cls: Any, mapper: Mapper[Any]) -> None:
-        """A subclass stands for its base's row, unless its inheritance is concrete."""
+        """Find the table and primary key. A subclass counts as its base's row, unless its inheritance is concrete."""
         root = mapper
         while root.inherits is not None and not root.concrete:
             root = root.inherits
@@ -59,12 +59,15 @@ class _MappedModel(Model):
         return held
 
     def _database(self, session: Any) -> str | None:
-        """Tenants may have a database each, or a schema. A detached row has neither, and can't load more."""
+        """Return the address and schemas of the session's database, since tenants may each have their own.
+
+        A detached row gets None: it has no database, and can't load more.
+        """
         if session is None:
             return None
         try:
             bind = session.get_bind(self._mapper)
-        except Exception:       # it has none, or has shards, which the row's identity token tells apart
+        except Exception:       # the session is unbound, or has shards, which the row's identity token tells apart
             return None
         engine, schemas = bind.engine, bind.get_execution_options().get("schema_translate_map")
         if (address := _addresses.get(engine)) is None:
@@ -107,7 +110,7 @@ class _MappedModel(Model):
 
 
 def _is_on_event_loop(state: Any) -> bool:
-    """Is the row's session async, and the caller outside of its `run_sync`?"""
+    """Return whether the row's session is async and the caller is outside its `run_sync`, where a query would fail."""
     return getattr(state, "async_session", None) is not None and not getattr(sys.modules.get(
         "sqlalchemy.util.concurrency"), "in_greenlet", bool)()
 

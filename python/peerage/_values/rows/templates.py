@@ -1,4 +1,4 @@
-"""Rows and attributes in the templates of tags and channels."""
+"""Reads the rows and attributes that the templates of tags and channels name."""
 
 from __future__ import annotations
 
@@ -11,7 +11,10 @@ from .models import behind, model_of
 
 
 def attribute(value: Any, names: list[str]) -> Any:
-    """Follows a path of attributes. An empty relation on the way gives None, and `pk` is the primary key of any row."""
+    """Return the value at a path of attributes.
+
+    An empty relation on the way gives None, and `pk` is the primary key of any row.
+    """
     for name in names:
         if value is None:
             break
@@ -31,7 +34,7 @@ def attribute(value: Any, names: list[str]) -> Any:
 
 
 def spelt_rows(value: Any, depth: int = 4) -> Iterator[Any]:
-    """The rows whose `str` or `repr` an f-string of this value would show."""
+    """Yield the rows whose `str` or `repr` an f-string of this value would show."""
     value = behind(value)
     cls = type(value)
     if model_of(cls) is not None:
@@ -42,13 +45,16 @@ def spelt_rows(value: Any, depth: int = 4) -> Iterator[Any]:
 
 
 def has_own_key(row: Any) -> bool:
-    """Does it stand in keys without its identity? Earlier releases let templates name such rows."""
+    """Return whether the row is keyed by its fields or its `__cache_key__`, and not by its table and primary key.
+
+    Earlier releases let templates name such rows.
+    """
     model: Any = model_of(type(row))
     return bool(model.is_record or hasattr(type(row), "__cache_key__"))
 
 
 def is_spelt_by_primary_key(row: Any) -> bool:
-    """Is its f-string safe from edits, as far as can be seen?"""
+    """Return whether an f-string of the row seems to show only its primary key, so that no edit changes the text."""
     model: Any = model_of(type(row))
     by_default = getattr(type(row).__str__, "__module__", "") == "django.db.models.base"     # "Product object (7)"
     return by_default or [format(row)] == list(map(str, model.primary_key(row)))

@@ -1,4 +1,4 @@
-"""The version of a row: a digest of all that it has loaded.
+"""Computes the version of a row, which is a digest of all that the row has loaded.
 
 That is every attribute, so also annotations and cached properties, and the same of each related row that it holds. Any
 other object counts by what it gives to pickle, or by its `__cache_key__`. Reading runs no query.
@@ -20,28 +20,28 @@ from ..plain import SCALARS, WRITTEN
 from ..variants import UncachedError
 from .models import Model, model_of
 
-RELATED_MAX = 1000          # rows that one row holds, directly or not
-VALUES_MAX = 1 << 18        # in its collections and other objects
-OBJECT_VALUES = 16          # reading an object takes as long as so many values
-ATOMS = frozenset({*SCALARS, *WRITTEN})     # `encode` writes them as they are
+RELATED_MAX = 1000          # the most related rows that one row may hold, directly or not
+VALUES_MAX = 1 << 18        # the most values in a row's collections and other objects
+OBJECT_VALUES = 16          # reading one object takes as long as reading this many values
+ATOMS = frozenset({*SCALARS, *WRITTEN})     # `encode` writes values of these types as they are
 CURE = "Pass its id instead, or give its class a __cache_key__()"
 NO_CLASSES: dict[type, Any] = {}
 
 
 class Version:
-    """Reads one row. `rows` has it first, and then the related rows that were found."""
+    """Computes the version of one row. Afterwards, `rows` has that row and then the related rows that were found."""
 
     __slots__ = ("_model", "_name", "_numbers", "_others", "_values", "rows")
 
     def __init__(self, row: Any, model: Model) -> None:
         self.rows = [row]
-        self._numbers = {id(row): 0}                        # the position of each in `rows`
-        self._others: dict[int, tuple[int, Any]] = {}       # by id: the number of each other object, and itself
+        self._numbers = {id(row): 0}                        # by id: the position of each row in `rows`
+        self._others: dict[int, tuple[int, Any]] = {}       # by id: each other object's number, and the object
         self._values = 0
-        self._model, self._name = model, ""                 # of the attribute that is being read
+        self._model, self._name = model, ""                 # these name the attribute that is being read
 
     def digest(self) -> bytes:
-        """It is an unknown one (variants.py) if calls with this row must share no result."""
+        """Return the row's version, or a unique digest (`variants.unknown`) if calls with it must share no result."""
         row = self.rows[0]
         name = type(row).__name__
         if self._model.is_expired(row):
@@ -56,7 +56,7 @@ class Version:
             return variants.unknown(f"{self._place()} holds {error}, which has no key. {CURE}")
         except (_TooManyValuesError, RecursionError, TooBigError):
             return variants.unknown(f"a {name} holds too much for a key. {CURE}")
-        except Exception as error:      # another thread changes it, for example. The call must not fail for that
+        except Exception as error:      # another thread may be changing the row, and the call must not fail for that
             return variants.unknown(f"a {name} holds a value that can't be read ({type(error).__name__}). {CURE}")
         return hashlib.sha256(packed).hexdigest()[:32].encode()
 
@@ -85,7 +85,7 @@ class Version:
             raise _TooManyValuesError
 
     def _read(self, value: Any) -> Any:
-        """Returns an atom, a list, a dict, or a tuple that begins with the kind of the value."""
+        """Convert a value to plain data: an atom, a list, a dict, or a tuple that begins with the kind of the value."""
         cls = type(value)
         if cls in ATOMS:
             return value
@@ -114,7 +114,10 @@ class Version:
         return "object", self._read(_parts_of(value))
 
     def _number_of(self, row: Any) -> int:
-        """Notes the row, to be read later. So neither a cycle nor a long chain leads to recursion."""
+        """Return the position of a related row in `rows`, and queue the row if it is new.
+
+        It is read later, so neither a cycle nor a long chain leads to recursion.
+        """
         number = self._numbers.setdefault(id(row), len(self.rows))
         if number == len(self.rows):
             if number > RELATED_MAX:
@@ -130,19 +133,22 @@ class _TooManyValuesError(Exception): ...
 
 
 def _order_of_rows(member: Any) -> str:
-    """Rows get their numbers in this order, which must not depend on their addresses."""
+    """Return the sort key for a set's members, so that rows are numbered regardless of their memory addresses."""
     model = model_of(type(member))
     return ascii(model.identity(member)) if model else ""
 
 
 def _parts_of(value: Any) -> list[Any]:
-    """What stands for an object that is neither plain nor a row."""
+    """Return the parts that represent an object that is neither plain nor a row.
+
+    Raise UncachedError if there are none.
+    """
     cls: Any = type(value)
     if issubclass(cls, type):
         return [module_name(value), value.__qualname__]
     if hasattr(cls, "__cache_key__"):
         return [cls, value.__cache_key__()]
-    if cls is memoryview:       # of psycopg2
+    if cls is memoryview:       # psycopg2 returns binary columns like this
         return [cls, value.tobytes()]
     if cls is FunctionType:
         variables = [cell.cell_contents for cell in value.__closure__ or ()]
@@ -157,7 +163,7 @@ def _parts_of(value: Any) -> list[Any]:
 def _pickled(value: Any) -> list[Any]:
     reduce = copyreg.dispatch_table.get(type(value))
     found = reduce(value) if reduce else value.__reduce_ex__(4)
-    if isinstance(found, str):      # the name of a global
+    if isinstance(found, str):      # pickle refers to this object by its global name
         return [getattr(value, "__module__", None), found]
     make, arguments, state, members, items = (*found, None, None, None)[:5]
     if type(state) is dict and all(type(name) is str for name in state):

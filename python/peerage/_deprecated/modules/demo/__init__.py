@@ -1,4 +1,4 @@
-"""The old name of `peerage_demo`."""
+"""Keeps `peerage.demo` working, which is the old name of `peerage_demo`."""
 
 import peerage_demo
 from peerage._compat import warn
