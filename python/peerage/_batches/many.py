@@ -69,13 +69,14 @@ class ListCall:
     def _distinct(self, ids: Any) -> tuple[Any, ...]:
         called = self._definition.origin[1]
         if isinstance(ids, (str, bytes, bytearray)) or not isinstance(ids, Iterable):
-            raise TypeError(f"{called}(): {self._name!r} is a list of ids, not one {checks.kind(ids)}; pass [id] for a single id")
+            raise TypeError(f"{called}(): {self._name!r} is a list of ids, not one {checks.kind(ids)}; "
+                            "pass [id] for a single id")
         listed = list(ids)
         try:
             return tuple(dict.fromkeys(listed))
         except TypeError as error:
-            raise TypeError(f"{called}(): the ids in {self._name!r} must be hashable, because they become the keys of a "
-                            f"dict: {error}") from None
+            raise TypeError(f"{called}(): the ids in {self._name!r} must be hashable, because they become the keys "
+                            f"of a dict: {error}") from None
 
     def arguments(self, in_place: Any) -> Arguments:
         """The same call with this in place of the list."""

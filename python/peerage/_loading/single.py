@@ -21,7 +21,7 @@ from .work import Work, loaded
 
 log = logging.getLogger("peerage")
 
-UNREADABLE = "there is a value that can't be decoded here, and none was loaded in its place; delete the key, and try again"
+UNREADABLE = "there is a value that can't be decoded here, and none was loaded in its place; delete the key"
 UNCACHED = Verdict.UNCACHED
 UNTRACED: contextlib.nullcontext[Callable[[Any], Any]] = contextlib.nullcontext(lambda hit: hit)
 
