@@ -161,7 +161,7 @@ nothing_changed()
     echo "no assignment" >>"$BATS_TEST_TMPDIR/own.env"
     run deploy --env-file "$BATS_TEST_TMPDIR/own.env" "$ONE"
     [ "$status" -eq 1 ]
-    [[ $output == *"line 3 of "*" is not NAME=value" ]]
+    [[ $output == *"line 3 of "*" is not NAME=value; correct it"* ]]
 }
 
 @test "if a release is not healthy, the previous one comes back and the next server keeps its own" {
