@@ -191,7 +191,23 @@ static PyObject *bypass_hits(PyObject *module, PyObject *on)
     Py_RETURN_NONE;
 }
 
+/* hint_at_cached(Cache): make Python's own "'Cache' object is not callable" point to the decorator.
+ *
+ * A __call__ could raise that error too, but callable(cache) would become true, and programs call or wrap what is
+ * callable. Only Python's error messages show tp_name: __name__ and __qualname__ stay. */
+static PyObject *hint_at_cached(PyObject *module, PyObject *args)
+{
+    PyTypeObject *type;
+
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!", &PyType_Type, &type))
+        return NULL;
+    type->tp_name = "Cache (its decorator is .cached)";
+    Py_RETURN_NONE;
+}
+
 static PyMethodDef functions[] = {
+    {"hint_at_cached", hint_at_cached, METH_VARARGS, NULL},
     {"wall_ms", wall_ms, METH_NOARGS, NULL},
     {"advance_clock", advance_clock, METH_O, NULL},
     {"presence_news", presence_news, METH_O, NULL},

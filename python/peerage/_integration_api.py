@@ -225,9 +225,9 @@ async def _share_again(caller: Caller, cache: Cache, key: Key, instead: Loaded[A
 
 def delete_where(cache: Cache, matches: Callable[[bytes], bool]) -> int:
     """`delete_pattern`, with a function of the key in place of a pattern."""
-    from ._listing.search import Search
+    from ._listing.search import KeySearch
 
-    return sum(Search(cache._node, cache._terms, b"*", None, where=matches).delete())
+    return sum(KeySearch(cache._node, cache._terms, b"*", None, where=matches).delete())
 
 
 def tags_from(cache: Cache, start: str) -> bytes:

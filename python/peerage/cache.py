@@ -601,6 +601,9 @@ class Cache:
         return Report.merged(done.report for done in await asyncio.gather(*(achange(self._node, one) for one in changes)))
 
 
+_native.hint_at_cached(Cache)
+
+
 def is_property(value: Any) -> bool:
     """Is it a `property`, or a `cached_property` of Python or Django?"""
     of_django = getattr(sys.modules.get("django.utils.functional"), "cached_property", property)

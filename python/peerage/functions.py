@@ -147,7 +147,7 @@ class Definition:
         self._misses = misses.Misses(self.usage)
         self.readings = arguments.Readings(self.function, self.signature, self.usage.label)
         self.versions = versions.Versions(node, prefix, is_private=is_alone)
-        self.invalidation = invalidation.Invalidation(node, self.terms, self.signature, self.readings, self.versions)
+        self.invalidation = invalidation.Invalidator(node, self.terms, self.signature, self.readings, self.versions)
         described = None if name is not None or is_alone else [
             descriptions.describe_source(self.function) if version is None else None, self.signature.parameter_names,
             declared.template, sorted(self.signature.ignored), sorted(declared.tags), declared.channel,

@@ -89,6 +89,20 @@ def test_the_bare_function_cache_as_a_decorator_points_to_cached(decorated):
         peerage.cache(decorated)
 
 
+def test_a_cache_as_a_decorator_points_to_cached_and_is_not_callable(peers):
+    for cache in peerage.cache("suggested", ttl=5), peers.cache():
+        with pytest.raises(TypeError, match=r"decorator is \.cached.* not callable"):
+            cache(report)
+        assert not callable(cache)      # templates and tracing decorators call or wrap what is callable
+        assert type(cache).__name__ == type(cache).__qualname__ == "Cache"
+
+
+def test_the_error_for_a_missing_arbiter_names_the_misspelt_variable(monkeypatch):
+    monkeypatch.setenv("PEER_ARBITRE", "host")
+    with pytest.raises(peerage.SettingError, match="PEER_ARBITER: got nothing.* PEER_ARBITRE is set"):
+        peerage.Peers(enable_peers=True, secret=SECRET).every(60, name="tidy")(lambda: None)
+
+
 @pytest.mark.parametrize("call, said", [
     (lambda cache: cache.get(""), "the key is empty; pass at least one character"),
     (lambda cache: cache.invalidate_tag(""), "a tag needs a name, not an empty one; pass at least one character"),

@@ -68,7 +68,7 @@ def _meanings(name: str, found: known.Known) -> Meanings:
 
 def _add_stored(node: Node, name: str, meant: Meanings) -> None:
     """The keys tell what no worker can: all are stopped or of an older release, or only guests import the function."""
-    request = pages.Request(b"", None, owned_only=False)
+    request = pages.ListRequest(b"", None, owned_only=False)
     starts = {start.groups() for source in pages.members(node) for page in pages.read(node, source, request)
               for start in map(_START.match, page) if start}
     for cache, function in starts:

@@ -14,7 +14,7 @@ from .. import _deletions as deletions
 from .. import checks, explain
 from .._listing import known
 from .._listing.glob import checked, escape
-from .._listing.search import Search
+from .._listing.search import KeySearch
 from .._log_lines import printable
 from ..asking import change
 from ..cache import Cache
@@ -47,9 +47,9 @@ def _caches(peers: Peers, options: argparse.Namespace, varies: bool) -> list[Cac
             for copies in (True, False)]
 
 
-def _search(cache: Cache, pattern: str | bytes, channel: str | None) -> Search:
+def _search(cache: Cache, pattern: str | bytes, channel: str | None) -> KeySearch:
     without = SEPARATOR.encode() if isinstance(pattern, _OfPlainKeys) else b""
-    return Search(cache._node, cache._terms, pattern, channel, of_all_variants=True, without=without)
+    return KeySearch(cache._node, cache._terms, pattern, channel, of_all_variants=True, without=without)
 
 
 def _matches(caches: list[Cache], pattern: str | bytes, channel: str | None) -> Iterator[str]:

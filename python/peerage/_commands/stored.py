@@ -30,4 +30,4 @@ def keys_of(node: Node, words: Sequence[str]) -> Iterator[Key]:
 
 
 def _starting_with(node: Node, prefix: bytes) -> Iterator[bytes]:
-    return chain.from_iterable(pages.read(node, pages.HERE, pages.Request(prefix, None, owned_only=False)))
+    return chain.from_iterable(pages.read(node, pages.HERE, pages.ListRequest(prefix, None, owned_only=False)))

@@ -170,6 +170,3 @@ def _name_older_workers(node: Node, report: Report) -> Report:
     older = tuple(address for address, said in node.native.inquire("entry", MARKS, True)
                   if said and said.startswith(RELEASES_WITHOUT_FUNCTION_MARKS, 1) and address in report.acknowledged)
     return Report.merged([report, Report((), older)])
-
-
-Invalidation = Invalidator      # functions.py still uses this name

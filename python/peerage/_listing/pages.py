@@ -81,6 +81,3 @@ def _fetch(node: Node, source: Source, request: ListRequest, cursor: bytes) -> b
                 "try again, or upgrade it")
         time.sleep(RETRY_S)
     return page
-
-
-Request = ListRequest       # _commands/ still uses this name

@@ -162,6 +162,3 @@ async def in_thread(steps: Iterator[T]) -> AsyncIterator[T]:
     """Run each step of a blocking iterator in a thread, and yield its result. Cancelling starts no further step."""
     while (step := await asyncio.to_thread(lambda: next(steps, None))) is not None:
         yield step
-
-
-Search = KeySearch      # _commands/ and _integration_api.py still use this name

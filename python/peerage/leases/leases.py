@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from typing import Any
 
+from .._config.environment import misspelling_of
 from .._native import SettingError
 from ..node import Node
 from ..settings import show
@@ -38,7 +39,7 @@ class Leases:
     def check(self, best_effort: bool) -> None:
         """SettingError if nobody decides."""
         if not best_effort and not self.url():
-            raise SettingError(MISSING)
+            raise SettingError(MISSING + misspelling_of("PEER_ARBITER"))
 
     def check_arbiter(self, best_effort: bool) -> None:
         """`check`, and UnsupportedError if the URL can't be read or its driver is missing. It connects to nothing."""

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any, Protocol, TypeVar
 
 from .. import _native
+from .._config.environment import misspelling_of
 from .._native import SettingError, UnreachableError
 from ..cache import Cache
 from ..node import Node
@@ -76,7 +77,8 @@ class SealedStore:
 
     def _check_secret(self) -> None:
         if not self._secret:
-            raise SettingError("PEER_SECRET: got nothing, but codes at PEER_ARBITER are sealed with it")
+            raise SettingError("PEER_SECRET: got nothing, but codes at PEER_ARBITER are sealed with it"
+                               + misspelling_of("PEER_SECRET"))
 
 
 # The policies volatile-... evict keys that have a TTL. So a sorted set without one has the end of each key too, and each
