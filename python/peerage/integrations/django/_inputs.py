@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import hashlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from types import FunctionType, MethodType
 from typing import Any
 
@@ -18,11 +18,18 @@ from django.http import HttpRequest
 from .._read_headers import TRACING
 from ._declarations import ADDRESS, Declaration
 from ._digests import OPAQUE, UNREAD, digest, is_lazy, named_digest
+from ._input_names import (
+    ALL_BUT_ADDRESS,
+    ALL_META,
+    MAY_BE_ABSENT,
+    SCOPE_CLIENT,
+    SCOPE_HEADERS,
+    InputKind,
+    InputName,
+    parse_name,
+)
 from ._noting import ALL, Headers, Meta, is_pending, noting_attributes, unwatched, unwrapped, write_back
 
-ALL_BUT_ADDRESS = "meta **"
-VISITOR = "visitor known"
-CONTEXT = "context variables"
 DATABASES = "databases"         # in the context of each request
 URLCONF = "request urlconf"     # with another one, the URL has another view
 # Set by Django and REST framework. They follow from the URL and the headers, or `Watch` looks after them.
@@ -39,8 +46,6 @@ PARSED = {"accepted_types": "HTTP_ACCEPT", "accepted_types_by_precedence": "HTTP
           "content_type": "CONTENT_TYPE", "content_params": "CONTENT_TYPE"}
 KEPT_USER = {"_cached_user", "_acached_user"}       # by Django's middleware
 OF_VISITOR = "user", "_user", "auth", "_auth", "session"
-# A page that found nobody in one of these is not for a visitor who has it.
-MAY_BE_ABSENT = {"request": ("user", "auth", "session"), "api": ("auth", "successful_authenticator")}
 OF_VIEWS = {"request", "_negotiator", "_peerage_read"}
 OF_SESSIONS = {
     "accessed", "modified", "serializer", "model", "_cache", "_session_cache", "_SessionBase__session_key",
@@ -98,9 +103,9 @@ class Inputs:
         elif declared.vary:     # these functions may change the request too
             self._copy()
 
-    def _hold(self, kind: str, holder: Any) -> None:
+    def _hold(self, source: str, holder: Any) -> None:
         if isinstance(held := getattr(holder, "__dict__", None), dict):
-            self._holders[kind], self._before[kind] = holder, held
+            self._holders[source], self._before[source] = holder, held
 
     def note_context(self) -> None:
         """Add what the present thread sees. An async view needs that of its sync middleware too."""
@@ -150,59 +155,85 @@ class Inputs:
         return further | {name: one for name, one in kwargs.items() if named.get(name, ...) is not one}
 
     def values(self, names: Iterable[str]) -> dict[str, str | None]:
-        """The values that these inputs had before the view ran."""
-        return {name: self._value(name) for name in names}
+        """Return the values that the named inputs had before the view ran. An absent input has None."""
+        return {name.text: _READERS[name.kind](self, name) for name in map(parse_name, names)}
 
-    def _value(self, name: str) -> str | None:
-        if name == VISITOR:
-            return str(self.knows_visitor())
-        if name == CONTEXT:
-            return _digest_of_context(tuple(self.context))
-        kind, attribute = _parsed(name)
-        if kind == "header":        # `request.headers` takes long
-            header: str | None = self._before["meta"].get(attribute)
-            if header is None and attribute.startswith("HTTP_CONTENT_"):
-                header = self._before["meta"].get(attribute.removeprefix("HTTP_"))
-            return header
-        if kind == "cookie":
-            return "sent" if attribute in (self._plain.COOKIES if self._cookies is None else self._cookies) else None
-        if attribute in MAY_BE_ABSENT.get(kind, ()):
-            return None if self._is_absent(kind, attribute) else "known"
-        if attribute == ALL and kind in self._holders:
-            own = self.values(f"{kind} {one}" for one in self._before[kind] if self._is_input(kind, one))
-            return next((one for one in (UNREAD, OPAQUE) if one in own.values()), None) or digest(
-                {one: own[one] for one in own if own[one]})
-        if attribute == ALL or name in ("scope headers", ALL_BUT_ADDRESS):
-            meta = self._before["meta"]
-            names = meta.keys() - (ADDRESS if name == ALL_BUT_ADDRESS else {"REMOTE_PORT"})
-            return digest({one: meta[one] for one in names if self._is_input("meta", one)}, self._infers)
-        found = self._before.get(kind, {}).get(attribute)
-        if name == "view args" and type(found) is tuple:
-            found = self._beside_url(found, {}) or None
-        elif name == "view kwargs" and type(found) is dict:
-            found = self._beside_url((), found) or None
-        elif name == "scope client" and found:
-            found = found[0]        # without the port
-        if found is None or self._is_impersonal(kind, attribute, found):
+    def _value(self, text: str) -> str | None:
+        name = parse_name(text)
+        return _READERS[name.kind](self, name)
+
+    # -- one reader for each InputKind -----------------------------------------------------------
+
+    def _read_header(self, name: InputName) -> str | None:
+        """Return the text of a request header. It comes from META, because `request.headers` is slow to build."""
+        header: str | None = self._before["meta"].get(name.meta_key)
+        if header is None and name.meta_key.startswith("HTTP_CONTENT_"):
+            header = self._before["meta"].get(name.meta_key.removeprefix("HTTP_"))
+        return header
+
+    def _read_attribute(self, name: InputName) -> str | None:
+        found = self._before.get(name.source, {}).get(name.attribute)
+        if found is None:
             return None
-        return named_digest(attribute, found, self._infers)
+        if name.kind is not _ATTRIBUTE:
+            found = self._significant_part(name.kind, found)
+        if found is None or self._is_impersonal(name.source, name.attribute, found):
+            return None
+        return named_digest(name.attribute, found, self._infers)
 
-    def _is_absent(self, kind: str, name: str) -> bool:
+    def _significant_part(self, kind: InputKind, value: Any) -> Any:
+        """Return a view's arguments without those from the URL, or a client's address without its port."""
+        if kind is InputKind.VIEW_ARGS and type(value) is tuple:
+            return self._beside_url(value, {}) or None
+        if kind is InputKind.VIEW_KWARGS and type(value) is dict:
+            return self._beside_url((), value) or None
+        return value[0] if kind is InputKind.CLIENT_HOST and value else value
+
+    def _read_whole_source(self, name: InputName) -> str | None:
+        source = name.source
+        if source not in self._holders:
+            return self._read_meta(name)
+        values = self.values(f"{source} {key}" for key in self._before[source] if self._is_input(source, key))
+        for marker in UNREAD, OPAQUE:
+            if marker in values.values():
+                return marker
+        return digest({text: value for text, value in values.items() if value})
+
+    def _read_meta(self, name: InputName) -> str | None:
+        meta = self._before["meta"]
+        keys = meta.keys() - (ADDRESS if name.kind is InputKind.META_WITHOUT_ADDRESS else {"REMOTE_PORT"})
+        return digest({key: meta[key] for key in keys if self._is_input("meta", key)}, self._infers)
+
+    def _read_context(self, name: InputName) -> str | None:
+        return _digest_of_context(tuple(self.context))
+
+    def _read_has_cookie(self, name: InputName) -> str | None:
+        return "sent" if name.attribute in (self._plain.COOKIES if self._cookies is None else self._cookies) else None
+
+    def _read_has_identity(self, name: InputName) -> str | None:
+        return None if self._is_absent(name.source, name.attribute) else "known"
+
+    def _read_is_known_visitor(self, name: InputName) -> str | None:
+        return str(self.knows_visitor())
+
+    # -- what counts as an input, and what the view has read -------------------------------------
+
+    def _is_absent(self, source: str, name: str) -> bool:
         """REST framework may authenticate at the first look."""
-        return (getattr(self._request, name, None) if kind == "api" else self._before.get(kind, {}).get(name)) is None
+        return (getattr(self._request, name, None) if source == "api" else self._before.get(source, {}).get(name)) is None
 
-    def _is_impersonal(self, kind: str, name: str, value: Any) -> bool:
+    def _is_impersonal(self, source: str, name: str, value: Any) -> bool:
         cls: Any = type(value)
         if cls is FunctionType and not (value.__closure__ or value.__defaults__):
             return True
-        if cls is MethodType and value.__self__ is self._holders.get(kind):
+        if cls is MethodType and value.__self__ is self._holders.get(source):
             return True
         held = None if is_lazy(cls) else getattr(value, "__dict__", None)
         if held and all(one is self._plain for one in held.values()):
             return True         # such as `request.htmx`, which asks the request each time
-        if (kind, name, cls) == ("view", "headers", dict) and "Allow" in value:     # REST framework's, for the response
+        if (source, name, cls) == ("view", "headers", dict) and "Allow" in value:     # REST framework's, for the response
             return True
-        if kind == "view":      # an option of `as_view` in the URLconf
+        if source == "view":      # an option of `as_view` in the URLconf
             routed = getattr(self._plain.resolver_match, "func", None)
             return getattr(routed, "view_initkwargs", getattr(routed, "initkwargs", {})).get(name) is value
         return False
@@ -218,13 +249,13 @@ class Inputs:
             return True
         if "session_key" in self._read_in_session or not (self._lazy_user is None or is_pending(self._lazy_user)):
             return True
-        own = [self._before.get(kind, {}).get(name) for kind in ("request", "api") for name in OF_VISITOR]
+        own = [self._before.get(source, {}).get(name) for source in ("request", "api") for name in OF_VISITOR]
         read = [self._before["view"].get(name) for name in self._read.get("view", ())]
         return any(one is other is not None for one in read for other in own)
 
     def has_read(self, inputs: set[str]) -> bool:
         """Has the view read any of these, be they ignored or not?"""
-        return any(f"{kind} {name}" in inputs for kind, names in self._read.items() for name in names)
+        return any(f"{source} {name}" in inputs for source, names in self._read.items() for name in names)
 
     def has_state(self) -> bool:
         """Has the application's middleware left something that a view may read? Each language has its own pages."""
@@ -237,30 +268,30 @@ class Inputs:
             self._read["scope"].update(self._before["scope"])
         self._read["meta"].update(PARSED[name] for name in PARSED.keys() & self._read.get("request", ()))
         return sorted(
-            f"{kind} {name}" for kind, names in self._read.items() for name in names
-            if self._is_input(kind, name) or (name in MAY_BE_ABSENT.get(kind, ()) and self._is_absent(kind, name)))
+            f"{source} {name}" for source, names in self._read.items() for name in names
+            if self._is_input(source, name) or (name in MAY_BE_ABSENT.get(source, ()) and self._is_absent(source, name)))
 
-    def _is_input(self, kind: str, name: str) -> bool:
+    def _is_input(self, source: str, name: str) -> bool:
         if name in self._declared.ignored:
             return False
-        if kind == "meta":
+        if source == "meta":
             # Middleware of WSGI leaves a client's claims under a name with a dot.
             is_of_server = name.startswith("wsgi.") if self._declared.is_client else "." in name
             return not is_of_server and not name.startswith(OF_SERVERS) and name not in OF_TRACING
-        if kind == "scope":
+        if source == "scope":
             return name not in OF_ASGI and not (name == "client" and "REMOTE_ADDR" in self._declared.ignored)
-        of_class = getattr(type(self._holders[kind]), name, None)
-        is_code = type(of_class) in (FunctionType, MethodType, property) and name not in self._before[kind]
-        return not is_code and not name.startswith("__") and name not in NO_INPUTS[kind]
+        of_class = getattr(type(self._holders[source]), name, None)
+        is_code = type(of_class) in (FunctionType, MethodType, property) and name not in self._before[source]
+        return not is_code and not name.startswith("__") and name not in NO_INPUTS[source]
 
     def keep(self) -> None:
         """Copy the inputs. Call it before the view runs, which may change them."""
         self._copy()
-        self._read = {kind: set() for kind in self._before}
+        self._read = {source: set() for source in self._before}
         self._cookies = self._plain.COOKIES
 
     def _copy(self) -> None:
-        self._before = {kind: dict(held) for kind, held in self._before.items()}
+        self._before = {source: dict(held) for source, held in self._before.items()}
 
     @contextlib.contextmanager
     def watched(self) -> Iterator[None]:
@@ -273,8 +304,8 @@ class Inputs:
                             for name, one in raw.items()})
         try:
             with contextlib.ExitStack() as stack:
-                for kind, holder in self._holders.items():
-                    stack.enter_context(noting_attributes(holder, self._read[kind], self._declared.is_client))
+                for source, holder in self._holders.items():
+                    stack.enter_context(noting_attributes(holder, self._read[source], self._declared.is_client))
                 if self._kept_session is not None:
                     stack.enter_context(noting_attributes(self._kept_session, self._read_in_session))
                 yield
@@ -289,17 +320,34 @@ class Inputs:
         """Read these inputs, so that a `cache_page` around this one varies on them too."""
         if type(self._plain.META) is not Meta and vars(self._plain).get("_peerage_read") is None:     # there is none
             return
-        for kind, _, name in (one.partition(" ") for one in names):
-            if kind == "meta":
-                self._plain.META.get(ALL if name == "**" else name)
-            elif kind == "cookie":
-                self._plain.COOKIES.get(name)
-            elif kind == "scope":
-                getattr(self._plain, "scope", {}).get(name)
-            elif kind == "request":
-                getattr(self._plain, name, None)
-            elif kind in ("user", "session"):
-                getattr(self._holders.get(kind), name, None)
+        for name in map(parse_name, names):
+            if name.source == "meta":
+                self._plain.META.get(ALL if name.kind is InputKind.META_WITHOUT_ADDRESS else name.attribute)
+            elif name.source == "cookie":
+                self._plain.COOKIES.get(name.attribute)
+            elif name.source == "scope":
+                getattr(self._plain, "scope", {}).get(name.attribute)
+            elif name.source == "request":
+                getattr(self._plain, name.attribute, None)
+            elif name.source in ("user", "session"):
+                getattr(self._holders.get(name.source), name.attribute, None)
+
+
+_ATTRIBUTE = InputKind.ATTRIBUTE        # each hit compares with this member, and a lookup in an enum is slow
+_READERS: dict[InputKind, Callable[[Inputs, InputName], str | None]] = {
+    InputKind.HEADER: Inputs._read_header,
+    InputKind.ATTRIBUTE: Inputs._read_attribute,
+    InputKind.CLIENT_HOST: Inputs._read_attribute,
+    InputKind.VIEW_ARGS: Inputs._read_attribute,
+    InputKind.VIEW_KWARGS: Inputs._read_attribute,
+    InputKind.WHOLE_SOURCE: Inputs._read_whole_source,
+    InputKind.ALL_HEADERS: Inputs._read_meta,
+    InputKind.META_WITHOUT_ADDRESS: Inputs._read_meta,
+    InputKind.CONTEXT: Inputs._read_context,
+    InputKind.HAS_COOKIE: Inputs._read_has_cookie,
+    InputKind.HAS_IDENTITY: Inputs._read_has_identity,
+    InputKind.IS_KNOWN_VISITOR: Inputs._read_is_known_visitor,
+}
 
 
 @functools.cache
@@ -313,13 +361,6 @@ def _page_context() -> Any:
 @functools.lru_cache(maxsize=256)
 def _digest_of_context(context: tuple[tuple[str, str], ...]) -> str:
     return hashlib.sha256(ascii(list(context)).encode()).hexdigest()[:32]
-
-
-@functools.lru_cache(maxsize=1024)
-def _parsed(name: str) -> tuple[str, str]:
-    """The kind of an input, and its name there. A header of `Vary` gets its key in META."""
-    kind, _, attribute = name.partition(" ")
-    return (kind, attribute) if attribute else ("header", f"HTTP_{name.upper().replace('-', '_')}")
 
 
 def _of_url(match: Any) -> dict[str, Any]:
@@ -340,6 +381,6 @@ def headers_among(names: Iterable[str]) -> list[str]:
 
 def without_address(names: Iterable[str]) -> list[str]:
     """These inputs, for a page that says that it is the same for all clients."""
-    dropped = {"scope client", *(f"meta {name}" for name in ADDRESS)}
-    whole = f"meta {ALL}", "scope headers"
+    dropped = {SCOPE_CLIENT, *(f"meta {name}" for name in ADDRESS)}
+    whole = ALL_META, SCOPE_HEADERS
     return [ALL_BUT_ADDRESS if name in whole else name for name in names if name not in dropped]

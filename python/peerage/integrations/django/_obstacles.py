@@ -20,7 +20,8 @@ from ._anonymous import has_session, is_stranger
 from ._declarations import Declaration
 from ._digests import OPAQUE, UNREAD
 from ._freshness import proxies_only_s
-from ._inputs import CONTEXT, VISITOR, Inputs, without_address
+from ._input_names import CONTEXT, VISITOR, parse_name
+from ._inputs import Inputs, without_address
 from ._page_reports import CACHE_DATA, DECLARE, SPLIT, Obstacle, named
 from ._stored_pages import attributes_of
 from ._tokens import IDENTITY, is_behind_checks, is_client
@@ -158,7 +159,7 @@ class Inspection:
         covered |= {name.replace("request ", "api ") for name in covered}       # REST framework passes reads on
         if not (names := [name for name in lacking if name not in covered]):
             return []
-        attributes = list(dict.fromkeys(name.partition(" ")[2] for name in names))
+        attributes = list(dict.fromkeys(parse_name(name).attribute for name in names))
         cure = f"Let cache_page(vary=...) return what counts of it, or pass ignore={attributes!r} if nothing does"
         return [Obstacle(f"they depend on {named([name])}, {_lack(lacking[name])}", cure) for name in names]
 

@@ -9,13 +9,13 @@ from typing import Any, NamedTuple
 from ... import _integration_api
 from ...usage import STREAK
 from ._declarations import ADDRESS
-from ._inputs import CONTEXT
+from ._input_names import ALL_BUT_ADDRESS, ALL_META, CONTEXT, SCOPE_CLIENT, InputKind, InputName, parse_name
 from .results import results
 
 DECLARE = "Declare what they depend on by cache_page(vary=...) or PEERAGE_PAGE_VARY; vary=() if on nothing"
 SPLIT = "Serve the personal part by another request, or remove cache_page"
 CACHE_DATA = "Cache the view's data with @cached instead"
-NAMES = {"meta *": "all of request.META", "meta **": "all of request.META", "scope client": "the client's address",
+NAMES = {ALL_META: "all of request.META", ALL_BUT_ADDRESS: "all of request.META", SCOPE_CLIENT: "the client's address",
          "meta REMOTE_ADDR": "the client's address"}
 
 
@@ -91,28 +91,29 @@ class Reports:
             what = f"thread-locals or context variables ({', '.join(changed)})"
             cure = DECLARE
         else:
-            what, cure = named(misfit), _cure(misfit[0])
+            what, cure = named(misfit), _cure(parse_name(misfit[0]))
         self._report(f"cache_page keeps storing pages of {self.name} that nobody hits: they vary on {what}. {cure}")
 
 
 def named(inputs: list[str]) -> str:
     """These inputs, as a developer would call them."""
-    return ", ".join(NAMES.get(name) or _named(*name.partition(" ")[::2]) for name in inputs)
+    return ", ".join(NAMES.get(name) or _named(parse_name(name)) for name in inputs)
 
 
-def _named(kind: str, name: str) -> str:
-    if not name:
-        return f"the header {kind}"
-    return {"meta": f"request.META[{name!r}]", "api": f"request.{name}"}.get(kind, f"{kind}.{name}")
+def _named(name: InputName) -> str:
+    if name.kind is InputKind.HEADER:
+        return f"the header {name.source}"
+    if name.source == "meta":
+        return f"request.META[{name.attribute!r}]"
+    return f"{'request' if name.source == 'api' else name.source}.{name.attribute}"
 
 
-def _cure(first: str) -> str:
-    name = first.partition(" ")[2]
-    if not name:
+def _cure(first: InputName) -> str:
+    if first.kind is InputKind.HEADER:
         return "Remove it from the response's Vary"
-    if name.startswith("*"):
+    if first.kind in (InputKind.WHOLE_SOURCE, InputKind.META_WITHOUT_ADDRESS):
         return "Read the keys that count by their names"
-    name = "REMOTE_ADDR" if first == "scope client" or name in ADDRESS else name
+    name = "REMOTE_ADDR" if first.kind is InputKind.CLIENT_HOST or first.attribute in ADDRESS else first.attribute
     return f"If that changes no page, pass ignore=[{name!r}] to cache_page, or add it to PEERAGE_PAGE_IGNORE"
 
 
