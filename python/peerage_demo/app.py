@@ -144,7 +144,7 @@ async def get_feed(request: Request) -> Response:
 async def get_more(request: Request) -> Response:
     before = request.query_params.get("before", "")
     if not (before.isascii() and before.isdigit() and len(before) < 10):
-        raise HTTPException(400, "before: the number of a post")
+        raise HTTPException(400, "before is not valid; pass the number of a post")
     return _answer(await more.lookup(_channel(request), int(before)), "text/html")
 
 

@@ -17,7 +17,8 @@ class IgnoredQuery:
         self.patterns = tuple(checks.several("names of parameters", patterns))
         for pattern in self.patterns:
             if not isinstance(pattern, str):
-                raise TypeError(f'ignore_query: names of parameters, such as "utm_*", not {checks.kind(pattern)}')
+                raise TypeError("ignore_query: names of parameters were expected, but an item has the type "
+                                f'{checks.kind(pattern)}; pass texts such as "utm_*"')
         self.matches = re.compile("|".join(map(translate, self.patterns)) or "(?!)").match
 
     def removed_from(self, query: str) -> str:

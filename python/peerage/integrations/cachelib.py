@@ -22,6 +22,7 @@ import peerage._release  # noqa: F401
 from .. import checks
 from ._cachelib_values import FLASK_PREFIX, Unprefixed
 from ._cachelib_values import with_prefix as _full
+from ._spelling import suggesting_keywords
 from .._native import MISS
 from ..default import cache
 from ..errors import log_too_big
@@ -48,6 +49,7 @@ class PeerageCache(BaseCache):
 
     Only two workers keep a value, and the others ask them. So everybody sees a `set` at once."""
 
+    @suggesting_keywords
     def __init__(
         self, default_timeout: int | timedelta = 300, ignore_delete_many_errors: bool = True, name: str = "cachelib",
         key_prefix: str | Callable[[], str] | None = None,
@@ -178,7 +180,8 @@ class PeerageCache(BaseCache):
 
 def _checked(prefix: Any) -> str | Callable[[], str]:
     if prefix is not None and not isinstance(prefix, str) and not callable(prefix):
-        raise TypeError(f"a key prefix is a text, or a function that returns one, not {checks.kind(prefix)}")
+        raise TypeError(f"the key prefix has the wrong type {checks.kind(prefix)}; "
+                        "a key prefix is a text, or a function that returns one")
     return prefix or ""
 
 

@@ -24,8 +24,10 @@ from .._native import UnreachableError
 from ..cache import Cache
 from ..default import cache
 from .. import _integration_api
+from ._spelling import warn_of_misspelt
 
 PAUSE_S, PAUSE_MAX_S = 0.002, 0.1
+ARGUMENTS = "name", "ttl", "lock_timeout"
 
 
 class PeerageBackend(BytesBackend):
@@ -37,6 +39,7 @@ class PeerageBackend(BytesBackend):
     - `lock_timeout`: how long others wait for a worker that makes a value. The default is 10 s."""
 
     def __init__(self, arguments: Mapping[str, Any]) -> None:
+        warn_of_misspelt("PeerageBackend", arguments, ARGUMENTS)
         name = arguments.get("name", "dogpile")
         # Values are read much more often than written, so each worker may keep copies. A lock lives for one write.
         self._cache = cache(name, ttl=arguments.get("ttl"))

@@ -21,11 +21,13 @@ import peerage._release  # noqa: F401
 
 from .. import checks
 from ..checks import Seconds
+from ._spelling import suggesting_keywords
 from .responses import IS_SHARED
 
 CREDENTIALS = {b"authorization", b"x-api-key", b"cookie"}
 
 
+@suggesting_keywords
 def shared(ttl: Seconds, *, stale: Seconds = 0) -> Callable[[Response], None]:
     """The response may be stored for `ttl`, and then used for another `stale` while a new one is made. Browsers ask
     each time, and get a 304 if nothing has changed. With `stale`, a browser may first show its own copy, if that is
@@ -47,5 +49,5 @@ def shared(ttl: Seconds, *, stale: Seconds = 0) -> Callable[[Response], None]:
 def _whole(what: str, given: Seconds) -> int:
     seconds = checks.seconds(what, given)
     if not 1 <= seconds < 2**31:
-        raise ValueError(f"{what}: at least a second, not {checks.shown(given)}")
+        raise ValueError(f"{what} is {checks.shown(given)}; pass at least a second, and less than 68 years")
     return int(seconds)

@@ -24,8 +24,8 @@ from limits.storage.base import TimestampedSlidingWindow
 import peerage._release  # noqa: F401
 
 from .._native import Error
-from ..checks import shown
 from ..default import cache
+from ._spelling import with_suggestion
 
 
 class PeerageStorage(Storage, SlidingWindowCounterSupport, TimestampedSlidingWindow):
@@ -36,8 +36,11 @@ class PeerageStorage(Storage, SlidingWindowCounterSupport, TimestampedSlidingWin
 
     def __init__(self, uri: str | None = None, wrap_exceptions: bool = False, **options: float | str | bool) -> None:
         if uri not in (None, "peerage://") or options:
+            # The address and the options' values may hold the password of a former storage, so neither is shown.
+            wrong = [f"the option {with_suggestion(name, ['wrap_exceptions'])}" for name in options]
+            wrong += [] if uri in (None, "peerage://") else ["another URI"]
             raise ConfigurationError(
-                f"the storage is 'peerage://' without options, not {shown(uri)} with {shown(options)}. The settings "
+                f"the storage is 'peerage://' without options, but got {', '.join(wrong)}. Remove that; the settings "
                 "of peerage are in the environment")
         super().__init__(uri, wrap_exceptions)
         self._cache = cache("limits", copies=False)

@@ -29,6 +29,7 @@ from ..bus import LostError
 from ..default import get_peers
 from ._parts import MESSAGE_BYTES_MAX, MISSED, Joiner
 from ._sender import Sender
+from ._spelling import suggesting_keywords
 
 
 def _check_size(data: Any, options: dict[str, Any]) -> None:
@@ -37,7 +38,8 @@ def _check_size(data: Any, options: dict[str, Any]) -> None:
         with contextlib.suppress(TypeError):
             size = len(encode(data, False, None, MESSAGE_BYTES_MAX)[1])
             if size * 4 // 3 > MESSAGE_BYTES_MAX and size + _binary_bytes(data) // 3 > MESSAGE_BYTES_MAX:
-                raise TooBigError("too big: an event has at most 32 MiB, with its binary data in Base64")
+                raise TooBigError("too big: the event exceeds 32 MiB, with its binary data in Base64; "
+                                  "send it in several events")
 
 
 def _binary_bytes(data: Any) -> int:
@@ -53,6 +55,7 @@ class _Manager:
     channel: str
     rooms: dict[str, Any]       # by namespace
 
+    @suggesting_keywords
     def __init__(
         self, channel: str = "socketio", *, lost: str | None = None, write_only: bool = False, logger: Any = None,
         json: Any = None,

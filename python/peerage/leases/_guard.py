@@ -62,7 +62,8 @@ async def _afinds(target: Any, query: str, values: tuple[Any, ...]) -> bool:
 
 def _execute(target: Any, query: str, values: tuple[Any, ...]) -> Any:
     if not hasattr(target, "execute"):
-        raise TypeError(f"guard takes the cursor, connection or session of a transaction, not {checks.kind(target)}")
+        raise TypeError(f"guard got a {checks.kind(target)}, which has no execute(); "
+                        "pass the cursor, connection or session of a transaction")
     if _is_of("sqlalchemy", target) and hasattr(target, "scalar"):      # and not one of its DB-API adapters
         from sqlalchemy import text
 

@@ -20,7 +20,7 @@ from .lease import Held
 
 CHECK_S = 0.05      # between looks at the lease of an async run
 STOPPED_S = 2.5     # a server stops its loop for a moment between its phases
-GENERATOR = "a schedule can't run a generator: its body would never begin"
+GENERATOR = "a schedule can't run a generator: its body would never begin. Remove the `yield`"
 
 
 class CutError(Exception):
@@ -38,7 +38,8 @@ def check(function: Any) -> None:
         with contextlib.suppress(ValueError):       # a compiled function may not name its parameters
             signature_of(function).bind()
     except TypeError as error:
-        raise TypeError(f"a schedule decorates a function without arguments: {error}") from None
+        raise TypeError(f"a schedule needs a function without arguments: {error}. "
+                        "Give each parameter a default, or use functools.partial") from None
 
 
 def run(function: Callable[[], Any], held: Held, node: Node) -> None:
@@ -114,6 +115,6 @@ async def _await_while_held(pending: Awaitable[Any], held: Held) -> None:
         held.check()
         raise
     except SystemExit as error:     # it would end the application's loop
-        raise RuntimeError("the function called sys.exit()") from error
+        raise RuntimeError("the function called sys.exit(); let it return or raise instead") from error
     finally:
         timer.cancel()

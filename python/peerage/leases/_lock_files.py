@@ -164,7 +164,8 @@ def _open(path: Path, flags: int, must_be_private: bool) -> LockFile | None:
             path.lstat()
         folder = path.parent.lstat()
         if must_be_private and (folder.st_uid != os.geteuid() or folder.st_mode & 0o077):
-            raise RefusedError(f"PEER_ARBITER=host: {path.parent} must belong to this user, with the mode 700")
+            raise RefusedError(f"PEER_ARBITER=host: {path.parent} is another user's, or open to others; it must belong "
+                               "to this user, with the mode 700. Correct that with chown and chmod")
         _files.append(LockFile(path, flags))
     except OSError as error:
         if error.errno not in UNWRITABLE:

@@ -18,15 +18,18 @@ from .arbiter import RefusedError
 log = logging.getLogger("peerage")
 
 SENTINEL_S = 0.5        # the timeout of each Sentinel, and how long its answer is used
+LEASES = "a lease, a lock, or the last run of a schedule"
 T = TypeVar("T")
 
 
 class RedisServer:
     """Any thread may use it. RefusedError if redis-py is missing, or can't read the URL.
 
-    `pings` is for callers that can't repeat a request which got no answer (_redis_pool.py)."""
+    `pings` is for callers that can't repeat a request which got no answer (_redis_pool.py). `keeps` says, for
+    errors, what the caller stores there."""
 
-    def __init__(self, url: str, timeout: float, decodes: bool, pings: bool = False) -> None:
+    def __init__(self, url: str, timeout: float, decodes: bool, pings: bool = False, keeps: str = LEASES) -> None:
+        self._keeps = keeps
         self.url, self.allows_info, self.has_run_id = ArbiterUrl(url), True, True
         self.max_connections = 0        # of the URL. The caller keeps to it, because redis-py's pool would raise
         self._redis = _driver()
@@ -139,7 +142,7 @@ class RedisServer:
         policy = found.get("maxmemory_policy", "")
         if policy.startswith("allkeys"):
             raise RefusedError(
-                f"PEER_ARBITER: this Redis may throw away any key (maxmemory-policy {policy}), also a lease: "
+                f"PEER_ARBITER: this Redis may throw away any key (maxmemory-policy {policy}), also {self._keeps}: "
                 "use another one, or the policy noeviction")
         if "sentinel_masters" in found:
             raise RefusedError("PEER_ARBITER: this is the port of a Sentinel: use redis+sentinel://HOST:PORT/SERVICE")

@@ -27,7 +27,7 @@ from ..processes._shutdown import shutdown
 from . import _job_names, _jobs
 from ._timetables import Timetable
 from .every import Plan, Schedule
-from .leases import Leases
+from .leases import FOR_SCHEDULE, Leases
 
 log = logging.getLogger("peerage")
 
@@ -53,7 +53,7 @@ class Schedules:
         def decorate(function: F) -> F:
             _jobs.check(function)
             own_name = checks.readable("a schedule", _job_names.name_of(function) if name is None else name)
-            self._leases.check_arbiter(best_effort)
+            self._leases.check_arbiter(best_effort, FOR_SCHEDULE)
             self._add(Plan(own_name, function, {timetable.text: timetable}, grace_s, best_effort))
             return function
 

@@ -35,7 +35,7 @@ class Interval:
     def __init__(self, interval: Seconds, offset: Seconds) -> None:
         self._interval, self._offset = checks.duration("interval", interval), checks.duration("offset", offset)
         if self._interval < LEAST_S:
-            raise ValueError(f"interval: at least {LEAST_S:.0f} second, not {checks.shown(interval)}")
+            raise ValueError(f"pass a longer interval: at least {LEAST_S:.0f} second, not {checks.shown(interval)}")
         self.text = f"every {_span(self._interval)}" + (f" + {_span(self._offset)}" if self._offset else "")
 
     def after(self, moment: float) -> float:
@@ -50,26 +50,29 @@ class Cron:
 
     def __init__(self, expression: str, tz: str | datetime.tzinfo) -> None:
         if not isinstance(expression, str):
-            raise TypeError(f'expression: a text such as "30 2 * * *", not {checks.kind(expression)}')
+            raise TypeError(
+                f'expression: a text was expected, not {checks.kind(expression)}; pass one such as "30 2 * * *"')
         if len(expression) > EXPRESSION_CHARS_MAX:
-            raise ValueError(f"expression: at most {EXPRESSION_CHARS_MAX:,} characters, not {len(expression):,}")
+            raise ValueError(
+                f"the expression has {len(expression):,} characters; pass at most {EXPRESSION_CHARS_MAX:,} characters")
         try:
             from cronsim import CronSim, CronSimError
         except ImportError as error:
             raise UnsupportedError("cron expressions need cronsim: pip install cronsim") from error
         fields = ALIASES.get(expression.strip().lower(), expression).split()
         if len(fields) != 5:
-            raise ValueError(
-                f"expression: five fields (minute, hour, day, month, weekday), not {checks.shown(expression)}")
+            raise ValueError(f"the expression {checks.shown(expression)} has {len(fields)} fields; "
+                             "pass five fields (minute, hour, day, month, weekday)")
         fields[4] = re.sub(r"(?<!sun)-sun", "-7", fields[4], flags=re.IGNORECASE)      # cronsim reads `sun` as 0
         self._times, self._expression, self._zone = CronSim, " ".join(fields), _zone(tz)
         self.text = f"{self._expression} {self._zone}"
         try:
             first = self.after(time.time())
         except CronSimError as error:
-            raise ValueError(f"expression: {str(error).lower()} in {checks.shown(expression)}") from None
+            raise ValueError(f"expression: {str(error).lower()} in {checks.shown(expression)}; the fields are "
+                             "minute, hour, day, month and weekday") from None
         if first == math.inf:
-            raise ValueError(f"expression: {checks.shown(expression)} is never due")
+            raise ValueError(f"expression: {checks.shown(expression)} is never due; check its day and month")
 
     def after(self, moment: float) -> float:
         # During a repeated hour, the first result may lie in that hour's first pass.
@@ -94,9 +97,9 @@ def _zone(tz: object) -> datetime.tzinfo:
     if isinstance(tz, datetime.tzinfo):
         return tz
     if not isinstance(tz, str):
-        raise TypeError(f'tz: a name such as "Europe/Berlin", or a tzinfo, not {checks.kind(tz)}')
+        raise TypeError(f'tz: a name or a tzinfo was expected, not {checks.kind(tz)}; pass one such as "Europe/Berlin"')
     if len(tz) > ZONE_CHARS_MAX:
-        raise ValueError(f"tz: a name of at most {ZONE_CHARS_MAX} characters, not {len(tz):,}")
+        raise ValueError(f"tz has {len(tz):,} characters; pass a name of at most {ZONE_CHARS_MAX} characters")
     try:
         return datetime.timezone.utc if tz.upper() == "UTC" else zoneinfo.ZoneInfo(tz)
     except (KeyError, ValueError, OSError):

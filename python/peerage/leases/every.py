@@ -26,7 +26,7 @@ from ._runs import Run, Runs
 from ._schedule_status import OVERDUE_S, ask, utc
 from ._timetables import Timetable, latest
 from .lease import Held, Hold, LeaseLost, LeaseTimeout
-from .leases import Leases
+from .leases import FOR_SCHEDULE, Leases
 
 log = logging.getLogger("peerage")
 
@@ -63,7 +63,7 @@ class Schedule:
 
     def __init__(self, node: Node, leases: Leases, plan: Plan) -> None:
         self._node, self._plan = node, plan
-        self._runs = Runs(leases.keeper(plan.best_effort), plan.name, time.time)
+        self._runs = Runs(leases.keeper(plan.best_effort, FOR_SCHEDULE), plan.name, time.time)
         self._started = self._since = time.time()       # runs are expected since then
         self._is_loaded = self._is_running = self._is_stopped = self._has_warned = False
         self._hold: Hold | None = None

@@ -90,8 +90,8 @@ class Held:
         arbiter = self._keeper.arbiter
         if not isinstance(arbiter, PostgresArbiter):
             raise UnsupportedError(
-                "guard needs the application's own PostgreSQL database as PEER_ARBITER; elsewhere, store held.epoch "
-                "with what you write, and refuse smaller ones")
+                "this lease is not kept in PostgreSQL, and guard needs the application's own PostgreSQL database as "
+                "PEER_ARBITER; elsewhere, store held.epoch with what you write, and refuse smaller ones")
         self.check()
         return arbiter.guard(self.name, self._claim.session, self.epoch)
 
@@ -110,7 +110,7 @@ class Lease:
 
     def __init__(self, leases: Leases, name: str, best_effort: bool) -> None:
         if not isinstance(best_effort, bool):
-            raise TypeError(f"best_effort: True or False, not {checks.kind(best_effort)}")
+            raise TypeError(f"best_effort has the type {checks.kind(best_effort)}; pass True or False")
         self.name, self._leases, self._best_effort = checks.readable("a lease", name), leases, best_effort
 
     def __repr__(self) -> str:
@@ -130,11 +130,11 @@ class Lease:
         `held.check()` before each step. An UnsupportedError says why the arbiter can't be used."""
         limit = math.inf if wait is None else checks.duration("wait", wait)
         if isinstance(done, str) and len(done) > NOTE_CHARS_MAX:
-            raise ValueError(f"done: a text of at most {NOTE_CHARS_MAX} characters")
+            raise ValueError(f"done has {len(done):,} characters; pass a text of at most {NOTE_CHARS_MAX} characters")
         if done is not None:
             checks.readable("done", done)
         if fence not in (None, "exit"):
-            raise ValueError(f"fence: None or 'exit', not {checks.shown(fence)}")
+            raise ValueError(f"pass another value for fence: None or 'exit', not {checks.shown(fence)}")
         return Hold(self._keeper(), self.name, limit, lambda note: note == done, done=done, exits=fence is not None)
 
     def _keeper(self) -> Keeper:
@@ -161,7 +161,7 @@ class Hold:
 
     def _begin(self, tell: Callable[[], None]) -> Claim:
         if self._claim is not None:
-            raise RuntimeError("each `with` needs a hold() of its own")
+            raise RuntimeError("this hold() has been entered before; each `with` needs a hold() of its own")
         self._claim = Claim(self._name, self._is_done, tell, self._exits)
         self._keeper.want(self._claim)
         return self._claim

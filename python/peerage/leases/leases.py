@@ -19,8 +19,12 @@ from .postgresql import PostgresArbiter
 from .redis import RedisArbiter
 
 MISSING = (
-    "PEER_ARBITER: got nothing, but somebody must decide who has a lease: takes host, redis://..., or "
-    "postgresql://...; or let the workers decide as well as they can: best_effort=True")
+    "PEER_ARBITER: got nothing, but somebody must decide {}. Set it to host, redis://... or "
+    "postgresql://...; or pass best_effort=True to let the workers decide as well as they can")
+# What the arbiter decides, in the words of the feature that asks.
+FOR_LEASE = "who has a lease"
+FOR_SCHEDULE = "which worker runs a schedule"
+FOR_OWNED = "which worker has each owned name"
 
 
 class Leases:
@@ -30,20 +34,20 @@ class Leases:
         self._keepers: dict[tuple[int, bool], Keeper] = {}
         node.at_close(self.close)
 
-    def keeper(self, best_effort: bool) -> Keeper:
+    def keeper(self, best_effort: bool, purpose: str = FOR_LEASE) -> Keeper:
         self.node.check_open()
         key = os.getpid(), best_effort
         # Two threads may both make one. Nothing has started in it, and both get the same.
-        return self._keepers.get(key) or self._keepers.setdefault(key, Keeper(*self._arbiter(best_effort)))
+        return self._keepers.get(key) or self._keepers.setdefault(key, Keeper(*self._arbiter(best_effort, purpose)))
 
-    def check(self, best_effort: bool) -> None:
+    def check(self, best_effort: bool, purpose: str) -> None:
         """SettingError if nobody decides."""
         if not best_effort and not self.url():
-            raise SettingError(MISSING + misspelling_of("PEER_ARBITER"))
+            raise SettingError(MISSING.format(purpose) + misspelling_of("PEER_ARBITER"))
 
-    def check_arbiter(self, best_effort: bool) -> None:
+    def check_arbiter(self, best_effort: bool, purpose: str) -> None:
         """`check`, and UnsupportedError if the URL can't be read or its driver is missing. It connects to nothing."""
-        self._arbiter(best_effort)
+        self._arbiter(best_effort, purpose)
 
     def url(self) -> str:
         """PEER_ARBITER. If it is not set: "host" with the peer layer off, and with it on "", because nobody decides."""
@@ -54,12 +58,12 @@ class Leases:
         keepers, self._keepers = list(self._keepers.values()), {}
         end(keepers, drain)
 
-    def _arbiter(self, best_effort: bool) -> tuple[Arbiter, str]:
+    def _arbiter(self, best_effort: bool, purpose: str) -> tuple[Arbiter, str]:
         """The arbiter, and its name for the log."""
         given, enabled = self.node.settings, self.node.enabled
         url = self.url()
         label, ttl = given.get("label", "default"), given["lease_ttl"]
-        self.check(best_effort)
+        self.check(best_effort, purpose)
         if best_effort and enabled:
             return MembersArbiter(self.node), "The fleet"
         if best_effort or url == "host":

@@ -35,7 +35,7 @@ class Once:
     def __init__(self, leases: Leases, name: str, ttl: Seconds) -> None:
         self._ttl = checks.duration("ttl", ttl)
         if not self._ttl:
-            raise ValueError("ttl: more than 0 seconds")
+            raise ValueError("the ttl is 0, so each code would expire at once; pass more than 0 seconds")
         self._leases, self.name = leases, checks.readable("codes", name)
         self._made: tuple[int, dict[str, Any], Store] | None = None
 

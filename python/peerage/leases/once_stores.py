@@ -77,8 +77,8 @@ class SealedStore:
 
     def _check_secret(self) -> None:
         if not self._secret:
-            raise SettingError("PEER_SECRET: got nothing, but codes at PEER_ARBITER are sealed with it"
-                               + misspelling_of("PEER_SECRET"))
+            raise SettingError("PEER_SECRET: got nothing, but one-time codes at PEER_ARBITER are sealed with it; "
+                               "set it to the same secret in all workers" + misspelling_of("PEER_SECRET"))
 
 
 # The policies volatile-... evict keys that have a TTL. So a sorted set without one has the end of each key too, and each
@@ -100,7 +100,8 @@ REDIS_TAKE = "local value = redis.call('GET', KEYS[1]) redis.call('DEL', KEYS[1]
 
 class RedisStore:
     def __init__(self, url: str, prefix: str) -> None:
-        self._prefix, self._server = prefix, RedisServer(url, TIMEOUT_S, decodes=False, pings=True)
+        self._prefix = prefix
+        self._server = RedisServer(url, TIMEOUT_S, decodes=False, pings=True, keeps="a one-time code")
         self._turns = Turns(self._server.max_connections or CONNECTIONS, TIMEOUT_S)
 
     def put(self, name: str, value: bytes, ttl: float) -> None:
@@ -190,7 +191,7 @@ def _ask(
     except Exception as error:
         reason = server.url.explain(error)
         outcome = "it has done nothing" if is_undone(error) else "it may have done what it was asked"
-    raise UnreachableError(f"the arbiter does not answer ({reason}): {outcome}")
+    raise UnreachableError(f"the arbiter does not answer a request for a one-time code ({reason}): {outcome}")
 
 
 def _ms(ttl: float) -> int:

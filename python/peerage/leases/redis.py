@@ -146,7 +146,8 @@ class RedisArbiter:
         except NoScriptError:
             primary = client.get_redis_connection(client.get_node_from_key(self._name)) if is_cluster(client) else client
             if not self._server.allows_info and not primary.eval("return redis.REDIS_VERSION_NUM", 0):
-                raise RefusedError("PEER_ARBITER: before Redis 7, leases need the command INFO: add +info to the ACL") from None
+                raise RefusedError("PEER_ARBITER: this Redis forbids INFO. Before Redis 7, locks, schedules and leases "
+                                   "need the command INFO: add +info to the ACL") from None
             marker = secrets.token_hex(8)
             return client.evalsha(primary.script_load(f"{SCRIPT}-- {marker}"), len(keys), *keys, round, field, marker)
 

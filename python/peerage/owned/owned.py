@@ -15,7 +15,7 @@ from .._native import UnreachableError
 from .._lifespan import Application, Message, NodeLifespan, Receive, Scope, Send
 from ..keys import named
 from ..leases.lease import LeaseLost
-from ..leases.leases import Leases
+from ..leases.leases import FOR_OWNED, Leases
 from ..loops import in_loop
 from ..node import DRAIN_S, Node
 from ..processes._connections import acheck_connections
@@ -58,7 +58,7 @@ class Owned:
         self.name = checks.readable("a set of owned names", name)
         if not callable(names):
             checks.several("names", names)
-        leases.check(best_effort)
+        leases.check(best_effort, FOR_OWNED)
         self._node, self._leases, self._relays = node, leases, relays
         self._names = list(names) if isinstance(names, Iterator) else names
         self._best_effort = best_effort
@@ -86,7 +86,8 @@ class Owned:
         Until the `yield`, requests wait as if no worker had the name. If it fails before, it begins again as `run` does.
         If the name leaves before, it is cancelled. A `run` that fails does not open the name again."""
         if not inspect.isasyncgenfunction(inspect.unwrap(function)):
-            raise TypeError("open decorates an `async def` function with one `yield`: load before it, and save after it")
+            raise TypeError("open got a function that is no async generator; decorate an `async def` function with "
+                            "one `yield`: load before it, and save after it")
 
         def begin(name: str, epoch: int) -> Any:
             made = function(name, epoch)        # it may be a context manager already
@@ -183,7 +184,8 @@ class Owned:
 
         If no worker has the name for two seconds, it raises an UnreachableError, and the connection is still open."""
         if self._attached is None:
-            raise RuntimeError("splice needs a function for its connections: decorate one with `connection`")
+            raise RuntimeError("splice needs a function for its connections, and has none: "
+                               "decorate one with `connection`")
         function = self._attached
 
         async def here(work: Work) -> None:
@@ -199,7 +201,7 @@ class Owned:
             return await attach_there(connection, (self.name, question), reader, writer)
 
         if not await self._ask(name, here, there):
-            raise UnreachableError(f"no worker has {checks.shown(name)} at the moment")
+            raise UnreachableError(f"no worker has {checks.shown(name)} at the moment; try again shortly")
         writer.close()
 
     # -- where names are ------------------------------------------------------------------------------
@@ -219,7 +221,7 @@ class Owned:
         """LeaseLost if this worker does not have the name any more, as `Held.check`. Call it before a step that must not
         happen twice: after a stall, it takes a moment until `run` is cancelled."""
         if self._placement is None or not self._placement.holds(name):
-            raise LeaseLost(f"{checks.shown(name)} is lost: another worker may have it")
+            raise LeaseLost(f"{checks.shown(name)} is lost: another worker may have it, so stop working on it")
 
     def refresh(self) -> None:
         """Call this when the names have changed: all workers then ask for them at once, and not only after five seconds."""
@@ -280,7 +282,8 @@ class Owned:
             await self._node.aready()
             self._node.loops.adopt(asyncio.get_running_loop())      # each request of a test client may have its own
         if self._placement is None or self._placement.loop is not asyncio.get_running_loop():
-            raise RuntimeError("owned names live on one event loop, the first that starts the peer layer: use that one")
+            raise RuntimeError("the owned names do not run on this event loop: they live on one event loop, the first "
+                               "that starts the peer layer. Call them from that one")
         await self._placement.sees_others.wait()
         return self._placement
 
@@ -342,7 +345,8 @@ class Owned:
             old.abandon()
         if old is None or old.loop.is_closed() or old.task.done() or old.keeper.is_inherited:
             self._placement = Placement(
-                self._node, self._leases.keeper(self._best_effort), f"owned {self.name}", self._place, self._names,
+                self._node, self._leases.keeper(self._best_effort, FOR_OWNED), f"owned {self.name}", self._place,
+                self._names,
                 lambda name, epoch: Work(name, epoch, self._run, self._open),
                 lambda: self._relays.begin(self.name, self._answer_other))
             _twisted.before_shutdown(lambda: self._close(DRAIN_S))      # the node stays open: requests still come
@@ -382,5 +386,5 @@ class Owned:
 
 def _coroutine_function(what: str, value: F) -> F:
     if not inspect.iscoroutinefunction(value):
-        raise TypeError(f"{what} decorates an `async def` function, not {checks.kind(value)}")
+        raise TypeError(f"{what} decorates an `async def` function, not {checks.kind(value)}; add `async` to its `def`")
     return value

@@ -273,7 +273,7 @@ def _checked(names: Iterable[Any]) -> tuple[dict[str, None], Set[str]]:
     for name in names:
         try:
             if len(readable("an owned thing", name).encode()) > NAME_BYTES_MAX:
-                raise ValueError(f"an owned thing has a name of at most {NAME_BYTES_MAX} bytes, not {shown(name)}")
+                raise ValueError(f"the owned name {shown(name)} is too long; use at most {NAME_BYTES_MAX} bytes")
             good[str(name)] = None
         except (TypeError, ValueError) as error:
             complaints.add(str(error))

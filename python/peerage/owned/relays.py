@@ -83,7 +83,7 @@ class Connection:
             await _next(self._came)
         self.send(PROBE, now=True)
         if await self.receive() != REFUSED or not self.is_idle:
-            raise UnreachableError("the other worker takes no requests")
+            raise UnreachableError("the other worker takes no requests at the moment")
 
     def _check(self) -> None:
         if not self._is_open:

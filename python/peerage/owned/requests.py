@@ -92,7 +92,7 @@ class RemoteClient:
             for part in _parts(event):
                 await self._connection.drain()      # first, because several tasks may send
                 if self._is_answered:
-                    raise UnreachableError("the answer is complete")
+                    raise UnreachableError("the answer is complete already, so nothing more can be sent")
                 self._connection.send(_plain(part), self._is_websocket)
         except UnreachableError:
             self._has_ended = self.is_lost = True

@@ -34,7 +34,7 @@ The dashboard is at http://{host}:{web}/. Ctrl-C ends everything.
 def address(text: str) -> str:
     host, _, port = text.rpartition(":")
     if not host or not port.isdigit():
-        raise argparse.ArgumentTypeError(f"an address is HOST:PORT, not {text!r}")
+        raise argparse.ArgumentTypeError(f"write the address as HOST:PORT, not {text!r}")
     return text
 
 

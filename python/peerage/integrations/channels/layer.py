@@ -28,6 +28,7 @@ from ... import _native, checks
 from ...default import get_peers
 from .._parts import MESSAGE_BYTES_MAX
 from .._sender import Sender
+from .._spelling import suggesting_keywords
 from ._shared import SharedChannels
 from ._topics import Topics, until_begun
 from .mailbox import Mailbox
@@ -55,6 +56,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
 
     extensions = ["groups", "flush"]
 
+    @suggesting_keywords
     def __init__(
         self, name: str = "channels", *, lost: Mapping[str, Any] | None = None, expiry: float = 60, capacity: int = 100,
         channel_capacity: Mapping[Any, int] | None = None, group_expiry: float | None = None,
@@ -131,7 +133,8 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
         if mailbox is None:             # it was silent for too long, or the layer was flushed
             self.require_valid_channel_name(channel)
             if process_of(channel) != self._process:
-                raise ValueError(f"only the process that made the channel {channel} receives from it")
+                raise ValueError(f"the channel {channel} belongs to another process; only the process that made "
+                             "the channel receives from it. Call new_channel() here, or send to that channel")
             await self._open_process()
             mailbox = self._mailbox(channel)
         if self._topics is not None:

@@ -30,7 +30,8 @@ def increment(cache: Cache, name: str, delta: Any, initial: int | None) -> Any:
     deadline = time.monotonic() + PATIENCE_S
     while (total := _compare_and_add(cache, name, delta, initial)) is None:
         if time.monotonic() > deadline:
-            raise _native.UnreachableError(f"{name!r} was not incremented: others kept changing it")
+            raise _native.UnreachableError(
+                f"{name!r} was not incremented: others kept changing it. Try again, or count in integers")
         time.sleep(random.uniform(0, BACKOFF_S))
     return total
 

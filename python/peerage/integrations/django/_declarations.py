@@ -15,12 +15,14 @@ from django.dispatch import receiver
 from django.utils.module_loading import import_string
 
 from ... import checks
+from .._spelling import warn_of_misspelt
 
 Function = Callable[[Any], Any]
 Vary = Function | str | Iterable[Function | str]
 
 # Where servers and proxies put the client's address. "REMOTE_ADDR" in `ignore` stands for all of them.
 ADDRESS = frozenset({"REMOTE_ADDR", "REMOTE_HOST", "REMOTE_PORT", "HTTP_X_FORWARDED_FOR", "HTTP_X_REAL_IP"})
+SETTINGS = "PEERAGE_PAGE_VARY", "PEERAGE_PAGE_IGNORE"
 
 
 class Declaration(NamedTuple):
@@ -32,8 +34,10 @@ class Declaration(NamedTuple):
     @classmethod
     def of(cls, vary: Vary | None, ignore: Iterable[str], anonymous: bool = False) -> Declaration:
         ignored = frozenset(checks.several("names to ignore", ignore))
-        if not all(isinstance(name, str) for name in ignored):
-            raise TypeError('ignore: keys of request.META, such as "REMOTE_ADDR", or attributes of the request')
+        for name in ignored:
+            if not isinstance(name, str):
+                raise TypeError(f"ignore has an item of type {checks.kind(name)}; pass keys of request.META, "
+                                'such as "REMOTE_ADDR", or attributes of the request')
         ignored |= ADDRESS if "REMOTE_ADDR" in ignored else frozenset()
         if vary is None:
             return cls(None, ignored, anonymous)
@@ -77,6 +81,7 @@ async def _on_both_threads(function: Function, request: Any) -> list[Any]:
 @functools.cache
 def _of_site() -> Declaration:
     vary, ignore = getattr(settings, "PEERAGE_PAGE_VARY", None), getattr(settings, "PEERAGE_PAGE_IGNORE", ())
+    warn_of_misspelt("cache_page", [name for name in dir(settings) if name.startswith("PE")], SETTINGS)
     try:
         return Declaration.of(vary, ignore)
     except (TypeError, ImportError) as error:

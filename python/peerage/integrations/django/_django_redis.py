@@ -90,7 +90,7 @@ class DjangoRedisMethods(BaseCache):
         """Unlike Django's own, it keeps the expiry."""
         hit = self._cache.lookup(self.make_and_validate_key(key, version))
         if hit is None:
-            raise ValueError(f"there is no key {key!r}")
+            raise ValueError(f"there is no key {key!r}; set it before you change its version")
         new = (self.version if version is None else version) + delta
         self.set(key, hit.value, None if hit.ttl_ms is None else hit.ttl_ms / 1000, new)
         self.delete(key, version)

@@ -7,12 +7,18 @@ from typing import Any
 
 from django.core.exceptions import ImproperlyConfigured
 
-from ... import checks
+from ... import checks, settings
 from ..._config.environment import warn_once
 from ..._config.location import without_password
+from .._spelling import nearest, warn_of_misspelt
 
 EMPTY: tuple[Any, ...] = None, "", (), [], {}       # such an option asks for nothing
 OF_DJANGO = {"MAX_ENTRIES", "CULL_FREQUENCY"}       # PEER_CACHE_BYTES bounds the memory
+OF_DJANGO_LOWER = {"timeout", "max_entries", "cull_frequency"}      # Django also reads these keys, beside OPTIONS
+# The keys of an entry in CACHES.
+OF_ENTRY = "BACKEND", "LOCATION", "OPTIONS", "TIMEOUT", "KEY_PREFIX", "KEY_FUNCTION", "REVERSE_KEY_FUNCTION", "VERSION"
+OF_DJANGO_BACKEND = {"db", "pool_class"}        # Django's own Redis backend also has django-redis's, in lower case
+# The OPTIONS of django-redis, which an entry may keep.
 OF_DJANGO_REDIS = {
     "CLIENT_CLASS", "CLOSE_CONNECTION", "COMPRESSOR", "CONNECTION_FACTORY", "CONNECTION_POOL_CLASS",
     "CONNECTION_POOL_KWARGS", "IGNORE_EXCEPTIONS", "PARSER_CLASS", "PASSWORD", "PICKLE_VERSION", "REDIS_CLIENT_CLASS",
@@ -21,12 +27,18 @@ OF_DJANGO_REDIS = {
 }  # fmt: skip
 
 
-def cache_name(location: Any, options: Mapping[str, Any]) -> str:
-    """The name is part of every key, and operators see it. So it never has a password."""
+def cache_name(location: Any, entry: Mapping[str, Any]) -> str:
+    """Check an entry of CACHES, and return the name of its cache.
+
+    The name is part of every key, and operators see it, so it never contains a password.
+    """
     if isinstance(location, (list, tuple)) and location and "://" in str(location[0]):
         location = location[0]      # the primary; its replicas may change
     if not isinstance(location, str):
-        raise ImproperlyConfigured(f"CACHES: the LOCATION of a PeerageCache is a name, not a {checks.kind(location)}")
+        raise ImproperlyConfigured(f"CACHES: the LOCATION of a PeerageCache is a name, not a {checks.kind(location)}; "
+                                   'pass a text such as "sessions", or remove it')
+    options = entry.get("OPTIONS", {})
+    warn_of_misspelt("an entry of CACHES", [name for name in entry if name not in OF_DJANGO_LOWER], OF_ENTRY)
     _check_options(options, has_server="://" in location)
     database = f"?db={options['db']}" if "db" in options else ""        # of Django's own Redis backend
     return f"django.{without_password(location)}{database}" if location else "django"
@@ -36,7 +48,23 @@ def _check_options(options: Mapping[str, Any], *, has_server: bool) -> None:
     ignored = {name for name, value in options.items() if value not in EMPTY} - OF_DJANGO
     if not has_server and (unknown := ignored - OF_DJANGO_REDIS):
         raise ImproperlyConfigured(
-            f"CACHES: PeerageCache takes no OPTIONS, but got {', '.join(sorted(unknown))}. Its settings stand in the "
+            f"CACHES: PeerageCache takes no OPTIONS, but got {_listed(unknown)}. Its settings stand in the "
             "environment, such as PEER_CACHE_BYTES")
     if ignored:
-        warn_once(f"CACHES: PeerageCache connects to no server, and ignores the OPTIONS {', '.join(sorted(ignored))}")
+        warn_once(f"CACHES: PeerageCache connects to no server, and ignores the OPTIONS {_listed(ignored)}")
+
+
+def _listed(options: set[str]) -> str:
+    return ", ".join(f"{name}{_suggestion(name)}" for name in sorted(options))
+
+
+def _suggestion(option: str) -> str:
+    """Return a hint that names what an unknown option probably means and where that belongs, or an empty text."""
+    if option.upper() in OF_DJANGO_REDIS or option in OF_DJANGO_BACKEND:
+        return ""
+    meant = {name: name for name in OF_DJANGO | OF_DJANGO_REDIS}
+    for setting in settings.SETTINGS:
+        meant |= dict.fromkeys((setting.variable, setting.keyword), f"{setting.variable}, in the environment")
+    meant |= {name: f"{name}, beside OPTIONS" for name in OF_ENTRY if name != "OPTIONS"}
+    right = nearest(option, meant)
+    return f" (did you mean {meant[right]}?)" if right else ""

@@ -66,7 +66,8 @@ class Lock:
 
     def __enter__(self) -> Lock:
         if not self._acquire(self.blocking_timeout if self.blocking else 0):
-            raise LockError(f"the lock {self.name!r} was not acquired in time")
+            raise LockError(f"the lock {self.name!r} was not acquired in time; try again, or wait longer by "
+                            "blocking_timeout")
         return self
 
     def __exit__(self, *error: object) -> None:
@@ -123,7 +124,7 @@ class Lock:
     def extend(self, additional_time: float, replace_ttl: bool = False) -> bool:
         grant = self._grant()
         if self.timeout is None:
-            raise LockError(f"the lock {self.name!r} has no timeout to extend")
+            raise LockError(f"the lock {self.name!r} has no timeout to extend; make it with timeout=...")
         self._check(grant)
         left = 0 if replace_ttl else grant.claim.ends_at - boot_time()
         self._expire_in(grant, left + checks.duration("additional_time", additional_time))
@@ -145,7 +146,8 @@ class Lock:
     def _grant(self) -> Grant:
         grant: Grant | None = getattr(self._local, "grant", None)
         if grant is None:
-            raise LockError(f"the lock {self.name!r} has not been acquired")
+            raise LockError(f"the lock {self.name!r} has not been acquired; call acquire() first, on this thread "
+                            "unless the lock has thread_local=False")
         return grant
 
     def _check(self, grant: Grant) -> None:

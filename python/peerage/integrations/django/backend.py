@@ -34,7 +34,7 @@ class PeerageCache(DjangoRedisMethods):
 
     def __init__(self, location: str | list[str], params: dict[str, Any]) -> None:
         super().__init__(params)
-        self._cache = _open(cache_name(location, params.get("OPTIONS", {})))
+        self._cache = _open(cache_name(location, params))
         self._locks = open_locks(self._cache.name)
         self._warns_of_keys = "://" not in self._cache.name     # django-redis does not
         of_pages = settings.CACHES.get(settings.CACHE_MIDDLEWARE_ALIAS, {})
@@ -63,7 +63,7 @@ class PeerageCache(DjangoRedisMethods):
         nx: bool = False, xx: bool = False,
     ) -> bool:  # fmt: skip
         if nx and xx:
-            raise ValueError("nx and xx exclude each other")
+            raise ValueError("both nx and xx are true, but they exclude each other; pass only one")
         if nx:
             return self.add(key, value, timeout, version)
         store = _replace if xx else _integration_api.set_one
@@ -234,4 +234,4 @@ def _suits_memcached(text: str, longest: int) -> bool:
 
 def _no_key(error: KeyError) -> ValueError:
     """What Django's `incr` raises."""
-    return ValueError(f"there is no key {error}")
+    return ValueError(f"there is no key {error}; set or add it first")

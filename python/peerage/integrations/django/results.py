@@ -21,6 +21,7 @@ from ... import default as of_process
 from ..._transactions import libraries
 from ...asking import Report
 from ...cache import Cache, is_property
+from .._spelling import nearest
 from ._definitions import defined, lazy_settings
 
 if TYPE_CHECKING:
@@ -57,10 +58,13 @@ def _varying_by(*vary: Callable[[], object]) -> Cache:
     return cache
 
 
-def _cache_for(localized: bool) -> Cache:
+def _cache_for(localized: bool, options: Iterable[str]) -> Cache:
     """Both have one name, so they share tags, definitions and `clear`."""
     if not isinstance(localized, bool):
-        raise TypeError(f"localized: True or False, not {checks.kind(localized)}")
+        raise TypeError(f"pass a bool for localized: True or False, not {checks.kind(localized)}")
+    for name in options:        # `Cache` suggests its own options, and does not know this one
+        if nearest(name, ["localized"]):
+            raise TypeError(f"there is no option {checks.shown(name)}; did you mean 'localized'?")
     by_locale = results()
     return by_locale if localized else _varying_by(_scope)
 
@@ -89,7 +93,7 @@ def cached(template: Any = None, /, *, localized: bool = True, **options: Any) -
     `offers.invalidate(7)` deletes at once, and again on commit."""
     if callable(template) or isinstance(template, classmethod) or is_property(template):
         return cached(localized=localized, **options)(cast("Any", template))
-    return _cache_for(localized).cached(template, **options)
+    return _cache_for(localized, options).cached(template, **options)
 
 
 @overload
@@ -101,7 +105,7 @@ def cached_many(template: Any = None, /, *, localized: bool = True, **options: A
     transactions, as `cached` does."""
     if callable(template) or isinstance(template, classmethod):
         return cached_many(localized=localized, **options)(cast("Any", template))
-    return _cache_for(localized).cached_many(template, **options)
+    return _cache_for(localized, options).cached_many(template, **options)
 
 
 def invalidate_tag(tag: str) -> Report:

@@ -25,7 +25,7 @@ class HolderClient(Framed):
         await asyncio.get_running_loop().create_unix_connection(lambda: self, path)
         if not self.is_own_user():
             self.transport.abort()
-            raise PermissionError(f"the holder at {path} belongs to another user")
+            raise PermissionError(f"the holder at {path} belongs to another user; run it as this worker's user")
         self.send_fields(kind, version=VERSION, **fields)
 
     def frame_received(self, kind: Kind, body: bytes) -> None:

@@ -83,9 +83,9 @@ class Framed(asyncio.Protocol):
             while len(self._received) >= HEAD.size and not self.transport.is_closing():
                 kind, length = HEAD.unpack_from(self._received)
                 if kind >= len(Kind):
-                    raise ProtocolError(f"no frame has the kind {kind}")
+                    raise ProtocolError(f"no frame has the kind {kind}; the other side does not speak this protocol")
                 if length > BODY_BYTES_MAX:
-                    raise ProtocolError(f"a frame has at most {BODY_BYTES_MAX} bytes, not {length}")
+                    raise ProtocolError(f"the frame has {length} bytes; send at most {BODY_BYTES_MAX} bytes")
                 end = HEAD.size + length
                 if len(self._received) < end:
                     return

@@ -87,7 +87,7 @@ class Request(Framed):
         super().connection_made(transport)
         self._deadline = asyncio.get_running_loop().call_later(REQUEST_S, self.fail, "protocol", "no request came")
         if not self.is_own_user():
-            self.fail("user", "the holder serves only its own user")
+            self.fail("user", "the holder serves only its own user, and this worker has another; run both as one user")
 
     def eof_received(self) -> None:
         self.fail("protocol", "the request has ended too early")
@@ -159,7 +159,7 @@ class Request(Framed):
             self._holder.release(_name_of(asked), asked["epoch"], asked["reason"][:32])
             self._end()
         else:
-            raise ProtocolError(f"a request begins with ATTACH, LIST or RELEASE, not {kind.name}")
+            raise ProtocolError(f"the first frame is {kind.name}, but a request begins with ATTACH, LIST or RELEASE")
 
     def _attach(self, body: bytes) -> None:
         asked = fields_of(body, group=str, name=str, key=str, epoch=int, ping=str, pong=str)
@@ -185,7 +185,7 @@ class Request(Framed):
 def _name_of(asked: dict[str, Any]) -> Name:
     name = asked["group"], asked["name"], asked["key"]
     if sum(map(len, name)) > NAME_CHARS_MAX:
-        raise ProtocolError(f"group, name and key have at most {NAME_CHARS_MAX} characters together")
+        raise ProtocolError(f"group, name and key are too long; use at most {NAME_CHARS_MAX} characters together")
     return name
 
 
@@ -193,16 +193,16 @@ def _name_of(asked: dict[str, Any]) -> Name:
 def _listener(path: Path) -> Iterator[socket.socket]:
     """The lock tells the socket of a running holder from one that a killed holder has left."""
     if path.exists() and not path.is_socket():
-        raise FileExistsError(f"{path} exists, and is no socket")
+        raise FileExistsError(f"{path} exists, and is no socket; remove it, or choose another --socket")
     lock = os.open(f"{path}.lock", os.O_CREAT | os.O_RDONLY | os.O_NOFOLLOW, 0o600)
     with open(lock, "rb"), socket.socket(socket.AF_UNIX) as listener, socket.socket(socket.AF_UNIX) as probe:
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise FileExistsError(f"another holder listens at {path}") from None
+            raise FileExistsError(f"another holder listens at {path}; stop it, or choose another --socket") from None
         probe.setblocking(False)
         if probe.connect_ex(str(path)) == 0:
-            raise FileExistsError(f"another program listens at {path}")
+            raise FileExistsError(f"another program listens at {path}; choose another --socket")
         path.unlink(missing_ok=True)
         listener.bind(str(path))
         try:

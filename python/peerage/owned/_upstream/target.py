@@ -38,12 +38,12 @@ class Target:
 
     def __post_init__(self) -> None:
         if not isinstance(self.host, str) or not self.host or not self.host.isprintable():
-            raise ValueError(f"host is a name or an address, not {self.host!r:.80}")
+            raise ValueError(f"the host {self.host!r:.80} is not valid; pass a name or an address")
         if not isinstance(self.port, int) or not 0 < self.port < 1 << 16:
-            raise ValueError(f"port is a number from 1 to 65535, not {self.port!r:.80}")
+            raise ValueError(f"the port {self.port!r:.80} is not valid; a port is a number from 1 to 65535")
         for name in ("source", "cafile", "certfile", "keyfile", "server_hostname"):
             if not isinstance(getattr(self, name), str | None):
-                raise TypeError(f"{name} is a str or None")
+                raise TypeError(f"{name} has the type {type(getattr(self, name)).__name__}; pass a str or None")
         if self.source is not None:
             ipaddress.ip_address(self.source)
 
@@ -52,7 +52,7 @@ class Target:
         if isinstance(tls, bool):
             return cls(host, port, source, tls)
         if not isinstance(tls, Tls):
-            raise TypeError(f"tls is True, False or a peerage.Tls, not {type(tls).__name__}")
+            raise TypeError(f"tls has the type {type(tls).__name__}; pass True, False or a peerage.Tls")
         # The holder has another working directory.
         ca, cert, key = (os.path.abspath(path) if path else None for path in (tls.cafile, tls.certfile, tls.keyfile))
         return cls(host, port, source, True, ca, cert, key, tls.server_hostname)

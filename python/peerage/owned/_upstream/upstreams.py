@@ -51,7 +51,7 @@ class Upstream:
         `peerage hold` in order with what is written."""
         body = json.dumps(state).encode()
         if len(body) > BODY_BYTES_MAX:
-            raise ValueError(f"a connection's state has at most {BODY_BYTES_MAX} bytes as JSON, not {len(body)}")
+            raise ValueError(f"the connection's state has {len(body)} bytes as JSON; save at most {BODY_BYTES_MAX} bytes")
         self.state = state
         if self._holder:
             self._holder.send(Kind.STATE, body)
@@ -134,7 +134,7 @@ def checked_keepalive(given: object) -> tuple[str, str]:
             return "", ""
         case [str(request), str(response)] if request and response and (request + response).isprintable():
             return request, response
-    raise ValueError(f'keepalive is two words, such as ("PING", "PONG"), not {given!r:.80}')
+    raise ValueError(f'keepalive is {given!r:.80}; pass two words, such as ("PING", "PONG")')
 
 
 async def _connect_directly(target: Target) -> Upstream:

@@ -1,0 +1,63 @@
+"""Suggests the right spelling for a misspelt option of an integration.
+
+An option that has always been refused gets the suggestion in its error. One that has always been ignored gets a
+warning, and only if it resembles a known option: it may be meant for another library.
+"""
+
+from __future__ import annotations
+
+import difflib
+import functools
+import inspect
+from collections.abc import Callable, Collection, Iterable
+from typing import ParamSpec, TypeVar
+
+from .. import checks
+from .._config.environment import warn_once
+
+SIMILARITY_MIN = 0.75       # difflib's ratio; two swapped letters in a word of four have this
+WARNING_SIMILARITY_MIN = 0.85       # stricter, because a warning about another library's option would mislead
+
+P = ParamSpec("P")
+R = TypeVar("R")
+
+
+def nearest(name: object, known: Iterable[str], similarity_min: float = SIMILARITY_MIN) -> str | None:
+    """Return the known name that `name` most resembles, ignoring case, or None if none is similar."""
+    by_lower = {option.lower(): option for option in known}
+    found = difflib.get_close_matches(checks.line(str(name)).lower(), by_lower, 1, similarity_min)
+    return by_lower[found[0]] if found else None
+
+
+def with_suggestion(name: object, known: Iterable[str]) -> str:
+    """Return the name for a message, followed by "(did you mean ...?)" if a known name is similar."""
+    right = nearest(name, known)
+    return checks.line(str(name)) + (f" (did you mean {right}?)" if right else "")
+
+
+def warn_of_misspelt(owner: str, given: Iterable[object], known: Collection[str]) -> None:
+    """Log each given name that is unknown but resembles a known one. `owner` says what ignores that name."""
+    for name in given:
+        if name not in known and nearest(name, known, WARNING_SIMILARITY_MIN):
+            warn_once(f"Misspelt option: {owner} ignores {with_suggestion(name, known)}")
+
+
+def unexpected_keyword(function: str, name: str, known: Collection[str]) -> TypeError:
+    """Build Python's error for an unknown keyword argument, with a suggestion or else the known keywords."""
+    right = nearest(name, known)
+    advice = f"did you mean {right!r}?" if right else f"it takes {', '.join(known)}"
+    return TypeError(f"{function}() got an unexpected keyword argument {checks.shown(name)}; {advice}")
+
+
+def suggesting_keywords(function: Callable[P, R]) -> Callable[P, R]:
+    """Decorate a function without `**kwargs`, so that its error for an unknown keyword suggests the right one."""
+    known = [name for name in inspect.signature(function).parameters if name != "self"]
+
+    @functools.wraps(function)
+    def checked(*args: P.args, **kwargs: P.kwargs) -> R:
+        for name in kwargs:
+            if name not in known and name != "self":
+                raise unexpected_keyword(function.__qualname__, name, known)
+        return function(*args, **kwargs)
+
+    return checked
