@@ -15,7 +15,10 @@ _FD = os.open(_PATH, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600) if _PATH els
 
 
 def note(stamp: str, ttl_s: float) -> None:
-    """Call it after the function's last `await`. The clock is read when its task has yielded, so never too early."""
+    """Record that the result with this stamp expires in `ttl_s`. Call this after the cached function's last `await`.
+
+    The clock is read when that function's task has yielded, so the recorded time is never too early.
+    """
     if _FD is not None:
         asyncio.get_running_loop().call_soon(_write, _FD, stamp, ttl_s)
 
@@ -25,7 +28,7 @@ def _write(fd: int, stamp: str, ttl_s: float) -> None:
 
 
 def read(path: Path) -> dict[str, float]:
-    """For each stamp, when the last result that was made of its page expires."""
+    """Return, for each stamp, when the last result that was made of its page expires."""
     found: dict[str, float] = {}
     for line in path.read_text().splitlines() if path.exists() else ():
         stamp, _, at = line.rpartition(" ")

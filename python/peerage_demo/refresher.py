@@ -18,8 +18,10 @@ log = logging.getLogger("peerage_demo")
 
 
 class Refresher:
-    """`age` returns the age of a page in seconds, and `refresh` loads it again. `most` is the number of
-    pages."""
+    """Refreshes the `most` most popular pages shortly before they expire.
+
+    `age` returns the age of a page in seconds, and `refresh` loads the page again.
+    """
 
     def __init__(self, peers: peerage.Peers, popularity: peerage.Counter, names: Iterable[str], *,
                  ttl: float, most: int, age: Callable[[str], Awaitable[float]],
@@ -36,7 +38,7 @@ class Refresher:
         return coordinator.self if coordinator else not self.peers.enabled
 
     async def popular(self) -> list[str]:
-        """The most popular pages of this window and the one before it."""
+        """Return the names of the most popular pages of this window and the one before it."""
         left = self.popularity.ends_in()
         if left > self._left:
             self._before = self._now

@@ -1,4 +1,4 @@
-"""Values that Flask-Caching stored before 0.3.0, when keys had no prefix.
+"""Finds the values that Flask-Caching stored before 0.3.0, when keys had no prefix.
 
 A cache with a prefix falls back to the plain key, and deletes that value when it writes its own. Caches without a
 prefix, such as that of Flask-Session, still use plain keys. Markers keep their values apart:
@@ -24,10 +24,11 @@ from .._native import MISS, Hit
 from ..cache import Cache
 from ..default import cache
 
-SEPARATOR = "\x1f"      # between prefix and key, so that no plain key names a value that has a prefix
-CLOCK_STEP_MS = 10      # a local hit reads a coarse clock
-CLEAR_LAG_MS = 100      # ages differ by their way to this worker, and no cleared value may seem younger than the clear
-STEM_LAG_MS = 2000      # nor the first value of a stem older than its marker
+SEPARATOR = "\x1f"      # stands between prefix and key, so that no plain key names a value that has a prefix
+CLOCK_STEP_MS = 10      # the tolerance in comparing ages, because a local hit reads a coarse clock
+# Ages are inexact by the time that they took to reach this worker. These two margins allow for that.
+CLEAR_LAG_MS = 100      # no cleared value may seem younger than the clear
+STEM_LAG_MS = 2000      # the first value of a stem may not seem older than its marker
 OVERLAP_MS = 24 * 3600 * 1000
 STEM_BYTES, STEMS = 8, 1024
 MARKERS = "cachelib-upgrade"
@@ -35,13 +36,16 @@ FLASK_PREFIX = "flask_cache_"       # Flask-Caching's default
 
 
 class Unprefixed:
-    """The values with plain keys in one cache."""
+    """Reads and deletes the values that one cache has under keys without a prefix."""
 
     def __init__(self, values: Cache) -> None:
         self._values, self._markers = values, cache(MARKERS)
 
     def note_plain_write(self, keys: Iterable[Any]) -> None:
-        """Call it before each write without a prefix. It mostly takes local hits."""
+        """Set the markers that say that these keys belong to a cache without a prefix.
+
+        Call this method before each write without a prefix. It mostly costs only local hits.
+        """
         first_write = self._markers.lookup(self._values.name)
         if first_write is None:
             self._markers.set(self._values.name, False, ttl=None)
@@ -52,23 +56,28 @@ class Unprefixed:
             self._markers.set_many(dict.fromkeys(new, True), ttl=None)
 
     def _stem(self, key: Any) -> str:
+        """Return the key of the marker for all keys that have the same first bytes as this one."""
         whole = key if isinstance(key, bytes) else str(key).encode(errors="surrogatepass")
         return f"{self._values.name}{SEPARATOR * 2}{zlib.crc32(whole[:STEM_BYTES]) % STEMS}"
 
     def warn_if_prefixed(self, keys: Iterable[Any]) -> None:
-        """Call it when a delete without a prefix has found nothing. Before 0.3.0 it would have."""
+        """Warn if Flask-Caching has one of these keys under its default prefix.
+
+        Call this method when a delete without a prefix has found nothing. Before 0.3.0 that delete would have worked.
+        """
         if _integration_api.peek_many(self._values, [with_prefix(FLASK_PREFIX, key) for key in keys if _is_plain(key)]):
             warn_once("PeerageCache() found nothing to delete, but Flask-Caching has that key. To share its values, "
                       f'use PeerageCache(key_prefix="{FLASK_PREFIX}")')
 
     def close(self, prefix: str) -> None:
+        """Record that this prefix was cleared, so that older values without a prefix no longer count for it."""
         self._markers.set(self._closed(prefix), True, ttl=None)
 
     def _closed(self, prefix: str) -> str:
         return f"{self._values.name}{SEPARATOR}{prefix}"
 
     def lookup(self, prefix: str, key: Any) -> Hit | None:
-        """The older value that counts for this prefix."""
+        """Return the value from before 0.3.0 that counts for this prefix and key, or None."""
         if not _is_plain(key):
             return None
         hit: Hit = _integration_api.peek(self._values, key)
@@ -92,7 +101,7 @@ class Unprefixed:
         return {key: hit.value for key in plain if (hit := self.lookup(prefix, key))}
 
     def delete(self, prefix: str, keys: Iterable[Any]) -> bool:
-        """Did one of them have an older value?"""
+        """Delete the values from before 0.3.0 of these keys, and return whether there was any."""
         found = self.get_many(prefix, keys)
         return bool(found) and self._values.delete_many(found).existed
 

@@ -1,6 +1,7 @@
-"""What a shared cache may store, and for how long (RFC 9111), read from the headers of ASGI.
+"""Reads from ASGI headers what a shared cache may store, and for how long.
 
-Two deviations: only `max-age` and `s-maxage` make a response storable, and `stale-while-revalidate` counts beside
+The rules and the cited sections are those of RFC 9111.
+There are two deviations: only `max-age` and `s-maxage` make a response storable, and `stale-while-revalidate` counts beside
 `s-maxage`, because the application that says both means this cache.
 """
 
@@ -17,16 +18,16 @@ from .asgi import Message
 Headers = list[tuple[bytes, bytes]]
 
 BODY_BYTES_MAX = 8_000_000      # a body is buffered, and stored on the event loop: in one frame, with its headers
-NUMBER_MAX = 2**31              # 1.2.2
-# These concern one connection or proxy (3.1).
+NUMBER_MAX = 2**31              # the largest number of seconds in a header (1.2.2)
+# The headers that concern one connection or proxy, and are never stored (3.1).
 HOP_BY_HOP = {
     b"connection", b"keep-alive", b"proxy-connection", b"te", b"transfer-encoding", b"upgrade",
     b"proxy-authenticate", b"proxy-authentication-info", b"proxy-authorization",
 }  # fmt: skip
 CONDITIONS = {b"if-none-match", b"if-modified-since"}
-# A part, a 304 and the statuses of RFC 6585, such as 429, concern one request. So does each from 500 on.
+# The statuses that concern only one request: partial content, 304, and those of RFC 6585. So do all from 500 on.
 UNSTORED_STATUSES = {206, 304, 428, 429, 431}
-# Browsers keep these from the response that they have, whatever a 304 says.
+# The prefixes of the headers that browsers keep from their stored response, whatever a 304 says.
 FIXED_HEADERS = b"content-", b"x-content-", b"x-frame-options", b"x-xss-protection"
 _DIRECTIVE = re.compile(rb'([^\s,=]+)(?:=("(?:[^"\\]|\\.)*"|[^\s,]*))?')
 _NONCE = re.compile(rb"""<(?:script|style|link)\b[^<>]*\snonce=["']?[\w+/-]""", re.IGNORECASE)
@@ -37,12 +38,12 @@ def headers_of(start: Message) -> Headers:
 
 
 def value_of(headers: Headers, name: bytes, separator: bytes = b", ") -> bytes:
-    """All values of this header, as one."""
+    """Return all values of this header, joined into one."""
     return separator.join([value for found, value in headers if found == name])
 
 
 def selected(headers: Headers, names: Iterable[bytes]) -> Headers:
-    """The values of these headers in a request. An empty one is not the same as none (4.1)."""
+    """Return the values that a request has for these headers. An absent one gets NUL, unlike an empty one (4.1)."""
     given = dict(headers)
     if len(given) < len(headers):
         given = {name: value_of(headers, name) for name in given}
@@ -50,17 +51,18 @@ def selected(headers: Headers, names: Iterable[bytes]) -> Headers:
 
 
 def names_in(headers: Headers, name: bytes) -> list[bytes]:
-    """The words of a header that lists some, such as `Vary`."""
+    """Return the sorted, lower-case words of a header that is a list, such as `Vary`."""
     return sorted({word.strip().lower() for word in value_of(headers, name).split(b",")} - {b""})
 
 
 def end_to_end(headers: Headers) -> Headers:
+    """Return the headers without the hop-by-hop ones."""
     dropped = HOP_BY_HOP.union(names_in(headers, b"connection"))
     return [header for header in headers if header[0] not in dropped]
 
 
 def directives(headers: Headers) -> dict[bytes, bytes]:
-    """Those of `Cache-Control`. Of a repeated one, the first counts (4.2.1)."""
+    """Return the directives of `Cache-Control` with their arguments. Of a repeated one, the first counts (4.2.1)."""
     found = _DIRECTIVE.findall(value_of(headers, b"cache-control").lower())
     return {name: argument.strip(b'"') for name, argument in reversed(found)}
 
@@ -90,7 +92,7 @@ def stated_age(headers: Headers) -> int:
 
 
 def initial_age(headers: Headers) -> int:
-    """The age of a response that the application has just sent, perhaps from another cache (4.2.3)."""
+    """Return the age in seconds of a response that the application has just sent, perhaps from a cache (4.2.3)."""
     date = time_of(headers, b"date")
     return max(stated_age(headers), 0 if date is None else int(time.time()) - date)
 
@@ -101,15 +103,17 @@ def with_age(headers: Headers, age: int) -> Headers:
 
 
 def is_for_one_visitor(headers: Headers, body: bytes = b"") -> bool:
-    """Does the response set a cookie, or have a nonce of a Content Security Policy?"""
+    """Return whether the response sets a cookie, or has a nonce of a Content Security Policy."""
     return _NONCE.search(body) is not None or any(
         name == b"set-cookie" or (name.startswith(b"content-security-policy") and b"'nonce-" in value.lower())
         for name, value in headers)
 
 
 def lifetime(start: Message) -> tuple[int, int] | None:
-    """For how many seconds a response may be stored, and for how many more a stale one may be used. None: it may not be
-    stored."""
+    """Return for how many seconds a response is fresh, and for how many more it may be served stale.
+
+    Return None if the response may not be stored.
+    """
     headers = headers_of(start)
     length = length_of(headers)
     # Middleware that compresses a page in parts removes its length.
@@ -125,7 +129,7 @@ def lifetime(start: Message) -> tuple[int, int] | None:
 
 
 def stated_lifetime(headers: Headers) -> int:
-    """The seconds for which `Cache-Control` lets a shared cache keep the response, or 0."""
+    """Return the seconds for which `Cache-Control` lets a shared cache keep the response, or 0."""
     said = directives(headers)
     if said.keys() & {b"private", b"no-store", b"no-cache"}:
         return 0
@@ -133,13 +137,14 @@ def stated_lifetime(headers: Headers) -> int:
 
 
 def stale_s(headers: Headers) -> int:
+    """Return the seconds for which `Cache-Control` allows a stale response while a new one is made."""
     said = directives(headers)
     must_revalidate = said.keys() & {b"must-revalidate", b"proxy-revalidate"}
     return 0 if must_revalidate else _number(said.get(b"stale-while-revalidate", b"")) or 0
 
 
 def etag_of(headers: Headers, body: bytes) -> bytes:
-    """It covers all that a 304 can't bring up to date: the body, which headers there are, and the fixed ones."""
+    """Compute an ETag from all that a 304 can't update: the body, the headers' names, and the fixed headers' values."""
     parts = sorted((name, value if name.startswith(FIXED_HEADERS) else b"")
                    for name, value in end_to_end(headers) if name != b"age")
     digest = hashlib.sha256(repr(parts).encode())
@@ -148,7 +153,7 @@ def etag_of(headers: Headers, body: bytes) -> bytes:
 
 
 def is_unmodified(request: Headers, response: Headers) -> bool:
-    """Does the client have this response already (4.3.2)?"""
+    """Return whether the request's conditions show that the client has this response already (4.3.2)."""
     if etags := value_of(request, b"if-none-match"):
         known = {etag.strip().removeprefix(b"W/") for etag in etags.split(b",")}
         return bool(known & {b"*", value_of(response, b"etag").removeprefix(b"W/")})

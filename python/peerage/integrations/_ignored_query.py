@@ -1,4 +1,4 @@
-"""`ignore_query`: parameters such as `utm_source`, which change no page."""
+"""Implements `ignore_query`, which names query parameters that change no page, such as `utm_source`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .. import checks
 
 
 class IgnoredQuery:
-    """`patterns`: names, in which `*` stands for any text."""
+    """Matches and removes ignored query parameters. In each name of `patterns`, `*` stands for any text."""
 
     def __init__(self, patterns: Iterable[str]) -> None:
         self.patterns = tuple(checks.several("names of parameters", patterns))
@@ -22,8 +22,8 @@ class IgnoredQuery:
         self.matches = re.compile("|".join(map(translate, self.patterns)) or "(?!)").match
 
     def removed_from(self, query: str) -> str:
-        """The other parameters keep their order and their spelling."""
-        return "&".join([one for one in query.split("&") if not self.matches(unquote_plus(one.partition("=")[0]))])
+        """Return the query without the ignored parameters. The others keep their order and their spelling."""
+        return "&".join([pair for pair in query.split("&") if not self.matches(unquote_plus(pair.partition("=")[0]))])
 
     def removed_from_bytes(self, query: bytes) -> bytes:
         return self.removed_from(query.decode(errors="surrogateescape")).encode(errors="surrogateescape")

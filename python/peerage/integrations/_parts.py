@@ -1,4 +1,7 @@
-"""A message of Channels or Socket.IO that exceeds a frame travels in parts. Only a part is a list."""
+"""Splits a message of Channels or Socket.IO that exceeds a frame into parts, and joins them again.
+
+A receiver recognizes a part by its type: a part is a list, and a whole message never is.
+"""
 
 from __future__ import annotations
 
@@ -9,15 +12,18 @@ from typing import Any
 
 from .._native import decode, encode
 
-MESSAGE_BYTES_MAX = 32 << 20    # where Redis disconnects a subscriber
-ENVELOPE_BYTES = 1 << 20        # for the names of channels, rooms and events
+MESSAGE_BYTES_MAX = 32 << 20    # the largest message; at this size, Redis disconnects a subscriber
+ENVELOPE_BYTES = 1 << 20        # extra room for the names of channels, rooms and events
 PART_BYTES_MAX = 4 << 20
-SILENCE_S = 30.0        # a sender sends all parts at once; after so long without one, it has ended
+SILENCE_S = 30.0        # an incomplete message is dropped after this long without a part: its sender has ended
 MISSED = object()
 
 
 def split(message: Any) -> Iterator[list[Any]]:
-    """The parts have equal sizes, so each is too large for a worker of protocol 1, which could not join them."""
+    """Encode a message, and yield its parts.
+
+    The parts have equal sizes, so each is too large for a worker of protocol 1, which could not join them.
+    """
     kind, packed = encode(message, False, None, MESSAGE_BYTES_MAX + ENVELOPE_BYTES)
     name, size = secrets.token_bytes(16), len(packed)
     count = -(-size // PART_BYTES_MAX)
@@ -26,13 +32,16 @@ def split(message: Any) -> Iterator[list[Any]]:
 
 
 class Joiner:
-    """Belongs to one subscription."""
+    """Joins the parts that arrive on one subscription into whole messages."""
 
     def __init__(self) -> None:
-        self._begun: dict[bytes, tuple[float, list[bytes]]] = {}        # with the time of the last part
+        self._begun: dict[bytes, tuple[float, list[bytes]]] = {}        # by message: the last part's time, the parts
 
     def take(self, message: Any) -> tuple[Any, ...]:
-        """The message that this one completes, if any. It is MISSED if earlier parts are missing."""
+        """Accept a message or a part, and return a tuple with the message that is now complete, if there is one.
+
+        The tuple has MISSED in place of a message whose earlier parts are missing.
+        """
         found = self._join(*message) if type(message) is list else (message,)
         if self._begun:
             oldest = time.monotonic() - SILENCE_S
@@ -47,5 +56,5 @@ class Joiner:
         return (decode(kind, b"".join(parts), False) if len(parts) == count else MISSED,)
 
     def forget(self) -> None:
-        """After a loss, the other parts may never come."""
+        """Drop all incomplete messages. After a loss, their other parts may never come."""
         self._begun.clear()

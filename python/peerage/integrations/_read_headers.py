@@ -18,14 +18,14 @@ from typing import Any
 from ..greenlets import restore
 from ._http_caching import Headers, names_in, selected
 
-# These differ for each request, and are read for logs and traces.
+# The headers that are read for logs and traces. They differ for each request, and change no page.
 TRACING = (
     "x-request-id", "x-correlation-id", "traceparent", "tracestate", "baggage", "sentry-trace", "x-amzn-trace-id",
 )
-# In place of headers.
+# Two pseudo-headers: the list of a request's header names, and the client's address.
 ALL_NAMES, CLIENT = b":names", b":client"
 
-NESTED_MAX = 8      # a server may hand one request's context on to the next
+NESTED_MAX = 8      # bounds the length of `_inside`, because a server may hand one request's context on to the next
 
 _inside: ContextVar[tuple[int, ...]] = ContextVar("inside", default=())     # the ids of `_Reads`
 
@@ -43,6 +43,8 @@ class _Reads(set[bytes]):
 
 
 class _Name(bytes):
+    """A header's name that records each name it is compared with, which is how an application looks a header up."""
+
     compared_with: set[bytes]
 
     def __eq__(self, other: object) -> bool:
@@ -60,6 +62,8 @@ class _Name(bytes):
 
 
 class _Value(bytes):
+    """A header's value that records the header's name when it is decoded."""
+
     name: bytes
     decoded: set[bytes]
 
@@ -69,6 +73,8 @@ class _Value(bytes):
 
 
 class _Client(tuple[Any, ...]):
+    """The client's address and port, which record that they are read."""
+
     read: set[bytes]
 
     def __iter__(self) -> Iterator[Any]:
@@ -81,7 +87,7 @@ class _Client(tuple[Any, ...]):
 
 
 class _Within:
-    """For `with`: these are the `_Reads` whose application runs."""
+    """A context manager that sets, for its block, the ids of the `_Reads` whose application is running."""
 
     __slots__ = ("_reads", "_token")
     _token: Token[tuple[int, ...]]
@@ -97,7 +103,7 @@ class _Within:
 
 
 def values_for(scope: Mapping[str, Any], names: list[bytes], ignored: Iterable[str]) -> Headers:
-    """The values that a request has for these names, among which may be its address and the list of its headers."""
+    """Return the values that a request has for these headers, which may include CLIENT and ALL_NAMES."""
     headers = scope["headers"]
     if (CLIENT in names or ALL_NAMES in names) and (client := scope.get("client")):
         headers = [*headers, (CLIENT, str(client[0]).encode())]
@@ -117,22 +123,26 @@ def _ignores_client(patterns: tuple[str, ...]) -> bool:
 
 
 class ReadHeaders:
-    """The lookups of one request. `ignored`: patterns of names in lower case."""
+    """Records which headers the application looks up during one request.
+
+    `ignored` has lower-case patterns of the names that do not count.
+    """
 
     def __init__(self, ignored: tuple[str, ...]) -> None:
         self._ignored = ignored
         self._names = _Reads()
 
     def in_application(self) -> _Within:
+        """Return a context manager for a block that runs the application, whose reads count."""
         return _Within((*_inside.get(), id(self._names)))
 
     def in_server(self) -> _Within:
-        """Reads in this block do not count: it sends a part of the response."""
+        """Return a context manager for a block that sends a part of the response, whose reads do not count."""
         self._names.has_begun = True
-        return _Within(tuple(one for one in _inside.get() if one != id(self._names)))
+        return _Within(tuple(reads for reads in _inside.get() if reads != id(self._names)))
 
     def watched(self, headers: Headers, without: set[bytes]) -> Headers:
-        """The headers as the application gets them."""
+        """Return the headers for the application, with names and values that record reads."""
         made: Headers = []
         of_names = {"compared_with": self._names}
         for name, value in headers:
@@ -149,7 +159,7 @@ class ReadHeaders:
         return watched
 
     def with_vary(self, headers: Headers) -> Headers:
-        """A response's headers, whose `Vary` also names what was looked up."""
+        """Return a response's headers, with each request header that was looked up added to `Vary`."""
         stated = list(names_in(headers, b"vary"))
         unstated = self._names.difference(stated, [ALL_NAMES, CLIENT])
         further = sorted(name for name in unstated if not _is_among(name, self._ignored))
@@ -158,5 +168,5 @@ class ReadHeaders:
         return [*(header for header in headers if header[0] != b"vary"), (b"vary", b", ".join(stated + further))]
 
     def varied(self, scope: Mapping[str, Any], names: Iterable[bytes]) -> Headers:
-        """The values that a request has for these names, and for its address and the list of its headers if read."""
+        """Return a request's values for these headers, and for CLIENT and ALL_NAMES if those were read."""
         return values_for(scope, sorted({*names, *self._names & {ALL_NAMES, CLIENT}}), self._ignored)

@@ -1,5 +1,7 @@
-"""Publishes for Channels and Socket.IO. As with their Redis backends, a message may be large, and a sender that is
-faster than the network waits for it."""
+"""Publishes the messages of Channels and Socket.IO, with backpressure.
+
+As with their Redis backends, a message may be large, and a sender that is faster than the network waits for it.
+"""
 
 from __future__ import annotations
 
@@ -15,18 +17,18 @@ from .._native import TooBigError
 from ..bus import Bus
 from ._parts import split
 
-TURN_BYTES = 1 << 20        # after so many, this process's own subscribers get a turn
-BACKLOG_MAX = 4 << 20       # with the largest message on top, it still fits into a subscriber's queue
+TURN_BYTES = 1 << 20        # a sender pauses after so many bytes, so that local subscribers get a turn
+BACKLOG_MAX = 4 << 20       # a sender waits above this backlog, which fits a queue even with the largest message
 PAUSE_S = 0.001
-PATIENCE_S = 1.0            # without progress; a stalled worker loses its queue, and is told
+PATIENCE_S = 1.0            # the longest wait without progress; a stalled worker loses its queue, and is told
 
 
 class Sender:
-    """Call `wait` or `await_turn` before `publish`."""
+    """Publishes messages of any size on a bus. Call `wait` or `await_turn` before `publish`, for backpressure."""
 
     def __init__(self, bus: Bus) -> None:
         self._bus, self._node = bus, bus._node
-        self._bytes = 0     # since the last pause
+        self._bytes = 0     # published since the last pause
         self._queues: WeakValueDictionary[int, asyncio.Lock] = WeakValueDictionary()    # by loop, while tasks wait
 
     def publish(self, topic: str, message: Any) -> None:
@@ -46,7 +48,7 @@ class Sender:
             time.sleep(seconds)
 
     async def await_turn(self) -> None:
-        """Tasks go on in the order in which they came."""
+        """Wait until the backlog allows another message. Waiting tasks continue in the order of their arrival."""
         if self._bytes >= TURN_BYTES or self._queues:
             async with self._queues.setdefault(id(asyncio.get_running_loop()), asyncio.Lock()):
                 for seconds in self._pauses():

@@ -21,7 +21,7 @@ NO_TRANSACTION = (
 
 
 def lock(target: Any, query: str, values: tuple[Any, ...]) -> bool:
-    """False: the lease has another holder."""
+    """Lock the lease's row until the transaction ends. Return False if the lease has another holder."""
     if not hasattr(target, "execute") and hasattr(target, "cursor"):        # a connection of Django or psycopg2
         with target.cursor() as cursor:
             return lock(cursor, query, values)
@@ -41,6 +41,7 @@ async def alock(target: Any, query: str, values: tuple[Any, ...]) -> bool:
 
 
 def _finds(target: Any, query: str, values: tuple[Any, ...]) -> bool:
+    """Run a query, and return whether it has found a row."""
     result = _execute(target, query, values)
     if inspect.isawaitable(result):
         if inspect.iscoroutine(result):
@@ -73,4 +74,5 @@ def _execute(target: Any, query: str, values: tuple[Any, ...]) -> Any:
 
 
 def _is_of(package: str, target: Any) -> bool:
+    """Return whether the class of `target`, or one of its bases, comes from this package."""
     return any(base.__module__.partition(".")[0] == package for base in type(target).__mro__)

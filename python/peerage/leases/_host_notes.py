@@ -1,6 +1,6 @@
-"""The notes of the host arbiter: one small file for each lock.
+"""Stores the host arbiter's notes, which say what the holder of a lease has done, in one small file for each lock.
 
-They lie beside each lock file, where every process of the host finds them, whatever its release and settings. A copy in
+Notes lie beside a lock file, where every process of the host finds them, whatever its release and settings. A copy in
 PEER_STATE_DIR outlives /tmp. A second one there, named after the `shared` offset, is for processes with another /tmp.
 """
 
@@ -31,7 +31,10 @@ class HostNotes:
         self._copy(_names([shared])[0], text)
 
     def read(self, folders: list[Path], offsets: list[int], shared: int) -> str | None:
-        """The newest, because its writer may not see all of these folders."""
+        """Return the text of a lock's newest note, or None.
+
+        Copies may differ, because a writer may not see all of these folders.
+        """
         of_all = [self._state_dir / _names([shared])[0]] if self._state_dir else []
         of_all = [path for path in of_all if os.access(path, os.R_OK, effective_ids=True)]
         for name in _names(offsets):
@@ -54,7 +57,7 @@ class HostNotes:
 
     @contextlib.contextmanager
     def _warning(self) -> Iterator[None]:
-        """Leases go on without the copy."""
+        """Catch an OSError of the copy in PEER_STATE_DIR, and log the first one. Leases work without that copy."""
         try:
             yield
         except OSError as error:
@@ -80,6 +83,7 @@ def _read(path: Path) -> str | None:
 
 
 def _replace(path: Path, text: str, durably: bool) -> None:
+    """Replace a file's text atomically; with `durably`, also flush it to the disk."""
     new = path.with_name(f"{path.name}~{secrets.token_hex(8)}")      # containers have the same pids
     try:
         with new.open("xb") as file:

@@ -1,4 +1,7 @@
-"""Which callables are the same job. All workers must find the same name for it, and no two jobs may share one."""
+"""Names the function of a schedule, and decides which callables are the same job.
+
+All workers must find the same name for a job, and no two jobs may share one.
+"""
 
 from __future__ import annotations
 
@@ -16,27 +19,30 @@ PLAIN = (str, bytes, int, float, bool, type(None))
 
 
 def name_of(job: Any) -> str:
-    """Never with an address, which differs between processes."""
+    """Return the default name of a job's schedule. It never has a memory address, which differs between processes."""
     if hasattr(job, "__qualname__"):
         return f"{module_name(job)}.{job.__qualname__}"
     if isinstance(job, functools.partial):
         plain = [pair for pair in (*enumerate(job.args), *sorted(job.keywords.items())) if type(pair[1]) in PLAIN]
-        return f"{name_of(job.func)}[{hashlib.sha256(repr(plain).encode()).hexdigest()[:8]}]"     # they may be secrets
+        return f"{name_of(job.func)}[{hashlib.sha256(repr(plain).encode()).hexdigest()[:8]}]"     # may hide secrets
     return f"{module_name(type(job))}.{type(job).__qualname__ if '0x' in repr(job) else repr(job)}"
 
 
-def is_same(one: Any, other: Any) -> bool:
-    """Do both do the same? So it is when a script is also imported as a module, or a factory is called twice."""
-    first, second = _innermost(one), _innermost(other)
+def is_same(job: Any, other: Any) -> bool:
+    """Return whether two callables do the same work.
+
+    They do when a script is also imported as a module, or when a factory is called twice.
+    """
+    first, second = _innermost(job), _innermost(other)
     if inspect.isfunction(first) and inspect.isfunction(second) and first.__globals__ is not second.__globals__:
         return _place(first) == _place(second)
     with contextlib.suppress(Exception):        # a cycle, an empty cell, or values that can't be compared
-        return bool(one is other or _parts(one) == _parts(other))
+        return bool(job is other or _parts(job) == _parts(other))
     return False
 
 
 def caller() -> FrameType | None:
-    """The application's call that is making a schedule."""
+    """Return the frame of the application's code that is making a schedule."""
     frame = inspect.currentframe()
     while frame is not None and frame.f_globals.get("__name__", "").partition(".")[0] == "peerage":
         frame = frame.f_back
@@ -44,7 +50,10 @@ def caller() -> FrameType | None:
 
 
 def is_called_again(first: FrameType | None, second: FrameType | None) -> bool:
-    """Two calls of one function, such as an application factory. Within one call, as in a loop, each job is meant."""
+    """Return whether the frames are two calls of one function, such as an application factory.
+
+    The second job then replaces the first. Within one call, as in a loop, each job is meant to run.
+    """
     return first is not None and second is not None and first is not second and first.f_code is second.f_code
 
 

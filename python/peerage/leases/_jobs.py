@@ -18,16 +18,17 @@ from ..processes._connections import async_job_connections, job_connections
 from ..processes._shutdown import shutdown
 from .lease import Held
 
-CHECK_S = 0.05      # between looks at the lease of an async run
-STOPPED_S = 2.5     # a server stops its loop for a moment between its phases
+CHECK_S = 0.05      # the time between two checks of an async run's lease
+STOPPED_S = 2.5     # a loop counts as stopped after this time; a server pauses it briefly between its phases
 GENERATOR = "a schedule can't run a generator: its body would never begin. Remove the `yield`"
 
 
 class CutError(Exception):
-    """The worker shuts down, and can't wait for the run any longer."""
+    """Raised when a run is cancelled because the worker shuts down, and can't wait for the run any longer."""
 
 
 def check(function: Any) -> None:
+    """Raise TypeError unless a schedule can run this function."""
     checks.function("a schedule decorates a function without arguments", function)
     for called in (function, type(function).__call__):
         if inspect.isgeneratorfunction(called) or inspect.isasyncgenfunction(called):
@@ -56,7 +57,10 @@ def run(function: Callable[[], Any], held: Held, node: Node) -> None:
 
 
 class _LastingTask(asyncio.Task[None]):
-    """At its end, `asyncio.run` stops the loop, cancels all tasks, and waits for them. This one goes on."""
+    """A task that ignores a cancellation while its loop is stopped.
+
+    At its end, `asyncio.run` stops the loop, cancels all tasks, and waits for them. So it waits for this task's run.
+    """
 
     is_awaited = False
 
@@ -66,6 +70,7 @@ class _LastingTask(asyncio.Task[None]):
 
 
 def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held, node: Node) -> None:
+    """Run an awaitable on another thread's event loop, and block until it has ended."""
     kind = _LastingTask if node.is_guest or node.role.is_served else asyncio.Task
     tasks: list[asyncio.Task[None]] = []
     has_ended = Wakeup()
@@ -96,6 +101,7 @@ def _run_on(loop: asyncio.AbstractEventLoop, pending: Awaitable[Any], held: Held
 
 
 async def _await_while_held(pending: Awaitable[Any], held: Held) -> None:
+    """Await a run, and cancel it as soon as its lease is lost."""
     loop, task = asyncio.get_running_loop(), asyncio.current_task()
     timer: asyncio.TimerHandle
 
@@ -114,7 +120,7 @@ async def _await_while_held(pending: Awaitable[Any], held: Held) -> None:
     except asyncio.CancelledError:
         held.check()
         raise
-    except SystemExit as error:     # it would end the application's loop
+    except SystemExit as error:     # SystemExit would end the application's loop
         raise RuntimeError("the function called sys.exit(); let it return or raise instead") from error
     finally:
         timer.cancel()

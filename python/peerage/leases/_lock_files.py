@@ -1,4 +1,4 @@
-"""The lock files of the host arbiter, and where they lie.
+"""Finds, opens and locks the lock files of the host arbiter.
 
 All who share PEER_STATE_DIR lock one file there, whatever their user. Releases before 0.4.0 don't know it, but
 every release locks a file in the user's folder in /tmp. A process that can't write there makes spare files, in
@@ -27,12 +27,15 @@ from .arbiter import RefusedError
 from .clock import boot_time
 
 HEAD = struct.Struct("<dQ")     # when the file was made, by boot_time(), and the last epoch
-SHARED = "leases.lock"          # in PEER_STATE_DIR
+SHARED = "leases.lock"          # the name of the file in PEER_STATE_DIR
 UNWRITABLE = errno.EROFS, errno.EACCES, errno.EPERM, errno.ENOENT, errno.ENOTDIR
 
 
 def share_like(folder: Path, fd: int) -> None:
-    """Open a new file to all who may write its folder. They could replace it anyway, unless the folder is sticky."""
+    """Give all users who may write a folder access to a new file in it.
+
+    They could replace the file anyway, unless the folder is sticky.
+    """
     about = folder.stat()
     with contextlib.suppress(OSError):
         if os.fstat(fd).st_nlink == 1:
@@ -42,6 +45,8 @@ def share_like(folder: Path, fd: int) -> None:
 
 
 class LockFile:
+    """An open lock file. A lease locks single bytes of it, and its header holds the last epoch."""
+
     def __init__(self, path: Path, flags: int) -> None:
         self.path, self.is_writable = path, bool(flags & os.O_RDWR)
         self._fd = _native.open_lock_file(str(path), flags)
@@ -59,7 +64,10 @@ class LockFile:
 
     @property
     def is_inherited(self) -> bool:
-        """Then the fork has closed the descriptor, and its number may be another file's."""
+        """Whether a parent process opened this file.
+
+        If so, the fork has closed the descriptor, and its number may be another file's.
+        """
         return self._pid != os.getpid()
 
     def close(self) -> None:
@@ -73,7 +81,7 @@ class LockFile:
         return False
 
     def take(self, offsets: list[int]) -> bool:
-        """Lock all of these bytes, or none."""
+        """Lock all of these bytes or none, and return whether they are locked."""
         for i, offset in enumerate(offsets):
             if offset in self._taken or not self._lock(offset):
                 self.free(offsets[:i])
@@ -105,10 +113,14 @@ class LockFile:
         return HEAD.unpack(os.pread(self._fd, HEAD.size, 0).ljust(HEAD.size, b"\0"))
 
     def is_younger(self, seconds: float) -> bool:
-        """A time in the future is from before the last start of the machine."""
+        """Return whether the file was made less than `seconds` ago.
+
+        A time in the future is from before the machine's last boot, so that file is old.
+        """
         return 0 <= boot_time() - self._read_head()[0] < seconds
 
     def next_epoch(self, least: int) -> int:
+        """Return an epoch that is above the file's last one and at least `least`, and store it if possible."""
         with self._head() if self.is_writable else contextlib.nullcontext():
             made_at, last = self._read_head()
             epoch = max(last + 1, least)
@@ -126,7 +138,10 @@ def is_open(file: LockFile) -> bool:
 
 
 def find(home: Path, state_dir: Path | None) -> list[LockFile]:
-    """The files in which a lease is locked now. `home` is the folder in /tmp. Raises OSError or RefusedError."""
+    """Return the files in which a lease must be locked now. `home` is the folder in /tmp.
+
+    Raise OSError or RefusedError if they can't be used.
+    """
     for file in [file for file in _files if file.is_inherited or not file.is_at(file.path)]:
         _files.remove(file)
         file.close()
@@ -146,7 +161,10 @@ def find(home: Path, state_dir: Path | None) -> list[LockFile]:
 
 
 def _open_shared(path: Path) -> LockFile | None:
-    """None: this process can't use the directory at all, which the journal reports."""
+    """Open the lock file in PEER_STATE_DIR.
+
+    Return None if this process can't use the directory at all, which the journal reports.
+    """
     file = _open(path, os.O_RDWR | os.O_CREAT, False) or _open(path, os.O_RDONLY, False)
     if not file and os.path.exists(path):
         raise RefusedError(f"PEER_ARBITER=host: this user can't open {path}: run as its owner, or as root")
@@ -154,7 +172,7 @@ def _open_shared(path: Path) -> LockFile | None:
 
 
 def _open(path: Path, flags: int, must_be_private: bool) -> LockFile | None:
-    """None: it is not there, or can't be opened in this way."""
+    """Open a lock file, or reuse the open one. Return None if it is missing, or can't be opened with these flags."""
     if known := next((file for file in _files if file.is_at(path)), None):
         return known
     try:
@@ -175,7 +193,7 @@ def _open(path: Path, flags: int, must_be_private: bool) -> LockFile | None:
 
 
 def _forget() -> None:
-    """In a forked child, which has none of its parent's locks."""
+    """Drop all open files in a forked child, which has none of its parent's locks."""
     global lock
     lock = real_lock()
     while _files:

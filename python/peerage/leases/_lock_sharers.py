@@ -1,4 +1,4 @@
-"""Which members see the locks of the host arbiter: those that share this process's PEER_STATE_DIR, or its /tmp."""
+"""Finds out which members see the host arbiter's locks: those that share this process's PEER_STATE_DIR or /tmp."""
 
 from __future__ import annotations
 
@@ -13,20 +13,25 @@ from ..processes._roster import Roster
 class LockSharers:
     def __init__(self, node: Node) -> None:
         self._node = node
-        self._of_directory: set[int] = set()        # ids. A member is still listed for a moment after its card has gone
+        # The ids of the members known to share PEER_STATE_DIR. They are remembered, because a member is still listed
+        # for a moment after its entry in the roster has gone.
+        self._of_directory: set[int] = set()
 
     @property
     def is_guest(self) -> bool:
         return self._node.is_guest
 
     def find_remote(self, folder: Path) -> str | None:
-        """The address of a member that does not see them. Beside workers no guest counts, because it refuses itself.
-        `folder` has the nodes' Unix sockets."""
+        """Return the address of a member that can't see this host's locks, or None.
+
+        While there are workers, guests do not count, because such a guest refuses leases itself. `folder` has the
+        nodes' Unix sockets.
+        """
         if not self._node.enabled:
             return None
         try:
             members = [member for member in self._node.ready().members() if not member.observer]
-        except ClosedError:         # only the ends of leases are still said
+        except ClosedError:         # the node has closed, and only releases its leases
             return None
         me = next((member for member in members if member.self), None)
         if me is None:
@@ -44,7 +49,7 @@ class LockSharers:
 
 
 def _network() -> int:
-    """Part of the name of a node's Unix socket (native/shell/system/sockets.c)."""
+    """Return the id of the network namespace, as it stands in a Unix socket's name (native/shell/system/sockets.c)."""
     try:
         return os.stat("/proc/self/ns/net").st_ino
     except OSError:

@@ -1,4 +1,4 @@
-"""Names and texts that PostgreSQL can't store: too long for an index, or outside the encoding of the database.
+"""Encodes the names and texts that PostgreSQL can't store: too long for an index, or outside the database's encoding.
 
 One of them would fail a whole round, and with it all leases of the worker. Such a name is stored as a digest, and
 such a text in hex. Everything else is stored as it is, as earlier releases expect. What fits into an index depends on
@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 from ._postgres_server import driver
 from .rules import Reply, Round
 
-FITS_BYTES = 2000       # of label and name. An index entry has up to 2,704
+FITS_BYTES = 2000       # a label and a name of this size always fit: an index entry has up to 2,704 bytes
 DIGEST, HEX = "\x01sha256 ", "\x01hex "
 T = TypeVar("T")
 
@@ -24,6 +24,7 @@ def stored_label(connection: Any, label: str) -> str:
 
 
 def stored_name(connection: Any, fleet: str, name: str) -> str:
+    """Return the name as the database stores it: unchanged if possible, or else as a digest."""
     fits = _is_encodable(connection, name) and (len((fleet + name).encode()) <= FITS_BYTES or _accepts(
         connection, "insert into peerage_note values (%s, %s, '') on conflict do nothing", [fleet, name]))
     return name if fits else DIGEST + hashlib.sha256(name.encode()).hexdigest()
@@ -44,6 +45,7 @@ def _is_encodable(connection: Any, text: str) -> bool:
 
 
 def _accepts(connection: Any, statement: str, values: list[str]) -> bool:
+    """Return whether the server accepts these values in a statement, which is then rolled back."""
     errors = driver().errors
     try:
         with connection.transaction(force_rollback=True):
@@ -54,15 +56,15 @@ def _accepts(connection: Any, statement: str, values: list[str]) -> bool:
 
 
 class StoredNames:
-    """Translates the rounds of one node, and their replies."""
+    """Translates the names and texts in one node's requests to their stored form, and those in the replies back."""
 
     def __init__(self, label: str) -> None:
         self.fleet = self._label = label
-        self._stored: dict[str, str] = {}       # by name: of the last round
-        self._held: dict[str, str] = {}         # and of claims, where it differs
+        self._stored: dict[str, str] = {}       # the stored form of each name of the last round
+        self._held: dict[str, str] = {}         # the stored form of each held name, where it differs
 
     def stored(self, name: str) -> str:
-        """Of a lease that this node holds."""
+        """Return the stored name of a lease that this node holds."""
         return self._held.get(name, name)
 
     def to_stored(self, connection: Any, round: Round) -> Round:
@@ -78,7 +80,10 @@ class StoredNames:
             reads=tuple(stored[name] for name in round.reads))
 
     def from_stored(self, round: Round, reply: Reply) -> Reply:
-        """A digest that this node has forgotten is a claim that nobody wants. It is released under the digest."""
+        """Return the reply with the original names and texts.
+
+        A digest that this node has forgotten is a claim that nobody wants. That claim is released under the digest.
+        """
         names = {stored: name for name, stored in (self._held | self._stored).items() if stored != name}
         self._held = {
             name: stored for stored, name in names.items()

@@ -1,4 +1,4 @@
-"""Connections to PostgreSQL that behave alike whatever the defaults of the server, database or role."""
+"""Opens connections to PostgreSQL that behave alike whatever the defaults of the server, database or role."""
 
 from __future__ import annotations
 
@@ -36,11 +36,11 @@ create index if not exists peerage_once_ends_at on peerage_once (ends_at);
 SETTINGS = """
 select set_config('idle_in_transaction_session_timeout', %(ms)s, true), set_config('lock_timeout', %(lock_ms)s, true),
     set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'local'), true)"""
-LOCK_WAITS = 10     # in timeouts: longer than the client waits, and than a stalled worker keeps its locks
+LOCK_WAITS = 10     # lock_timeout, in timeouts: longer than the client waits or a stalled worker keeps its locks
 
 
 class PostgresServer:
-    """RefusedError if psycopg is missing, or can't read the URL."""
+    """Connects to the PostgreSQL server at a URL. Raises RefusedError if psycopg is missing, or can't read the URL."""
 
     def __init__(self, url: str) -> None:
         self.url = ArbiterUrl(url)
@@ -53,7 +53,7 @@ class PostgresServer:
             parts = psycopg.conninfo.conninfo_to_dict(self.url)
         except (psycopg.Error, ValueError):
             return False
-        # Otherwise a piece of the password would go to the name server.
+        # Refuse a host or port that holds a piece of the password, which would otherwise go to the name server.
         return not re.match(r"[^/]+@", parts.get("host", "")) and bool(re.fullmatch(r"[\d,]*", parts.get("port", "")))
 
     def connect(self, timeout: float) -> Any:
@@ -65,7 +65,7 @@ class PostgresServer:
         return connection
 
 
-class Pool:
+class PostgresPool:
     """Lends connections to any thread, for one transaction of at most `timeout` seconds."""
 
     def __init__(self, server: PostgresServer, timeout: float) -> None:
@@ -79,7 +79,10 @@ class Pool:
             return request(connection)
 
     def _reuse(self, until: float) -> tuple[Any, contextlib.ExitStack] | None:
-        """An idle connection may be broken. That shows when its transaction begins, before anything is changed."""
+        """Begin a transaction on an idle connection, or return None if none works.
+
+        A broken connection fails when its transaction begins, before anything is changed.
+        """
         while self._idle:
             with contextlib.suppress(IndexError, driver().Error):
                 return self._begin(self._idle.pop(), until, is_new=False)
@@ -100,13 +103,16 @@ class Pool:
             return
         connection.close()
         with contextlib.suppress(IndexError):
-            while not works:        # the others lead to the same server
+            while not works:        # after a failure, close the idle ones too: they lead to the same server
                 self._idle.pop().close()
 
 
 @contextlib.contextmanager
 def _deadline(connection: Any, until: float) -> Iterator[None]:
-    """libpq has no timeout for a server that accepts a query and never answers."""
+    """Shut the connection's socket down if the `with` block is still running at the time `until`.
+
+    libpq has no timeout for a server that accepts a query and never answers.
+    """
     with socket_of(connection) as copy:
         timer = threading.Timer(until - time.monotonic(), cut, [copy])
         timer.daemon = True
@@ -153,7 +159,7 @@ def driver() -> Any:
 
 
 def make_tables(connection: Any) -> None:
-    """If they are missing, one process at a time."""
+    """Create peerage's tables if they are missing. An advisory lock lets only one process do that at a time."""
     with connection.transaction():
         if connection.execute("select to_regclass('peerage_once')").fetchone()[0] is None:
             connection.execute("select pg_advisory_xact_lock(hashtext('peerage'))")

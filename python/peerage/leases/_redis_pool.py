@@ -14,15 +14,18 @@ from redis import exceptions
 
 from .._config.redis_url import Address
 
-IDLE_S = 1.0        # no failover is quicker
-# Redis answers these in place of running a command. A cluster's client raises the last before it sends one.
+IDLE_S = 1.0        # a connection is tested after this idle time; no failover is quicker
+# The errors that Redis answers in place of running a command. A cluster's client raises the last one before it sends.
 REFUSALS = (
     exceptions.ReadOnlyError, exceptions.BusyLoadingError, exceptions.MasterDownError, exceptions.ClusterDownError,
     exceptions.SlotNotCoveredError)
 
 
-class Pool(redis.ConnectionPool):
-    """If it `pings`, it tries an idle connection before it lends it: a host that has vanished closes nothing."""
+class RedisPool(redis.ConnectionPool):
+    """A connection pool that marks the errors which happen before a request is sent.
+
+    With `pings`, it tests an idle connection before lending it, because a host that has vanished closes nothing.
+    """
 
     def __init__(self, pings: bool, **options: Any) -> None:
         super().__init__(**options)
@@ -54,9 +57,10 @@ class Pool(redis.ConnectionPool):
 
 
 def unreached(error: Exception) -> Address | None:
-    """The server to which a request could not be sent."""
+    """Return the address of the server that could not be reached, or None if the request may have been sent."""
     return getattr(error, "unreached", None)
 
 
 def has_not_run(error: Exception) -> bool:
+    """Return whether this error proves that Redis has not run the request."""
     return isinstance(error, REFUSALS) or unreached(error) is not None

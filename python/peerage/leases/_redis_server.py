@@ -1,4 +1,4 @@
-"""The way to the primary of Redis or Valkey, or to a cluster's shards, for the arbiter and for codes."""
+"""Connects to the primary of Redis or Valkey, or to a cluster's shards, for the arbiter and for one-time codes."""
 
 from __future__ import annotations
 
@@ -23,21 +23,22 @@ T = TypeVar("T")
 
 
 class RedisServer:
-    """Any thread may use it. RefusedError if redis-py is missing, or can't read the URL.
+    """Sends requests from any thread to the Redis at a URL, and follows failovers.
 
-    `pings` is for callers that can't repeat a request which got no answer (_redis_pool.py). `keeps` says, for
-    errors, what the caller stores there."""
+    Raises RefusedError if redis-py is missing, or can't read the URL. `pings` is for callers that can't repeat a
+    request which got no answer (_redis_pool.py). `keeps` says, for errors, what the caller stores there.
+    """
 
     def __init__(self, url: str, timeout: float, decodes: bool, pings: bool = False, keeps: str = LEASES) -> None:
         self._keeps = keeps
         self.url, self.allows_info, self.has_run_id = ArbiterUrl(url), True, True
-        self.max_connections = 0        # of the URL. The caller keeps to it, because redis-py's pool would raise
+        self.max_connections = 0        # the URL's limit. The caller keeps to it, because redis-py's pool would raise
         self._redis = _driver()
         from . import _redis_pool
 
         self._pools, self._pings = _redis_pool, pings
         self._sentinels: _Sentinels | None = None
-        self._cluster_nodes: list[Address] = []     # as last seen: the one in the URL may be down
+        self._cluster_nodes: list[Address] = []     # the nodes last seen; the one in the URL may be down
         self._cluster_error = "the URL must name one of its nodes by host and port"
         self._word_may_be_user = False
         self._checked: tuple[Address | None, Any] | None = None
@@ -60,8 +61,11 @@ class RedisServer:
         return options
 
     def call(self, request: Callable[[Any], T]) -> T:
-        """Call a function of a client. Only its last command may change data, because it is repeated once if Redis
-        has not run it. A new client resolves the name again, asks Sentinel, or reads the cluster's slots."""
+        """Call `request` with a client, and return its result.
+
+        Only the request's last command may change data, because the request is repeated once if Redis has not run it.
+        The new client resolves the name again, asks Sentinel, or reads the cluster's slots.
+        """
         try:
             return self._call_once(request)
         except self._redis.TimeoutError as error:       # a second wait is of use only for another server
@@ -88,7 +92,10 @@ class RedisServer:
             raise
 
     def _client(self) -> Any:
-        """A former primary accepts writes until Sentinel reaches it, so waiting for an error is not enough."""
+        """Return a client of the current primary, and reconnect if Sentinel names another one.
+
+        A former primary accepts writes until Sentinel reaches it, so waiting for an error is not enough.
+        """
         address, checked = self._sentinels.primary() if self._sentinels else None, self._checked
         if checked is None or checked[0] != address:
             checked = self._checked = address, self._connect(address)
@@ -111,7 +118,10 @@ class RedisServer:
         return client
 
     def _log_in(self, address: Address | None) -> Any:
-        """The word in redis://word@host is a password. Up to 0.3.0 it named a user without one, which comes next."""
+        """Return a client with the credentials that the server accepts.
+
+        The word in redis://word@host is tried as a password first, and then, as up to 0.3.0, as a user without one.
+        """
         client = _make_client(self._options, address, self._pings)
         if self._word_may_be_user and not _is_admitted(client):
             as_user = self._options | {"username": self._options["password"], "password": None}
@@ -128,7 +138,7 @@ class RedisServer:
         return cluster
 
     def _check(self, client: Any) -> bool:
-        """Refuses a server that can't keep leases. Returns whether it may belong to a cluster."""
+        """Raise RefusedError for a server that can't keep leases. Return whether it may belong to a cluster."""
         try:
             found = client.info()
         except self._redis.ResponseError as error:
@@ -149,7 +159,7 @@ class RedisServer:
         return bool(found.get("cluster_enabled"))
 
     def close(self) -> None:
-        """Requests of other threads go on. The next one connects anew."""
+        """Close the idle connections. Requests of other threads go on, and the next request connects again."""
         checked, self._checked = self._checked, None
         if checked is not None:
             _disconnect(checked[1])
@@ -158,6 +168,8 @@ class RedisServer:
 
 
 class _Sentinels:
+    """Asks a list of Sentinels for the address of a service's primary."""
+
     def __init__(self, addresses: list[Address], service: str, options: dict[str, Any]) -> None:
         own = options | {"db": 0, "decode_responses": True,
                          "socket_timeout": SENTINEL_S, "socket_connect_timeout": SENTINEL_S}
@@ -184,7 +196,7 @@ class _Sentinels:
         raise ConnectionError(f"no Sentinel names the primary of {self._service!r}: {reason}")
 
     def close(self) -> None:
-        """Another one comes first next time: this one may be out of date."""
+        """Disconnect, and move the first Sentinel to the end of the list, because it may be out of date."""
         clients, self._asked_at = self._clients, -math.inf
         self._clients = clients[1:] + clients[:1]
         for client in clients:
@@ -200,7 +212,7 @@ def digest(script: str) -> str:
 
 
 def run_script(client: Any, script: str, keys: list[str], *arguments: Any) -> Any:
-    """By its hash, unless the server lacks the script or forbids that."""
+    """Run a Lua script by its hash, or by its text if the server lacks the script or forbids EVALSHA."""
     errors = _driver().exceptions
     with contextlib.suppress(errors.NoScriptError, errors.NoPermissionError):
         return client.evalsha(digest(script), len(keys), *keys, *arguments)
@@ -216,20 +228,23 @@ def _is_admitted(client: Any) -> bool:
 
 
 def _disconnect(client: Any) -> None:
-    for one in [node.redis_connection for node in client.get_nodes()] if is_cluster(client) else [client]:
-        if one is not None:
-            one.connection_pool.disconnect(inuse_connections=False)
+    for node_client in [node.redis_connection for node in client.get_nodes()] if is_cluster(client) else [client]:
+        if node_client is not None:
+            node_client.connection_pool.disconnect(inuse_connections=False)
 
 
 def _make_cluster_client(options: dict[str, Any], known: list[Address], pings: bool) -> Any:
-    """It would drop the options that it does not know, also those of TLS. So its pools get them directly, and it uses
-    our pools only if it has a `url`."""
-    from ._redis_pool import Pool
+    """Make a client of a Redis Cluster that uses our connection pools.
+
+    redis-py's client drops the options that it does not know, also those of TLS, so the pools get them directly. It
+    uses our pools only if it has a `url`.
+    """
+    from ._redis_pool import RedisPool
 
     redis, options = _driver(), dict(options)
     host, port = options.pop("host"), options.pop("port")
     del options["db"]       # a cluster has one
-    own = {"connection_pool_class": functools.partial(Pool, pings, **options), "require_full_coverage": False}
+    own = {"connection_pool_class": functools.partial(RedisPool, pings, **options), "require_full_coverage": False}
     if redis.VERSION < (6,):        # later ones go by `retry`
         own["cluster_error_retry_attempts"] = 0
     return redis.RedisCluster(
@@ -238,10 +253,10 @@ def _make_cluster_client(options: dict[str, Any], known: list[Address], pings: b
 
 
 def _make_client(options: dict[str, Any], address: Address | None, pings: bool) -> Any:
-    from ._redis_pool import Pool
+    from ._redis_pool import RedisPool
 
     place = {"host": address[0], "port": address[1]} if address else {}
-    return _driver().Redis(connection_pool=Pool(pings, **options | place))
+    return _driver().Redis(connection_pool=RedisPool(pings, **options | place))
 
 
 def _driver() -> Any:

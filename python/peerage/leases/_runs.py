@@ -1,4 +1,4 @@
-"""What is known of a schedule's runs, in this process and at the arbiter. The arbiter has three texts for it:
+"""Tracks the runs of a schedule, in this process and at the arbiter. The arbiter has three texts for each schedule:
 
     every NAME              the note of its lease: the last slot that was begun. All releases read it
     every:last:1 NAME       the last run and its result, in JSON
@@ -18,11 +18,13 @@ from typing import Any, NamedTuple
 from ..greenlets import Wakeup
 from .keeper import Keeper
 
-SKEW_S = 30.0       # clocks of a fleet differ by less
-READ_S = 0.5        # a run is delayed by no more, for the result of the one before
+SKEW_S = 30.0       # the clocks of a fleet differ by less than this
+READ_S = 0.5        # the longest time that a run waits for the result of the run before
 
 
-class Run(NamedTuple):
+class ScheduleRun(NamedTuple):
+    """The record of one run of a schedule, or of a missed one."""
+
     slot: int
     result: str                     # "running", "ok", "failed" or "missed"
     started: float | None = None
@@ -31,46 +33,53 @@ class Run(NamedTuple):
     worker: str = ""
 
     def order(self) -> tuple[int, bool, bool]:
-        """Of two accounts, the greater is the newer."""
+        """Return a sort key by which the newer of two records is the greater."""
         return self.slot, self.started is not None, self.seconds is not None
 
 
 class Runs:
+    """Reads and writes the arbiter's records of one schedule."""
+
     def __init__(self, keeper: Keeper, name: str, wall_time: Callable[[], float]) -> None:
         self._wall_time = wall_time
         self.keeper, self.lease = keeper, f"every {name}"
         self._last_name, self._since_name = f"every:last:1 {name}", f"every:since:1 {name}"
-        self._own: Run | None = None
+        self._own: ScheduleRun | None = None
         self.begun = 0      # the last slot that anybody is known to have begun
-        self._heard_at = time.monotonic()       # when that changed
+        self._heard_at = time.monotonic()       # when `begun` last changed
 
     def is_ahead(self, slot: int) -> bool:
+        """Return whether the slot lies further in the future than clock skew can explain."""
         return slot > self._wall_time() + SKEW_S
 
     def hear(self, note: str | None) -> int:
-        """The slot in a note of the lease."""
+        """Update `begun` from the lease's note, which has the last slot that was begun, and return `begun`."""
         if note and note.isdecimal() and int(note) != self.begun:
             self.begun, self._heard_at = int(note), time.monotonic()
         return self.begun
 
     def has_begun(self, slot: int, note: str | None, patience: float) -> bool:
-        """A slot in the future counts only for `patience` seconds. If no other follows it, no fast clock runs the
-        schedule any more."""
+        """Return whether some worker has begun this slot or a later one.
+
+        A slot in the future counts only for `patience` seconds. If no other follows it, the worker with the fast clock
+        no longer runs the schedule.
+        """
         begun = self.hear(note)
         return begun >= slot and not (self.is_ahead(begun) and time.monotonic() - self._heard_at >= patience)
 
-    def tell(self, run: Run) -> None:
+    def tell(self, run: ScheduleRun) -> None:
+        """Record this process's run at the arbiter."""
         self._own = run
         self.keeper.record(self._last_name, json.dumps(run._asdict()))
 
-    def last(self) -> Run | None:
+    def last(self) -> ScheduleRun | None:
         known = [self._own] if self._own else []
         with contextlib.suppress(TypeError):
-            known.append(Run(**self._record(self._last_name)))
+            known.append(ScheduleRun(**self._record(self._last_name)))
         return max(known, key=lambda run: (not self.is_ahead(run.slot), run.order()), default=None)
 
     def settled(self) -> int:
-        """The last slot that was begun, or given up as missed."""
+        """Return the last slot that was begun, or given up as missed."""
         last = self.last()
         return max(self.begun, last.slot if last else 0)
 
@@ -80,8 +89,11 @@ class Runs:
         if self.begun and (last is None or last.slot != self.begun or last.result == "running"):
             self.keeper.read(self._last_name)
 
-    def unfinished(self) -> Run | None:
-        """The last run, if its worker never told its end. Call it with the lease, before the next run."""
+    def unfinished(self) -> ScheduleRun | None:
+        """Return the last run if its worker never recorded its end, or else None.
+
+        Call this method while holding the lease, before the next run.
+        """
         last = self.last()
         if not self.begun or (last and last.slot == self.begun and last.result != "running"):
             return None
@@ -94,7 +106,10 @@ class Runs:
         return last if last and last.slot == self.begun and last.result == "running" else None
 
     def load(self, timetable: str, started: float) -> float | None:
-        """Since when runs have been due by this timetable. None: the arbiter has not answered yet, so call it again."""
+        """Read the schedule's records, and return the time since which runs have been due by this timetable.
+
+        Return None if the arbiter has not answered yet; call this method again then.
+        """
         names = self.lease, self._last_name, self._since_name
         if not all(name in self.keeper.records for name in names):
             self.keeper.read(*names)

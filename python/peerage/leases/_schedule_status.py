@@ -1,5 +1,4 @@
-"""The schedules of a fleet for people: what all processes say of theirs, put together. `peerage status`, the
-dashboard and the metrics show it."""
+"""Collects and merges what all processes report about their schedules, for `peerage status`, dashboard and metrics."""
 
 from __future__ import annotations
 
@@ -9,13 +8,13 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from .. import greenlets
-from ._runs import Run
+from ._runs import ScheduleRun
 
 if TYPE_CHECKING:
     from ..node import Node
 
 Row = dict[str, Any]
-OVERDUE_S = 60.0        # beyond the ttl, for which a run may wait after a holder's death
+OVERDUE_S = 60.0        # a run is overdue after this time plus the lease's ttl, which it waits after a holder's death
 HEADS = ("SCHEDULE", "WHEN", "LAST RUN", "RESULT", "NEXT RUN")
 METRICS: dict[str, tuple[str, Callable[[Mapping[str, Any]], Any]]] = {
     "last_run_timestamp_seconds": ("When the last run began", lambda row: row["last_run"]),
@@ -27,12 +26,13 @@ METRICS: dict[str, tuple[str, Callable[[Mapping[str, Any]], Any]]] = {
 
 
 def ask(node: Node, all_hosts: bool = True) -> list[Row]:
-    """`Schedule.describe` of each schedule in each process that answers."""
+    """Return the `Schedule.describe` of each schedule, from each process that answers."""
     _, *others = greenlets.run_blocking(node.native.inquire, "schedules", b"", all_hosts)
     return [*node.figures.schedules(), *(row for _, said in others if said for row in json.loads(said))]
 
 
 def merge(rows: Iterable[Row]) -> list[Row]:
+    """Combine the rows of all processes into one row for each schedule, sorted by name."""
     by_name: dict[str, list[Row]] = {}
     for row in rows:
         by_name.setdefault(row["name"], []).append(row)
@@ -42,9 +42,10 @@ def merge(rows: Iterable[Row]) -> list[Row]:
 def _merge_one(rows: list[Row]) -> Row:
     newest = max(rows, key=lambda row: row["settled"])
     next_run = min((row["next"] for row in rows if int(row["next"]) > newest["settled"]), default=newest["next"])
-    last = max((Run(**row["last"]) for row in rows if row["last"]), key=Run.order, default=Run(0, "none"))
+    runs = [ScheduleRun(**row["last"]) for row in rows if row["last"]]
+    last = max(runs, key=ScheduleRun.order, default=ScheduleRun(0, "none"))
     if last.slot < newest["settled"]:       # an earlier release has run it, or the result is on its way
-        last = Run(newest["settled"], "unknown", newest["settled"])
+        last = ScheduleRun(newest["settled"], "unknown", newest["settled"])
     elif last.result == "running" and last.worker and not any(row["running"] for row in rows):
         last = last._replace(result="unknown")
     return {
@@ -55,7 +56,7 @@ def _merge_one(rows: list[Row]) -> Row:
 
 
 def trouble(schedules: list[Row]) -> tuple[str, str] | None:
-    """For the dashboard's first line: how bad it is, and what."""
+    """Return the severity and the text of the worst problem, for the dashboard's first line, or None."""
     found = [("bad", f"The schedule {row['name']} is overdue") for row in schedules if row["overdue"]]
     found += [("care", f"The last run of {row['name']} {'failed' if row['result'] == 'failed' else 'was missed'}")
               for row in schedules if row["result"] in ("failed", "missed")]  # fmt: skip
@@ -63,7 +64,7 @@ def trouble(schedules: list[Row]) -> tuple[str, str] | None:
 
 
 def cells(row: Mapping[str, Any]) -> list[str]:
-    """Under HEADS."""
+    """Return the cells of a schedule's row in a table, in the order of HEADS."""
     return [
         row["name"] if row["name"].isprintable() else repr(row["name"]), row["when"],
         utc(row["last_run"]) if row["last_run"] else "-",

@@ -1,4 +1,4 @@
-"""The schedules of one node: which there are, and how they start and end with it."""
+"""Registers the schedules of one node, and starts and stops them with that node."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from .leases import FOR_SCHEDULE, Leases
 log = logging.getLogger("peerage")
 
 POLL_S = 0.05
-BRIEF_S = 0.5       # for leases to end, when a run has used up the server's time
+BRIEF_S = 0.5       # the time left for leases to end, when a run has used up the server's shutdown timeout
 UNSTARTED = "no known server is serving in this process yet. Outside of one, call peerage.get_peers().start()"
 
 F = TypeVar("F", bound=Callable[[], Any])
@@ -42,10 +42,10 @@ class Schedules:
     def __init__(self, leases: Leases) -> None:
         self._node, self._leases = leases.node, leases
         self._plans: dict[str, Plan] = {}
-        self._fresh: set[str] = set()       # made since the node last closed. Older ones may be replaced
+        self._fresh: set[str] = set()       # names made since the node last closed; others may be replaced
         self._makers: dict[str, FrameType | None] = {}      # the call of the application that has made each
         self._started: dict[tuple[int, str], Schedule] = {}     # by process: a forked child inherits them
-        self._first_due: dict[str, float] = {}      # until it is logged
+        self._first_due: dict[str, float] = {}      # each first due time, until a warning says that it was missed
 
     def decorator(self, timetable: Timetable, name: str | None, grace: Seconds, best_effort: bool) -> Callable[[F], F]:
         grace_s = checks.duration("grace", grace)
@@ -110,8 +110,11 @@ class Schedules:
         return [schedule.describe() for schedule in self._mine()]
 
     def close(self, drain: float) -> float:
-        """Begin no further run, and let the present ones end. Nobody hurries a guest, so it waits for them. In a worker
-        of a server, the server's timeout replaces the default `drain`. Returns the time that is left for leases."""
+        """Stop all schedules, wait for their running jobs, and return the time that is left for leases to end.
+
+        A guest has no shutdown deadline, so it waits until its jobs end. In a worker of a server, the server's timeout
+        replaces the default `drain`.
+        """
         schedules, self._started, self._fresh = self._mine(), {}, set()
         for schedule in schedules:
             schedule.stop()
@@ -137,14 +140,18 @@ _of_process: weakref.WeakSet[Schedules] = weakref.WeakSet()
 
 
 async def finish_runs() -> None:
-    """A server shuts down. The schedules stay, because the process may go on to run another."""
-    schedules = [schedule for one in list(_of_process) if one._node.role.is_served for schedule in one._mine()]
+    """Wait for the running jobs while a server shuts down.
+
+    The schedules stay registered, because the process may go on to run another server.
+    """
+    served = [registered for registered in list(_of_process) if registered._node.role.is_served]
+    schedules = [schedule for registered in served for schedule in registered._mine()]
     while _are_awaited(schedules):
         await asyncio.sleep(POLL_S)
 
 
 def _are_awaited(schedules: list[Schedule]) -> bool:
-    """Is there a run, and time to wait for it? Cuts the runs when the time is over."""
+    """Return whether a job is running and the shutdown may still wait for it. When time is up, cancel the jobs."""
     awaited = [schedule for schedule in schedules if schedule.is_awaited]
     if awaited and shutdown.allows_waiting():
         return True
@@ -154,7 +161,10 @@ def _are_awaited(schedules: list[Schedule]) -> bool:
 
 
 def _pause(loop: asyncio.AbstractEventLoop | None) -> None:
-    """Some servers just stop their event loop, on which a run may be waiting."""
+    """Sleep for one polling interval, and run the event loop meanwhile if it is stopped.
+
+    Some servers just stop their event loop, on which a job may be waiting.
+    """
     is_main = threading.current_thread() is threading.main_thread()
     if loop is not None and is_main and not (loop.is_running() or loop.is_closed()):
         loop.run_until_complete(asyncio.sleep(POLL_S))
@@ -164,7 +174,11 @@ def _pause(loop: asyncio.AbstractEventLoop | None) -> None:
 
 @functools.cache
 def _close_with_main_thread() -> None:
-    """Thread pools refuse work before `atexit`, and a run may need one. But other threads may keep the process."""
+    """Register a hook that closes all schedules when the main thread ends, before thread pools shut down.
+
+    Thread pools refuse work before `atexit` runs, and a job may need one. The hook does nothing while other threads
+    keep the process alive.
+    """
     def close() -> None:
         ending = {threading.main_thread(), *pools._threads_queues}
         if all(thread.daemon or thread in ending for thread in threading.enumerate()):

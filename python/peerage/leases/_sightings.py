@@ -1,8 +1,9 @@
-"""Since when a holder has been silent, or the arbiter opening.
+"""Remembers since when a lease's holder has sent no new heartbeat, or since when a restarted arbiter has been opening.
 
-Both take a whole ttl to establish, and a caller may wait for much less, or be a command that lives for a second. So a
-sighting outlives the wait in which it was made. It is a time on the boot clock of one machine, and only processes that
-read the same clock may use it. A node has three sources:
+A sighting is the first time at which such a state was seen. Either state must last a whole ttl before a lease is
+granted, and a caller may wait for much less, or be a command that lives for a second. So a sighting outlives the wait
+in which it was made. It is a time on the boot clock of one machine, and only processes that read the same clock may use
+it. A node has three sources:
 
 - its own earlier rounds;
 - earlier processes of its machine, which have left their first sighting at the arbiter;
@@ -17,28 +18,33 @@ import math
 import secrets
 from typing import NamedTuple
 
-OPENING = ""        # the subject of a sighting is a session's id, or this
-KEPT = 4096         # subjects
+OPENING = ""        # the subject of a sighting of the arbiter's opening; other subjects are ids of sessions
+KEPT = 4096         # the most subjects that are remembered
 
 
 class Beat(NamedTuple):
-    """A session as others see it."""
+    """A session's latest heartbeat, as other workers see it."""
 
     session: str
     number: int
 
 
 class Sighting(NamedTuple):
+    """A state of a session or of the arbiter, and the time at which it was first seen."""
+
     state: str      # the number of a beat, or the name of an opening
     since: float
 
 
 class Sightings:
-    """`clock` names the clock of all times. If it is empty, no other process is known to read it."""
+    """The sightings that one node knows, by subject.
+
+    `clock` names the clock of all their times. If it is empty, no other process is known to read that clock.
+    """
 
     def __init__(self, clock: str) -> None:
         self.clock = clock
-        self.unshared: dict[str, str] = {}      # by subject, as the arbiter stores them
+        self.unshared: dict[str, str] = {}      # sightings not yet stored at the arbiter, by subject
         self._seen: dict[str, Sighting] = {}
 
     def new_session(self) -> str:
@@ -55,7 +61,10 @@ class Sightings:
             self.see(beat.session, str(beat.number), shared, now)
 
     def see(self, subject: str, state: str, shared: str | None, now: float) -> None:
-        """`shared`: what the arbiter has about the subject from this machine."""
+        """Record that the subject is in this state now.
+
+        `shared` is the sighting that a process of this machine has stored at the arbiter; it may be earlier.
+        """
         shared_state, _, since = (shared or "").rpartition(" ")
         if shared_state == state:
             now = min(now, float(since))
@@ -64,7 +73,7 @@ class Sightings:
         self._keep(subject, Sighting(state, now))
 
     def since(self, subject: str, state: str) -> float:
-        """Infinity if the subject was last seen in another state."""
+        """Return when the subject was first seen in this state, or infinity if it was last seen in another one."""
         seen = self._seen.get(subject)
         return seen.since if seen is not None and seen.state == state else math.inf
 

@@ -1,4 +1,4 @@
-"""When a schedule is due: at intervals, or by a cron expression. Times are seconds since 1970."""
+"""Computes when a schedule is due: at intervals, or by a cron expression. Times are seconds since 1970."""
 
 from __future__ import annotations
 
@@ -27,11 +27,13 @@ class Timetable(Protocol):
     text: str
 
     def after(self, moment: float) -> float:
-        """The first due time that is later."""
+        """Return the first due time that is later than `moment`."""
         ...
 
 
 class Interval:
+    """A timetable that is due at each multiple of `interval` since 1970, plus `offset`."""
+
     def __init__(self, interval: Seconds, offset: Seconds) -> None:
         self._interval, self._offset = checks.duration("interval", interval), checks.duration("offset", offset)
         if self._interval < LEAST_S:
@@ -46,7 +48,7 @@ class Interval:
 
 
 class Cron:
-    """cronsim treats changes of the clocks as Debian's cron does."""
+    """A timetable from a cron expression. Daylight saving time is handled by cronsim, as in Debian's cron."""
 
     def __init__(self, expression: str, tz: str | datetime.tzinfo) -> None:
         if not isinstance(expression, str):
@@ -81,8 +83,10 @@ class Cron:
 
 
 def latest(after: Callable[[float], float], first: float, now: float) -> float:
-    """The last due time up to `now`, given an earlier one. It looks back in growing steps, because `first` may be years
-    ago."""
+    """Return the last due time up to `now`, given an earlier due time `first`.
+
+    The search looks back in growing steps, because `first` may be years ago.
+    """
     span = 1.0
     while now - span > first and after(now - span) > now:
         span *= 2

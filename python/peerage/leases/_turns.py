@@ -9,7 +9,10 @@ from collections.abc import Iterator
 
 
 class Turns:
-    """Lets `count` requests run at once. The others wait as long as the server answers any within `timeout` seconds."""
+    """Lets `count` requests run at once.
+
+    The others wait for as long as the server answers at least one request every `timeout` seconds.
+    """
 
     def __init__(self, count: int, timeout: float) -> None:
         self._free, self._timeout = threading.Semaphore(count), timeout

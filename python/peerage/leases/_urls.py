@@ -16,11 +16,11 @@ _HOST = r"(?:[\w.%-]+|\[[\w:.%]+\])(?::\d{1,5})?"
 _OPTION = rf"\w+=(?:{_TEXT}|/)*"
 _UNAMBIGUOUS = re.compile(
     rf"[a-z+]+://(?:(?:{_TEXT}|&)*@)?(?:{_HOST}(?:,{_HOST})*)?(?:/[\w./%-]*)?(?:\?(?:{_OPTION}(?:&{_OPTION})*)?)?")
-_STRAY_PASSWORD = re.compile(r"(?<![?&_])(?<![?&]ssl)password=|://[^:@/]*%3a", re.IGNORECASE)
+_MISPLACED_PASSWORD = re.compile(r"(?<![?&_])(?<![?&]ssl)password=|://[^:@/]*%3a", re.IGNORECASE)
 
 
 class ArbiterUrl(str):
-    """Hidden in tracebacks that show local variables."""
+    """The URL in PEER_ARBITER. Its `repr` hides it from tracebacks that show local variables."""
 
     __slots__ = ()
 
@@ -28,8 +28,8 @@ class ArbiterUrl(str):
         return "<PEER_ARBITER>"
 
     def explain(self, error: BaseException) -> str:
-        """One line about a driver's error. The error itself must not be shown."""
-        if not _UNAMBIGUOUS.fullmatch(self) or _STRAY_PASSWORD.search(self):
+        """Describe a driver's error in one line that is free of the password. Never show the error itself."""
+        if not _UNAMBIGUOUS.fullmatch(self) or _MISPLACED_PASSWORD.search(self):
             return f"{type(error).__name__}, whose text might show the password of PEER_ARBITER: {ADVICE}"
         # Redis repeats the arguments of a command that it does not know, which may be AUTH or HELLO.
         return re.split(r"\n|, with args beginning", str(error))[0] or type(error).__name__

@@ -22,7 +22,7 @@ from ..node import Node
 from ..processes._serving import is_starting
 from ..processes._shutdown import shutdown
 from . import _jobs
-from ._runs import Run, Runs
+from ._runs import ScheduleRun, Runs
 from ._schedule_status import OVERDUE_S, ask, utc
 from ._timetables import Timetable, latest
 from .lease import Held, Hold, LeaseLost, LeaseTimeout
@@ -67,7 +67,7 @@ class Schedule:
         self._started = self._since = time.time()       # runs are expected since then
         self._is_loaded = self._is_running = self._is_stopped = self._has_warned = False
         self._hold: Hold | None = None
-        self._awaited: Run | None = None        # the present run, unless it has been cut
+        self._awaited: ScheduleRun | None = None        # the present run, unless it has been cut
         self._wakeup, self.has_ended = Wakeup(), Wakeup()
         self.thread = threading.Thread(target=self._run, name="peerage-every", daemon=True)
 
@@ -164,7 +164,7 @@ class Schedule:
             self._run_slot(slot)
         else:
             self._log_missed(first, slot)
-            self._runs.tell(Run(slot, "missed"))
+            self._runs.tell(ScheduleRun(slot, "missed"))
 
     def _everywhere(self) -> list[dict[str, Any]]:
         return [row for row in ask(self._node) if row["name"] == self._plan.name]
@@ -220,7 +220,7 @@ class Schedule:
             self._log_missed(first, latest(self._plan.after, first, _end_of(slot - 1)))
         if unfinished := self._runs.unfinished():
             self._log_cut(unfinished, "its worker was killed, or lost the lease")
-        run, began = Run(slot, "running", time.time(), worker=self._node.native.address()), time.monotonic()
+        run, began = ScheduleRun(slot, "running", time.time(), worker=self._node.native.address()), time.monotonic()
         self._is_running, self._awaited = True, run
         self._runs.hear(str(slot))
         self._runs.tell(run)
@@ -237,7 +237,7 @@ class Schedule:
         self._runs.tell(run._replace(seconds=time.monotonic() - began))
         self._is_running, self._awaited = False, None
 
-    def _log_cut(self, run: Run, reason: str) -> None:
+    def _log_cut(self, run: ScheduleRun, reason: str) -> None:
         log.warning("%s() was cut in its run for %s: %s", self._plan.name, utc(run.slot), reason)
 
     def _log_missed(self, first: float, last: float) -> None:

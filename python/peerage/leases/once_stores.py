@@ -11,7 +11,7 @@ from .._native import SettingError, UnreachableError
 from ..cache import Cache
 from ..node import Node
 from ._postgres_names import stored_label, stored_name
-from ._postgres_server import Pool, PostgresServer
+from ._postgres_server import PostgresPool, PostgresServer
 from ._redis_server import RedisServer, is_cluster, run_script
 from ._turns import Turns
 from .arbiter import RefusedError
@@ -155,7 +155,7 @@ class PostgresStore:
     """Each question borrows a connection."""
 
     def __init__(self, url: str, label: str) -> None:
-        self._pool, self._label = Pool(PostgresServer(url), TIMEOUT_S), label
+        self._pool, self._label = PostgresPool(PostgresServer(url), TIMEOUT_S), label
         self._turns = Turns(CONNECTIONS, TIMEOUT_S)
 
     def put(self, name: str, value: bytes, ttl: float) -> None:
@@ -179,7 +179,7 @@ class PostgresStore:
 
 
 def _ask(
-    server: RedisServer | Pool, turns: Turns, request: Callable[[Any], T],
+    server: RedisServer | PostgresPool, turns: Turns, request: Callable[[Any], T],
     is_undone: Callable[[Exception], bool] = lambda error: False,
 ) -> T:
     """Raise errors of peerage in place of the drivers', and not chained to them: their frames have the password."""

@@ -1,4 +1,4 @@
-"""The queue of those who open a relay to one worker.
+"""Limits how many relay connections this worker opens to another worker at the same time.
 
 A node keeps only so many connections that have not proven themselves, and drops the oldest for a new one
 (native/shell/loop/server.c). Without a queue, a rush of clients would evict its own connections there.
@@ -13,22 +13,25 @@ from typing import TypeVar
 
 from .._native import UnreachableError
 
-DIALS_MAX = 16          # at the same time
-STEPS = 10
-ATTEMPTS = 3            # the dials of other workers may evict ours
+DIALS_MAX = 16          # the most connection attempts at the same time
+STEPS = 10              # a Deadline counts its time in this many steps
+ATTEMPTS = 3            # tries for one connection, because those of other workers may evict ours
 
 T = TypeVar("T")
 
 
 class Dials:
-    """`patience`: the seconds that one dial may take."""
+    """Queues the connection attempts (dials) to one worker. `patience` is the seconds that one attempt may take."""
 
     def __init__(self, patience: float) -> None:
         self._patience, self._turns = patience, asyncio.Semaphore(DIALS_MAX)
         self._opened_at = self._silent_at = -math.inf
 
     async def run(self, dial: Callable[[], Awaitable[T]]) -> T:
-        """Wait for a turn, however long, unless the worker turns out to answer nobody."""
+        """Wait for a turn, call `dial`, and return its connection.
+
+        The wait has no limit, but raises UnreachableError as soon as the worker turns out to answer nobody.
+        """
         clock = asyncio.get_running_loop().time
         came_at = clock()
         async with self._turns:

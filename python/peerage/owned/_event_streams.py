@@ -1,5 +1,7 @@
-"""Server-sent events never end by themselves, and browsers connect again. So they end at once when their name leaves,
-or when the web server begins to shut down: it would wait for them, and no name would be saved meanwhile.
+"""Ends streams of server-sent events when their owned name leaves this worker, or the web server begins to shut down.
+
+Such streams never end by themselves, and browsers reconnect. Otherwise the server would wait for them, and no name
+would be saved meanwhile.
 
 Only answers to a GET count. Other streams, such as downloads and the tokens that a POST gets, can't be resumed.
 """
@@ -16,14 +18,17 @@ from .work import LEAVE_S
 
 
 class Cause(Protocol):
-    """Something that ends: a name's work, or the server."""
+    """A name's work or the server, whose end must end an event stream. It calls the functions in `at_end` then."""
 
     is_ending: bool
     at_end: set[Callable[[], Any]]
 
 
 class EventStream:
-    """Watches the answer to a GET, which goes through `send`. `stop` tells the application that it has ended."""
+    """Passes on the answer to a GET, and ends it early if it is an event stream and one of the `causes` ends.
+
+    `stop` tells the application that its stream has ended.
+    """
 
     def __init__(self, send: Send, stop: Callable[[], Any], *causes: Cause) -> None:
         self._send, self._stop, self._causes = send, stop, causes
@@ -35,7 +40,7 @@ class EventStream:
 
     async def send(self, event: Message) -> None:
         if self.is_cut:
-            await asyncio.sleep(LEAVE_S)        # the application is cancelled meanwhile, unless this is a stray task
+            await asyncio.sleep(LEAVE_S)        # the application is cancelled meanwhile, unless this is a detached task
             raise ConnectionResetError("this event stream has ended, because its name moves")
         if event["type"] == "http.response.start":
             headers = list(event.get("headers", ()))        # they may be an iterator
@@ -48,7 +53,7 @@ class EventStream:
         await self._send(event)
 
     async def close(self) -> None:
-        """The application has ended."""
+        """Stop watching, and wait until the stream's end is sent. Call this method when the application returns."""
         self._unwatch()
         if self._ending is not None:
             await self._ending
@@ -74,6 +79,7 @@ class EventStream:
 
 
 def _is_endless(headers: list[Any]) -> bool:
+    """Return whether these response headers begin an event stream without a length."""
     found = {bytes(name).lower(): value for name, value in headers}
     kind = bytes(found.get(b"content-type", b"")).partition(b";")[0].strip().lower()
     return kind == b"text/event-stream" and b"content-length" not in found

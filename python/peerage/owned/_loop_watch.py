@@ -1,5 +1,8 @@
-"""Says where a blocked event loop stands. Its worker keeps its names: the loop may be at work for one of them, and a
-second worker would then do the same step."""
+"""Logs the stack of an event loop that is blocked.
+
+The worker keeps its owned names: the loop may be at work for one of them, and a second worker would then do the same
+step.
+"""
 
 from __future__ import annotations
 
@@ -12,25 +15,29 @@ from types import FrameType, TracebackType
 
 log = logging.getLogger("peerage")
 
-GAP_S = 2.0         # between two looks. More was a stall of the whole process
+GAP_S = 2.0         # a longer gap between two checks means that the whole process stalled, and does not count
 
 
 class BlockedError(Exception):
-    """Never raised. It carries the stack into the log, where handlers know how to show that of an exception."""
+    """Carries the blocked loop's stack into the log, whose handlers can show an exception's. It is never raised."""
 
 
 class LoopWatch:
-    """Make it on the event loop."""
+    """Detects that an event loop has been blocked for `patience` seconds. Create it on that loop's thread."""
 
     def __init__(self, title: str, patience: float) -> None:
         self._title, self._patience, self._thread = title, patience, threading.get_ident()
         self.note_turn()
 
     def note_turn(self) -> None:
+        """Record that the loop has just run."""
         self._looked_at, self._blocked_s, self._has_told = time.monotonic(), 0.0, False
 
     def look(self, names: int) -> None:
-        """From another thread, once a second, while the loop should turn."""
+        """Log the loop's stack, once, if the loop has been blocked for too long.
+
+        Call this method from another thread, once a second, while the loop should be running.
+        """
         before, self._looked_at = self._looked_at, time.monotonic()
         if self._looked_at - before < GAP_S:
             self._blocked_s += self._looked_at - before

@@ -1,4 +1,4 @@
-"""The bouncer's settings. They reach its processes by the environment."""
+"""Reads the bouncer's settings, which reach its processes by the environment."""
 from __future__ import annotations
 
 import hashlib
@@ -15,5 +15,8 @@ class Config:
         self._sources = os.environ.get("BOUNCER_SOURCES", "").split()
 
     def source_of(self, name: str) -> str | None:
-        """By rendezvous hashing: a change of the list moves only the users of the addresses that come or go."""
+        """Return the local address from which this user connects, or None if there is no list of addresses.
+
+        With rendezvous hashing, a change of the list moves only the users of the addresses that come or go.
+        """
         return max(self._sources, key=lambda source: hashlib.sha256(f"{name} {source}".encode()).digest(), default=None)

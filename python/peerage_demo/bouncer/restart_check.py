@@ -1,7 +1,7 @@
-"""`--check-restart`: does a full stop of the workers cost a connection or a line?
+"""Implements `--check-restart`, which counts the connections and lines that a full stop of the workers loses.
 
-It looks only from outside. A speaker sits in the users' channel, says numbered lines, and counts who joins or quits.
-At the end, a client of each user asks the bouncer for the last lines.
+The check looks only from outside. A speaker sits in the users' channel, says numbered lines, and counts who joins or
+quits. At the end, a client of each user asks the bouncer for the last lines.
 """
 from __future__ import annotations
 
@@ -24,6 +24,8 @@ LAST_WORD = "That is all"
 
 
 class Speaker:
+    """An IRC client that says numbered lines in the users' channel, and counts who joins or quits."""
+
     def __init__(self, server: Connection) -> None:
         self._server, self._said = server, 0
         self.joins: Counter[str] = Counter()
@@ -60,10 +62,10 @@ def log_in(connection: Connection, nick: str) -> None:
     connection.say("USER", nick, "0", "*", nick)
 
 
-async def read_lines(door: tuple[str, int], name: str, password: str, heard: Counter[str]) -> None:
-    """Count what the user has heard, up to the last word. It begins anew if the user moves."""
+async def read_lines(address: tuple[str, int], name: str, password: str, heard: Counter[str]) -> None:
+    """Count in `heard` the lines that this user gets, up to the last word. Start again if the user moves."""
     while True:
-        with suppress(OSError), closing(Connection(*await asyncio.open_connection(*door))) as client:
+        with suppress(OSError), closing(Connection(*await asyncio.open_connection(*address))) as client:
             heard.clear()
             client.say("PASS", f"{name}:{password}")
             log_in(client, name)
@@ -75,7 +77,10 @@ async def read_lines(door: tuple[str, int], name: str, password: str, heard: Cou
         await asyncio.sleep(0.2)
 
 
-async def check(config: Config, start: Callable[[], Workers], door: tuple[str, int], pause_s: float) -> dict[str, int]:
+async def check(
+    config: Config, start: Callable[[], Workers], address: tuple[str, int], pause_s: float
+) -> dict[str, int]:
+    """Stop and restart the workers while the speaker talks, and return the counts of what was lost or repeated."""
     tls = ssl.create_default_context() if config.tls else None
     server = Connection(*await asyncio.open_connection(config.irc_host, config.irc_port, ssl=tls))
     speaker = Speaker(server)
@@ -89,10 +94,10 @@ async def check(config: Config, start: Callable[[], Workers], door: tuple[str, i
         await asyncio.gather(speaker.count(BURST - 1, 0.2), asyncio.to_thread(workers.stop))
         await speaker.count(LINES - 2 * BURST, pause_s)
         workers = start()
-        await asyncio.to_thread(wait_until_open, *door)
+        await asyncio.to_thread(wait_until_open, *address)
         await speaker.count(BURST, 3)
         server.say("PRIVMSG", FIRST_CHANNEL, LAST_WORD)
-        clients = [asyncio.create_task(read_lines(door, name, config.password, heard[name])) for name in heard]
+        clients = [asyncio.create_task(read_lines(address, name, config.password, heard[name])) for name in heard]
         await asyncio.wait(clients, timeout=PATIENCE_S)
         if listening.done():
             raise ConnectionError("the IRC server has ended the speaker's connection")

@@ -11,11 +11,14 @@ from ... import _native
 from ...bus import REASONS
 from .mailbox import wake
 
-ARRIVALS = b"\0arrivals"        # as include/peerage.h says
+ARRIVALS = b"\0arrivals"        # the topic on which the engine reports arrivals (include/peerage.h)
 
 
 class Arrivals:
-    """Any event loop that watches the inbox may wait."""
+    """Wakes each sender when the messages up to its ticket have arrived.
+
+    A sender may wait on any event loop that watches the inbox.
+    """
 
     def __init__(self, node: _native.Node, inbox: _native.Inbox) -> None:
         self._node, self._is_closed = node, False

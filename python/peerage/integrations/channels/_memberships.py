@@ -1,4 +1,4 @@
-"""Which shared channels are in which groups. A sender looks them up, and sends to each.
+"""Tracks which shared channels are in which groups. A sender looks them up, and sends to each.
 
 Presence holds this, so a membership ends with the processes that announce it: those that have added the channel, and
 its readers.
@@ -48,7 +48,7 @@ class Memberships:
             self.end(*name)
 
     def holders(self, group: str, channel: str) -> dict[str, float]:
-        """The processes that announce it, each with the time of the last `group_add` that it knows of."""
+        """Return the processes that announce this membership, each with the time of its last known `group_add`."""
         found = (holder.about for holder in self._presence.holders(f"{group}!", channel))
         return {process: added for process, added in found if self._is_fresh(added)}
 
@@ -56,7 +56,7 @@ class Memberships:
         return [channel for channel in self._presence.keys(f"{group}!") if self.holders(group, channel)]
 
     def adopt(self, channel: str) -> None:
-        """Announce all groups of a channel."""
+        """Announce, in this process too, all memberships of a channel."""
         for group in self._presence.keys(f"!{channel}"):
             if holders := self.holders(group, channel):
                 self.announce(group, channel, max(holders.values()))

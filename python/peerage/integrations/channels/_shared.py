@@ -1,4 +1,7 @@
-"""Shared channels: several workers may read them, and each message goes to one. Presence says which processes read."""
+"""Implements shared channels: several workers may read one, and each message goes to one of them.
+
+Presence says which processes read a channel.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,7 @@ log = logging.getLogger("peerage")
 FORWARD_S = 0.5
 KEEP_UP_S = 0.1
 POLL_S = 0.002
-PATIENCE_S = 1.0        # how long a call waits for other processes; one of protocol 1 never answers
+PATIENCE_S = 1.0        # how long a call waits for other processes; a process of protocol 1 never answers
 
 
 class SharedChannels:
@@ -39,7 +42,7 @@ class SharedChannels:
         self.restart()
 
     def restart(self) -> None:
-        """Forget what this process has announced: a new node knows none of it."""
+        """Forget what this process has announced, because a new node knows none of it."""
         self._reading: dict[str, Here] = {}
         self._memberships = Memberships(self._readers, self._process, self._layer.group_expiry)
 
@@ -79,14 +82,17 @@ class SharedChannels:
             here._end()
 
     def _drop_empty(self, *channels: str) -> None:
-        """Nothing stays of a shared channel without messages: its name may come from outside."""
+        """Remove the mailboxes that have no message and no reader.
+
+        Names of channels may come from outside, so empty mailboxes must not pile up.
+        """
         for channel in channels:
             mailbox = self._layer.channels.get(channel)
             if mailbox is not None and not (len(mailbox) or mailbox.is_awaited):
                 del self._layer.channels[channel]
 
     def send(self, channel: str, content: bytes) -> None:
-        """Send it to a reader of a shared channel, or keep it until there is one."""
+        """Send a message to one reader of a shared channel, or keep the message until there is a reader."""
         with self._lock:
             here = self._layer.channels.get(channel)
             if here is not None and here.is_awaited:
@@ -100,13 +106,14 @@ class SharedChannels:
                     start_apart(threading.Thread(target=self._forward, name="peerage-channels", daemon=True))
 
     def _send_away(self, channel: str, content: bytes) -> bool:
+        """Send a message to a random reader of the channel, and return whether there was one."""
         readers = self._readers.keys(channel)
         if readers:
             self._layer._tell(random.choice(readers), "put", channel, content)
         return bool(readers)
 
     def _forward(self) -> None:
-        """Send what waits in this process, as soon as somebody reads its channel."""
+        """Send the messages that wait in this process, as soon as somebody reads their channel."""
         while self._unread:
             time.sleep(FORWARD_S)
             with self._lock:
@@ -130,7 +137,10 @@ class SharedChannels:
     # -- as members of groups ------------------------------------------------------------------
 
     async def group_add(self, group: str, channel: str) -> None:
-        """Waits until a reader announces the membership too: a script may end right after this call."""
+        """Add a shared channel to a group, and wait until a reader announces the membership too.
+
+        The wait is for a script, which may end right after this call.
+        """
         await self._layer._open_process()
         self.join(group, channel)
         readers = set(self._readers.keys(channel))
@@ -141,7 +151,7 @@ class SharedChannels:
             await asyncio.sleep(POLL_S)
 
     async def group_discard(self, group: str, channel: str) -> None:
-        """Waits until no process announces the membership."""
+        """Remove a shared channel from a group, and wait until no process announces the membership."""
         await self._layer._open_process()
         end = time.monotonic() + PATIENCE_S
         told: set[str] = set()
@@ -168,11 +178,14 @@ class SharedChannels:
             self._memberships.end(group, channel)
 
     def read_in_groups(self) -> set[str]:
-        """The channels that this process reads, and that are in a group."""
+        """Return the channels that this process reads, and that are in a group."""
         return {channel for _, channel in list(self._memberships.own) if channel in self._reading}
 
     def _keep_up(self) -> None:
-        """A sync view has no event loop between its calls, but must hear of a discard."""
+        """Deliver waiting messages and end expired memberships, on a thread, while there are memberships.
+
+        A sync view has no event loop between its calls, but must hear of a `group_discard`.
+        """
         while True:
             time.sleep(KEEP_UP_S)
             self._layer._catch_up()

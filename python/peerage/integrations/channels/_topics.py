@@ -1,4 +1,4 @@
-"""The subscriptions of a channel layer. They outlive event loops: each call of `async_to_sync` may have its own.
+"""Keeps the subscriptions of a channel layer across event loops, since each `async_to_sync` may have its own loop.
 
 The layer has an inbox of its own, and every loop that uses the layer watches it. While no loop runs, messages wait
 there. A thread would do too, but would cost each message a switch of threads. The inbox keeps the order
@@ -28,8 +28,10 @@ CATCH_UP_RUNS_MAX = 100     # a busy publisher must not hold up the caller for e
 
 
 class Topics:
-    """Belongs to one started node. Any thread may call it. `own` is the topic of this process, whose `miss` tells all
-    consumers."""
+    """The subscriptions of a channel layer on one started node. Any thread may call its methods.
+
+    `own` is the topic of this process, whose `miss` callback tells all consumers.
+    """
 
     def __init__(self, bus: Bus, own: str) -> None:
         self._bus, self._inboxes, self._own = bus, bus._node.inboxes, own
@@ -43,31 +45,31 @@ class Topics:
 
     @property
     def is_current(self) -> bool:
-        """False once the peer layer has started again."""
+        """Whether these subscriptions belong to the running node. False once the peer layer has restarted."""
         return self._inboxes is self._bus._node.inboxes
 
     def has_begun(self, topic: str) -> bool:
-        """Do all workers know of this subscription?"""
+        """Return whether all workers know of the subscription to this topic."""
         found = self._open.get(topic)
         return self.is_current and found is not None and found[1].done()
 
     def watch(self) -> None:
-        """Deliver on the running loop too."""
+        """Make the running event loop deliver incoming messages too."""
         loop = asyncio.get_running_loop()
         if loop not in self._loops:
             with self._lock:
                 self.catch_up()
-                self._loops = [*(one for one in self._loops if not one.is_closed()), loop]
+                self._loops = [*(known for known in self._loops if not known.is_closed()), loop]
             # The reader must not keep the context of whoever came first.
             contextvars.Context().run(loop.add_reader, self._inbox.fileno(), self._deliver)
 
     def catch_up(self) -> None:
-        """Deliver what waits, unless a loop does."""
+        """Deliver the waiting messages, unless a running event loop does that."""
         if not any(loop.is_running() for loop in self._loops):
             self.deliver_waiting()
 
     def deliver_waiting(self) -> None:
-        """Deliver now, so that a change of a group can't overtake an earlier message."""
+        """Deliver the waiting messages now, so that a change of a group can't overtake an earlier message."""
         with self._lock, contextlib.suppress(_native.ClosedError):
             for _ in range(CATCH_UP_RUNS_MAX):
                 if not self._inbox.wait(0):
@@ -75,7 +77,10 @@ class Topics:
                 self._inbox.run()
 
     def _deliver(self) -> None:
-        """A loss may concern more groups than one run takes. A consumer that ran in between would hear of it twice."""
+        """Deliver a batch of messages, and further batches while they report a loss.
+
+        A loss may concern more groups than one batch has. A consumer that ran in between would hear of it twice.
+        """
         with self._lock:
             for _ in range(CATCH_UP_RUNS_MAX):
                 self._has_heard_loss = False
@@ -84,7 +89,7 @@ class Topics:
                     return
 
     def subscribe(self, topic: str, receive: Callable[[Any], None], miss: Callable[[], None]) -> Future[None]:
-        """Subscribe, unless it has. The future is done when all workers know."""
+        """Subscribe to a topic, unless that is done already. Return a future that is done when all workers know."""
         with self._lock:
             if topic not in self._open:
                 begun: Future[None] = Future()
@@ -126,7 +131,7 @@ class Topics:
                 self.unsubscribe(topic)
             self.arrivals.close()
             for loop in self._loops:
-                with contextlib.suppress(RuntimeError):     # it is closed
+                with contextlib.suppress(RuntimeError):     # the loop is closed
                     loop.call_soon_threadsafe(loop.remove_reader, self._inbox.fileno())
             self._loops = []
 

@@ -1,7 +1,7 @@
-"""`cache_page(anonymous=True)`: who is anonymous, and what all others get.
+"""Implements `cache_page(anonymous=True)`, which shares a page among anonymous visitors only.
 
 A visitor is anonymous if they have no login, no session and no message. That is decided before the cache is asked. So
-the others never get the shared page, make nobody wait, and leave no mark on its URL.
+other visitors never get the shared page, make anonymous_class wait, and store nothing under its URL.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ READS = "GET", "HEAD"
 
 
 def for_anonymous(cached: Callable[..., Any], view: Callable[..., Any]) -> Callable[..., Any]:
-    """Anonymous visitors get `cached`, and all others `view`."""
+    """Return a view that calls `cached` for anonymous visitors, and `view` for all others."""
     name = name_of(view)
 
     @functools.wraps(view)
@@ -47,40 +47,54 @@ def for_anonymous(cached: Callable[..., Any], view: Callable[..., Any]) -> Calla
 
 
 def has_session(request: Any) -> bool:
-    """Also an empty one, since a cart may be filed under its key. This asks no database."""
+    """Return whether the visitor has a session, without a query.
+
+    A session without data counts too, because a cart may be stored under its key.
+    """
     session = getattr(request, "session", None)
     return session is not None and (not hasattr(session, "is_empty") or not session.is_empty() or session.modified)
 
 
-def is_stranger(request: Any, user: Any) -> bool:
-    """Would this visitor count as anonymous? Unlike `_is_anonymous`, it loads no user."""
-    return not has_credentials(request) and not has_session(request) and (is_pending(user) or _is_nobody(user))
+def looks_anonymous(request: Any, user: Any) -> bool:
+    """Return whether this visitor would count as anonymous. Unlike `_is_anonymous`, this loads no user."""
+    return not has_credentials(request) and not has_session(request) and (is_pending(user) or _is_anonymous_user(user))
 
 
 def _is_anonymous(request: Any) -> bool:
-    return (not has_credentials(request) and not has_session(request) and _is_nobody(getattr(request, "user", None))
+    return (not has_credentials(request) and not has_session(request)
+            and _is_anonymous_user(getattr(request, "user", None))
             and getattr(request, "auth", None) is None and not len(getattr(request, "_messages", ())))
 
 
 async def _ais_anonymous(request: Any) -> bool:
-    """Middleware may have set only one of `user` and `auser`. Only the attributes of `user` are watched."""
+    """Return whether the visitor of an async view is anonymous.
+
+    Middleware may have set only one of `user` and `auser`. Only the attributes of `user` are watched, so a different
+    `auser` must have none.
+    """
     if has_session(request) or not await sync_to_async(_is_anonymous)(request):
         return False
     other = unwrapped(await request.auser()) if hasattr(request, "auser") else None
     if other is None or other is unwrapped(getattr(request, "user", None)):
         return True
-    return _is_nobody(other) and not vars(other)
+    return _is_anonymous_user(other) and not vars(other)
 
 
-def _is_nobody(user: Any) -> bool:
-    """A subclass of AnonymousUser may stand for one guest. Its module can be imported only if its app is installed."""
+def _is_anonymous_user(user: Any) -> bool:
+    """Return whether the user is None or exactly an AnonymousUser; a subclass may stand for one person.
+
+    The class is taken from `sys.modules`, because its module can be imported only if its app is installed.
+    """
     user = unwrapped(user)
-    nobody = getattr(sys.modules.get("django.contrib.auth.models"), "AnonymousUser", None)
-    return user is None or (user.__class__ is nobody and issubclass(type(user), nobody))
+    anonymous_class = getattr(sys.modules.get("django.contrib.auth.models"), "AnonymousUser", None)
+    return user is None or (user.__class__ is anonymous_class and issubclass(type(user), anonymous_class))
 
 
 def marked(response: Any, is_private: bool = False, vary: Sequence[str] = ("Cookie",)) -> Any:
-    """For browsers and proxies. The stored page lacks this `Vary`, or each set of cookies would have its own."""
+    """Add `Vary`, and `private` if asked, to a response, for browsers and proxies.
+
+    The stored page lacks this `Vary`, or else each set of cookies would get a page of its own.
+    """
     if isinstance(response, HttpResponseBase):
         patch_vary_headers(response, tuple(vary))
         if is_private:
@@ -89,6 +103,7 @@ def marked(response: Any, is_private: bool = False, vary: Sequence[str] = ("Cook
 
 
 def _report_given_session(name: str, request: Any) -> None:
+    """Report it if middleware has created a session for a visitor who came without one."""
     if getattr(getattr(request, "session", None), "modified", False) and (
             settings.SESSION_COOKIE_NAME not in request.COOKIES):
         with contextlib.suppress(Error):

@@ -1,4 +1,4 @@
-"""Atomic sums of any numbers, which django-redis has and `Cache` lacks."""
+"""Adds any kind of number to a value atomically, as django-redis does. `Cache.incr` adds only integers."""
 
 from __future__ import annotations
 
@@ -15,17 +15,20 @@ BACKOFF_S = 0.005
 
 
 def is_native(delta: Any) -> bool:
-    """Can the key's owner add it?"""
+    """Return whether `Cache.incr` can add this delta, in one request to the key's owner."""
     return type(delta) is int and abs(delta) <= NUMBER_MAX
 
 
 def increment(cache: Cache, name: str, delta: Any, initial: int | None) -> Any:
-    """KeyError: there is neither a value nor an initial one."""
+    """Add `delta` to the key's value atomically, and return the sum.
+
+    Raise KeyError if there is no value and `initial` is None.
+    """
     if is_native(delta):
         try:
             return cache.incr(name, delta, initial=initial)
         except _native.NumberError:
-            pass        # it may be a float
+            pass        # the stored value may be a float
     _check_number("delta", delta)
     deadline = time.monotonic() + PATIENCE_S
     while (total := _compare_and_add(cache, name, delta, initial)) is None:
@@ -37,7 +40,7 @@ def increment(cache: Cache, name: str, delta: Any, initial: int | None) -> Any:
 
 
 def _compare_and_add(cache: Cache, name: str, delta: Any, initial: int | None) -> Any:
-    """The sum. None: somebody else was faster."""
+    """Try once to add `delta` by compare-and-set. Return the sum, or None if another write came first."""
     hit = cache.lookup(name)
     if hit is None:
         if initial is None:

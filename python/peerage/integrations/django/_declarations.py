@@ -1,4 +1,4 @@
-"""What a view and its site declare about their pages: `vary`, `ignore` and `anonymous`."""
+"""Holds what a view and its site declare about their pages: `vary`, `ignore` and `anonymous`."""
 
 from __future__ import annotations
 
@@ -20,16 +20,18 @@ from .._spelling import warn_of_misspelt
 Function = Callable[[Any], Any]
 Vary = Function | str | Iterable[Function | str]
 
-# Where servers and proxies put the client's address. "REMOTE_ADDR" in `ignore` stands for all of them.
+# The keys of META that hold the client's address. "REMOTE_ADDR" in `ignore` stands for all of them.
 ADDRESS = frozenset({"REMOTE_ADDR", "REMOTE_HOST", "REMOTE_PORT", "HTTP_X_FORWARDED_FOR", "HTTP_X_REAL_IP"})
 SETTINGS = "PEERAGE_PAGE_VARY", "PEERAGE_PAGE_IGNORE"
 
 
 class Declaration(NamedTuple):
+    """The checked options of `cache_page` that say what a page depends on, and who may share it."""
+
     vary: tuple[Function, ...] | None       # None: nothing is declared, so the safety net searches
     ignored: frozenset[str]
     is_anonymous: bool = False              # only visitors without a login, a session or a message ask the cache
-    is_client: bool = False                 # only clients that have passed the checks of REST framework do
+    is_client: bool = False                 # only clients that have passed REST framework's checks ask the cache
 
     @classmethod
     def of(cls, vary: Vary | None, ignore: Iterable[str], anonymous: bool = False) -> Declaration:
@@ -42,7 +44,7 @@ class Declaration(NamedTuple):
         if vary is None:
             return cls(None, ignored, anonymous)
         given = vary if isinstance(vary, Iterable) and not isinstance(vary, str) else [vary]
-        functions = tuple(import_string(one) if isinstance(one, str) else one for one in given)
+        functions = tuple(import_string(item) if isinstance(item, str) else item for item in given)
         for function in functions:
             checks.function("vary: functions of the request", function)
         return cls(functions, ignored, anonymous)
@@ -51,7 +53,10 @@ class Declaration(NamedTuple):
         return self._replace(is_anonymous=False, is_client=True)
 
     def with_site(self) -> Declaration:
-        """Both count: a view's `vary` must not mix the site's tenants."""
+        """Return this declaration merged with the site's settings.
+
+        Both count, because a view's `vary` must not mix the site's tenants.
+        """
         site = _of_site()
         if site.vary is None and not site.ignored:
             return self
@@ -59,16 +64,19 @@ class Declaration(NamedTuple):
         return Declaration(vary, site.ignored | self.ignored, self.is_anonymous, self.is_client)
 
     def results(self, request: Any) -> list[Any]:
-        return [async_to_sync(one)(request) if iscoroutinefunction(one) else one(request) for one in self.vary or ()]
+        """Call each function of `vary` with the request, and return the results."""
+        return [async_to_sync(function)(request) if iscoroutinefunction(function) else function(request) for function in self.vary or ()]
 
     async def aresults(self, request: Any) -> list[Any]:
-        return [await (one(request) if iscoroutinefunction(one) else _on_both_threads(one, request))
-                for one in self.vary or ()]
+        return [await (function(request) if iscoroutinefunction(function) else _on_both_threads(function, request))
+                for function in self.vary or ()]
 
 
 async def _on_both_threads(function: Function, request: Any) -> list[Any]:
-    """An async view sees the thread-locals of sync middleware on one thread, and its own on the other. It is enough if
-    the function works on one of them."""
+    """Call a sync function of `vary` on the thread of sync middleware and on the event loop's thread.
+
+    An async view sees thread-locals of both threads. Return the results of the calls that worked; one is enough.
+    """
     try:
         found = [await sync_to_async(function)(request)]
     except Exception:
@@ -80,6 +88,7 @@ async def _on_both_threads(function: Function, request: Any) -> list[Any]:
 
 @functools.cache
 def _of_site() -> Declaration:
+    """Return the declaration in the settings PEERAGE_PAGE_VARY and PEERAGE_PAGE_IGNORE."""
     vary, ignore = getattr(settings, "PEERAGE_PAGE_VARY", None), getattr(settings, "PEERAGE_PAGE_IGNORE", ())
     warn_of_misspelt("cache_page", [name for name in dir(settings) if name.startswith("PE")], SETTINGS)
     try:

@@ -1,4 +1,6 @@
-"""What Django adds to a definition: `KEY_PREFIX` and `VERSION` for all results, and a view's tags for its pages.
+"""Adds Django's part to the definition of a cached result, so that old results are not used after that part changes.
+
+The part is `KEY_PREFIX` and `VERSION` for all results, and a view's tags for its pages.
 
 A page's key does not tell its view, so the node's stamp covers only what all pages have in common. The view's part
 stands among the page's inputs, named like a header that no request has. Earlier releases take it for one.
@@ -27,12 +29,13 @@ from ..._config.environment import warn_once
 from ..._integration_api import define_pages, follow_settings
 from ...cache import Cache
 
-PAGES = b""     # how their raw keys begin: the cache has no others
+PAGES = b""     # the prefix of the pages' raw keys; it is empty because the cache has no other raw keys
 VIEW = "peerage-view:"
 LAZY = "<lazy>"
 
 
 def defined(cache: Cache) -> Cache:
+    """Make Django's settings part of this cache's definitions, and return the cache."""
     def on_change(setting: str, **_: Any) -> None:
         if setting in ("CACHES", "CACHE_MIDDLEWARE_ALIAS"):
             _are_settings_lazy.cache_clear()
@@ -67,7 +70,10 @@ def _unevaluated(name: str) -> Any:
 
 
 def _is_lazy(value: object) -> bool:
-    """Can reading it run the application's code? Only its type is asked: `isinstance` would evaluate a proxy."""
+    """Return whether reading the value can run the application's code.
+
+    Only its type is examined, because `isinstance` would evaluate a proxy.
+    """
     kind = type(value)
     return kind.__module__.partition(".")[0] not in sys.stdlib_module_names and not issubclass(kind, (dict, Enum))
 
@@ -107,9 +113,11 @@ def describe_tags(tags: Iterable[str]) -> list[str]:
 
 
 def view_definition(tags: Iterable[str], seconds: float, max_age: float | None = None) -> str:
+    """Return the name of the input that stands for a view's tags and lifetimes in its pages."""
     described = ascii([describe_tags(tags), seconds < math.inf, *([] if max_age is None else [int(max_age)])])
     return VIEW + hashlib.sha256(described.encode()).hexdigest()[:12]
 
 
 def is_of_other_view(inputs: Iterable[str], definition: str) -> bool:
+    """Return whether a page with these inputs was stored under another definition of its view."""
     return any(name.startswith(VIEW) and name != definition for name in inputs)

@@ -1,4 +1,4 @@
-"""The digest by which a page varies on a value. Keys show in logs, so they never hold the value itself."""
+"""Computes the digest by which a page varies on a value. Keys show in logs, so they never hold the value itself."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from ..._values.plain import DICTS
 from ..._values.variants import why_unknown
 from ...key_values import text
 
-# In place of a digest.
-OPAQUE = "?"                # nothing tells such objects apart. `public` says that they do not change the page
+# These markers are returned when a value has no digest.
+OPAQUE = "?"                # the object has no key. A `public` response declares that it does not change the page
 UNREAD = "!"                # the object has a value, but to read it would run the application's code, or cost too much
 
 SHORT_TEXT = 512
@@ -25,18 +25,19 @@ class _LazyError(Exception): ...
 
 @functools.lru_cache(maxsize=1024)
 def is_lazy(cls: Any) -> bool:
-    """A proxy answers for `__class__` with that of the object behind it."""
+    """Return whether instances of this class are lazy objects or proxies, which fake their `__class__`."""
     return issubclass(cls, Promise) or any("__class__" in vars(base) for base in cls.__mro__[:-1])
 
 
 def _identity(value: Any, evaluates: bool) -> Any:
+    """Replace rows, querysets and lazy objects in a value with plain values that identify them."""
     cls: Any = type(value)
     if cls in (str, int):
         return value
     if cls in DICTS:
-        return cls({name: _identity(one, evaluates) for name, one in value.items()})
+        return cls({name: _identity(item, evaluates) for name, item in value.items()})
     if cls in (list, tuple):
-        return cls(_identity(one, evaluates) for one in value)
+        return cls(_identity(item, evaluates) for item in value)
     if is_lazy(cls) and not evaluates:
         raise _LazyError
     if isinstance(value, Model) and value.pk is not None:
@@ -49,7 +50,10 @@ def _identity(value: Any, evaluates: bool) -> Any:
 
 
 def digest(value: Any, infers: bool = True, evaluates: bool = False) -> str:
-    """`evaluates`: the application has handed it over, so a lazy object in it may be evaluated."""
+    """Return the digest of a value, or OPAQUE or UNREAD if it has none.
+
+    With `evaluates`, lazy objects in the value are evaluated. That is for values that the application has handed over.
+    """
     try:
         written = text(_identity(value, evaluates), infers)
     except _LazyError:
@@ -60,7 +64,7 @@ def digest(value: Any, infers: bool = True, evaluates: bool = False) -> str:
 
 
 def named_digest(name: str, value: Any, infers: bool = True) -> str:
-    """`digest` of one input. Most are short texts that come again, so their digests are remembered."""
+    """Return the `digest` of one named input. Most inputs are short texts that recur, so theirs are memoized."""
     if type(value) is str and len(value) < SHORT_TEXT:
         return _of_text(name, value, infers)
     return digest({name: value}, infers)

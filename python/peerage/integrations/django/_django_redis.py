@@ -1,4 +1,7 @@
-"""The methods that django-redis adds to Django's cache, with its signatures and results. Their `client` is ignored."""
+"""Implements the methods that django-redis adds to Django's cache, with the same signatures and results.
+
+Their argument `client` is ignored.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +63,7 @@ class DjangoRedisMethods(BaseCache):
         return self._cache.delete_pattern(pattern) + (delete_pages(pattern, self.make_key) if self._has_pages else 0)
 
     def pttl(self, key: Any, version: int | None = None, client: Any = None) -> int | None:
-        """Milliseconds left. 0: there is no value. None: it does not expire."""
+        """Return the key's remaining lifetime in milliseconds: 0 if it has no value, None if it never expires."""
         hit = self._cache.lookup(self.make_and_validate_key(key, version))
         return 0 if hit is None else hit.ttl_ms
 
@@ -69,7 +72,7 @@ class DjangoRedisMethods(BaseCache):
         return None if left_ms is None else (left_ms + 500) // 1000
 
     def persist(self, key: Any, version: int | None = None, client: Any = None) -> bool:
-        """False if there is no value, or it had no expiry."""
+        """Remove the key's expiry. Return False if the key has no value, or had no expiry."""
         return self.pttl(key, version) is not None and self.touch(key, None, version)
 
     def expire(self, key: Any, timeout: Any, version: int | None = None, client: Any = None) -> bool:
@@ -87,7 +90,7 @@ class DjangoRedisMethods(BaseCache):
         return self.expire_at(key, when if isinstance(when, datetime) else when / 1000, version)
 
     def incr_version(self, key: Any, delta: int = 1, version: int | None = None, client: Any = None) -> int:
-        """Unlike Django's own, it keeps the expiry."""
+        """Move a value to another version, and return that version. Unlike in Django, the expiry is kept."""
         hit = self._cache.lookup(self.make_and_validate_key(key, version))
         if hit is None:
             raise ValueError(f"there is no key {key!r}; set it before you change its version")
@@ -100,7 +103,7 @@ class DjangoRedisMethods(BaseCache):
         self, key: Any, version: int | None = None, timeout: float | None = None, sleep: float = 0.1,
         blocking: bool = True, blocking_timeout: float | None = None, client: Any = None, thread_local: bool = True,
     ) -> Lock:  # fmt: skip
-        from ._lock import Lock  # it imports redis-py, which takes long
+        from ._lock import Lock  # imported late, because it imports redis-py, which is slow
 
         return Lock(self._cache, self.make_and_validate_key(key, version), timeout=timeout, blocking=blocking,
                     blocking_timeout=blocking_timeout, thread_local=thread_local)  # fmt: skip

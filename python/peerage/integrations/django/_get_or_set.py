@@ -1,4 +1,6 @@
-"""Django's `get_or_set`: every caller gets the value that ends up in the cache, so it can hold a token or a version.
+"""Implements Django's `get_or_set`.
+
+Every caller gets the value that ends up in the cache, so that value can be a token or a version.
 
 A function runs as a load, once for all workers. Where there is nothing to wait for, or waiting would deadlock, the
 first `add` wins. Neither replaces a value that exists but can't be unpickled since a deploy, so a `set` does.
@@ -21,7 +23,7 @@ from ...errors import log_too_big
 from ...loops import in_loop
 from ...terms import Loaded
 
-NOT_STORED = ClosedError, SynchronousOnlyOperation, UnreachableError        # the caller still has its own value
+NOT_STORED = ClosedError, SynchronousOnlyOperation, UnreachableError        # after these, the caller gets its own value
 
 
 def get_or_set(cache: Cache, name: str, default: Any, ttl: float | None) -> Any:
@@ -49,6 +51,8 @@ async def aget_or_set(cache: Cache, name: str, default: Any, ttl: float | None) 
 
 
 class _Default:
+    """The `default` argument of `get_or_set`. `is_work` says whether its value must be computed first."""
+
     def __init__(self, given: Any, ttl: float | None) -> None:
         self._given, self.ttl, self.has_run = given, ttl, False
         self.is_work = callable(given) or inspect.isawaitable(given) or isinstance(given, QuerySet)
@@ -71,7 +75,7 @@ def _fill(cache: Cache, name: str, default: _Default) -> Any:
         try:
             return _integration_api.fill(cache, name, default.load)
         except RecursiveLoadError:
-            if default.has_run:     # the cycle is further in
+            if default.has_run:     # the cycle is in a call that the function has made
                 raise
     _integration_api.terms(cache).usage.count(MISS)
     value = default.load().value

@@ -30,7 +30,10 @@ def without_query(view: Callable[..., Any], ignored: IgnoredQuery) -> Callable[.
 
 @contextlib.contextmanager
 def _hidden(request: Any, ignored: IgnoredQuery) -> Iterator[None]:
-    """Middleware has the parameters again afterwards, for its logs and redirects."""
+    """Remove the ignored parameters from the request during the `with` block.
+
+    They are restored afterwards, because middleware needs them for its logs and redirects.
+    """
     plain = getattr(request, "_request", request)       # REST framework wraps Django's
     with contextlib.ExitStack() as restore:
         def replace(holder: dict[str, Any], name: str, value: Any) -> None:
@@ -55,7 +58,10 @@ def _hidden(request: Any, ignored: IgnoredQuery) -> Iterator[None]:
 
 
 def _without(parsed: Any, ignored: IgnoredQuery) -> Any:
-    """Middleware may have changed it, so it is not parsed again."""
+    """Return a copy of `request.GET` without the ignored parameters.
+
+    The query is not parsed again, because middleware may have changed `request.GET`.
+    """
     kept = parsed.copy()
     for name in filter(ignored.matches, parsed):
         del kept[name]

@@ -1,7 +1,7 @@
-"""What a view gets beside its URL: headers, and what middleware or decorators have found out before it runs.
+"""Finds what a view reads beside its URL: headers, and what middleware or decorators have found out before it runs.
 
-A page varies on each input that its view has read. The name of such an input has a space, unlike that of a header in
-`Vary`, and its value is a digest.
+A page varies on each input that its view has read. The value of most inputs is a digest. _input_names.py describes
+their names.
 """
 
 from __future__ import annotations
@@ -30,9 +30,10 @@ from ._input_names import (
 )
 from ._noting import ALL, Headers, Meta, is_pending, noting_attributes, unwatched, unwrapped, write_back
 
-DATABASES = "databases"         # in the context of each request
-URLCONF = "request urlconf"     # with another one, the URL has another view
-# Set by Django and REST framework. They follow from the URL and the headers, or `Watch` looks after them.
+DATABASES = "databases"         # names the databases' addresses, which are part of each request's context
+URLCONF = "request urlconf"     # is an input of every page: under another URLconf, the URL has another view
+# The attributes that Django and REST framework set on a request. They are no inputs: they follow from the URL and the
+# headers, or `Watch` detects their use.
 OF_FRAMEWORKS = {
     "META", "COOKIES", "POST", "environ", "scope", "headers", "method", "path", "path_info", "script_name",
     "content_type", "content_params", "resolver_match", "session", "user", "auth", "csp_nonce",
@@ -41,11 +42,11 @@ OF_FRAMEWORKS = {
     "_acached_user", "_stream", "_read_started", "_body", "_post", "_files", "_upload_handlers", "_request", "_user",
     "_auth", "_authenticator", "_data", "_full_data", "_content_type", "_negotiator", "_csp_nonce", "_peerage_read",
 }  # fmt: skip
-# Django may have parsed these from a header before the view runs.
+# The attributes that Django may have parsed before the view runs, each with the header that it comes from.
 PARSED = {"accepted_types": "HTTP_ACCEPT", "accepted_types_by_precedence": "HTTP_ACCEPT",
           "content_type": "CONTENT_TYPE", "content_params": "CONTENT_TYPE"}
-KEPT_USER = {"_cached_user", "_acached_user"}       # by Django's middleware
-OF_VISITOR = "user", "_user", "auth", "_auth", "session"
+KEPT_USER = {"_cached_user", "_acached_user"}       # where Django's middleware keeps the loaded user
+OF_VISITOR = "user", "_user", "auth", "_auth", "session"        # the attributes of a request that identify its visitor
 OF_VIEWS = {"request", "_negotiator", "_peerage_read"}
 OF_SESSIONS = {
     "accessed", "modified", "serializer", "model", "_cache", "_session_cache", "_SessionBase__session_key",
@@ -53,21 +54,22 @@ OF_SESSIONS = {
 # The attributes that are no inputs, by their holder.
 NO_INPUTS = {"request": OF_FRAMEWORKS, "api": OF_FRAMEWORKS, "view": OF_VIEWS, "session": OF_SESSIONS,
              "user": {"_peerage_read"}}
+# The keys that every ASGI scope has. They are no inputs.
 OF_ASGI = {
     "type", "asgi", "http_version", "method", "scheme", "path", "raw_path", "query_string", "root_path", "server",
 }  # fmt: skip
-# What servers and Django put into META for each request. Names with a dot are theirs too.
+# The prefixes of the keys that servers and Django put into META for each request. Keys with a dot are theirs too.
 OF_SERVERS = (
     "SERVER_", "REQUEST_", "PATH_", "SCRIPT_", "CONTENT_LENGTH", "QUERY_STRING", "RAW_URI", "CSRF_", "HTTP_IF_",
     "UNIQUE_ID",
 )  # fmt: skip
 OF_TRACING = frozenset(f"HTTP_{name.upper().replace('-', '_')}" for name in TRACING)
-# What Django's own middleware and test client leave on each request.
+# The attributes that Django's own middleware and test client set on each request.
 FLAGS = {"csrf_processing_done", "_dont_enforce_csrf_checks", "LANGUAGE_CODE", "GET"}
 
 
 class Inputs:
-    """The inputs of one request. `call` runs its view."""
+    """Holds the inputs of one request, and records which of them the view reads. `call` runs that view."""
 
     def __init__(self, request: Any, call: functools.partial[Any], declared: Declaration) -> None:
         self._request, self._call, self._declared = request, call, declared
@@ -83,19 +85,19 @@ class Inputs:
         # All requests share an operation of Django Ninja.
         if view is not None and type(view).__module__.partition(".")[0] not in ("ninja", "ninja_extra"):
             self._hold("view", view)
-        self._of_nobody: list[Any] = []
+        self._anonymous_objects: list[Any] = []
         if declared.is_anonymous:       # what middleware has put on the AnonymousUser or the empty session is an input
             for name in "user", "session":
-                self._of_nobody += [lazy := getattr(request, name, None), unwrapped(lazy)]
-                self._hold(name, self._of_nobody[-1])
+                self._anonymous_objects += [lazy := getattr(request, name, None), unwrapped(lazy)]
+                self._hold(name, self._anonymous_objects[-1])
         self._before["meta"] = meta if type(meta := request.META) is dict else unwatched(meta)
         if isinstance(scope := own.get("scope"), dict):
             self._before["scope"] = scope if type(scope) is dict else unwatched(scope)
-        self._cookies: Any = None       # as they came, once the view runs
+        self._cookies: Any = None       # the cookies as they arrived; set by `keep`
         self._read: dict[str, set[str]] = {}
         self._module = getattr(method, "__module__", None) or ""
         self._lazy_user = user if is_pending(user := own.get("user")) else None
-        self._kept_session: Any = None      # if a thread-local has it too
+        self._kept_session: Any = None      # the session, if a thread-local refers to it too
         self._read_in_session: set[str] = set()
         self.context: list[tuple[str, str]] = []
         if self._infers:
@@ -108,7 +110,10 @@ class Inputs:
             self._holders[source], self._before[source] = holder, held
 
     def note_context(self) -> None:
-        """Add what the present thread sees. An async view needs that of its sync middleware too."""
+        """Add the thread-locals and context variables of the current thread to `context`.
+
+        An async view calls this a second time, on the thread of its sync middleware.
+        """
         addresses, variables = _page_context().variables(self._module)
         found = [(DATABASES, named_digest(DATABASES, addresses))]
         if variables or self.context:
@@ -116,12 +121,15 @@ class Inputs:
         self.context = found
 
     def _digests(self, variables: list[tuple[str, Any]]) -> Iterator[tuple[str, str]]:
-        """The request is watched, and so are its session and its lazy user."""
+        """Yield each variable's name and digest.
+
+        The request, its session and its lazy user are skipped, because reads of them are recorded anyway.
+        """
         session = getattr(self._plain, "session", None)
         for name, value in variables:
             if value is self._request or (value is self._lazy_user and is_pending(value)):
                 continue
-            if self._of_nobody and any(value is one for one in self._of_nobody):
+            if self._anonymous_objects and any(value is placeholder for placeholder in self._anonymous_objects):
                 continue
             if value is session and hasattr(type(session), "session_key"):
                 self._kept_session = session
@@ -132,7 +140,10 @@ class Inputs:
                 yield name, _page_context().tool_digest(name, value) or OPAQUE if found == OPAQUE else found
 
     def read_by_vary(self) -> set[str]:
-        """The inputs that the declared functions read. Their results stand for those that have no digest."""
+        """Return the inputs that the functions of `vary` read.
+
+        The functions' results replace those of these inputs that have no digest.
+        """
         inputs = Inputs(self._request, self._call, self._declared)
         inputs.keep()
         with contextlib.suppress(Exception), inputs.watched():
@@ -140,7 +151,7 @@ class Inputs:
         return set(inputs.names_read())
 
     def arguments(self) -> str:
-        """A digest of the arguments that do not come from the URL; empty if there are none."""
+        """Return a digest of the view's arguments that do not come from the URL, or "" if there are none."""
         args, kwargs = self._call.args[1:], self._call.keywords
         further = self._beside_url(args, kwargs) if args or kwargs else {}
         if not self._plain.path.endswith(self._plain.path_info):        # middleware has routed it elsewhere
@@ -151,8 +162,8 @@ class Inputs:
     def _beside_url(self, args: Any, kwargs: Mapping[str, Any]) -> dict[Any, Any]:
         match = self._plain.resolver_match
         of_path, named = (match.args, _of_url(match)) if match else ((), {})
-        further: dict[Any, Any] = {at: one for at, one in enumerate(args) if of_path[at : at + 1] != (one,)}
-        return further | {name: one for name, one in kwargs.items() if named.get(name, ...) is not one}
+        further: dict[Any, Any] = {at: argument for at, argument in enumerate(args) if of_path[at : at + 1] != (argument,)}
+        return further | {name: argument for name, argument in kwargs.items() if named.get(name, ...) is not argument}
 
     def values(self, names: Iterable[str]) -> dict[str, str | None]:
         """Return the values that the named inputs had before the view ran. An absent input has None."""
@@ -219,17 +230,18 @@ class Inputs:
     # -- what counts as an input, and what the view has read -------------------------------------
 
     def _is_absent(self, source: str, name: str) -> bool:
-        """REST framework may authenticate at the first look."""
+        """Return whether the request lacks this attribute. REST framework may authenticate at this first access."""
         return (getattr(self._request, name, None) if source == "api" else self._before.get(source, {}).get(name)) is None
 
     def _is_impersonal(self, source: str, name: str, value: Any) -> bool:
+        """Return whether an attribute's value is the same for all requests, so that no page varies on it."""
         cls: Any = type(value)
         if cls is FunctionType and not (value.__closure__ or value.__defaults__):
             return True
         if cls is MethodType and value.__self__ is self._holders.get(source):
             return True
         held = None if is_lazy(cls) else getattr(value, "__dict__", None)
-        if held and all(one is self._plain for one in held.values()):
+        if held and all(attribute is self._plain for attribute in held.values()):
             return True         # such as `request.htmx`, which asks the request each time
         if (source, name, cls) == ("view", "headers", dict) and "Allow" in value:     # REST framework's, for the response
             return True
@@ -239,31 +251,36 @@ class Inputs:
         return False
 
     def knows_visitor(self) -> bool:
+        """Return whether the visitor has a session, a login or a token."""
         session, user = getattr(self._request, "session", None), getattr(self._request, "user", None)
         return bool(getattr(session, "session_key", None) or getattr(session, "modified", False)
                     or getattr(user, "is_authenticated", user) or getattr(self._request, "auth", None))
 
     def has_read_visitor(self) -> bool:
-        """Has it read the user or the session under another name, such as the view's `self.user`?"""
+        """Return whether the view has read the user or the session under another name, such as `self.user`."""
         if KEPT_USER & self._before.get("request", {}).keys() & self._read.get("request", set()):
             return True
         if "session_key" in self._read_in_session or not (self._lazy_user is None or is_pending(self._lazy_user)):
             return True
         own = [self._before.get(source, {}).get(name) for source in ("request", "api") for name in OF_VISITOR]
         read = [self._before["view"].get(name) for name in self._read.get("view", ())]
-        return any(one is other is not None for one in read for other in own)
+        return any(value is other is not None for value in read for other in own)
 
     def has_read(self, inputs: set[str]) -> bool:
-        """Has the view read any of these, be they ignored or not?"""
+        """Return whether the view has read any of these inputs, even an ignored one."""
         return any(f"{source} {name}" in inputs for source, names in self._read.items() for name in names)
 
     def has_state(self) -> bool:
-        """Has the application's middleware left something that a view may read? Each language has its own pages."""
+        """Return whether the application's middleware has left something that a view may read.
+
+        The language does not count, because each language has its own pages.
+        """
         names = self._before.get("request", {}).keys() - FLAGS
         return any(name != DATABASES for name, _ in self.context) or any(
             self._is_input("request", name) and self._value(f"request {name}") for name in names)
 
     def names_read(self) -> list[str]:
+        """Return the sorted names of the inputs that the view has read."""
         if ALL in self._read.get("scope", ()):
             self._read["scope"].update(self._before["scope"])
         self._read["meta"].update(PARSED[name] for name in PARSED.keys() & self._read.get("request", ()))
@@ -285,7 +302,7 @@ class Inputs:
         return not is_code and not name.startswith("__") and name not in NO_INPUTS[source]
 
     def keep(self) -> None:
-        """Copy the inputs. Call it before the view runs, which may change them."""
+        """Copy the inputs. Call this method before the view runs, because the view may change them."""
         self._copy()
         self._read = {source: set() for source in self._before}
         self._cookies = self._plain.COOKIES
@@ -295,13 +312,13 @@ class Inputs:
 
     @contextlib.contextmanager
     def watched(self) -> Iterator[None]:
-        """Note what the block reads."""
+        """Record which inputs the `with` block reads."""
         plain = self._plain
         meta, headers, copy = plain.META, plain.headers, unwatched(plain.META)
         plain.META, plain.headers = Meta(copy, self._read["meta"]), Headers(copy, self._read["meta"])
         raw = {name: vars(plain)[name] for name in ("environ", "scope") if isinstance(vars(plain).get(name), dict)}
-        vars(plain).update({name: Meta(unwatched(one), self._read["scope"]) if name == "scope" else plain.META
-                            for name, one in raw.items()})
+        vars(plain).update({name: Meta(unwatched(mapping), self._read["scope"]) if name == "scope" else plain.META
+                            for name, mapping in raw.items()})
         try:
             with contextlib.ExitStack() as stack:
                 for source, holder in self._holders.items():
@@ -352,7 +369,7 @@ _READERS: dict[InputKind, Callable[[Inputs, InputName], str | None]] = {
 
 @functools.cache
 def _page_context() -> Any:
-    """A site that declares its pages never imports the safety net."""
+    """Import the safety net's search for thread-locals at first use, which a site with `vary` never needs."""
     from ..._safety_net import page_context
 
     return page_context
@@ -364,14 +381,18 @@ def _digest_of_context(context: tuple[tuple[str, str], ...]) -> str:
 
 
 def _of_url(match: Any) -> dict[str, Any]:
-    """Middleware changes `match.kwargs` in `process_view`. `captured_kwargs` lacks those from before an `include`."""
+    """Return the view's keyword arguments that come from the URL.
+
+    Neither source is enough alone: middleware changes `match.kwargs` in `process_view`, and `captured_kwargs` lacks the
+    arguments from before an `include`.
+    """
     route = match.route or ""
     routed = {name: value for name, value in match.kwargs.items() if f"<{name}>" in route or f":{name}>" in route}
     return routed | (match.captured_kwargs or {}) | (match.extra_kwargs or {})
 
 
 def headers_among(names: Iterable[str]) -> list[str]:
-    """The request headers among these inputs that a proxy must know of."""
+    """Return the request headers among these inputs that the response's `Vary` must name for proxies."""
     prefix = "meta HTTP_"
     names = {f"{prefix}COOKIE" if name.startswith("cookie ") else name.replace("meta CONTENT_", f"{prefix}CONTENT_")
              for name in names}
@@ -380,7 +401,7 @@ def headers_among(names: Iterable[str]) -> list[str]:
 
 
 def without_address(names: Iterable[str]) -> list[str]:
-    """These inputs, for a page that says that it is the same for all clients."""
+    """Return these inputs without the client's address, for a page that declares itself `public`."""
     dropped = {SCOPE_CLIENT, *(f"meta {name}" for name in ADDRESS)}
     whole = ALL_META, SCOPE_HEADERS
     return [ALL_BUT_ADDRESS if name in whole else name for name in names if name not in dropped]

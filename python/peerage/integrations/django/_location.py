@@ -12,8 +12,8 @@ from ..._config.environment import warn_once
 from ..._config.location import without_password
 from .._spelling import nearest, warn_of_misspelt
 
-EMPTY: tuple[Any, ...] = None, "", (), [], {}       # such an option asks for nothing
-OF_DJANGO = {"MAX_ENTRIES", "CULL_FREQUENCY"}       # PEER_CACHE_BYTES bounds the memory
+EMPTY: tuple[Any, ...] = None, "", (), [], {}       # an option with such a value has no effect
+OF_DJANGO = {"MAX_ENTRIES", "CULL_FREQUENCY"}       # accepted silently: PEER_CACHE_BYTES bounds the memory instead
 OF_DJANGO_LOWER = {"timeout", "max_entries", "cull_frequency"}      # Django also reads these keys, beside OPTIONS
 # The keys of an entry in CACHES.
 OF_ENTRY = "BACKEND", "LOCATION", "OPTIONS", "TIMEOUT", "KEY_PREFIX", "KEY_FUNCTION", "REVERSE_KEY_FUNCTION", "VERSION"
@@ -40,7 +40,7 @@ def cache_name(location: Any, entry: Mapping[str, Any]) -> str:
     options = entry.get("OPTIONS", {})
     warn_of_misspelt("an entry of CACHES", [name for name in entry if name not in OF_DJANGO_LOWER], OF_ENTRY)
     _check_options(options, has_server="://" in location)
-    database = f"?db={options['db']}" if "db" in options else ""        # of Django's own Redis backend
+    database = f"?db={options['db']}" if "db" in options else ""        # an option of Django's Redis backend
     return f"django.{without_password(location)}{database}" if location else "django"
 
 

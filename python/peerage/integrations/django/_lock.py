@@ -1,4 +1,4 @@
-"""`cache.lock(...)`: the interface of redis-py's Lock, on a lease.
+"""Implements `cache.lock(...)`, with the interface of redis-py's Lock, on top of a lease.
 
 The lease alone decides who holds the lock. A marker under the lock's key only shows it to `has_key`, `ttl` and `keys`.
 """
@@ -40,6 +40,8 @@ RELEASE_S = 1.0         # the longest wait for the arbiter to confirm a release
 
 
 class Grant(NamedTuple):
+    """One acquisition of a lock: the claim on its lease, and the marker that is stored under its key."""
+
     keeper: Keeper
     claim: Claim
     marker: bytes
@@ -48,7 +50,10 @@ class Grant(NamedTuple):
         return self.keeper.holds(self.claim) and boot_time() < self.claim.ends_at
 
     def end(self) -> None:
-        """Wait for the arbiter, or another worker's next attempt could still find the lock taken."""
+        """Release the lease, and wait for the arbiter's confirmation.
+
+        Without the wait, another worker's next attempt could still find the lock taken.
+        """
         self.keeper.end(self.claim)
         deadline = boot_time() + RELEASE_S
         while self.keeper.is_releasing(self.claim) and boot_time() < deadline:
@@ -56,6 +61,8 @@ class Grant(NamedTuple):
 
 
 class Lock:
+    """A lock that all workers share, with the methods of redis-py's Lock."""
+
     def __init__(
         self, cache: Cache, name: str, *, timeout: float | None, blocking: bool, blocking_timeout: float | None,
         thread_local: bool,
@@ -77,7 +84,7 @@ class Lock:
         self, sleep: float | None = None, blocking: bool | None = None, blocking_timeout: float | None = None,
         token: str | bytes | None = None,
     ) -> bool:  # fmt: skip
-        """`sleep` and `token` have no effect: the lease has its own."""
+        """Take the lock, and return whether that succeeded. `sleep` and `token` are accepted but have no effect."""
         waits = self.blocking if blocking is None else blocking
         limit = self.blocking_timeout if blocking_timeout is None else blocking_timeout
         if grant := self._acquire(limit if waits else 0):
@@ -128,7 +135,7 @@ class Lock:
         self._check(grant)
         left = 0 if replace_ttl else grant.claim.ends_at - boot_time()
         self._expire_in(grant, left + checks.duration("additional_time", additional_time))
-        self._check(grant)      # it may have expired in between
+        self._check(grant)      # the lock may have expired in between
         return True
 
     def reacquire(self) -> bool:
@@ -155,7 +162,7 @@ class Lock:
             raise LockNotOwnedError(f"the lock {self.name!r} is lost: {grant.claim.reason or 'its timeout has passed'}")
 
     def _marker(self) -> bytes | None:
-        """None: the application keeps a value of its own under the key."""
+        """Return the marker under the lock's key, or None if the application keeps a value of its own there."""
         found = self._cache.get(self.name, MARKER)
         return found if isinstance(found, bytes) and found.startswith(MARKER) else None
 

@@ -1,4 +1,4 @@
-"""Stand-ins for the parts of a request, which add each name that is read to a set."""
+"""Replaces the parts of a request with proxies that record, in a set, each name that a view reads."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ from django.utils.functional import LazyObject, SimpleLazyObject, empty
 
 from ..._values.modules import is_of_application
 
-ALL = "*"       # in place of a name: whoever lists them may also miss one
+ALL = "*"       # is recorded when a view lists all names, because its page may then depend on any, even an absent one
 
 
 def unwatched(meta: Any) -> dict[str, Any]:
-    """A copy, which an outer `cache_page` does not take for a read."""
+    """Return a plain copy of a dict, without recording a read for an outer `cache_page`."""
     return dict(dict.items(meta)) if type(meta) is Meta else dict(meta)
 
 
 def unwrapped(value: Any) -> Any:
-    """The object behind a lazy one, which this evaluates."""
+    """Evaluate a lazy object, and return the object behind it."""
     while issubclass(type(value), LazyObject):
         if value._wrapped is empty:
             value._setup()
@@ -31,7 +31,7 @@ def unwrapped(value: Any) -> Any:
 
 
 def is_pending(value: Any) -> bool:
-    """Is it a lazy object that nobody has evaluated yet?"""
+    """Return whether the value is a lazy object that nobody has evaluated yet."""
     return type(value) is SimpleLazyObject and vars(value)["_wrapped"] is empty
 
 
@@ -52,7 +52,7 @@ def _reading_one(method: Any) -> Any:
 
 
 class WatchedDict(dict[str, Any]):
-    """Every method whose result depends on the contents calls `_note` or `_note_all`."""
+    """A dict that reports reads: each method whose result depends on the contents calls `_note` or `_note_all`."""
 
     def _note(self, name: Any) -> None:
         raise NotImplementedError
@@ -70,6 +70,8 @@ class WatchedDict(dict[str, Any]):
 
 
 class Meta(WatchedDict):
+    """Replaces `request.META` or the ASGI scope, and adds each key that is read to the set `read`."""
+
     def __init__(self, meta: Mapping[str, Any], read: set[str]) -> None:
         super().__init__(meta)
         self._read = read
@@ -81,11 +83,13 @@ class Meta(WatchedDict):
         self._read.add(ALL)
 
     def __bool__(self) -> bool:
-        """No request has an empty one, so this says nothing about it."""
+        """Test for emptiness without recording a read, because no request has an empty META."""
         return dict.__len__(self) > 0
 
 
 class Headers(HttpHeaders):
+    """Replaces `request.headers`, and adds the META key of each header that is read to the set `read`."""
+
     def __init__(self, meta: Mapping[str, Any], read: set[str]) -> None:
         super().__init__(meta)
         self._read = read
@@ -105,7 +109,7 @@ class Headers(HttpHeaders):
 
 
 def write_back(watched: dict[str, Any], before: dict[str, Any], own: dict[str, Any]) -> None:
-    """Give the request's own dict the changes of its stand-in."""
+    """Copy into the request's own dict the changes that the view has made to its proxy."""
     after = unwatched(watched)
     own.update(after)
     for name in before.keys() - after.keys():
@@ -114,7 +118,11 @@ def write_back(watched: dict[str, Any], before: dict[str, Any], own: dict[str, A
 
 @contextlib.contextmanager
 def noting_attributes(holder: Any, read: set[str], is_strict: bool = False) -> Iterator[None]:
-    """`is_strict`: if reads can't be noted, those of attributes that only another visitor's holder has count too."""
+    """Add to `read` the name of each attribute of `holder` that the `with` block reads.
+
+    If the holder's class can't be subclassed safely, all its attributes count as read. With `is_strict`, so do
+    attributes that only another visitor's holder has.
+    """
     cls: type = type(holder)
     if type(cls) is not type or any("__init_subclass__" in vars(base) for base in cls.__mro__[:-1]):
         read.update(vars(holder))       # a subclass might be refused or registered, so all count as read
@@ -135,6 +143,7 @@ def noting_attributes(holder: Any, read: set[str], is_strict: bool = False) -> I
 
 @functools.lru_cache(maxsize=1024)
 def _noting_class(cls: Any) -> Any:
+    """Return a subclass of `cls` that records reads of attributes, and passes for `cls`."""
     def read(holder: Any, name: str) -> Any:
         if (names := object.__getattribute__(holder, "__dict__").get("_peerage_read")) is not None:
             # Django's own code uses `__dict__` for cached properties.

@@ -1,6 +1,6 @@
-"""Watches one run of a view, and finds all that keeps its page from being stored, or else what the page varies on.
+"""Watches one run of a view, and finds the obstacles to storing its page, or else the inputs that the page varies on.
 
-The log names all obstacles at once, because each cure costs the developer a restart. It advises an option only if this
+The log names all obstacles at once, because each fix costs the developer a restart. It advises an option only if this
 very request would have been helped by it.
 """
 
@@ -16,7 +16,7 @@ from django.utils.cache import get_max_age, has_vary_header
 
 from ... import _integration_api
 from ..._native import Error, encode
-from ._anonymous import has_session, is_stranger
+from ._anonymous import has_session, looks_anonymous
 from ._declarations import Declaration
 from ._digests import OPAQUE, UNREAD
 from ._freshness import proxies_only_s
@@ -40,8 +40,11 @@ TO_VISITOR = {f"{kind} {name}" for kind in ("request", "api") for name in ("user
 
 
 class Inspection:
-    """Make it before the view runs. `is_survey`: the page will not be stored anyway, so the view must get the very user
-    and session that it would get without a cache."""
+    """Observes one run of a view, and decides whether its page may be shared. Create it before the view runs.
+
+    `is_survey` says that the page will not be stored anyway. The view then gets the very user and session that it would
+    get without a cache, and no proxies.
+    """
 
     def __init__(
         self, request: Any, run: functools.partial[Any], declared: Declaration, inputs: Inputs, is_survey: bool = False
@@ -61,19 +64,22 @@ class Inspection:
             yield
 
     def note_reads(self, response: Any) -> None:
-        """Call it when the view has answered."""
+        """Collect the inputs that the view has read in `names_read`. Call this method after the view has returned."""
         self.names_read = self._inputs.names_read() + self._watch.missed_cookies()
         self._inputs.report_to_outer(self.names_read)
         if self._says_public(response):
             self.names_read = without_address(self.names_read)
 
     def obstacles(self, response: Any) -> list[Obstacle]:
-        """If there are none, `varies` has the page's inputs and their values."""
+        """Return all reasons not to store this response.
+
+        If there are none, `varies` then has the page's inputs and their values.
+        """
         names = sorted({name.strip().lower() for name in response.get("Vary", "").split(",")} - {""})
         if is_behind_checks(self._request) and not hasattr(response, "accepted_renderer"):
             names.append("accept")      # its view adds this to `Vary` later
         body = response.content if _has_body(response) else b""
-        of_visitor = self._of_visitor(response, names)      # first, since what follows may look at the user
+        of_visitor = self._of_visitor(response, names)      # first, since the checks below may read the user
         found = [*_of_response(response), *self._watch.personal_parts(response, body)]
         read = self._inputs.values(self.names_read)
         found += self._drop_keyless(read, (UNREAD,) if self._says_public(response) else (UNREAD, OPAQUE))
@@ -87,13 +93,19 @@ class Inspection:
         return found
 
     def _says_public(self, response: Any) -> bool:
-        """`public` excuses inputs without a key. Not for clients, since such an object may hold the user."""
+        """Return whether the response is `public`, which allows inputs that have no key.
+
+        That never holds for API clients, because such an input may hold the user.
+        """
         return not self._declared.is_client and "public" in response.get("Cache-Control", "").lower()
 
-    # -- who asks --------------------------------------------------------------------------------
+    # -- the visitor -----------------------------------------------------------------------------
 
     def _of_visitor(self, response: Any, names: list[str]) -> list[Obstacle]:
-        """It adds to `names`, the inputs, if only strangers may share the page."""
+        """Return the obstacles that come from the view's use of the user, the session or credentials.
+
+        If only anonymous visitors may share the page, this adds VISITOR to `names`, the page's inputs.
+        """
         has_looked = self._watch.has_looked or self._inputs.has_read_visitor() or (
             not self._watch.wraps and self._inputs.has_read(TO_VISITOR))
         if self._declared.is_client:
@@ -108,12 +120,12 @@ class Inspection:
             return [WRITES_SESSION] * has_session(self._request) + [CALLS_AUSER] * self._calls_auser()
         if not has_looked and not self._watch.has_middleware_looked:
             return []
-        # REST framework asks for the user of every request. Strangers still share their pages.
+        # REST framework asks for the user of every request. Anonymous visitors still share their pages.
         is_api = is_behind_checks(self._request) or hasattr(response, "accepted_renderer") or hasattr(self._view, "cls")
         if is_api and not self._inputs.knows_visitor():
             names.append(VISITOR)
             return []
-        return self._of_look(has_looked, may_be_anonymous=not is_api and is_stranger(self._request, self._user))
+        return self._of_look(has_looked, may_be_anonymous=not is_api and looks_anonymous(self._request, self._user))
 
     def _of_authentication(self, has_looked: bool) -> Obstacle:
         if not is_behind_checks(self._request):
@@ -121,16 +133,17 @@ class Inspection:
                             "Put cache_page behind the checks, in REST framework on the method")
         if has_looked or self._inputs.has_read(IDENTITY):
             return READS_CLIENT
-        cure = "Pass tokens=True" if is_client(self._request) else CACHE_DATA
-        return Obstacle("the view has an authentication of its own", cure)
+        fix = "Pass tokens=True" if is_client(self._request) else CACHE_DATA
+        return Obstacle("the view has an authentication of its own", fix)
 
     def _of_look(self, has_looked: bool, may_be_anonymous: bool) -> list[Obstacle]:
+        """Return the obstacles for a request in which the view or middleware has read the user or the session."""
         if not has_looked:
             return self._of_middleware(may_be_anonymous)
-        if may_be_anonymous:        # that also excuses what middleware reads
-            cure = ("Pass anonymous=True to share the page among visitors who have neither, or serve the personal part "
+        if may_be_anonymous:        # anonymous=True also covers what middleware reads
+            fix = ("Pass anonymous=True to share the page among visitors who have neither, or serve the personal part "
                     "by another request")
-            return [Obstacle(READS_VISITOR, cure)] + [CALLS_AUSER] * self._calls_auser()
+            return [Obstacle(READS_VISITOR, fix)] + [CALLS_AUSER] * self._calls_auser()
         if self._had_written:
             own = Obstacle(f"{READS_VISITOR}, and middleware has written to the session",
                            "Let it write only when there is something to keep, or serve the personal part by "
@@ -160,11 +173,12 @@ class Inspection:
         if not (names := [name for name in lacking if name not in covered]):
             return []
         attributes = list(dict.fromkeys(parse_name(name).attribute for name in names))
-        cure = f"Let cache_page(vary=...) return what counts of it, or pass ignore={attributes!r} if nothing does"
-        return [Obstacle(f"they depend on {named([name])}, {_lack(lacking[name])}", cure) for name in names]
+        fix = f"Let cache_page(vary=...) return what counts of it, or pass ignore={attributes!r} if nothing does"
+        return [Obstacle(f"they depend on {named([name])}, {_lack(lacking[name])}", fix) for name in names]
 
 
 def _lack(value: str | None) -> str:
+    """Return the clause of a log line that says why an input has no digest."""
     return "which has no __cache_key__()" if value == OPAQUE else "which is lazy or can't be read"
 
 
@@ -173,7 +187,7 @@ def _has_body(response: Any) -> bool:
 
 
 def _of_response(response: Any) -> Iterator[Obstacle]:
-    """What the response itself says against sharing it."""
+    """Yield the obstacles that the response itself shows, such as a cookie or `Cache-Control: private`."""
     control = response.get("Cache-Control", "").lower()
     if response.streaming:
         yield Obstacle("the response is a stream", "Return an HttpResponse")

@@ -1,5 +1,8 @@
-"""The locks that this process holds. As in Redis, the key's expiry is the lock's. Deleting the key releases one that
-was taken by `acquire()`, outside of a `with`: test suites rely on `cache.clear()` for that."""
+"""Tracks the locks that this process holds, so that changes of their keys affect them as in Redis.
+
+The key's expiry is the lock's. Deleting the key releases a lock that was taken by `acquire()`, outside of a `with`:
+test suites rely on `cache.clear()` for that.
+"""
 
 from __future__ import annotations
 
@@ -15,10 +18,13 @@ from ...leases.keeper import Claim, Keeper
 
 
 class OpenLocks:
-    """Of one cache. The references are weak, because many locks are left to expire."""
+    """The locks of one cache that this process holds.
+
+    The references are weak, because many locks are left to expire.
+    """
 
     def __init__(self) -> None:
-        self.held: WeakValueDictionary[str, Claim] = WeakValueDictionary()      # also by a `with`
+        self.held: WeakValueDictionary[str, Claim] = WeakValueDictionary()      # also those held by a `with`
         self._claims: WeakValueDictionary[str, Claim] = WeakValueDictionary()
         self._origins: WeakKeyDictionary[Claim, tuple[str, Keeper]] = WeakKeyDictionary()
 

@@ -1,4 +1,7 @@
-"""`delete_pattern` for the pages of `cache_page`. They match by the keys that Django's own decorator gives them."""
+"""Implements `delete_pattern` for the pages of `cache_page`.
+
+A page matches by the keys that Django's own decorator would give it.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ _PREFIX_AND_URL = re.compile(r"(.*?)(https?://\S*)", re.DOTALL)
 
 
 def delete_pages(pattern: str, make_key: Callable[[str], str]) -> int:
-    """`pattern` is one of whole keys, as `make_key` makes them. Returns the number of entries."""
+    """Delete the pages that match a pattern of whole keys, as `make_key` makes them. Return their number."""
     glob = Glob(pattern)
     start = make_key(f"{START}\0").partition("\0")[0].encode()
     if not (start.startswith(glob.prefix) or glob.prefix.startswith(start)):
@@ -30,8 +33,11 @@ def delete_pages(pattern: str, make_key: Callable[[str], str]) -> int:
 
 
 def _names(prefix: str, url: str, pattern: str) -> tuple[str, str]:
-    """The hash of the URL counts only if the pattern has it, or `*42*` would delete pages at random. The parts after it
-    stay empty: the hash of the headers, the language and the time zone."""
+    """Return the two keys under which Django's own decorator would store this page and its list of headers.
+
+    The hash of the URL is included only if the pattern has it, or else `*42*` would delete pages at random. The parts
+    after it stay empty: the hash of the headers, the language and the time zone.
+    """
     hashed = hashlib.md5(url.encode(), usedforsecurity=False).hexdigest()
     end = f"{hashed if hashed in pattern else ''}..."
     return f"{START}cache_page.{prefix}.GET.{end}", f"{START}cache_header.{prefix}.{end}"

@@ -1,4 +1,4 @@
-"""Says why the pages of a view are not stored, or not hit."""
+"""Logs why the pages of a view are not stored, or not hit."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ NAMES = {ALL_META: "all of request.META", ALL_BUT_ADDRESS: "all of request.META"
 
 
 class Obstacle(NamedTuple):
-    """Why a page is not stored, and what would help."""
+    """A reason why a page is not stored, and the change that would fix it."""
 
     reason: str
-    cure: str
+    fix: str
 
 
 def name_of(view: Callable[..., Any]) -> str:
-    """As its author would call it. `as_view`, `method_decorator` and Django Ninja wrap it."""
+    """Return the dotted name of a view, without the wrappers of `as_view`, `method_decorator` and Django Ninja."""
     method = getattr(view, "func", view)
     holder = getattr(method, "__self__", None)
     named: Any = getattr(holder, "view_func", None) or (method if holder is None else type(holder))
@@ -38,12 +38,12 @@ def name_of(view: Callable[..., Any]) -> str:
 
 
 class Reports:
-    """Of one request."""
+    """Reports what happened to one request of a view, and logs a line if its pages are not stored or not hit."""
 
     url = ""
 
     def __init__(self, name: str) -> None:
-        """SettingError if the settings of peerage are wrong."""
+        """Begin the reports for the view `name`. Raise SettingError if the settings of peerage are wrong."""
         self.name = name
         self._uncached = _integration_api.uncached(results())
 
@@ -51,11 +51,11 @@ class Reports:
         self._uncached.report(self.name, line, results().key(self.url).channel if self.url else b"")
 
     def unstored(self, obstacles: Iterable[Obstacle]) -> None:
-        """Name them in one line. Those with the same cure stand together."""
-        by_cure: dict[str, list[str]] = {}
-        for reason, cure in dict.fromkeys(obstacles):
-            by_cure.setdefault(cure, []).append(reason)
-        parts = [f"{'; '.join(reasons)}. {cure}" for cure, reasons in by_cure.items()]
+        """Log all obstacles in one line, grouped by their fix."""
+        by_fix: dict[str, list[str]] = {}
+        for reason, fix in dict.fromkeys(obstacles):
+            by_fix.setdefault(fix, []).append(reason)
+        parts = [f"{'; '.join(reasons)}. {fix}" for fix, reasons in by_fix.items()]
         if len(parts) > 1:
             parts = [f"({number}) {part}." for number, part in enumerate(parts, 1)]
         self._report(f"cache_page does not store the pages of {self.name}: {' '.join(parts)}")
@@ -64,19 +64,26 @@ class Reports:
         self._uncached.note_hit(self.name, self.url)
 
     def refused(self, status: int) -> None:
-        """A 404 is normal, unless the view never has another answer."""
+        """Count a response that its status keeps from being stored, and log a streak of them.
+
+        Error statuses such as 404 are normal, and are not counted.
+        """
         if status < 400 and self._uncached.count_unhit(self.name, self.url) >= STREAK:
             self.unstored([Obstacle(f"the view answers {status}, and only a 200 is stored", CACHE_DATA)])
 
     def gave_session(self) -> None:
-        """Middleware has, to a visitor who came without one."""
+        """Count a new visitor to whom middleware has given a session, and log a streak of them."""
         if self._uncached.count_unhit(self.name) >= STREAK:
             self.unstored([Obstacle("middleware writes to the session of each new visitor, so nobody is anonymous",
                                     "Let it write only when there is something to keep")])
 
-    def stored(self, misfit: list[str], context: list[tuple[str, str]]) -> None:
-        """`misfit`: the inputs for which the URL got another page. `context`: the digests of its thread-locals."""
-        if not misfit:
+    def stored(self, mismatched: list[str], context: list[tuple[str, str]]) -> None:
+        """Count a stored page, and log the probable cause after a streak of pages without a hit.
+
+        `mismatched` names the inputs in which the request differed from the URL's stored page. `context` has the
+        digests of the request's thread-locals.
+        """
+        if not mismatched:
             if self._uncached.count_unhit(self.name, self.url) >= STREAK:
                 self._report(f"cache_page keeps storing pages of {self.name} that nobody hits: vary or an argument "
                              "differs for each request, or they expire first. Check both, and the timeout")
@@ -87,16 +94,16 @@ class Reports:
         last.update(context)
         if max(self._uncached.count_unhit(self.name), self._uncached.count_unhit(self.name, self.url)) < STREAK:
             return
-        if CONTEXT in misfit:
+        if CONTEXT in mismatched:
             what = f"thread-locals or context variables ({', '.join(changed)})"
-            cure = DECLARE
+            fix = DECLARE
         else:
-            what, cure = named(misfit), _cure(parse_name(misfit[0]))
-        self._report(f"cache_page keeps storing pages of {self.name} that nobody hits: they vary on {what}. {cure}")
+            what, fix = named(mismatched), _fix_for(parse_name(mismatched[0]))
+        self._report(f"cache_page keeps storing pages of {self.name} that nobody hits: they vary on {what}. {fix}")
 
 
 def named(inputs: list[str]) -> str:
-    """These inputs, as a developer would call them."""
+    """Return the names of these inputs as a developer would write them, such as `request.META['HTTP_HOST']`."""
     return ", ".join(NAMES.get(name) or _named(parse_name(name)) for name in inputs)
 
 
@@ -108,7 +115,8 @@ def _named(name: InputName) -> str:
     return f"{'request' if name.source == 'api' else name.source}.{name.attribute}"
 
 
-def _cure(first: InputName) -> str:
+def _fix_for(first: InputName) -> str:
+    """Return the advice for pages that nobody hits because they vary on this input."""
     if first.kind is InputKind.HEADER:
         return "Remove it from the response's Vary"
     if first.kind in (InputKind.WHOLE_SOURCE, InputKind.META_WITHOUT_ADDRESS):
@@ -119,4 +127,5 @@ def _cure(first: InputName) -> str:
 
 @functools.lru_cache(maxsize=1024)
 def _last_context(view: str) -> set[tuple[str, str]]:
+    """Return the mutable set that holds the thread-locals' digests of this view's last stored page."""
     return set()

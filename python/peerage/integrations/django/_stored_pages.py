@@ -1,4 +1,4 @@
-"""A page as it is stored, and the response that is made of it."""
+"""Defines the stored form of a page, and converts between it and a response."""
 
 from __future__ import annotations
 
@@ -8,14 +8,16 @@ from typing import Any, NamedTuple
 
 from django.http import HttpResponse
 
-# Pages vary on this header, which nobody sends. That tells them from those of the first releases, which stored some
-# personal pages, in a form that those releases can read.
+# Pages vary on this header, which nobody sends. It tells them from the pages of the first releases, which stored some
+# personal ones, in a form that those releases can read.
 CHECKED = "peerage-page-2"
-# In `varies`, since older releases read six fields. No request has this input, so they render such a page themselves.
+# The key in `varies` that holds the response's attributes, since older releases read only six fields. No request has
+# this input, so those releases render such a page themselves.
 ATTRIBUTES = "response attributes"
-# In the `varies` of a signpost. No request has this input, so in all releases each goes on to a key of its own.
+# The key in `varies` that marks a signpost: an entry that only lists what the pages of its URL vary on. No request has
+# this input, so in all releases each request goes on to the key of its own variant.
 SIGNPOST = "page signpost"
-# The other fields of a page say what these do.
+# The attributes of a response that are not stored as attributes, because the fields of `Page` cover them.
 OF_RESPONSES = {
     "headers", "cookies", "closed", "status_code", "text", "_container", "_charset", "_reason_phrase", "_handler_class",
     "_resource_closers", "_closable_objects"}
@@ -23,6 +25,8 @@ OF_RENDERING = {"using", "_is_rendered", "data", "exception", "content_type", "a
 
 
 class Page(NamedTuple):
+    """A response as it is stored in the cache."""
+
     status: int
     reason: str
     headers: dict[str, str]
@@ -32,7 +36,7 @@ class Page(NamedTuple):
 
     @classmethod
     def of(cls, response: Any, varies: dict[str, Any], without: set[str]) -> Page:
-        """`without`: names of headers, in lower case."""
+        """Make the page for a response. `without` has the lower-case names of the headers to leave out."""
         if attributes := attributes_of(response):
             varies = varies | {ATTRIBUTES: attributes}
         headers = {name: value for name, value in response.items() if name.lower() not in without}
@@ -40,7 +44,7 @@ class Page(NamedTuple):
 
     @classmethod
     def signpost(cls, inputs: dict[str, str | None]) -> Page:
-        """An entry that only says what the pages of its URL vary on."""
+        """Make an entry without a body, which only lists the inputs that the pages of its URL vary on."""
         return cls(200, "OK", {}, b"", inputs | {SIGNPOST: "yes"}, int(time.time()))
 
     @property
@@ -58,8 +62,10 @@ class Page(NamedTuple):
 
 
 def attributes_of(response: Any) -> dict[str, Any]:
-    """What decorators such as `xframe_options_exempt` have left for middleware. As in Django's own cache, the
-    `__getstate__` of a template's response leaves out what only rendering needs."""
+    """Return the attributes that decorators such as `xframe_options_exempt` have set on a response for middleware.
+
+    As in Django's own cache, the `__getstate__` of a template's response leaves out what only rendering needs.
+    """
     cls: Any = type(response)
     is_rendered = hasattr(cls, "render")
     held = response.__getstate__() if is_rendered and hasattr(cls, "rendering_attrs") else vars(response)
@@ -70,7 +76,7 @@ def attributes_of(response: Any) -> dict[str, Any]:
 
 @functools.lru_cache(maxsize=256)
 def _of_class(cls: Any) -> dict[str, Any]:
-    """The plain class attributes that an application's subclass adds."""
+    """Return the plain class attributes that an application's subclass of a response adds."""
     return {
         name: value for base in reversed(cls.__mro__) if not base.__module__.startswith(("django.", "rest_framework."))
         for name, value in vars(base).items() if not name.startswith("__") and type(value) in (bool, int, str, dict)}

@@ -1,5 +1,8 @@
-"""Some obstacles are known before a view runs, and the cache is not asked then. To name the view's other obstacles too,
-the first such request is watched. Its response stays as the view has made it, so a template is not rendered early."""
+"""Watches one run of a view whose page is already known not to be stored, so that the log can name all its obstacles.
+
+Some obstacles are known before a view runs, and the cache is not asked then. Only the first such request is watched.
+Its response stays as the view has made it, so a template is not rendered early.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +32,13 @@ KEYLESS_VARY = Obstacle("vary returns an object that has no key", "Return plain 
 
 
 class Survey:
-    """One run of a view. Afterwards `found` has the known obstacle, and if `is_complete`, all others."""
+    """Runs a view once, and collects its obstacles.
+
+    Afterwards `found` has the obstacle `known`, and if `is_complete` is true, all others.
+    """
 
     def __init__(self, request: Any, run: functools.partial[Any], declared: Declaration, known: Obstacle) -> None:
-        if known is NEEDS_TOKENS:       # what would be left with that option?
+        if known is NEEDS_TOKENS:       # look for the obstacles that would remain with tokens=True
             declared = declared.for_clients()
         self._request, self._run, self._declared = request, run, declared
         self._inputs = Inputs(request, run, declared)

@@ -1,8 +1,8 @@
-"""`cache_page(tokens=True)`: clients that have passed the checks of REST framework share a page.
+"""Implements `cache_page(tokens=True)`, with which clients that have passed REST framework's checks share a page.
 
 On a method, the decorator runs after authentication, permissions and throttles, so no hit skips them. Clients have keys
-of their own: a stranger's page may have been made by a view that asked who is there. A page of clients is stored only
-if its view has read nothing of `IDENTITY`.
+of their own, because an anonymous visitor's page may come from a view that read the user. A page of clients is stored
+only if its view has read nothing of `IDENTITY`.
 """
 
 from __future__ import annotations
@@ -29,25 +29,30 @@ VARY = "Authorization", "Cookie"
 
 
 def is_behind_checks(request: Any) -> bool:
-    """Is this the request that a method of REST framework gets?"""
+    """Return whether this is the request that a method of REST framework gets after its checks have passed."""
     return hasattr(request, "accepted_renderer") and hasattr(request, "_request")
 
 
 def is_whole_api(view: Callable[..., Any]) -> bool:
-    """Is it what `as_view` of REST framework returns, or the `dispatch` of such a view?"""
+    """Return whether the view is what `as_view` of REST framework returns, or the `dispatch` of such a view."""
     holder = getattr(view, "cls", None) or getattr(getattr(view, "func", view), "__self__", None)
     return hasattr(holder, "check_permissions")
 
 
 def headers_of_checks(request: Any) -> set[str]:
-    """The names of the headers that the checks have left for this response, such as a throttle's count. REST framework
-    adds them to a hit too, so a stored page needs none of them."""
+    """Return the names of the headers that the checks have set for this response, such as a throttle's count.
+
+    REST framework adds them to a hit too, so a stored page needs none of them.
+    """
     view = getattr(request, "parser_context", {}).get("view")
     return {name.lower() for name in getattr(view, "headers", ())} - {"allow", "vary"}
 
 
 def renderer_of(request: Any) -> str:
-    """It is part of the key, because a view may choose it by the client's role."""
+    """Return the dotted name of the request's renderer.
+
+    The name is part of the key, because a view may choose the renderer by the client's role.
+    """
     cls = type(request.accepted_renderer)
     return f"{cls.__module__}.{cls.__qualname__}"
 
@@ -58,14 +63,17 @@ def is_for_browser(request: Any) -> bool:
 
 
 def is_client(request: Any) -> bool:
-    """Has it shown credentials of any kind, and passed the checks?"""
+    """Return whether the request has credentials of any kind, and has passed REST framework's checks."""
     return is_behind_checks(request) and (
         has_credentials(request) or getattr(request, "successful_authenticator", None) is not None)
 
 
 def for_clients(of_clients: Callable[..., Any], of_others: Callable[..., Any]) -> Callable[..., Any]:
-    """Each request goes to one of the two views. All responses are private: a permission may also have let in a visitor
-    without credentials, and a CDN would skip it."""
+    """Return a view that calls `of_clients` for a GET with accepted credentials, and `of_others` otherwise.
+
+    All responses are private: a permission may also have let in a visitor without credentials, and a CDN would skip
+    that check.
+    """
 
     def view_for(request: Any) -> Callable[..., Any]:
         return of_clients if request.method == "GET" and is_client(request) else of_others

@@ -1,4 +1,4 @@
-"""Notices if a view makes its page for one visitor. In doubt, it did."""
+"""Detects whether a view makes its page for one visitor only. In doubt, the page counts as personal."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from .._http_caching import is_for_one_visitor
 from ._noting import WatchedDict
 from ._page_reports import DECLARE, SPLIT, Obstacle
 
-# Classes of Django REST framework, by name, since it may not be installed. Their subclasses may do anything.
+# The permissions of REST framework that let everybody read. They are listed by name, since it may not be installed.
+# Subclasses do not count, because they may do anything.
 OPEN_PERMISSIONS = {"rest_framework.permissions.AllowAny", "rest_framework.permissions.IsAuthenticatedOrReadOnly"}
-# These read `request.user`, which is watched, or the header `Authorization`, which bypasses the cache.
+# The authenticators that read only `request.user`, which is watched, or `Authorization`, which bypasses the cache.
 VISIBLE_AUTHENTICATORS = {
     "rest_framework.authentication.BasicAuthentication", "rest_framework.authentication.SessionAuthentication",
     "rest_framework.authentication.TokenAuthentication", "rest_framework_simplejwt.authentication.JWTAuthentication",
@@ -25,6 +26,8 @@ CSRF_FLAG = "CSRF_COOKIE_NEEDS_UPDATE"      # set whenever a token is made
 
 
 class _Cookies(WatchedDict):
+    """Replaces `request.COOKIES`, and records whether a cookie was read, and which absent ones were looked up."""
+
     def __init__(self, cookies: dict[str, str]) -> None:
         super().__init__(cookies)
         self.was_read = False
@@ -41,15 +44,18 @@ class _Cookies(WatchedDict):
 
 
 class Watch:
-    """Make it before the view runs. Django notes neither a look at `session.session_key`, nor one at a cookie, or at a
-    user that other middleware has set. `is_declared`: what middleware has done before does not count. `wraps`: the
-    view gets lazy stand-ins for the user and the session, which note that they are used."""
+    """Records what a view uses of its visitor: user, session, cookies, messages, CSRF token and nonce.
+
+    Create it before the view runs. Django itself records no access to `session.session_key`, to a cookie, or to a user
+    that other middleware has set. With `is_declared`, what middleware has done before does not count. With `wraps`, the
+    view gets lazy proxies for the user and the session, which record their use.
+    """
 
     def __init__(self, request: Any, view: Callable[..., Any], is_declared: bool, wraps: bool) -> None:
         self._request, self._view, self._is_declared, self.wraps = request, view, is_declared, wraps
         self._has_looked = self.has_called_auser = False
-        self._of_middleware: set[str] = set()       # the flags that were set before the view ran,
-        self._of_view: set[str] = set()             # and while it ran
+        self._of_middleware: set[str] = set()       # the flags that were set before the view ran
+        self._of_view: set[str] = set()             # the flags that were set while it ran
         self._session = getattr(request, "session", None)
         if wraps:
             self._wrap_visitor()
@@ -69,7 +75,7 @@ class Watch:
 
     @contextlib.contextmanager
     def flags_watched(self) -> Iterator[None]:
-        """Django's own flags are lowered for the block, so that they say what the view has done."""
+        """Clear Django's flags, such as `session.accessed`, for the `with` block, and record which ones it sets."""
         meta, messages = self._request.META, getattr(self._request, "_messages", None)
         holders = {"accessed": self._session, "added_new": messages}
 
@@ -82,7 +88,7 @@ class Watch:
                 if flag == CSRF_FLAG:
                     meta[flag] = value
                 else:
-                    with contextlib.suppress(AttributeError):       # it stays raised, and counts as the view's
+                    with contextlib.suppress(AttributeError):       # the flag stays set, and counts as the view's
                         setattr(holders[flag], flag, value)
 
         self._of_middleware = raised()
@@ -103,7 +109,7 @@ class Watch:
 
     @property
     def has_looked(self) -> bool:
-        """Has the view used the user or the session?"""
+        """Whether the view has used the user or the session."""
         return self._has_looked or "accessed" in self._of_view
 
     @property
@@ -111,11 +117,14 @@ class Watch:
         return "accessed" in self._of_middleware and not self._is_declared
 
     def missed_cookies(self) -> list[str]:
-        """As inputs. The page is the same for all who lack them, as `messages` for all who have no message."""
+        """Return, as names of inputs, the cookies that the view looked up and the request lacks.
+
+        The page is the same for all who lack them, as it is for all who have no cookie `messages`.
+        """
         return sorted(f"cookie {name}" for name in self._cookies.missed)
 
     def personal_parts(self, response: Any, body: bytes) -> Iterator[Obstacle]:
-        """What the page may have of its visitor, beside the user and the session."""
+        """Yield an obstacle for each personal part of the page other than the user and the session."""
         messages = getattr(self._request, "_messages", None)
         if self._cookies.was_read and not has_vary_header(response, "Cookie"):
             yield Obstacle("the view reads a cookie",
@@ -130,15 +139,21 @@ class Watch:
             yield Obstacle("middleware makes a CSRF token, a nonce or a message", DECLARE)
 
     def _has_nonce(self, body: bytes) -> bool:
-        """Django and django-csp make theirs at first use. Other middleware makes one for each request."""
+        """Return whether the view has made a CSP nonce, or the body contains one.
+
+        Django and django-csp make their nonce at first use. Other middleware makes one for each request.
+        """
         made = getattr(self._plain, "_csp_nonce", None)
         return (bool(made) and (not self._had_nonce or str(made).encode() in body)) or any(
             "nonce" in name and type(nonce) is str and nonce and nonce.encode() in body
             for name, nonce in vars(self._plain).items())
 
     def has_authenticated(self, response: Any) -> bool:
-        """Did the view find out by itself who asks? A page from the cache skips that. So even the page of a stranger is
-        not public, unless everybody who asks the cache would be a stranger too, and welcome."""
+        """Return whether the view has authenticated the visitor itself, which a cached page would skip.
+
+        Even an anonymous visitor's page is then not public, unless everybody who asks the cache would be anonymous too,
+        and permitted.
+        """
         request = self._request
         if getattr(request, "auth", None):      # also in Django Ninja
             return True
@@ -151,6 +166,7 @@ class Watch:
         return getattr(user, "is_authenticated", False) or not self._is_open_api(response)
 
     def _is_open_api(self, response: Any) -> bool:
+        """Return whether the view is one of REST framework that lets everybody read, by its standard checks."""
         view: Any = self._view
         try:
             api = getattr(response, "renderer_context", {}).get("view") or view.cls(**view.initkwargs)
@@ -170,8 +186,9 @@ def has_credentials(request: Any) -> bool:
 
 
 def names_visitor(headers: Iterable[tuple[str, str]], body: bytes) -> bool:
+    """Return whether a response sets a cookie or has a CSP nonce."""
     return is_for_one_visitor([(name.lower().encode(), value.encode()) for name, value in headers], body)
 
 
 def _are_among(objects: Iterable[Any], classes: set[str]) -> bool:
-    return all(f"{type(one).__module__}.{type(one).__name__}" in classes for one in objects)
+    return all(f"{type(instance).__module__}.{type(instance).__name__}" in classes for instance in objects)

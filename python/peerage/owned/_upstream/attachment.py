@@ -1,4 +1,4 @@
-"""The worker's end of the holder's socket: requests, and a held connection as asyncio's reader and writer."""
+"""Implements the worker's end of the holder's socket: requests, and a held connection as a reader and a writer."""
 
 from __future__ import annotations
 
@@ -8,28 +8,28 @@ from collections.abc import Callable
 from typing import Any
 
 from ...leases.lease import LeaseLost
-from .frames import VERSION, Framed, Kind, fields_of
+from .frames import VERSION, Framed, FrameKind, fields_of
 
 ANSWER_S = 10.0
 
 
 class HolderClient(Framed):
-    """One request."""
+    """Sends one request to the holder, and receives its answers."""
 
     def __init__(self) -> None:
         super().__init__()
-        self._answers: asyncio.Queue[tuple[Kind, bytes] | None] = asyncio.Queue()
+        self._answers: asyncio.Queue[tuple[FrameKind, bytes] | None] = asyncio.Queue()
         self.error: Exception | None = None
 
-    async def request(self, path: str, kind: Kind, **fields: Any) -> None:
+    async def request(self, path: str, kind: FrameKind, **fields: Any) -> None:
         await asyncio.get_running_loop().create_unix_connection(lambda: self, path)
         if not self.is_own_user():
             self.transport.abort()
             raise PermissionError(f"the holder at {path} belongs to another user; run it as this worker's user")
         self.send_fields(kind, version=VERSION, **fields)
 
-    def frame_received(self, kind: Kind, body: bytes) -> None:
-        if kind is Kind.ERROR:
+    def frame_received(self, kind: FrameKind, body: bytes) -> None:
+        if kind is FrameKind.ERROR:
             said = fields_of(body, code=str, message=str)
             self.fail(said["code"], said["message"])
         else:
@@ -46,7 +46,7 @@ class HolderClient(Framed):
     def connection_lost(self, exc: Exception | None) -> None:
         self._answers.put_nowait(None)
 
-    async def _next(self, seconds: float) -> tuple[Kind, bytes] | None:
+    async def _next(self, seconds: float) -> tuple[FrameKind, bytes] | None:
         # Not wait_for: before Python 3.12, it swallows a cancellation that comes together with the answer.
         deadline = asyncio.get_running_loop().call_later(seconds, self.fail, "late", "the holder does not answer")
         try:
@@ -59,15 +59,15 @@ class HolderClient(Framed):
                 raise self.error
         return answer
 
-    async def answer(self, kind: Kind, seconds: float = ANSWER_S) -> bytes:
-        """The body of the next frame of this kind."""
+    async def answer(self, kind: FrameKind, seconds: float = ANSWER_S) -> bytes:
+        """Wait for the next frame of this kind, and return its body."""
         while answer := await self._next(seconds):
             if answer[0] is kind:
                 return answer[1]
         raise ConnectionResetError("the holder has ended")
 
     async def rest(self) -> list[bytes]:
-        """The bodies of all frames, until the holder closes."""
+        """Return the bodies of all remaining frames, once the holder has closed the connection."""
         bodies = []
         try:
             while answer := await self._next(ANSWER_S):
@@ -77,25 +77,28 @@ class HolderClient(Framed):
         return bodies
 
 
-class Reader(asyncio.StreamReader):
-    """It can give back what was not read. asyncio has no public way to do that while a task waits in `readline`."""
+class UpstreamReader(asyncio.StreamReader):
+    """A stream reader that can give back the bytes that the application has not read.
+
+    asyncio has no public way to do that while a task waits in `readline`.
+    """
 
     _buffer: bytearray
-    _tail = b"\n"       # ends with the buffer, and has at least one byte more
+    _tail = b"\n"       # the last bytes received: the buffer's, and at least one before them
 
     def feed_data(self, data: Any) -> None:
         self._tail = self._tail[-len(self._buffer) - 1 :] + data
         super().feed_data(data)
 
     def take_unread(self) -> tuple[bytes, bool]:
-        """The bytes, and whether they begin in the middle of a line."""
+        """Empty the buffer. Return its bytes, and whether they begin in the middle of a line."""
         unread = bytes(self._buffer)
         self._buffer.clear()
         return unread, self._tail[-len(unread) - 1] != ord("\n")
 
 
 class Attachment(HolderClient, asyncio.Transport):
-    """A protocol towards the holder, and a transport towards the application."""
+    """A worker's use of one held connection: a protocol towards the holder, and a transport for the application."""
 
     def __init__(self, is_moving: Callable[[], bool]) -> None:
         HolderClient.__init__(self)
@@ -103,7 +106,7 @@ class Attachment(HolderClient, asyncio.Transport):
         self._is_moving = is_moving
         self._is_closing = self._is_detaching = False
         self._late: list[bytes] = []        # what arrived after the application's last read
-        self.reader = Reader()
+        self.reader = UpstreamReader()
         self._stream = asyncio.StreamReaderProtocol(self.reader)
         self._stream.connection_made(self)
         self._unread = b"", False
@@ -113,12 +116,12 @@ class Attachment(HolderClient, asyncio.Transport):
 
     # -- the holder --------------------------------------------------------------------------------
 
-    def frame_received(self, kind: Kind, body: bytes) -> None:
-        if kind is Kind.DATA and self._is_closing:
+    def frame_received(self, kind: FrameKind, body: bytes) -> None:
+        if kind is FrameKind.DATA and self._is_closing:
             self._late.append(body)
-        elif kind is Kind.DATA:
+        elif kind is FrameKind.DATA:
             self.reader.feed_data(body)
-        elif kind is Kind.CLOSE:
+        elif kind is FrameKind.CLOSE:
             self.reader.feed_eof()
         else:
             super().frame_received(kind, body)
@@ -141,21 +144,23 @@ class Attachment(HolderClient, asyncio.Transport):
         self._is_closing, self._is_detaching = True, detaches
         if detaches:
             self._unread = self.reader.take_unread()
-        self.send(Kind.DETACH if detaches else Kind.CLOSE)
+        self.send(FrameKind.DETACH if detaches else FrameKind.CLOSE)
         self.transport.resume_reading()
         self._stream.connection_lost(None)
 
     async def end(self, detaches: bool) -> None:
-        """Returns when the holder has everything, so that the next worker finds it. If this fails, that one is told of
-        a gap."""
+        """Detach from the connection or close it, and wait until the holder has all unread bytes.
+
+        The next worker then finds them. If this fails, the next worker is told of a gap.
+        """
         self._stop_stream(detaches)
         try:
             with contextlib.suppress(ConnectionError, LeaseLost):
                 if self._is_detaching:
-                    await self.answer(Kind.DETACH)
+                    await self.answer(FrameKind.DETACH)
                     unread, mid_line = self._unread
-                    self.send_stream(Kind.UNREAD, b"".join([unread, *self._late]))
-                    self.send_fields(Kind.DETACHED, mid_line=mid_line)
+                    self.send_stream(FrameKind.UNREAD, b"".join([unread, *self._late]))
+                    self.send_fields(FrameKind.DETACHED, mid_line=mid_line)
                 await self.rest()
         finally:
             self.hang_up()
@@ -164,10 +169,13 @@ class Attachment(HolderClient, asyncio.Transport):
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
         if not self._is_closing:
-            self.send_stream(Kind.DATA, bytes(memoryview(data)))
+            self.send_stream(FrameKind.DATA, bytes(memoryview(data)))
 
     def close(self) -> None:
-        """`finally: writer.close()` also runs when the name moves, and must not end the connection then."""
+        """Close the held connection, or only detach from it if the name is moving.
+
+        `finally: writer.close()` also runs when the name moves, and must not end the connection then.
+        """
         self._stop_stream(self._is_moving())
 
     def abort(self) -> None:

@@ -1,4 +1,4 @@
-"""The bytes that wait for the next worker, and the keep-alives among them. No I/O."""
+"""Buffers the bytes that wait for the next worker, and answers the keep-alives among them. This module does no I/O."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from __future__ import annotations
 class Backlog:
     def __init__(self) -> None:
         self.data = bytearray()
-        self.mid_line = False       # a worker got the beginning of the first line,
-        self.torn = False           # and has crashed
+        self.mid_line = False       # a worker has got the beginning of the first line
+        self.torn = False           # that worker has crashed, so the rest of the line is useless
         self._line_at = 0           # where the incomplete line begins
         self._searched = 0
 
@@ -20,14 +20,17 @@ class Backlog:
         return data
 
     def append(self, data: bytes) -> None:
-        """The rest of a torn line is dropped: the next worker would take it for a line of its own."""
+        """Add bytes from the server, without the rest of a line whose beginning a crashed worker has got.
+
+        The next worker would take that rest for a line of its own.
+        """
         if self.torn:
             _, end, data = data.partition(b"\n")
             self.torn = self.mid_line = not end
         self.data += data
 
     def answer(self, request: bytes, response: bytes) -> bytes:
-        """Remove the complete lines whose first word is `request`. Returns them with `response` in its place."""
+        """Remove the complete lines whose first word is `request`, and return them with `response` in its place."""
         answers = []
         starts = request + b" ", request + b"\r\n", request + b"\n"
         while end := self.data.find(b"\n", self._searched) + 1:

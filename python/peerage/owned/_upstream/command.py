@@ -1,4 +1,4 @@
-"""The options of `peerage hold`."""
+"""Defines the options of `peerage hold`, and runs that command."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One connection in the holder, and the worker that is attached to it.
+"""Relays bytes, in the holder, between one server connection and the worker that is attached to it.
 
 While a worker is attached, nothing is buffered: whoever is slow stops the other side, as in a proxy.
 """
@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import cast
 
 from .backlog import Backlog
-from .frames import Framed, Kind
+from .frames import Framed, FrameKind
 from .target import Target
 
 FLUSH_S = 10.0
@@ -20,7 +20,7 @@ FLUSH_S = 10.0
 
 @dataclass
 class Budget:
-    """The bounds of detached connections, and how much of the total they use."""
+    """The limits on the buffers and the waiting time of connections without a worker, and the bytes in use."""
 
     buffer_bytes: int
     total_bytes: int
@@ -29,7 +29,7 @@ class Budget:
 
 
 def close_soon(transport: asyncio.Transport) -> None:
-    """Send what is left, but do not wait for ever for a side that does not read."""
+    """Close a transport after it has sent its buffer, or abort it if the other side does not read in time."""
     if not transport.is_closing():
         if transport.get_write_buffer_size():
             asyncio.get_running_loop().call_later(FLUSH_S, _abort_unflushed, transport)
@@ -42,6 +42,8 @@ def _abort_unflushed(transport: asyncio.Transport) -> None:
 
 
 class HeldConnection(asyncio.Protocol):
+    """A connection to a server that the holder keeps open while workers attach and detach."""
+
     def __init__(self, target: Target, budget: Budget, closed: Callable[[HeldConnection], None]) -> None:
         self.target, self._budget, self._closed = target, budget, closed
         self.worker: Framed | None = None
@@ -52,12 +54,12 @@ class HeldConnection(asyncio.Protocol):
         self.was_opened = False
         self.was_used = False       # it has reached an application, so it can be resumed
         self.is_closed = False
-        self.reason: str | None = None      # why the holder has closed it; until it is used, the one before it
+        self.reason: str | None = None      # why the holder closed this connection, or, until its first use, the last
         self._server: asyncio.Transport | None = None
         self._server_is_full = False
         self._wrote_mid_line = False
         self._backlog = Backlog()
-        self._unread: bytearray | None = None       # while a worker detaches
+        self._unread: bytearray | None = None       # the bytes that a detaching worker gives back
         self._counted_bytes = 0
         self._expiry: asyncio.TimerHandle | None = None
 
@@ -68,7 +70,7 @@ class HeldConnection(asyncio.Protocol):
             transport.close()
             return
         self._server, self.was_opened = cast(asyncio.Transport, transport), True
-        self.worker.send(Kind.OPEN)
+        self.worker.send(FrameKind.OPEN)
 
     def data_received(self, data: bytes) -> None:
         if not self.is_closed:
@@ -100,12 +102,13 @@ class HeldConnection(asyncio.Protocol):
             if self._server is None and not self._backlog.data:
                 self.close("server")
         elif self._unread is None:
-            self.worker.send_stream(Kind.DATA, self._backlog.take())
+            self.worker.send_stream(FrameKind.DATA, self._backlog.take())
             if self._server is None:
-                self.worker.send(Kind.CLOSE)
+                self.worker.send(FrameKind.CLOSE)
         self._count()
 
     def _count(self) -> None:
+        """Update the budget's used bytes, and close this connection if a limit is exceeded."""
         size, budget = len(self._backlog.data) + len(self._unread or b""), self._budget
         budget.used_bytes += size - self._counted_bytes
         self._counted_bytes = size
@@ -123,7 +126,10 @@ class HeldConnection(asyncio.Protocol):
         self._pass_on()
 
     def confirm(self) -> None:
-        """The application has it now. A worker that stops before this leaves the news to the next one."""
+        """Record that the application has got the connection, and clear `gap` and `reason`.
+
+        If a worker stops before this, the next worker is told of both instead.
+        """
         self.was_used, self.gap, self.reason = True, False, None
 
     def write(self, data: bytes) -> None:
@@ -136,7 +142,7 @@ class HeldConnection(asyncio.Protocol):
             (self._server.resume_reading if reads else self._server.pause_reading)()
 
     def take_back(self, unread: bytes) -> None:
-        """The worker detaches. It gets nothing more, and returns what the application has not read."""
+        """Keep the bytes that a detaching worker's application has not read, and send that worker no more."""
         self._unread = self._unread or bytearray()
         self._unread += unread
         self._count()
@@ -147,7 +153,7 @@ class HeldConnection(asyncio.Protocol):
         self._wait_for_worker()
 
     def lose_worker(self) -> None:
-        """It has crashed or was fenced, so nobody knows how much it has read."""
+        """Detach a worker that has crashed or was fenced. Nobody knows how much it has read, so there is a gap."""
         self.gap = True
         mid_line, unsent = self._backlog.mid_line, self._backlog.take()
         self._backlog.mid_line, self._backlog.torn = mid_line, mid_line and self.keepalive is not None

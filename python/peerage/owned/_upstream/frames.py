@@ -1,4 +1,4 @@
-"""The holder's protocol. A frame is its kind (1 byte), its length (4, big-endian) and its body.
+"""Encodes and decodes the holder's protocol. A frame is its kind (1 byte), its length (4, big-endian) and its body.
 
 Each request has a Unix connection of its own, and its first frame names the version. A holder outlives deploys, so
 unknown JSON fields are ignored, and any other change needs a new version. docs/dev/HOLDER.md has the conversations.
@@ -20,7 +20,7 @@ BODY_BYTES_MAX = 256 * 1024
 SOL_LOCAL, LOCAL_PEERCRED = 0, 1        # of <sys/un.h> on macOS
 
 
-class Kind(enum.IntEnum):
+class FrameKind(enum.IntEnum):
     ERROR = 0
     ATTACH = 1
     ATTACHED = 2
@@ -36,11 +36,11 @@ class Kind(enum.IntEnum):
 
 
 class ProtocolError(ValueError):
-    """The other side has broken the protocol."""
+    """Raised when the other side has broken the protocol."""
 
 
 def fields_of(body: bytes, **types: Any) -> dict[str, Any]:
-    """A JSON object that has fields of these types."""
+    """Parse a frame's body as a JSON object, and raise ProtocolError unless its fields have these types."""
     try:
         fields = json.loads(body)
     except (ValueError, RecursionError):
@@ -54,7 +54,7 @@ def fields_of(body: bytes, **types: Any) -> dict[str, Any]:
 
 
 def peer_uid(connection: socket.socket) -> int | None:
-    """The user at the other end of a Unix socket, or None if the system does not say."""
+    """Return the id of the user at the other end of a Unix socket, or None if the system does not say."""
     if hasattr(socket, "SO_PEERCRED"):
         level, option = socket.SOL_SOCKET, socket.SO_PEERCRED       # struct ucred: pid, uid, ...
     else:
@@ -66,7 +66,7 @@ def peer_uid(connection: socket.socket) -> int | None:
 
 
 class Framed(asyncio.Protocol):
-    """One end of a connection between worker and holder."""
+    """Sends and receives frames at one end of a connection between worker and holder."""
 
     def __init__(self) -> None:
         self._received = bytearray()
@@ -82,7 +82,7 @@ class Framed(asyncio.Protocol):
         try:
             while len(self._received) >= HEAD.size and not self.transport.is_closing():
                 kind, length = HEAD.unpack_from(self._received)
-                if kind >= len(Kind):
+                if kind >= len(FrameKind):
                     raise ProtocolError(f"no frame has the kind {kind}; the other side does not speak this protocol")
                 if length > BODY_BYTES_MAX:
                     raise ProtocolError(f"the frame has {length} bytes; send at most {BODY_BYTES_MAX} bytes")
@@ -91,23 +91,23 @@ class Framed(asyncio.Protocol):
                     return
                 body = bytes(self._received[HEAD.size : end])
                 del self._received[:end]
-                self.frame_received(Kind(kind), body)
+                self.frame_received(FrameKind(kind), body)
         except ProtocolError as error:
             self.fail("protocol", str(error))
 
-    def frame_received(self, kind: Kind, body: bytes) -> None:
+    def frame_received(self, kind: FrameKind, body: bytes) -> None:
         raise NotImplementedError
 
     def fail(self, code: str, message: str) -> None:
         raise NotImplementedError
 
-    def send(self, kind: Kind, body: bytes = b"") -> None:
+    def send(self, kind: FrameKind, body: bytes = b"") -> None:
         if not self.transport.is_closing():
             self.transport.write(HEAD.pack(kind, len(body)) + body)
 
-    def send_fields(self, kind: Kind, **fields: Any) -> None:
+    def send_fields(self, kind: FrameKind, **fields: Any) -> None:
         self.send(kind, json.dumps(fields).encode())
 
-    def send_stream(self, kind: Kind, data: bytes) -> None:
+    def send_stream(self, kind: FrameKind, data: bytes) -> None:
         for start in range(0, len(data), BODY_BYTES_MAX):
             self.send(kind, data[start : start + BODY_BYTES_MAX])

@@ -1,4 +1,7 @@
-"""`peerage hold`: the process that keeps connections while workers come and go. It is no member of the fleet."""
+"""Implements `peerage hold`, the process that keeps connections while workers come and go.
+
+The holder is no member of the fleet.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from .connection import Budget, HeldConnection, close_soon
-from .frames import VERSION, Framed, Kind, ProtocolError, fields_of
+from .frames import VERSION, Framed, FrameKind, ProtocolError, fields_of
 from .target import Target
 
 log = logging.getLogger("peerage")
@@ -31,14 +34,16 @@ OPEN_MAX = 10_240
 Name = tuple[str, str, str]     # the group of owned names, the name, and the connection's key
 
 
-class Holder:
+class HeldConnections:
+    """The holder's table of connections, by name. It decides by epochs which worker may attach to each."""
+
     def __init__(self, budget: Budget) -> None:
         self._budget = budget
         self.open: dict[Name, HeldConnection] = {}
         self._closed: dict[Name, tuple[int, str | None]] = {}
 
     def admit(self, worker: Framed, name: Name, epoch: int, target: Target) -> HeldConnection | None:
-        """Answer an ATTACH. Returns the connection, without its former worker, or None if this one is refused."""
+        """Answer an ATTACH. Return the connection, without its former worker, or None if this worker is refused."""
         held = self.open.get(name)
         last_epoch = held.epoch if held else self._closed.get(name, (0, None))[0]
         if epoch < last_epoch:
@@ -55,12 +60,12 @@ class Holder:
             held = self.open[name] = HeldConnection(target, self._budget, functools.partial(self._remember, name))
             held.reason = self._closed.pop(name, (0, None))[1]
         held.epoch = epoch
-        worker.send(Kind.STATE, held.state)
-        worker.send_fields(Kind.ATTACHED, resumed=held.was_used, gap=held.gap, reason=held.reason)
+        worker.send(FrameKind.STATE, held.state)
+        worker.send_fields(FrameKind.ATTACHED, resumed=held.was_used, gap=held.gap, reason=held.reason)
         return held
 
     def release(self, name: Name, epoch: int, reason: str) -> None:
-        """Unless another worker has attached since it was listed."""
+        """Close a connection, unless a worker with another epoch has attached since it was listed."""
         held = self.open.get(name)
         if held and held.epoch == epoch:
             held.close(reason)
@@ -74,10 +79,10 @@ class Holder:
             log.warning("closed the connection of %r in %r: %r", name[1], name[0], held.reason)
 
 
-class Request(Framed):
-    """One connection of a worker. Whatever goes wrong here ends it alone."""
+class WorkerConnection(Framed):
+    """Serves one request of a worker, on a Unix connection of its own. An error ends only that connection."""
 
-    def __init__(self, holder: Holder) -> None:
+    def __init__(self, holder: HeldConnections) -> None:
         super().__init__()
         self._holder = holder
         self._held: HeldConnection | None = None
@@ -104,7 +109,7 @@ class Request(Framed):
             self._held.set_reading(True)
 
     def fail(self, code: str, message: str) -> None:
-        self.send_fields(Kind.ERROR, code=code, message=message, version=VERSION)
+        self.send_fields(FrameKind.ERROR, code=code, message=message, version=VERSION)
         self._end()
 
     def _end(self) -> None:
@@ -116,45 +121,45 @@ class Request(Framed):
             held.lose_worker()
         close_soon(self.transport)
 
-    def frame_received(self, kind: Kind, body: bytes) -> None:
+    def frame_received(self, kind: FrameKind, body: bytes) -> None:
         held = self._held
         if held is None:
             self._begin(kind, body)
-        elif kind is Kind.OPEN and not held.was_opened and not self._opening:
+        elif kind is FrameKind.OPEN and not held.was_opened and not self._opening:
             self._opening = asyncio.create_task(self._open(held))
-        elif kind is Kind.ATTACHED and held.was_opened:
+        elif kind is FrameKind.ATTACHED and held.was_opened:
             held.confirm()
-        elif kind is Kind.DATA:
+        elif kind is FrameKind.DATA:
             held.write(body)
-        elif kind is Kind.STATE:
+        elif kind is FrameKind.STATE:
             held.state = body
-        elif kind is Kind.CLOSE:
+        elif kind is FrameKind.CLOSE:
             held.close(None)
             self._end()
-        elif kind is Kind.DETACH:
+        elif kind is FrameKind.DETACH:
             held.take_back(b"")
-            self.send(Kind.DETACH)
-        elif kind is Kind.UNREAD:
+            self.send(FrameKind.DETACH)
+        elif kind is FrameKind.UNREAD:
             held.take_back(body)
-        elif kind is Kind.DETACHED:
+        elif kind is FrameKind.DETACHED:
             held.detach(fields_of(body, mid_line=bool)["mid_line"])
             self._end()
         else:
             raise ProtocolError(f"{kind.name} is not expected now")
 
-    def _begin(self, kind: Kind, body: bytes) -> None:
+    def _begin(self, kind: FrameKind, body: bytes) -> None:
         version = fields_of(body, version=int)["version"]
         if version != VERSION:
             self.fail("version", f"the holder speaks version {VERSION}, not {version}: restart it")
-        elif kind is Kind.ATTACH:
+        elif kind is FrameKind.ATTACH:
             self._attach(body)
-        elif kind is Kind.LIST:
+        elif kind is FrameKind.LIST:
             wanted = fields_of(body, group=str)["group"]
             for (group, name, key), held in self._holder.open.items():
                 if group == wanted:
-                    self.send_fields(Kind.LIST, name=name, key=key, epoch=held.epoch, attached=bool(held.worker))
+                    self.send_fields(FrameKind.LIST, name=name, key=key, epoch=held.epoch, attached=bool(held.worker))
             self._end()
-        elif kind is Kind.RELEASE:
+        elif kind is FrameKind.RELEASE:
             asked = fields_of(body, group=str, name=str, key=str, epoch=int, reason=str)
             self._holder.release(_name_of(asked), asked["epoch"], asked["reason"][:32])
             self._end()
@@ -191,7 +196,10 @@ def _name_of(asked: dict[str, Any]) -> Name:
 
 @contextlib.contextmanager
 def _listener(path: Path) -> Iterator[socket.socket]:
-    """The lock tells the socket of a running holder from one that a killed holder has left."""
+    """Bind the holder's Unix socket for the `with` block, and remove it afterwards.
+
+    A lock file tells the socket of a running holder from one that a killed holder has left.
+    """
     if path.exists() and not path.is_socket():
         raise FileExistsError(f"{path} exists, and is no socket; remove it, or choose another --socket")
     lock = os.open(f"{path}.lock", os.O_CREAT | os.O_RDONLY | os.O_NOFOLLOW, 0o600)
@@ -213,7 +221,10 @@ def _listener(path: Path) -> Iterator[socket.socket]:
 
 
 def _allow_descriptors() -> None:
-    """A connection takes two. macOS reports no hard limit, but may refuse more than its OPEN_MAX."""
+    """Raise the limit on open files as far as allowed, because each held connection takes two.
+
+    macOS reports no hard limit, but may refuse more than its OPEN_MAX.
+    """
     allowed, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     for wanted in (most, min(most, OPEN_MAX)):
         if allowed < wanted:
@@ -223,14 +234,14 @@ def _allow_descriptors() -> None:
 
 
 async def hold(path: str, budget: Budget) -> None:
-    """Serve until SIGTERM or SIGINT."""
+    """Serve workers at the Unix socket `path`, until SIGTERM or SIGINT."""
     _allow_descriptors()
-    loop, holder, stop = asyncio.get_running_loop(), Holder(budget), asyncio.Event()
+    loop, holder, stop = asyncio.get_running_loop(), HeldConnections(budget), asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    signal.signal(signal.SIGHUP, signal.SIG_IGN)        # it may be meant for the workers of the same process group
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)        # a HUP may be meant for the workers of the same process group
     with _listener(Path(path)) as listener:
-        server = await loop.create_unix_server(lambda: Request(holder), sock=listener, backlog=ACCEPT_QUEUE)
+        server = await loop.create_unix_server(lambda: WorkerConnection(holder), sock=listener, backlog=ACCEPT_QUEUE)
         log.info("holding connections at %s, protocol version %d", path, VERSION)
         await stop.wait()
         server.close()

@@ -13,7 +13,7 @@ from typing import Any
 from ..._native import ClosedError
 from ..placement import Placement
 from .attachment import HolderClient
-from .frames import Kind, fields_of
+from .frames import FrameKind, fields_of
 
 SWEEP_S = 2.0
 LAST_SWEEP_S = 0.1
@@ -21,6 +21,8 @@ LINGER_S = 3.0
 
 
 class Orphans:
+    """Periodically tells the holder to close the connections of names that were removed or have left this host."""
+
     def __init__(self, placement: Placement, path: str, group: str) -> None:
         self._placement, self._path, self._group = placement, path, group
         self._task = placement.loop.create_task(self._watch())
@@ -33,7 +35,10 @@ class Orphans:
             await asyncio.sleep(SWEEP_S)
 
     async def linger(self, seconds: float) -> None:
-        """This worker has given up its names, and may be the last of its host: see where they go."""
+        """Keep sweeping for up to `seconds` after this worker has given up its names.
+
+        This worker may be the last of its host, and then nobody else would close their connections.
+        """
 
         async def sweep_until_settled() -> None:
             while await self._sweep() and self._placement.board.snapshot()[0]:
@@ -43,22 +48,22 @@ class Orphans:
             await asyncio.wait_for(sweep_until_settled(), min(seconds, LINGER_S))
 
     async def _sweep(self) -> bool:
-        """Returns whether a connection still waits for a worker."""
+        """Close the orphaned connections, and return whether another connection still waits for a worker."""
         board, waits = self._placement.board, False
         with contextlib.suppress(OSError, ClosedError):     # `Owned.upstream` reports trouble with the holder
             announced = board.upstream_epochs()
-            for body in await self._ask(Kind.LIST):
+            for body in await self._ask(FrameKind.LIST):
                 held = fields_of(body, name=str, key=str, epoch=int, attached=bool)
                 name = held["name"]
                 if announced.get((name, held["key"]), 0) > held["epoch"]:
-                    await self._ask(Kind.RELEASE, **held, reason="moved")
+                    await self._ask(FrameKind.RELEASE, **held, reason="moved")
                 elif not held["attached"] and self._placement.is_removed(name) and not board.locate(name):
-                    await self._ask(Kind.RELEASE, **held, reason="removed")
+                    await self._ask(FrameKind.RELEASE, **held, reason="removed")
                 else:
                     waits |= not held["attached"]
         return waits
 
-    async def _ask(self, kind: Kind, **fields: Any) -> list[bytes]:
+    async def _ask(self, kind: FrameKind, **fields: Any) -> list[bytes]:
         client = HolderClient()
         await client.request(self._path, kind, group=self._group, **fields)
         return await client.rest()

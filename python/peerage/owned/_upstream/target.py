@@ -1,4 +1,4 @@
-"""Where a connection leads. Worker and holder connect in the same way."""
+"""Describes the server that a connection leads to, and connects to it. Worker and holder both use this module."""
 
 from __future__ import annotations
 
@@ -27,6 +27,8 @@ class Tls:
 
 @dataclass(frozen=True)
 class Target:
+    """The address of a server, with the local address and the TLS settings for connecting to it."""
+
     host: str
     port: int
     source: str | None = None
@@ -59,11 +61,14 @@ class Target:
 
     @property
     def route(self) -> tuple[object, ...]:
-        """What must stay the same for a connection to be resumed. Paths of files may change with each deploy."""
+        """The fields that must stay the same for a connection to be resumed. Paths may change with each deploy."""
         return self.host, self.port, self.source, self.tls, self.server_hostname
 
     async def connect(self, protocol: asyncio.Protocol) -> asyncio.Transport:
-        """Every failure is a ConnectionError. The timeouts are those of the kernel and of asyncio."""
+        """Connect to the server, and raise ConnectionError for every failure.
+
+        The timeouts are those of the kernel and of asyncio.
+        """
         options: dict[str, Any] = {"local_addr": self.source and (self.source, 0)}
         try:
             if self.tls:
@@ -81,7 +86,7 @@ class Target:
 
 @functools.lru_cache(maxsize=64)
 def _context(cafile: str | None, certfile: str | None, keyfile: str | None, _times: tuple[int, ...]) -> ssl.SSLContext:
-    """Shared until a file changes, because reading the system's authorities is slow."""
+    """Make a TLS context. It is shared until a file changes, because reading the system's authorities is slow."""
     context = ssl.create_default_context(cafile=cafile)
     if certfile:
         context.load_cert_chain(certfile, keyfile, password="")     # never prompt

@@ -1,4 +1,4 @@
-"""`Owned.upstream`: attach to the holder's connection, or connect directly if there is no holder."""
+"""Implements `Owned.upstream`, which attaches to the holder's connection, or connects directly if there is no holder."""
 
 from __future__ import annotations
 
@@ -14,16 +14,16 @@ from typing import Any
 from ...leases.lease import LeaseLost
 from ..placement import Placement
 from .attachment import Attachment
-from .frames import BODY_BYTES_MAX, Kind, fields_of
+from .frames import BODY_BYTES_MAX, FrameKind, fields_of
 from .orphans import Orphans
 from .target import Target
 
 log = logging.getLogger("peerage")
 
-PACE_S = 0.02           # between two new connections of a worker
-HOLDER_START_S = 2.0    # for a holder that starts or restarts just now
+PACE_S = 0.02           # the pause between two new connections of a worker
+HOLDER_START_S = 2.0    # how long a worker waits for a holder that is starting or restarting
 RETRY_S = 0.1
-OPEN_S = 300.0          # longer than the kernel tries two addresses
+OPEN_S = 300.0          # how long the holder may take to connect: longer than the kernel tries two addresses
 
 Pace = Callable[[], Awaitable[object]]
 
@@ -54,11 +54,11 @@ class Upstream:
             raise ValueError(f"the connection's state has {len(body)} bytes as JSON; save at most {BODY_BYTES_MAX} bytes")
         self.state = state
         if self._holder:
-            self._holder.send(Kind.STATE, body)
+            self._holder.send(FrameKind.STATE, body)
 
 
 class Upstreams:
-    """The connections of one set of owned names in this worker. `path` is the holder's socket."""
+    """Opens the connections of one set of owned names in this worker. `path` is the holder's socket."""
 
     def __init__(self, placement: Placement, path: str | None, group: str) -> None:
         self._placement, self._path, self._group = placement, path, group
@@ -88,15 +88,15 @@ class Upstreams:
             return
         upstream = Upstream(holder.reader, holder.writer(), holder)
         try:
-            upstream.state = json.loads(await holder.answer(Kind.STATE))
-            said = fields_of(await holder.answer(Kind.ATTACHED), resumed=bool, gap=bool, reason=str | None)
+            upstream.state = json.loads(await holder.answer(FrameKind.STATE))
+            said = fields_of(await holder.answer(FrameKind.ATTACHED), resumed=bool, gap=bool, reason=str | None)
             upstream.resumed, upstream.gap, upstream.reason = said["resumed"], said["gap"], said["reason"]
             placement.board.announce_upstream(name, key, work.epoch)
             if not upstream.resumed:
                 await pace()
-                holder.send(Kind.OPEN)
-                await holder.answer(Kind.OPEN, OPEN_S)
-            holder.send(Kind.ATTACHED)
+                holder.send(FrameKind.OPEN)
+                await holder.answer(FrameKind.OPEN, OPEN_S)
+            holder.send(FrameKind.ATTACHED)
             yield upstream
         except (asyncio.CancelledError, LeaseLost):
             is_interrupted = True
@@ -110,7 +110,7 @@ class Upstreams:
         holder, loop = Attachment(is_moving), self._placement.loop
         while True:
             with contextlib.suppress(FileNotFoundError, ConnectionRefusedError):
-                await holder.request(self._path, Kind.ATTACH, group=self._group, **fields)
+                await holder.request(self._path, FrameKind.ATTACH, group=self._group, **fields)
                 self._missed_at, self._has_warned = math.inf, False
                 return holder
             self._missed_at = min(self._missed_at, loop.time())
@@ -128,7 +128,7 @@ class Upstreams:
 
 
 def checked_keepalive(given: object) -> tuple[str, str]:
-    """Empty words: there is no rule."""
+    """Check the argument `keepalive`, and return its request and response words. Both are empty for None."""
     match given:
         case None:
             return "", ""
