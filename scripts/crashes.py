@@ -26,8 +26,8 @@ from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
-from restarting.crash_events import EVENTS, SERVERS, Site
-from restarting.crash_rounds import Outcome, Series, play
+from restarting.crash_events import EVENTS, SERVERS, CrashSite
+from restarting.crash_rounds import SeriesOutcome, Series, play
 
 SERIES_ROUNDS = 5
 COUNTED = "set", "add", "delete", "incr", "put", "take", "get", "unconfirmed"
@@ -36,11 +36,11 @@ SEEDS_PER_ROUND_MAX = 1000
 
 
 def plan(options: argparse.Namespace) -> Iterator[Series]:
-    """Skips the seeds whose sites the options rule out."""
+    """Yield one series of rounds for each seed, and skip the seeds whose sites the options rule out."""
     rounds = options.rounds
     for seed in range(options.seed, options.seed + rounds * SEEDS_PER_ROUND_MAX):
         chance = random.Random(seed)
-        site = Site.drawn(chance)
+        site = CrashSite.drawn(chance)
         site = site._replace(workers=options.workers or site.workers)
         events = [name for name in options.event or EVENTS if EVENTS[name].suits(site)]
         if events and site.kind in (options.only or SERVERS) and (site.kind, site.workers) != ("uvicorn", 1):
@@ -51,7 +51,7 @@ def plan(options: argparse.Namespace) -> Iterator[Series]:
     raise SystemExit("no site fits these options")
 
 
-def report(series: Series, outcome: Outcome) -> None:
+def report(series: Series, outcome: SeriesOutcome) -> None:
     played = ", ".join(series.events[:outcome.counts["rounds"]])
     print(f"seed {series.seed} ({series.site}): {played}: {len(outcome.violations)} violations", flush=True)
     if outcome.violations:
@@ -60,7 +60,10 @@ def report(series: Series, outcome: Outcome) -> None:
 
 
 def play_all(planned: list[Series], parallel: int, settings: dict[str, str]) -> Counter[str]:
-    """After an interrupt, each site finishes its round and stops its servers."""
+    """Play the series concurrently, and return the sums of their counts.
+
+    After an interrupt, each site finishes its round and stops its servers.
+    """
     counts, interrupted, pool = Counter[str](), threading.Event(), ThreadPoolExecutor(parallel)
     try:
         running = {pool.submit(play, series, settings, interrupted): series for series in planned}
@@ -76,7 +79,7 @@ def play_all(planned: list[Series], parallel: int, settings: dict[str, str]) -> 
 
 def positive(text: str) -> int:
     if int(text) < 1:
-        raise argparse.ArgumentTypeError("must be at least 1")
+        raise argparse.ArgumentTypeError(f"{text} is too small; it must be at least 1")
     return int(text)
 
 
@@ -92,7 +95,7 @@ def main() -> int:
     parser.add_argument("--only", action="append", choices=SERVERS)
     parser.add_argument("--workers", type=positive)
     parser.add_argument("--event", action="append", choices=EVENTS)
-    parser.add_argument("--parallel", type=positive, default=4, help="sites that run side by side")
+    parser.add_argument("--parallel", type=positive, default=4, help="sites that run concurrently")
     parser.add_argument("--set", type=setting, action="append", default=[], metavar="NAME=VALUE", dest="settings",
                         help="a setting for the servers")
     options = parser.parse_args()

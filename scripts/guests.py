@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Guests come, are suspended and are killed beside four workers that write all the while. Takes about a minute.
+"""Starts, suspends and kills guests beside four workers that keep writing, and counts the harm. Takes about a minute.
 
     scripts/guests.py [--guests 200]
 
@@ -25,10 +25,10 @@ from rig import Ports, new_fleet
 import peerage
 
 WORKERS = 4
-KEYS = 5000             # of each worker
-SUSPENDED = 30          # at a time: the oldest have been declared dead when they are killed
+KEYS = 5000             # the keys that each worker sets
+SUSPENDED = 30          # the guests suspended at a time; the oldest have been declared dead when they are killed
 TIMEOUT_S = 2.0         # PEER_TIMEOUT: a write that waits for a suspended guest takes so long
-SETTLE_S = 8.0          # until the last death is known, and subscribers would have been told
+SETTLE_S = 8.0          # the wait until the last death is known, and subscribers would have been told
 FORK = multiprocessing.get_context("fork")
 
 

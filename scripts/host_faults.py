@@ -24,7 +24,7 @@ from rig.cluster import Cluster, agree
 from rig.hosts import why_not
 
 KEYS = [f"k{i}" for i in range(200)]
-WORKERS = 2         # of a pod
+WORKERS = 2         # the workers of one pod
 LATE_S = 10.0
 RECOVERY_S = 10.0
 
@@ -41,7 +41,10 @@ def count_misses(worker: Worker) -> int:
 
 
 def add_pod(cluster: Cluster, host: int, late_s: float, serving: list[Worker]) -> tuple[list[Worker], int]:
-    """Returns when one of its workers is ready, as a probe sees it. Also counts the reads that missed."""
+    """Start a pod whose network is `late_s` late, and wait until a probe finds one of its workers ready.
+
+    Return the pod's workers, and the number of reads that missed meanwhile.
+    """
     pod = cluster.spawn([host] * WORKERS)
     with cluster.isolated(host):
         starts = [worker.ask("start") for worker in pod]
@@ -56,7 +59,10 @@ def add_pod(cluster: Cluster, host: int, late_s: float, serving: list[Worker]) -
 
 
 def deploy(pod_count: int, times: int) -> bool:
-    """One pod more at a time. The old one ends as soon as the new one is ready."""
+    """Replace all pods `times` times, one by one, and return whether no read missed a session.
+
+    An old pod ends as soon as its successor is ready.
+    """
     with cluster_of(pod_count + 1) as cluster:
         first = cluster.start([host for host in range(pod_count) for _ in range(WORKERS)])
         began = time.monotonic()
@@ -81,6 +87,7 @@ def deploy(pod_count: int, times: int) -> bool:
 
 
 def lose(sizes: list[int]) -> bool:
+    """Kill the first of these hosts, and return whether increments worked again in time. `sizes` counts workers."""
     with cluster_of(len(sizes)) as cluster:
         workers = cluster.start([host for host, size in enumerate(sizes) for _ in range(size)])
         until(lambda: agree(workers))
@@ -89,7 +96,7 @@ def lose(sizes: list[int]) -> bool:
             began = time.monotonic()
             cluster.kill(workers[:sizes[0]])
             for key in KEYS:
-                with contextlib.suppress(Failed):       # then it has taken too long
+                with contextlib.suppress(Failed):       # a failure takes longer than RECOVERY_S
                     workers[-1]("call", "sessions", "incr", key, initial=0)
             seconds = time.monotonic() - began
     print(f"hosts of {sizes}, the first is lost: {len(KEYS)} increments are done after {seconds:.1f} s", flush=True)

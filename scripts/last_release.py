@@ -46,7 +46,7 @@ def run_old_tests(part: str, release: str, candidate: str, arguments: list[str])
     package = releases.built(candidate) / "python"
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        # Without its package, so that no test can get at it.
+        # Copy the release without its own package, so that its tests can import only the candidate.
         shutil.copytree(releases.source(release), folder, dirs_exist_ok=True,
                         ignore=shutil.ignore_patterns("python", "build", "__pycache__"))
         (folder / "python").symlink_to(package)

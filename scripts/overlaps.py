@@ -26,7 +26,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from restarting.ledger import UNCONFIRMED, Call, Ledger
+from restarting.ledger import UNCONFIRMED, ClientCall, Ledger
 from rig import Process, fetch, new_fleet, until
 from rig.hosts import Hosts
 
@@ -37,7 +37,7 @@ READY_S = 120
 
 
 class Container(Process):
-    """gunicorn with two workers, and a network and a /tmp of its own."""
+    """A gunicorn with two workers, which has a network and a /tmp of its own."""
 
     def __init__(self, hosts: Hosts, number: int, env: dict[str, str]) -> None:
         self.number, self._address = number, hosts.address(number)
@@ -47,13 +47,13 @@ class Container(Process):
         super().__init__(command, env | {"PEER_LISTEN": self._address}, cwd=Path(env["TURNS_FILE"]).parent,
                          start_new_session=True)
 
-    def ask(self, calls: list[Call] | None = None) -> Any:
-        """Without calls: its health."""
+    def ask(self, calls: list[ClientCall] | None = None) -> Any:
+        """Send these calls, and return their results. Without calls, return the container's health."""
         body = None if calls is None else json.dumps(calls).encode()
         return json.loads(fetch(8000, body=body, host=self._address).body)
 
     def await_ready(self) -> float:
-        """Returns how long the node of the worker that answers took to start."""
+        """Wait until a worker is ready, and return how many seconds its node took to start."""
         def ready() -> Any:
             assert self.poll() is None, f"{self._address} has ended"
             with contextlib.suppress(*FAILURES):
@@ -62,7 +62,9 @@ class Container(Process):
         return float(until(ready, READY_S, f"{self._address} did not become ready")["start_s"])
 
 
-class Site:
+class OverlapSite:
+    """The containers of one site, which share a state directory, and the clients that write to them."""
+
     def __init__(self, hosts: Hosts, folder: Path, cleanup: contextlib.ExitStack) -> None:
         self._hosts, self._cleanup = hosts, cleanup
         self._env = new_fleet(PEER_STATE_DIR=folder / "state", PEER_ARBITER="host", PEER_TIMEOUT=2,
@@ -83,7 +85,7 @@ class Site:
         new = self.start(old.number + 1)
         time.sleep(overlap_s)
         ended = {"kill both": [old, new], "kill the new": [new]}.get(ending, [old])
-        self.serving = [one for one in self.serving if one not in ended]
+        self.serving = [container for container in self.serving if container not in ended]
         for one in ended:
             if ending == "stop the old":
                 one.shut_down()
@@ -108,7 +110,7 @@ class Site:
             ledger.note(call, result)
 
 
-def play(site: Site, ledgers: list[Ledger], deploys: int, chance: random.Random) -> None:
+def play(site: OverlapSite, ledgers: list[Ledger], deploys: int, chance: random.Random) -> None:
     site.start(0)
     for number, ending in enumerate(itertools.islice(itertools.cycle(ENDINGS), deploys), 1):
         site.ends.clear()
@@ -134,7 +136,7 @@ def main() -> int:
         folder = Path(cleanup.enter_context(tempfile.TemporaryDirectory()))
         hosts = cleanup.enter_context(contextlib.closing(Hosts(HOSTS)))
         hosts.enter_hub()
-        site = Site(hosts, folder, cleanup)
+        site = OverlapSite(hosts, folder, cleanup)
         play(site, ledgers, options.deploys, random.Random(options.seed))
         turns = Counter(token for token, _ in itertools.groupby((folder / "turns").read_text().split()))
     violations = [line for ledger in ledgers for line in ledger.violations]

@@ -20,11 +20,11 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from restarting.web_servers import KINDS, Kind, WebServer, serving
+from restarting.web_servers import KINDS, ServerKind, WebServer, serving
 from rig import Process
 
 READERS = 2
-READ_KEYS = 20      # in one request
+READ_KEYS = 20      # the keys that one request reads
 CLEAN, ABSENT = "0 / 0 / 0", "n/a"
 AT_IMPORT = "CACHES[0].get('at import')\nwith peerage.lease('migrate').hold(): pass"
 
@@ -40,8 +40,11 @@ def read_until(done: threading.Event, server: WebServer, keys: int) -> list[list
 
 
 def observe(server: WebServer, keys: int, event: Event) -> str:
-    """Values lost afterwards / reads that missed meanwhile / deleted values seen. An event may return what it found
-    of the first and the last."""
+    """Play an event while clients read, and return the table's cell for it.
+
+    The cell has the values lost afterwards, the reads that missed meanwhile, and the deleted values that were seen. An
+    event may return its own counts of the first and the last.
+    """
     done = threading.Event()
     with ThreadPoolExecutor(READERS) as pool:
         readers = [pool.submit(read_until, done, server, keys) for _ in range(READERS)]
@@ -78,7 +81,7 @@ def restart(server: WebServer) -> None:
     server.get("/role")
 
 
-def cells(kind: Kind, keys: int) -> Iterator[str]:
+def cells(kind: ServerKind, keys: int) -> Iterator[str]:
     with serving(kind.command, workers=3) as server:
         server.fill(keys)
         yield observe(server, keys, lambda server: None)

@@ -8,7 +8,7 @@ simulator's checker judges the history of every key.
     scripts/write_faults.py --seconds 600 --redis --redis-full volatile-lru
     scripts/write_faults.py --seconds 60 --fault split --longest 3
 
-The hosts are network namespaces, so it needs root, ip and nft. Several runs can go side by side. All hosts share one
+The hosts are network namespaces, so it needs root, ip and nft. Several runs can run concurrently. All hosts share one
 clock, and no fault reaches the horizon: `peerage-sim --writes` covers skew and long absences.
 The server is the first redis-server or valkey-server in PATH.
 Exit status: 0 if every promise held, 1 if not.
@@ -30,14 +30,17 @@ from rig import new_fleet
 from rig.cluster import Cluster
 from rig.hosts import HUB, why_not
 from rig.redis_server import PROGRAM, RedisServer
-from writing.clients import KEYS, Clients, Key
+from writing.clients import KEYS, CheckedKey, Clients
 from writing.faults import HOSTS, KINDS, NODES, Faults
 from writing.history import History, Level, Period, build_checker, now_ms
 from writing.neighbour import MEMORY_KIB, POLICIES, Neighbour
 
 
-def audit(faults: Faults, key: Key) -> Iterator[str]:
-    """Every worker reads the key. Loaded values may differ, and others may expire meanwhile."""
+def audit(faults: Faults, key: CheckedKey) -> Iterator[str]:
+    """Read the key in every worker, and yield what is wrong with its values or its replicas.
+
+    Loaded values may differ, and values with a ttl may expire meanwhile.
+    """
     clients = faults.clients
     reads = [clients.call(node, key, "get") for node in faults.running]
     clients.wait()
@@ -54,8 +57,8 @@ def audit(faults: Faults, key: Key) -> Iterator[str]:
             yield f"key {key.name}: its replicas are not on two hosts: {replicas}"
 
 
-def suffer(faults: Faults, name: str) -> Iterator[str]:
-    """One fault, its repair and the audit. Yields what is wrong."""
+def play_fault(faults: Faults, name: str) -> Iterator[str]:
+    """Inject one fault, wait for the repair, audit all keys, and yield what is wrong."""
     clients, (level, inject) = faults.clients, KINDS[name]
     clients.busy = set(KEYS)
     with clients.working():
@@ -85,13 +88,13 @@ def run(faults: Faults, names: list[str], seconds: float) -> Iterator[str]:
     end = time.monotonic() + seconds
     while True:
         for name in faults.random.sample(names, len(names)):
-            yield from suffer(faults, name)
+            yield from play_fault(faults, name)
             if time.monotonic() > end:
                 return
 
 
 def start_redis(cluster: Cluster, policy: str | None) -> RedisServer:
-    """On the switch between the hosts, so that every side of a partition reaches it."""
+    """Start Redis on the switch between the hosts, so that every side of a partition reaches it."""
     assert cluster.hosts
     cluster.hosts.enter_hub()
     cluster.env["REDIS_URL"] = f"redis://{HUB}:6379"

@@ -12,7 +12,7 @@ from .vacancies import Span
 
 
 def intervals(ttl: float) -> dict[str, int]:
-    """Of the schedules, by name: below the ttl, and above it."""
+    """Return the interval of each schedule by its name: one is below the lease's ttl, and one above."""
     return {"often": max(int(ttl / 3), 1), "seldom": int(ttl) + 2}
 
 
@@ -21,9 +21,10 @@ def read_steps(log: Path) -> list[Step]:
 
 
 def repeated_runs(runs: Sequence[Step], forgetting: Sequence[Span]) -> int:
-    """How many slots ran twice, although the arbiter can't have lost its data in between."""
+    """Count the slots that ran twice, although the arbiter can't have lost its data in between."""
     first: dict[tuple[str, int], Step] = {}
     pairs = [(first.setdefault((run.name, run.epoch), run), run) for run in runs]
     return sum(
-        one is not other and not any(begin <= other.checked and one.checked - 1 <= end for begin, end in forgetting)
-        for one, other in pairs)
+        first_run is not other
+        and not any(begin <= other.checked and first_run.checked - 1 <= end for begin, end in forgetting)
+        for first_run, other in pairs)

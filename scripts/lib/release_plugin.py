@@ -27,6 +27,8 @@ _import = builtins.__import__
 
 
 class _Gone:
+    """Replaces a private name that no longer exists, and skips each test that uses it."""
+
     def __init__(self, path: str) -> None:
         self._path = path
 
@@ -47,6 +49,7 @@ def _is_public(module: str, name: str) -> bool:
 
 
 def _successor(module: str, name: str) -> Any:
+    """Return the only module or definition that now has this name, or else a `_Gone`."""
     modules, definitions = [], []
     for path in (HERE / "python" / "peerage").rglob("*.py"):
         home = ".".join(path.relative_to(HERE / "python").with_suffix("").parts).removesuffix(".__init__")
@@ -65,7 +68,7 @@ def _find(module: str, name: str) -> Any:
         if _is_public(module, name):
             raise
     if module in PUBLIC_MODULES:
-        importlib.import_module(module)     # that must not be what has failed
+        importlib.import_module(module)     # fail if the public module itself can't be imported
     return _successor(module, name)
 
 
@@ -73,7 +76,7 @@ def _import_for_tests(name: str, globals: Any = None, locals: Any = None, fromli
                       level: int = 0) -> Any:  # fmt: skip
     is_ours = fromlist and not level and name.partition(".")[0] == "peerage"
     if is_ours and Path((globals or {}).get("__file__", "")).is_relative_to(HERE / "tests"):
-        return SimpleNamespace(**{one: _find(name, one) for one in fromlist or ()})
+        return SimpleNamespace(**{imported: _find(name, imported) for imported in fromlist or ()})
     return _import(name, globals, locals, fromlist or (), level)
 
 
@@ -92,13 +95,16 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_runtest_setup() -> None:
-    """A warning that a process logs only once must not depend on the tests before."""
+    """Reset the warnings that are logged only once, so that a test does not depend on the tests before it."""
     if environment := sys.modules.get("peerage._config.environment"):
         environment.warn_once.cache_clear()
 
 
 def _lacks_private_name(failure: pytest.ExceptionInfo[BaseException]) -> bool:
-    """Has the test itself read or patched one? An error within the package is always a failure."""
+    """Return whether the test failed by reading or patching a private name that is gone.
+
+    An error within the package is always a failure.
+    """
     error, place = failure.value, Path(failure.traceback[-1].path)
     if place.name == "monkeypatch.py":
         return isinstance(error, AttributeError | ImportError)

@@ -1,5 +1,7 @@
-"""The sites of scripts/crashes.py, and what happens to them. A site gets only the events that docs/GUARANTEES.md says
-it survives without a loss."""
+"""Defines the sites of scripts/crashes.py, and the events, such as kills and reloads, that happen to them.
+
+A site gets only the events that docs/GUARANTEES.md says it survives without a loss.
+"""
 
 from __future__ import annotations
 
@@ -18,28 +20,33 @@ from typing import NamedTuple
 from rig.processes import with_import_path
 from rig.redis_server import RedisServer
 
-from .ledger import UNCONFIRMED, Call, Ledger
+from .ledger import UNCONFIRMED, ClientCall, Ledger
 from .web_servers import PATIENCE_S, WebServer
 
 SERVERS = "gunicorn", "gunicorn --preload, hooks", "uvicorn"
-RECOVERING_S = 1.5      # at most, before a second kill
+RECOVERING_S = 1.5      # the longest pause before a second kill
 SECOND_KILLS = 0.25     # the share of the kills that another follows
-CALM_ANSWERS = 5
+CALM_ANSWERS = 5        # a site has settled after so many good answers in a row
 LOGOUTS = 60
 
 
-class Site(NamedTuple):
+class CrashSite(NamedTuple):
+    """The configuration of one site under test."""
+
     kind: str
     workers: int
-    boot_gap_s: float       # between two workers that start
-    fullness: float         # of each worker's memory
+    boot_gap_s: float       # the time between the starts of two workers
+    fullness: float         # the share of each worker's memory that is filled
     has_redis: bool
     has_journal: bool
     has_state_dir: bool
 
     @classmethod
-    def drawn(cls, chance: random.Random) -> Site:
-        """Mostly of the kinds that start fast. uvicorn has no master for one worker."""
+    def drawn(cls, chance: random.Random) -> CrashSite:
+        """Draw a random site, mostly of the kinds that start fast.
+
+        A single worker never gets uvicorn, which has no master then.
+        """
         workers = chance.choice((1, 1, 2, 2, 3, 3, 4, 4, 5, 6, 7, 8))
         (kind,) = chance.choices(SERVERS, (1, 3, workers > 1))
         return cls(kind, workers, chance.choice((0, 0, 0.3, 1)), chance.choice((0, 0.2, 0.45, 0.45)),
@@ -51,8 +58,8 @@ class Site(NamedTuple):
                 + ", ".join(name if has else f"no {name}" for name, has in parts.items()))
 
 
-def send(server: WebServer, ledger: Ledger, calls: list[Call]) -> bool:
-    """Did all of them get an answer?"""
+def send(server: WebServer, ledger: Ledger, calls: list[ClientCall]) -> bool:
+    """Send calls to the server, record their results in the ledger, and return whether all got an answer."""
     body = server.post_once(json.dumps(calls).encode())
     results = [UNCONFIRMED] * len(calls) if body is None else json.loads(body)
     for call, result in zip(calls, results, strict=True):
@@ -62,20 +69,20 @@ def send(server: WebServer, ledger: Ledger, calls: list[Call]) -> bool:
 
 @dataclass
 class Stage:
-    """A site that runs. Clients write during its events, each of which returns what it did."""
+    """A running site, with one method for each event. Each such method returns a description of what it did."""
 
-    site: Site
+    site: CrashSite
     server: WebServer
     redis: RedisServer | None
-    jobs: Ledger            # of the keys that commands and events write
+    jobs: Ledger            # follows the keys that commands and events write
     chance: random.Random
 
     def ask(self, verb: str, number: int = 0) -> object:
-        body = self.server.post_once(json.dumps([Call(verb, "site", "", number)]).encode())
+        body = self.server.post_once(json.dumps([ClientCall(verb, "site", "", number)]).encode())
         return body and json.loads(body)[0]
 
     def settle(self, extra_workers: int = 0) -> None:
-        """Until all workers own keys, the repair has ended, and the journal is whole if there is one."""
+        """Wait until all workers own keys, the repair has ended, and the journal, if there is one, is complete."""
         until, calm = time.monotonic() + PATIENCE_S, 0
         wanted = {"owners": self.site.workers + extra_workers, "rebalancing": 0,
                   "journal_state": self.server.env["PEER_JOURNAL"] == "true"}
@@ -87,7 +94,10 @@ class Stage:
             time.sleep(0.05)
 
     def _kill(self, count: int, with_master: bool = False) -> str:
-        """Those who outlive their master get SIGTERM, as from systemd."""
+        """Kill `count` random workers, and perhaps the master.
+
+        Workers that outlive their master get SIGTERM, as from systemd.
+        """
         workers = self.server.workers()
         victims = random.Random(self.chance.random()).sample(workers, min(count, len(workers)))
         for pid in [self.server.process.pid] * with_master + victims:
@@ -99,7 +109,7 @@ class Stage:
         return f"a kill of {'the master and ' * with_master}{len(victims)} of {len(workers)} workers"
 
     def kill(self, with_master: bool = False) -> str:
-        """A second kill falls into the start and recovery of the successors."""
+        """Kill as many workers as the site must survive, and sometimes kill again while their successors recover."""
         if not self.site.has_journal:
             return self._kill(1)
         counts = [self.chance.choice((self.site.workers, self.chance.randint(1, self.site.workers))) for _ in range(2)]
@@ -161,7 +171,10 @@ class Stage:
         return f"a stop, {', '.join(names)} and a start"
 
     def hang_redis(self) -> str:
-        """Users log out meanwhile. Workers may die too, but one that has seen the outage runs on."""
+        """Suspend Redis while users log out.
+
+        Workers may be killed too, but at least one that has seen the outage keeps running.
+        """
         assert self.redis
         count = self.chance.randrange(self.site.workers if self.site.has_journal else min(self.site.workers, 2))
         logins = self.jobs.new_sets(LOGOUTS)
@@ -178,18 +191,20 @@ class Stage:
         return f"a hang of Redis with {killed}"
 
 
-class Event(NamedTuple):
+class CrashEvent(NamedTuple):
+    """A kind of event: how to play it, which sites must survive it, and how often it is drawn."""
+
     play: Callable[[Stage], str]
-    suits: Callable[[Site], bool]
+    suits: Callable[[CrashSite], bool]
     weight: int
 
 
 EVENTS = {
-    "kill": Event(Stage.kill, lambda site: site.has_journal or site.workers > 1, 3),
-    "kill-master": Event(Stage.kill_master, lambda site: site.has_journal and site.has_state_dir, 2),
-    "reload": Event(Stage.reload, lambda site: True, 2),
-    "scale": Event(Stage.scale, lambda site: True, 1),
-    "restart": Event(Stage.restart, lambda site: site.has_state_dir, 2),
-    "commands": Event(Stage.commands, lambda site: site.has_state_dir, 2),
-    "hang-redis": Event(Stage.hang_redis, lambda site: site.has_redis, 4),
+    "kill": CrashEvent(Stage.kill, lambda site: site.has_journal or site.workers > 1, 3),
+    "kill-master": CrashEvent(Stage.kill_master, lambda site: site.has_journal and site.has_state_dir, 2),
+    "reload": CrashEvent(Stage.reload, lambda site: True, 2),
+    "scale": CrashEvent(Stage.scale, lambda site: True, 1),
+    "restart": CrashEvent(Stage.restart, lambda site: site.has_state_dir, 2),
+    "commands": CrashEvent(Stage.commands, lambda site: site.has_state_dir, 2),
+    "hang-redis": CrashEvent(Stage.hang_redis, lambda site: site.has_redis, 4),
 }

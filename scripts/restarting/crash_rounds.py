@@ -1,4 +1,7 @@
-"""One site of scripts/crashes.py. In each round clients write, an event hits the site, and all is read back."""
+"""Plays the rounds of one site of scripts/crashes.py.
+
+In each round clients write, an event hits the site, and everything is read back.
+"""
 
 from __future__ import annotations
 
@@ -17,14 +20,14 @@ from typing import NamedTuple
 from rig import Ports
 from rig.redis_server import RedisServer
 
-from .crash_events import EVENTS, Site, Stage, send
+from .crash_events import EVENTS, CrashSite, Stage, send
 from .ledger import Ledger
 from .web_servers import KINDS, PATIENCE_S, WebServer, serving
 
 CLIENTS = 3
 AUDIT_BATCH = 500
-REQUESTS = 15           # of each client, before the event
-WRITING_S = 0.2         # at most, between those and the event
+REQUESTS = 15           # the requests of each client before the event
+WRITING_S = 0.2         # the longest time for which clients go on writing before the event
 RUSH_S = 0.3            # clients send without a pause at first, so that a kill hits calls
 PAUSE_S = 0.1
 HEALTHCHECK_S = 15      # uvicorn waits so long for a worker that boots, but also for one that died during its ping
@@ -32,14 +35,14 @@ CACHE_BYTES = 4 << 20
 
 
 class Series(NamedTuple):
-    """Rounds on one site. Each finds the files and values that the earlier ones left."""
+    """The plan for several rounds on one site. Each round finds the files and values that earlier ones left."""
 
-    site: Site
+    site: CrashSite
     events: list[str]
     seed: int
 
 
-class Outcome(NamedTuple):
+class SeriesOutcome(NamedTuple):
     counts: Counter[str]
     violations: list[str]
     log: str
@@ -65,7 +68,7 @@ def audit(server: WebServer, ledger: Ledger, is_last: bool) -> None:
 
 
 def play_event(stage: Stage, clients: list[Ledger], event: str) -> str:
-    """The clients write until the site has settled again."""
+    """Play one event while the clients write, wait until the site has settled, and describe the event."""
     done = threading.Event()
     with ThreadPoolExecutor(len(clients)) as pool:
         writers = [pool.submit(write_until, done, stage.server, ledger) for ledger in clients]
@@ -82,7 +85,10 @@ def play_event(stage: Stage, clients: list[Ledger], event: str) -> str:
 
 
 def play_round(stage: Stage, clients: list[Ledger], event: str, is_last: bool) -> list[str]:
-    """Returns the violations. The ballast is sessions that nobody writes or reads during the event."""
+    """Play one round, and return its violations.
+
+    The ballast is sessions that nobody writes or reads during the event.
+    """
     ledgers, violations = [*clients, stage.jobs], []
     ballast_bytes = int(stage.site.fullness * CACHE_BYTES * max(stage.site.workers / 2, 1))
     stage.ask("refill", ballast_bytes)
@@ -99,7 +105,7 @@ def play_round(stage: Stage, clients: list[Ledger], event: str, is_last: bool) -
 
 
 @contextlib.contextmanager
-def staged(site: Site, chance: random.Random, settings: Mapping[str, str]) -> Iterator[Stage]:
+def staged(site: CrashSite, chance: random.Random, settings: Mapping[str, str]) -> Iterator[Stage]:
     env = {"PEER_CACHE_BYTES": str(CACHE_BYTES), "PEER_JOURNAL": str(site.has_journal).lower(), "PEER_TIMEOUT": "1",
            "PEER_PORT_RANGE": "24", "BOOT_GAP_S": str(site.boot_gap_s)}
     if site.has_state_dir:
@@ -118,8 +124,8 @@ def staged(site: Site, chance: random.Random, settings: Mapping[str, str]) -> It
         yield Stage(site, server, redis, Ledger("job", random.Random(chance.random())), chance)
 
 
-def play(series: Series, settings: Mapping[str, str], interrupted: threading.Event) -> Outcome:
-    """It ends with the first round that has a violation."""
+def play(series: Series, settings: Mapping[str, str], interrupted: threading.Event) -> SeriesOutcome:
+    """Start a site and play its rounds, up to the first one that has a violation."""
     chance, counts, violations = random.Random(f"rounds {series.seed}"), Counter[str](), []
     clients = [Ledger(f"client{n}", random.Random(chance.random())) for n in range(CLIENTS)]
     with staged(series.site, chance, settings) as stage:
@@ -132,4 +138,4 @@ def play(series: Series, settings: Mapping[str, str], interrupted: threading.Eve
                     break
         except (AssertionError, TimeoutError, RuntimeError, subprocess.SubprocessError) as error:
             violations = [str(error)]
-        return Outcome(sum((ledger.counts for ledger in clients), counts), violations, stage.server.log.read_text())
+        return SeriesOutcome(sum((ledger.counts for ledger in clients), counts), violations, stage.server.log.read_text())

@@ -15,16 +15,16 @@ from typing import Any
 
 import peerage
 
-from .ledger import UNCONFIRMED, Call
+from .ledger import UNCONFIRMED, ClientCall
 
 CACHES = {"copies": peerage.cache("copies", ttl="1d"), "sessions": peerage.cache("sessions", ttl="1d", copies=False)}
 CODES = peerage.once("codes", ttl="1d")
 BALLAST = "x" * 4000
-CHURN = bytes(100_000)      # so that the journal is compacted now and then
+CHURN = bytes(100_000)      # written often, so that the journal is compacted now and then
 
 
 def boot_slowly() -> None:
-    """Workers take turns."""
+    """Delay this worker's start by BOOT_GAP_S under a lock, so that the workers start one after the other."""
     with open("booting", "w") as turn:
         fcntl.flock(turn, fcntl.LOCK_EX)
         time.sleep(float(os.environ["BOOT_GAP_S"]))
@@ -38,7 +38,7 @@ def describe() -> dict[str, int]:
 
 
 def refill(ballast_bytes: int) -> int:
-    """Returns how many were missing."""
+    """Fill the cache with idle sessions of this total size, and return how many of them were missing."""
     keys = {f"idle-{n}" for n in range(ballast_bytes // len(BALLAST))}
     missing = keys - CACHES["sessions"].get_many(keys).keys()
     CACHES["sessions"].set_many(dict.fromkeys(missing, BALLAST))
@@ -46,7 +46,7 @@ def refill(ballast_bytes: int) -> int:
 
 
 def padded(number: int) -> str:
-    """Up to 1.6 KB, and 20 KB for a few."""
+    """Return the text that is stored for a number: up to 1.6 KB, and 20 KB for every hundredth."""
     return f"{number:015} " * (number % 100 or 1250)
 
 
@@ -58,11 +58,14 @@ def unpadded(value: Any) -> Any:
 
 
 def verdict(report: peerage.Report) -> str | None:
-    """Most callers ignore the report, so a write counts as confirmed unless it has reached nobody."""
+    """Return UNCONFIRMED if a write has reached nobody, or else None.
+
+    Any other write counts as confirmed, because most callers ignore the report.
+    """
     return UNCONFIRMED if report.unreached and not report.acknowledged else None
 
 
-def run(call: Call) -> Any:
+def run(call: ClientCall) -> Any:
     if call.place == "site":
         return describe() if call.verb == "describe" else refill(call.number)
     if call.verb == "put":
@@ -82,7 +85,7 @@ def run(call: Call) -> Any:
     return unpadded(cache.get(call.key))
 
 
-def attempt(call: Call) -> Any:
+def attempt(call: ClientCall) -> Any:
     try:
         return run(call)
     except peerage.UnreachableError:
@@ -90,9 +93,9 @@ def attempt(call: Call) -> Any:
 
 
 def respond(body: bytes) -> bytes:
-    """Neighbouring sets in one cache become a `set_many`."""
+    """Run a request's calls, and return their results as JSON. Adjacent sets in one cache become a `set_many`."""
     results = []
-    for (verb, place), group in itertools.groupby(itertools.starmap(Call, json.loads(body)), lambda call: call[:2]):
+    for (verb, place), group in itertools.groupby(itertools.starmap(ClientCall, json.loads(body)), lambda call: call[:2]):
         calls = list(group)
         if verb == "set" and len(calls) > 1:
             report = CACHES[place].set_many({call.key: padded(call.number) for call in calls})

@@ -10,7 +10,7 @@ import sys
 from .site import check, fill
 
 FIRST = 1_000_000       # beyond the server's own keys
-KEYS = 20               # of one job
+KEYS = 20               # the keys that one job writes
 
 
 def main() -> None:

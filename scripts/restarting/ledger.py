@@ -1,4 +1,4 @@
-"""What one client of scripts/crashes.py calls, and what it may find afterwards.
+"""Generates the calls of one client of scripts/crashes.py, and checks their results against what it has written.
 
 A client has keys of its own and calls one after the other, so it knows the value of each. A write without an answer may
 take effect at any later time, or never. So its key is not written again, and may show either value from then on.
@@ -17,7 +17,7 @@ VERBS = {"value": ("set", "set", "add", "delete", "get"), "count": ("incr", "inc
 SLOTS = 20      # keys of each kind that are written at a time
 
 
-class Call(NamedTuple):
+class ClientCall(NamedTuple):
     verb: str
     place: str      # a cache, "codes", or "site" for what no ledger follows
     key: str
@@ -25,26 +25,28 @@ class Call(NamedTuple):
 
 
 class Ledger:
+    """Tracks the values that each key of one client may have, and collects the results that contradict them."""
+
     def __init__(self, name: str, chance: random.Random) -> None:
         self._name, self._chance, self._serial = name, chance, itertools.count(1)
         self._slots: dict[tuple[str, str, int], str] = {}
         self._allowed: dict[tuple[str, str], set[int | None]] = {}      # by place and key
-        self._last_write: dict[str, Call] = {}
+        self._last_write: dict[str, ClientCall] = {}
         self._retired: set[str] = set()
         self.counts: Counter[str] = Counter()
         self.violations: list[str] = []
 
-    def next_calls(self) -> list[Call]:
-        """One to eight calls, each with another key."""
-        calls: list[Call] = []
+    def next_calls(self) -> list[ClientCall]:
+        """Return one to eight random calls, each for another key."""
+        calls: list[ClientCall] = []
         for slot in self._chance.sample(range(SLOTS), self._chance.choice((1, 1, 2, 8))):
             kind = self._chance.choice(("value", "value", "value", "count", "code"))
             calls.append(self._code_call(slot) if kind == "code" else self._cache_call(kind, slot))
         return calls
 
-    def new_sets(self, count: int) -> list[Call]:
-        """Of small values, for keys that `next_calls` never writes."""
-        return [Call("set", place, self._key("login", place, next(self._serial)), 1)
+    def new_sets(self, count: int) -> list[ClientCall]:
+        """Return `count` calls that set small values, for keys that `next_calls` never writes."""
+        return [ClientCall("set", place, self._key("login", place, next(self._serial)), 1)
                 for place in PLACES for _ in range(count // len(PLACES))]
 
     def _key(self, kind: str, place: str, slot: int) -> str:
@@ -54,22 +56,25 @@ class Ledger:
             self._allowed[place, key] = {None}
         return key
 
-    def _cache_call(self, kind: str, slot: int) -> Call:
+    def _cache_call(self, kind: str, slot: int) -> ClientCall:
         place = self._chance.choice(PLACES)
         verb = self._chance.choice(VERBS[kind])
-        return Call(verb, place, self._key(kind, place, slot), next(self._serial))
+        return ClientCall(verb, place, self._key(kind, place, slot), next(self._serial))
 
-    def _code_call(self, slot: int) -> Call:
+    def _code_call(self, slot: int) -> ClientCall:
         key = self._key("code", "codes", slot)
-        return Call("take" if key in self._last_write else "put", "codes", key, next(self._serial))
+        return ClientCall("take" if key in self._last_write else "put", "codes", key, next(self._serial))
 
-    def audit_calls(self, is_last: bool) -> list[Call]:
-        """They read every key. Reading a code spends it, so half of the good ones stay for the next crash."""
-        return [Call("take" if place == "codes" else "get", place, key)
+    def audit_calls(self, is_last: bool) -> list[ClientCall]:
+        """Return calls that read every key.
+
+        Reading a one-time code spends it, so half of the valid codes are left for the next crash.
+        """
+        return [ClientCall("take" if place == "codes" else "get", place, key)
                 for (place, key), allowed in self._allowed.items()
                 if place != "codes" or None in allowed or is_last or self._chance.random() < 0.5]
 
-    def note(self, call: Call, result: Any) -> None:
+    def note(self, call: ClientCall, result: Any) -> None:
         allowed = self._allowed[call.place, call.key]
         self.counts[UNCONFIRMED if result == UNCONFIRMED else call.verb] += 1
         if result == UNCONFIRMED:
@@ -92,12 +97,13 @@ class Ledger:
         elif call.verb != "get":
             self._confirm(call)
 
-    def _confirm(self, call: Call) -> None:
+    def _confirm(self, call: ClientCall) -> None:
         self._allowed[call.place, call.key] = _after(call, self._allowed[call.place, call.key])
         self._last_write[call.key] = call
 
 
-def _after(write: Call, before: set[int | None]) -> set[int | None]:
+def _after(write: ClientCall, before: set[int | None]) -> set[int | None]:
+    """Return the values that a key may have after this write, given those that it may have had before."""
     if write.verb == "incr":
         return {(count or 0) + write.number for count in before}
     if write.verb == "add":

@@ -17,7 +17,7 @@ from . import crash_site
 
 
 def take_turns() -> None:
-    """Each turn writes its token five times. Two holders would interleave theirs."""
+    """Keep taking the lease, and write a new token five times in each turn. Two holders would interleave theirs."""
     with open(os.environ["TURNS_FILE"], "ab", buffering=0) as turns:
         while peerage.get_peers().state != "closed":
             try:

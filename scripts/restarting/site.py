@@ -29,7 +29,7 @@ def is_deleted(number: int) -> bool:
 
 
 def check(first: int, end: int) -> list[int]:
-    """How many values are missing, and how many deleted ones are there."""
+    """Return how many values in this range of keys are missing, and how many deleted ones are present."""
     found = {number: CACHES[number % 2].get(str(number)) for number in range(first, end)}
     return [sum(value != number for number, value in found.items() if not is_deleted(number)),
             sum(value is not None for number, value in found.items() if is_deleted(number))]  # fmt: skip

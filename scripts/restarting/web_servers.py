@@ -23,10 +23,12 @@ GRACE_S = 10
 BATCH = 2000        # keys in one request
 
 
-class Kind(NamedTuple):
+class ServerKind(NamedTuple):
+    """The command line of one kind of web server, and what that server can do."""
+
     command: str
     recycling: str = ""     # options that make it replace its workers; empty if it has none
-    reloads: bool = True    # on SIGHUP
+    reloads: bool = True    # whether it replaces its workers on SIGHUP
 
 
 GUNICORN = "{python} -m gunicorn -b 127.0.0.1:{port} -w {workers} "
@@ -34,24 +36,25 @@ HOOKS = "-c python:peerage.integrations.gunicorn "
 UWSGI = ("{bin}/uwsgi --master -H {prefix} --http-socket 127.0.0.1:{port} -p {workers} -L --need-app -w {site}:wsgi "
          "--hook-master-start 'unix_signal:15 gracefully_kill_them_all'")  # fmt: skip
 KINDS = {
-    "gunicorn": Kind(GUNICORN + "{site}:wsgi", "--max-requests 100"),
-    "gunicorn --preload, hooks": Kind(GUNICORN + HOOKS + "--preload {site}:wsgi", "--max-requests 100"),
-    "gunicorn -k gevent": Kind(GUNICORN + "-k gevent {site}:wsgi", "--max-requests 100"),
-    "gunicorn -k uvicorn": Kind(GUNICORN + "-k uvicorn_worker.UvicornWorker {site}:asgi", "--max-requests 100"),
-    "uvicorn": Kind("{python} -m uvicorn --port {port} --workers {workers} --no-access-log {site}:asgi",
-                    "--workers 2 --limit-max-requests 100"),
-    "uWSGI": Kind(UWSGI, "--max-requests 100 --min-worker-lifetime 1"),
-    "uWSGI --lazy-apps": Kind(UWSGI + " --lazy-apps", "--max-requests 100 --min-worker-lifetime 1"),
-    "uWSGI --gevent": Kind(UWSGI + " --gevent 10", "--max-requests 100 --min-worker-lifetime 1"),
-    "granian": Kind("{python} -m granian --port {port} --workers {workers} --interface wsgi --blocking-threads 4 "
-                    "{site}:wsgi", "--workers-max-rss 1 --rss-sample-interval 3"),
-    "hypercorn": Kind("{python} -m hypercorn -b 127.0.0.1:{port} -w {workers} {site}:asgi", "--max-requests 100"),
-    "daphne": Kind("{python} -m daphne -b 127.0.0.1 -p {port} -v 0 {site}:asgi", reloads=False),
+    "gunicorn": ServerKind(GUNICORN + "{site}:wsgi", "--max-requests 100"),
+    "gunicorn --preload, hooks": ServerKind(GUNICORN + HOOKS + "--preload {site}:wsgi", "--max-requests 100"),
+    "gunicorn -k gevent": ServerKind(GUNICORN + "-k gevent {site}:wsgi", "--max-requests 100"),
+    "gunicorn -k uvicorn": ServerKind(GUNICORN + "-k uvicorn_worker.UvicornWorker {site}:asgi",
+                                      "--max-requests 100"),
+    "uvicorn": ServerKind("{python} -m uvicorn --port {port} --workers {workers} --no-access-log {site}:asgi",
+                          "--workers 2 --limit-max-requests 100"),
+    "uWSGI": ServerKind(UWSGI, "--max-requests 100 --min-worker-lifetime 1"),
+    "uWSGI --lazy-apps": ServerKind(UWSGI + " --lazy-apps", "--max-requests 100 --min-worker-lifetime 1"),
+    "uWSGI --gevent": ServerKind(UWSGI + " --gevent 10", "--max-requests 100 --min-worker-lifetime 1"),
+    "granian": ServerKind("{python} -m granian --port {port} --workers {workers} --interface wsgi "
+                          "--blocking-threads 4 {site}:wsgi", "--workers-max-rss 1 --rss-sample-interval 3"),
+    "hypercorn": ServerKind("{python} -m hypercorn -b 127.0.0.1:{port} -w {workers} {site}:asgi", "--max-requests 100"),
+    "daphne": ServerKind("{python} -m daphne -b 127.0.0.1 -p {port} -v 0 {site}:asgi", reloads=False),
 }  # fmt: skip
 
 
 class WebServer:
-    """It runs in the folder of its log."""
+    """A web server process that can be reloaded, stopped and asked. It runs in the folder of its log."""
 
     def __init__(self, command: str, port: int, env: Mapping[str, str], log: Path, workers: int) -> None:
         names = {"python": sys.executable, "bin": Path(sys.executable).parent, "prefix": sys.prefix, "port": port,
@@ -70,7 +73,7 @@ class WebServer:
         self.process.shut_down()
 
     def workers(self) -> list[int]:
-        """The master's living children, once it has any. The helper of `multiprocessing` is no worker."""
+        """Wait until the master has workers, and return their pids. The helper of `multiprocessing` is no worker."""
         end = time.monotonic() + PATIENCE_S
         while time.monotonic() < end and self.process.poll() is None:
             found = []
@@ -86,7 +89,7 @@ class WebServer:
         raise RuntimeError("the server has no workers")
 
     def end_orphans(self, workers: list[int]) -> None:
-        """After the master was killed: SIGTERM, a grace period and SIGKILL, until the port is free."""
+        """End the workers of a killed master by SIGTERM and then SIGKILL, and wait until the port is free."""
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.process.pid, signal.SIGTERM)
         end = time.monotonic() + GRACE_S
@@ -101,12 +104,12 @@ class WebServer:
         self.await_successors(old)
 
     def await_successors(self, old: set[int]) -> None:
-        """Until these workers have ended, and another one answers."""
+        """Wait until these workers have ended, and another one answers."""
         until(lambda: not any(map(_is_running, old)), what=lambda: self._with_log("the old workers stay"), pause_s=0.01)
         self.get("/role")
 
     def get(self, path: str) -> Any:
-        """Tries again while nobody listens, as a proxy would. An error page is an error."""
+        """Return the result of a GET, and retry while nobody listens, as a proxy would. An error page raises."""
         answer = until(lambda: try_fetch(self._port, path), what=lambda: self._with_log("no answer"), pause_s=0.01)
         if answer.status != http.client.OK:
             raise RuntimeError(self._with_log(f"no page at {path}"))
@@ -118,7 +121,10 @@ class WebServer:
         return f"{problem}:\n{self.log.read_text()[-3000:]}"
 
     def post_once(self, body: bytes) -> bytes | None:
-        """Waits until somebody listens, but never sends twice. None: the connection ended without an answer."""
+        """POST the body as soon as somebody listens, but never twice.
+
+        Return the answer's body, or None if the connection ended without an answer.
+        """
         end = time.monotonic() + PATIENCE_S
         while time.monotonic() < end:
             try:
@@ -137,7 +143,7 @@ class WebServer:
         self._in_batches("fill", keys)
 
     def check(self, keys: int) -> tuple[int, int]:
-        """How many values are missing, and how many deleted ones are there."""
+        """Return how many of the first `keys` values are missing, and how many deleted ones are present."""
         found = self._in_batches("check", keys)
         return sum(missing for missing, _ in found), sum(back for _, back in found)
 
@@ -146,13 +152,13 @@ class WebServer:
 
 
 def _is_running(pid: int) -> bool:
-    """A zombie is not."""
+    """Return whether the process is running. A zombie is not."""
     return os.path.exists(f"/proc/{pid}/cwd")
 
 
 @contextlib.contextmanager
 def serving(command: str, workers: int = 2, **settings: str) -> Iterator[WebServer]:
-    """A server with a fleet, ports and a folder of its own."""
+    """Run a server for the `with` block, with a fleet, ports and a folder of its own."""
     with contextlib.closing(Ports()) as ports, tempfile.TemporaryDirectory() as folder:
         env = new_fleet(ports.base, PEER_ADVERTISE_ADDR=None) | settings
         server = WebServer(command, ports.base + 30, env, Path(folder, "log"), workers)

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from rig import Failed, Worker
 
-from .history import VALUE_STEP, Call, History, Result, now_ms
+from .history import VALUE_STEP, CallResult, History, RecordedCall, now_ms
 
 CALLS_PER_SECOND = 40
 CALL_S_MAX = 60
@@ -24,7 +24,9 @@ MIXES = {
 }
 
 
-class Key(NamedTuple):
+class CheckedKey(NamedTuple):
+    """A key whose history is checked. `use` names its mix of calls in MIXES."""
+
     cache: str
     use: str
     number: int
@@ -38,10 +40,10 @@ class Key(NamedTuple):
         return [TAG] if self.number < 4 and self.use in ("session", "expiring") else []
 
 
-KEYS = [Key(cache, use, number) for cache in ("pages", "sessions") for use in MIXES for number in range(12)]
+KEYS = [CheckedKey(cache, use, number) for cache in ("pages", "sessions") for use in MIXES for number in range(12)]
 
 
-def _send(worker: Worker, key: Key, call: Call) -> concurrent.futures.Future[Any]:
+def _send(worker: Worker, key: CheckedKey, call: RecordedCall) -> concurrent.futures.Future[Any]:
     if call.verb == "load":
         return worker.ask("load", key.cache, key.name, call.value)
     if call.verb == "mark":
@@ -54,8 +56,8 @@ def _send(worker: Worker, key: Key, call: Call) -> concurrent.futures.Future[Any
     return worker.ask("call", key.cache, call.verb, key.name, **options)
 
 
-def _record(call: Call, answer: Any) -> None:
-    call.end_ms, call.result = now_ms(), Result(bool(answer))
+def _record(call: RecordedCall, answer: Any) -> None:
+    call.end_ms, call.result = now_ms(), CallResult(bool(answer))
     if call.verb in ("get", "incr"):
         call.value = answer or 0
     elif call.verb == "load":
@@ -66,7 +68,7 @@ def _record(call: Call, answer: Any) -> None:
             call.verb, call.value = "get", value
     elif call.verb in ("set", "delete", "mark"):
         acknowledged, unreached, existed = answer
-        call.result = Result(existed)
+        call.result = CallResult(existed)
         call.confirmed = len(set(acknowledged) - {"redis"}) >= 2 and set(unreached) <= {"redis"}
 
 
@@ -77,7 +79,7 @@ class Clients:
         self.made = 0
         self.errors: list[str] = []
         self._serving: dict[int, Worker] = {}
-        self._open: list[tuple[Call, threading.Event]] = []
+        self._open: list[tuple[RecordedCall, threading.Event]] = []
         self._lock = threading.Lock()
 
     def admit(self, node: int, worker: Worker) -> None:
@@ -88,10 +90,10 @@ class Clients:
         with self._lock:
             del self._serving[node]
 
-    def call(self, node: int, key: Key, verb: str) -> Call:
-        """Begin a call. Its result is there after wait()."""
+    def call(self, node: int, key: CheckedKey, verb: str) -> RecordedCall:
+        """Begin a call on a worker, and return its record, which has the result after `wait`."""
         self.made += 1
-        call, ended = Call(verb, Result.UNKNOWN, node, now_ms()), threading.Event()
+        call, ended = RecordedCall(verb, CallResult.UNKNOWN, node, now_ms()), threading.Event()
         if verb == "load":
             call.value = -self.made
         elif verb in ("set", "add") or (verb == "incr" and self.random.random() < 0.5):
@@ -105,18 +107,18 @@ class Clients:
         _send(self._serving[node], key, call).add_done_callback(lambda answer: self._end(call, answer, ended))
         return call
 
-    def _end(self, call: Call, answer: concurrent.futures.Future[Any], ended: threading.Event) -> None:
+    def _end(self, call: RecordedCall, answer: concurrent.futures.Future[Any], ended: threading.Event) -> None:
         error = answer.exception()
         if error is None:
             _record(call, answer.result())
         elif isinstance(error, Failed) and error.said["error"] == "KeyError":
             _record(call, None)
-        elif isinstance(error, Failed):     # and not because its worker was killed
+        elif isinstance(error, Failed):     # the call raised; a killed worker causes another error
             self.errors.append(f"{call.verb} on n{call.node} at {call.begin_ms}: {error}")
         ended.set()
 
     def wait(self) -> None:
-        """Until the calls that have begun have ended."""
+        """Wait until all calls that have begun have ended."""
         for call, ended in list(self._open):
             if not ended.wait(CALL_S_MAX):
                 raise TimeoutError(f"a call never returned: {call}")
@@ -140,10 +142,10 @@ class Clients:
         while not over.wait(self.random.expovariate(CALLS_PER_SECOND / 2)):
             key = self.random.choice(KEYS)
             with self._lock:
-                for _ in range(self.random.randint(1, 3) if self._serving else 0):      # they race
+                for _ in range(self.random.randint(1, 3) if self._serving else 0):      # these calls race
                     self.call(self.random.choice(list(self._serving)), key, self._verb(key))
 
-    def _verb(self, key: Key) -> str:
+    def _verb(self, key: CheckedKey) -> str:
         if key not in self.busy:
             return "get"
         return "mark" if self.random.random() < (0.006 if key.tags else 0.001) else self.random.choice(MIXES[key.use])

@@ -1,4 +1,8 @@
-"""The faults of write_faults.py. As in native/sim/write_faults.c, each notes in its period what the promises excuse."""
+"""Injects the faults of write_faults.py.
+
+As in native/sim/write_faults.c, each fault records in its period which nodes it affects and when. The checker derives
+from that which anomalies the guarantees allow.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,7 @@ class Faults:
         self.cluster, self.clients, self.redis, self.longest_s = cluster, clients, redis, longest_s
         self.random = random.Random(clients.random.random())
         self.running: dict[int, Worker] = {}
-        self.first_value = 1        # lower ones were written by an earlier fleet, and may be in Redis alone
+        self.first_value = 1        # lower values were written by an earlier fleet, and may be in Redis alone
 
     def start_missing(self) -> None:
         nodes = [node for node in NODES if node not in self.running]
@@ -52,7 +56,11 @@ class Faults:
         return all(agree([self.running[node] for node in side]) for side in sides)
 
     def _length_s(self) -> float:
-        """Half are of any order of magnitude from 0.1 s. The others are mostly long enough to change the members."""
+        """Draw the duration of a fault.
+
+        Half of the durations are of any order of magnitude from 0.1 s. The others are mostly long enough to change the
+        members.
+        """
         share = self.random.random()
         return self.random.choice([0.1 * (self.longest_s / 0.1) ** share, self.longest_s * share])
 
@@ -101,7 +109,7 @@ class Faults:
         self._lose(period, [self.random.choice(NODES)])
 
     def host_loss(self, period: Period) -> None:
-        """Its workers stop before its network does, or there would be a short partition first."""
+        """Lose a whole host. Its workers stop before its network does, or there would be a short partition first."""
         host = self.random.randrange(HOSTS)
         workers = self._withdraw(nodes_of(host))
         with stalled(workers), self.cluster.isolated(host):
@@ -139,7 +147,7 @@ class Faults:
             time.sleep(self._length_s() / 2)
 
     def redis_outage(self, period: Period) -> None:
-        """It stalls, or it is killed and returns with its data."""
+        """Make Redis unavailable for a while: it stalls, or it is killed and returns with its data."""
         assert self.redis
         fail, recover = self.random.choice([(self.redis.stop, self.redis.go_on), (self.redis.kill, self.redis.start)])
         fail()
@@ -151,7 +159,10 @@ class Faults:
         self.redis_cold_start(period)
 
     def redis_cold_start(self, period: Period) -> None:
-        """A new fleet has only what Redis has. Values may be lost, but no old one may return."""
+        """Kill all workers and start a new fleet, which has only what Redis has.
+
+        Values may be lost, but no old one may return.
+        """
         workers = self._withdraw(NODES)
         self.clients.wait()
         until(lambda: all(worker("stats")["redis_state"] == 2 for worker in workers))

@@ -1,4 +1,4 @@
-"""Calls and faults, for the simulator's checker. native/sim/history.h explains the fields."""
+"""Records calls and faults for the simulator's checker. native/sim/history.h explains the fields."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Level(enum.IntEnum):
     SPLIT = 3
 
 
-class Result(enum.IntEnum):
+class CallResult(enum.IntEnum):
     NO = 0
     YES = 1
     UNKNOWN = 2
@@ -40,9 +40,9 @@ class Period:
 
 
 @dataclass
-class Call:
+class RecordedCall:
     verb: str
-    result: Result
+    result: CallResult
     node: int
     begin_ms: int
     end_ms: int = 0
@@ -63,7 +63,7 @@ def build_checker() -> Path:
     return NATIVE / program
 
 
-def _line(kind: str, record: Period | Call) -> str:
+def _line(kind: str, record: Period | RecordedCall) -> str:
     name, *numbers = astuple(record)
     return f"{kind} {name} {' '.join(str(int(number)) for number in numbers)}\n"
 
@@ -72,11 +72,11 @@ class History:
     def __init__(self, with_redis: bool = False) -> None:
         self.with_redis = with_redis
         self.periods: list[Period] = []
-        self.calls: dict[str, list[Call]] = defaultdict(list)
+        self.calls: dict[str, list[RecordedCall]] = defaultdict(list)
 
     def note(self, key: str, verb: str, value: int = 0) -> None:
         """Add a fact that is no call: "agreed" or "forfeit"."""
-        self.calls[key].append(Call(verb, Result.YES, 0, now_ms(), now_ms(), value, confirmed=True))
+        self.calls[key].append(RecordedCall(verb, CallResult.YES, 0, now_ms(), now_ms(), value, confirmed=True))
 
     def text(self) -> str:
         lines = ["with redis\n"] if self.with_redis else []
@@ -86,7 +86,10 @@ class History:
         return "".join(lines)
 
     def violations(self, checker: Path) -> str:
-        """The first broken promise of each key, with the calls that led to it. Empty if there is none."""
+        """Run the checker, and return the first broken promise of each key, with the calls that led to it.
+
+        The text is empty if no promise was broken.
+        """
         done = subprocess.run([checker, "--history"], input=self.text(), text=True, stdout=subprocess.PIPE)
         if not done.stdout:
             done.check_returncode()

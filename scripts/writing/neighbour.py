@@ -1,4 +1,4 @@
-"""Another user of the same Redis, which keeps its memory full."""
+"""Simulates another user of the same Redis, which keeps that server's memory full."""
 
 from __future__ import annotations
 
@@ -15,8 +15,11 @@ FILL = "redis.call('SETRANGE', KEYS[1], ARGV[1] * 1024, 'x') redis.call('PEXPIRE
 
 
 class Neighbour:
-    """Under noeviction, its keys expire, so the server is full and has room by turns. Under the other policies it
-    pushes out idle keys all the time, and now and then nearly all keys."""
+    """A thread that keeps writing large keys to Redis.
+
+    Under noeviction these keys expire, so the server is full and has room by turns. Under the other policies they push
+    out idle keys all the time, and now and then nearly all keys.
+    """
 
     def __init__(self, redis: RedisServer, seed: int) -> None:
         self._redis, self._random, self._over = redis, random.Random(seed), threading.Event()

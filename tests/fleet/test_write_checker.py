@@ -3,14 +3,14 @@
 import re
 
 import pytest
-from writing.history import VALUE_STEP, Call, History, Level, Period, Result
+from writing.history import VALUE_STEP, CallResult, History, Level, Period, RecordedCall
 
 A, B = VALUE_STEP, 2 * VALUE_STEP
 BEFORE, DURING, APART, AFTER = 1000, 11_000, 16_000, 31_000
 
 
-def call(at_ms, verb, value=0, node=0, result=Result.YES, ttl_ms=0):
-    return Call(verb, result, node, at_ms, at_ms + 10, value, ttl_ms, confirmed=True)
+def call(at_ms, verb, value=0, node=0, result=CallResult.YES, ttl_ms=0):
+    return RecordedCall(verb, result, node, at_ms, at_ms + 10, value, ttl_ms, confirmed=True)
 
 
 @pytest.mark.timeout(900)
@@ -21,7 +21,7 @@ def call(at_ms, verb, value=0, node=0, result=Result.YES, ttl_ms=0):
     (Level.CALM, [call(DURING, "touch", ttl_ms=1000), call(AFTER, "get", A)], "a value outlived its ttl"),
     (Level.LOSS, [call(DURING, "get")], "a value is missing"),
     (Level.LOSS, [call(DURING, "incr", A + 2)], "a value that nobody wrote"),
-    (Level.LOSS, [call(DURING, "incr", result=Result.UNKNOWN), call(AFTER, "incr", A + 2)], ""),
+    (Level.LOSS, [call(DURING, "incr", result=CallResult.UNKNOWN), call(AFTER, "incr", A + 2)], ""),
     (Level.LOSS, [call(DURING, "delete"), call(DURING + 20, "get", A, node=1)], "a deleted value is back"),
     (Level.STALL, [call(DURING, "delete"), call(DURING + 20, "get", A, node=1)], ""),
     (Level.STALL, [call(DURING, "delete"), call(DURING, "delete", node=1)], "two atomic changes found the same state"),

@@ -40,7 +40,7 @@ async def read(channel):
 
 
 async def read_only(channel):
-    """As `runworker` does."""
+    """Start a layer that only reads this channel, as `runworker` does."""
     await peerage.get_peers().astart()
     made["layer"] = PeerageChannelLayer()
     await read(channel)
@@ -95,5 +95,6 @@ async def block(path):
         time.sleep(0.01)
 
 
-COMMANDS = {one.__name__: one for one in (listen, read, read_only, add, send, send_at_once, emit, peers_seen, block)}
+COMMANDS = {command.__name__: command
+            for command in (listen, read, read_only, add, send, send_at_once, emit, peers_seen, block)}
 COMMANDS["heard"] = heard.get

@@ -28,14 +28,14 @@ def heard():
 
 
 async def send(group, number):
-    """Returns the seconds that it took."""
+    """Send a number to a group, and return the seconds that this took."""
     began = time.monotonic()
     await layer.group_send(group, {"number": number})
     return time.monotonic() - began
 
 
 async def send_together(group, senders, each):
-    """Returns the number of senders that still wait for a confirmation."""
+    """Let several senders send concurrently, and return how many still wait for a confirmation afterwards."""
     async def sender(first):
         for number in range(first, first + each):
             await send(group, number)
@@ -45,5 +45,5 @@ async def send_together(group, senders, each):
 
 
 def wait_for_spread():
-    """Subscriptions hear of a death within two seconds."""
+    """Wait until all subscriptions have heard of a worker's death, which takes up to two seconds."""
     time.sleep(2.2)

@@ -1,4 +1,4 @@
-"""Workers of write_worker.py, on loopback or on several hosts, and the faults that they can suffer."""
+"""Starts workers of write_worker.py, on loopback or on several hosts, and injects faults into them."""
 
 import contextlib
 import itertools
@@ -24,7 +24,7 @@ class Cluster:
         return self.start_nodes(self.spawn(places))
 
     def spawn(self, places):
-        """Processes whose nodes have not started yet."""
+        """Start a process on each of these hosts, without starting its node, and return them."""
         return [self._spawn(host) for host in places]
 
     @staticmethod
@@ -64,7 +64,7 @@ class Cluster:
                 run(*self.hosts.command(target, "nft", "delete table inet split"))
 
     def isolated(self, *hosts):
-        """Each of these hosts is a side of a partition."""
+        """Return a context manager that cuts each of these hosts off from all other hosts."""
         ways = itertools.permutations(range(len(self.hosts.names)), 2)
         return self.dropping(way for way in ways if set(way) & set(hosts))
 
@@ -86,6 +86,6 @@ def stalled(workers):
 
 
 def agree(workers):
-    """Does each of them list exactly these workers, all as owners?"""
+    """Return whether each of these workers lists exactly these workers, all as owners."""
     wanted = {(worker.address, True) for worker in workers}
     return all({(m["address"], m["owns"] and not m["joining"]) for m in w("members")} == wanted for w in workers)

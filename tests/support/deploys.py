@@ -39,7 +39,7 @@ for line in sys.stdin:
 
 
 class Deploys:
-    """Calling one of its workers evaluates an expression in `shop`."""
+    """Starts and stops the workers of a test's deploys. Calling a worker evaluates an expression in its `shop`."""
 
     def __init__(self, env, folder):
         self.env, self.folder = env | {"ROWS": str(folder), "PEER_ROLE": "worker"}, folder
@@ -52,7 +52,7 @@ class Deploys:
         self.env["PEER_STATE_DIR"] = str(self.folder / "state")
 
     def start(self, *sources, release=PRESENT, **env):
-        """One worker for each text."""
+        """Start one worker for each source text, wait until the fleet has settled, and return the new workers."""
         with ThreadPoolExecutor(len(sources)) as threads:
             new = list(threads.map(lambda source: self._spawn(source, release, env), sources))
         self.workers += new
@@ -76,28 +76,28 @@ class Deploys:
     def settle(self):
         if self.env["ENABLE_PEERS"] == "true":
             state = "[sum(m.owns and not m.joining for m in peers.members()), peers.stats()['rebalancing']]"
-            until(lambda: all(one(state) == [len(self.workers), 0] for one in self.workers))
+            until(lambda: all(worker(state) == [len(self.workers), 0] for worker in self.workers))
 
     def stop(self, *workers, kills=False):
-        """These, or all."""
+        """Stop these workers, or all if none is given, and wait until the others have settled."""
         workers = workers or self.workers
-        for one in workers:
-            one.process.kill() if kills else one.process.stdin.close()
-        for one in workers:
-            one.process.wait(DEADLINE_S)
-        self.workers = [one for one in self.workers if one not in workers]
+        for worker in workers:
+            worker.process.kill() if kills else worker.process.stdin.close()
+        for worker in workers:
+            worker.process.wait(DEADLINE_S)
+        self.workers = [worker for worker in self.workers if worker not in workers]
         self.settle()
 
     def everywhere(self, expression):
-        return [one(expression) for one in self.workers]
+        return [worker(expression) for worker in self.workers]
 
     def take_runs(self, name="f"):
-        """How often the function has run since the last call."""
+        """Return how often the function has run in all workers since the last call of this method."""
         return sum(self.everywhere(f"runs.pop({name!r}, 0)"))
 
     def command(self, *words):
         return run_python("-m", "peerage", *words, env=self.env)
 
     def close(self):
-        for one in self._made:
-            one.end()
+        for worker in self._made:
+            worker.end()

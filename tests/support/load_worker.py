@@ -14,7 +14,7 @@ def squares(ids):
     begun.extend(ids)
     gate.wait()
     finished.extend(ids)
-    return {one: one * one for one in ids}
+    return {number: number * number for number in ids}
 
 
 @cache.cached_many

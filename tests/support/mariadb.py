@@ -12,7 +12,7 @@ PROGRAM = shutil.which("mariadbd", path=f"{os.environ['PATH']}:/usr/sbin")
 
 
 class MariaDB:
-    """It has no system tables, which would take seconds to make."""
+    """A running MariaDB server. It has no system tables, which would take seconds to make."""
 
     def __init__(self, port, folder):
         self.port, self.log = port, Path(folder, "log")

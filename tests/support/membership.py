@@ -12,7 +12,10 @@ from rig.processes import DEADLINE_S, Process, until
 
 
 class Witness(Process):
-    """It runs tests/support/membership_worker.py. `python` is the command that starts an interpreter."""
+    """A worker that records each change of its members.
+
+    It runs tests/support/membership_worker.py. `python` is the command that starts an interpreter.
+    """
 
     def __init__(self, env: Mapping[str, str], python: Sequence[object] = (sys.executable,)) -> None:
         super().__init__([*python, "-m", "membership_worker"], env, text=True, stdout=subprocess.PIPE,
@@ -30,7 +33,7 @@ class Witness(Process):
         return self._seen[-1][1] if self._seen else frozenset()
 
     def lost_since(self, began: float, address: str) -> float | None:
-        """When this worker stopped listing the address as live; None: it did not."""
+        """Return when, after `began`, this worker first did not list the address as live, or None."""
         return next((at for at, live in self._seen if at >= began and address not in live), None)
 
 

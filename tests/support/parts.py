@@ -10,7 +10,7 @@ TESTS = Path(__file__).resolve().parents[1]
 
 
 def read_list():
-    """{file: the names of its listed tests}. No names means all tests."""
+    """Return the names of the tests that plain.txt lists, by file. An empty set means all tests of the file."""
     listed, names = {}, None
     for line in (TESTS / "plain.txt").read_text().splitlines():
         if line.startswith(" "):
@@ -24,7 +24,10 @@ LISTED = read_list()
 
 
 def may_have_plain_tests(file):
-    """Other files are not imported: they may need packages that the plain part does not install."""
+    """Return whether a file may have plain tests.
+
+    Other files are not imported, because they may need packages that the plain part does not install.
+    """
     return file in LISTED or "mark.quick" in file.read_text()
 
 

@@ -18,7 +18,7 @@ def delete(kind):
 
 
 def read(kind="no copies"):
-    """The version and the size. None: a miss."""
+    """Return the version and the size of the stored value, or None for a miss."""
     value = caches[kind].get("key")
     if value is None:
         return None

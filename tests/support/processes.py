@@ -44,7 +44,10 @@ def with_import_path(env: Mapping[str, str], path: Path | str = "") -> dict[str,
 
 
 class Process(subprocess.Popen[Any]):
-    """Its output is appended to `log`. It can import from `path`, tests/support and scripts. `options` go to Popen."""
+    """A child process whose output is appended to `log`.
+
+    It can import from `path`, tests/support and scripts. `options` go to Popen.
+    """
 
     def __init__(self, command: Iterable[object], env: Mapping[str, str] | None = None, log: Path | None = None,
                  path: Path | str = "", **options: Any) -> None:
@@ -56,7 +59,7 @@ class Process(subprocess.Popen[Any]):
             super().__init__([str(word) for word in command], env=env, **(streams | options))
 
     def logged(self, text: str) -> int:
-        """How often the log has this text."""
+        """Return how often the log contains this text."""
         return self.log.read_text().count(text)
 
     def await_log(self, text: str, times: int = 1, seconds: float = DEADLINE_S) -> None:
@@ -71,7 +74,7 @@ class Process(subprocess.Popen[Any]):
         self.wait(DEADLINE_S)
 
     def close(self) -> None:
-        """Kill it, as the end of a `with` block does. With `start_new_session`, its children die too."""
+        """Kill the process, as the end of a `with` block does. With `start_new_session`, its children die too."""
         if self._leads_group:
             self._leads_group = False       # later, the number may be that of another group
             with contextlib.suppress(ProcessLookupError):
@@ -92,7 +95,7 @@ def run_python(*arguments: object, env: Mapping[str, str] | None = None, timeout
 
 
 def output_of(*arguments: object, **options: Any) -> str:
-    """The same for a program that must succeed."""
+    """Run Python as `run_python` does, assert that it succeeds, and return its standard output."""
     done = run_python(*arguments, **options)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout

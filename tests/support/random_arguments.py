@@ -1,5 +1,7 @@
-"""Seeded arguments, ordinary ones and their unusual relatives. As a module, its classes have one name in all
-releases."""
+"""Generates seeded arguments for tests of keys: ordinary values, and unusual subclasses of them.
+
+This is a module of its own, so that its classes have the same names in all releases.
+"""
 
 import collections
 import dataclasses
@@ -183,7 +185,10 @@ def argument(r, depth):
 
 
 def arguments(seed, count):
-    """A record comes again after each change, so use each one before you take the next."""
+    """Yield `count` random arguments, and some records again after a change in place.
+
+    So use each argument before you take the next.
+    """
     r = random.Random(seed)
     for _ in range(count):
         value = argument(r, r.randrange(4))
@@ -197,7 +202,7 @@ def arguments(seed, count):
 
 
 def outcome(write, value):
-    """The key, or what stands for a refusal or a random one."""
+    """Return the value's key as a text, or the name of the error, or "uncached" if the key is random."""
     try:
         key = write(value)
     except (TypeError, AttributeError) as error:

@@ -41,7 +41,7 @@ CLASS_COUNT = 8
 
 
 def annotation(r, defined, depth=2):
-    """The classes from number `defined` on stand further down."""
+    """Return a random type annotation. Classes from number `defined` on are defined later, so they are quoted."""
     if depth and r.random() < 0.6:
         return r.choice(FORMS).format(*(annotation(r, defined, depth - 1) for _ in range(2)))
     number = r.randrange(CLASS_COUNT)
@@ -69,7 +69,7 @@ def _function(r, name, defined):
 
 
 def module(seed, functions):
-    """Its source. The functions are named f0, f1 and so on."""
+    """Return the source of a random module, whose cached functions are named f0, f1 and so on."""
     r, parts, defined = random.Random(seed), [], 0
     for is_class in r.sample([True, False], CLASS_COUNT + functions, counts=[CLASS_COUNT, functions]):
         parts.append(_class(r, defined) if is_class else _function(r, f"f{len(parts) - defined}", defined))

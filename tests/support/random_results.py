@@ -1,4 +1,7 @@
-"""Seeded results of all kinds that can be shared. As a module, its classes have one name in all releases."""
+"""Generates seeded results of all kinds that can be shared.
+
+This is a module of its own, so that its classes have the same names in all releases.
+"""
 
 import collections
 import dataclasses
@@ -115,7 +118,7 @@ def result(chance, depth=4):
 
 
 def result_of(seed: int) -> tuple[str, ANNOTATED]:
-    """It begins with a text, so that none is too small to be kept."""
+    """Return the random result for a seed. It begins with a long text, so that none is too small to be kept."""
     return "." * 130, result(random.Random(seed))
 
 
@@ -133,7 +136,7 @@ def parts_of(value):
 
 
 def described(value):
-    """A text that differs if any part has another value or type."""
+    """Return a text that describes the value, and differs if any part has another value or type."""
     parts = [described(part) for part in parts_of(value)]
     own = "" if parts and not isinstance(value, str) else repr(value)
     return f"{type(value).__name__}({own}{','.join(sorted(parts) if isinstance(value, (set, frozenset)) else parts)})"

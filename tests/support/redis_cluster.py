@@ -35,8 +35,8 @@ class RedisCluster:
 
     def add_replica(self, primary):
         replica, name = self._add(), primary("CLUSTER", "MYID")
-        until(lambda: all(one("CLUSTER", "MYID") in other("CLUSTER", "NODES")
-                          for one, other in itertools.permutations(self.nodes, 2)))  # fmt: skip
+        until(lambda: all(node("CLUSTER", "MYID") in other("CLUSTER", "NODES")
+                          for node, other in itertools.permutations(self.nodes, 2)))  # fmt: skip
         replica("CLUSTER", "REPLICATE", name)
         until(lambda: b"master_link_status:up" in replica("INFO"))
         return replica

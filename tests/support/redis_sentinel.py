@@ -6,7 +6,7 @@ from rig.redis_server import PROGRAM, RedisServer
 
 
 class SentinelGroup:
-    """Uses three ports from `port` on. The service is called "main"."""
+    """Starts a primary, a replica and a Sentinel on three ports from `port` on. The service is called "main"."""
 
     def __init__(self, stack, port, folder):
         def server(number, *arguments):
@@ -26,12 +26,12 @@ class SentinelGroup:
             "sentinel failover-timeout main 5000",
         )
         stack.callback(self.sentinel.kill)
-        until(lambda: any(b"ok" in one for one in self.sentinel("SENTINEL", "REPLICAS", "main")))
+        until(lambda: any(b"ok" in replica for replica in self.sentinel("SENTINEL", "REPLICAS", "main")))
         self.url = f"redis+sentinel://127.0.0.1:{port + 2}/main"
 
 
 class Sentinel(RedisServer):
-    """Its arguments are the lines of its configuration."""
+    """A Redis Sentinel process. Its arguments are the lines of its configuration."""
 
     def start(self):
         config, log = self.folder / f"sentinel-{self.port}.conf", self.folder / f"sentinel-{self.port}.log"

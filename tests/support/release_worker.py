@@ -53,7 +53,7 @@ def messages():
 
 
 def acquire(name, best_effort, wait):
-    """The lease's epoch, or None if another worker holds it."""
+    """Acquire a lease, and return its epoch, or None if another worker holds it."""
     hold = peers.lease(name, best_effort=best_effort).hold(wait=wait)
     try:
         epoch = hold.__enter__().epoch

@@ -32,7 +32,7 @@ def since(release):
 
 @contextlib.contextmanager
 def _locked(release):
-    """With pytest -n, several processes may need the same release."""
+    """Hold a release's lock file during the `with` block, because under pytest -n several processes may build it."""
     FOLDER.mkdir(parents=True, exist_ok=True)
     with open(FOLDER / f"{release}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -40,7 +40,7 @@ def _locked(release):
 
 
 def source(release):
-    """The folder with the files of a release. Skips the test if git does not have them."""
+    """Return the folder with the files of a release. Skip the test if git does not have them."""
     if release == PRESENT:
         return ROOT
     tree = FOLDER / release
@@ -58,7 +58,7 @@ def source(release):
 
 
 def built(release):
-    """The same folder, with the extension for this Python. It is not optimized, which builds faster."""
+    """Return the folder of a release, with its extension built for this Python, unoptimized to save time."""
     tree = source(release)
     if release == PRESENT:
         return tree
@@ -75,7 +75,7 @@ def built(release):
 
 
 def python(release, code):
-    """The command that runs `code` with the peerage of a release."""
+    """Return the command that runs `code` with the peerage of a release."""
     if release == PRESENT:
         return [sys.executable, "-c", code]
     path = str(built(release) / "python")

@@ -25,7 +25,7 @@ class Shop:
         self.own, self.runs, self.alias = threading.local(), [], f"shop{next(self.numbers)}"
 
     def cached(self, name=None, **options):
-        """The names of a shop's functions are its own."""
+        """Return the decorator `cached`. A given name gets this shop's prefix, so that shops share no results."""
         return self.cache.cached(name=name and f"{self.alias}.{name}", **options)
 
     def cached_many(self, name=None, **options):
@@ -44,7 +44,7 @@ class Shop:
 
     @contextlib.contextmanager
     def transaction(self, commits=True, isolation=None):
-        """Within another, a savepoint."""
+        """Run the `with` block in a transaction, or in a savepoint if a transaction is open already."""
         self.begin(isolation)
         try:
             yield
@@ -72,7 +72,7 @@ class Shop:
         self.sql("INSERT INTO sale SELECT COALESCE(MAX(id), 0) + 1 FROM sale")
 
     def elsewhere(self, function, *args):
-        """Its result in another request."""
+        """Call a function on another thread with its own connection, as another request would; return its result."""
         def call():
             with contextlib.closing(self):
                 return function(*args)
@@ -110,7 +110,7 @@ class DjangoShop(Shop):
             return cursor.fetchone()[0] if cursor.description else None
 
     def stream(self, query):
-        """The rows, fetched in parts as by `iterator()`."""
+        """Return the first column of a query's rows, which are fetched in parts as by `iterator()`."""
         connection = self.connections[self.alias]
         if self.database == "mariadb":
             import pymysql.cursors
@@ -127,7 +127,7 @@ class DjangoShop(Shop):
                 cursor.close()
 
     def change_many(self, *changes):
-        """One `executemany` with pairs of a price and an id."""
+        """Change several prices by one `executemany`. Each change is a pair of a price and an id."""
         with self.connections[self.alias].cursor() as cursor:
             cursor.executemany("UPDATE product SET price = %s WHERE id = %s", changes)
 
@@ -194,7 +194,7 @@ class AlchemyShop(Shop):
 
     @contextlib.contextmanager
     def autocommit(self):
-        """A session that stays open, and whose statements commit by themselves."""
+        """Run the `with` block in a session that stays open, and whose statements commit by themselves."""
         with self.transaction(commits=False):
             self.session.connection(execution_options={"isolation_level": "AUTOCOMMIT"})
             yield

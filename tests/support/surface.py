@@ -1,4 +1,4 @@
-"""The public surface of whichever peerage this process imports, and what a later one lacks of it."""
+"""Describes the public API of the peerage that this process imports, and finds what it lacks of an earlier one's."""
 
 import contextlib
 import importlib
@@ -17,7 +17,7 @@ POSITIONAL = ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")
 
 
 def examples():
-    """Objects that the library makes for its users. Their attributes count, and their constructors don't."""
+    """Return objects that the library makes for its users. Their attributes are public; their constructors aren't."""
     peers = peerage.Peers()
     cache = peers.cache("c", ttl=60)
     function = cache.cached("{x}", name="f")(lambda x: x)
@@ -29,14 +29,14 @@ def examples():
 
 
 def parameters(thing):
-    """(name, kind, is it required?) of each; None if it has no signature."""
+    """Return the name, the kind and the need for a value of each parameter, or None if there is no signature."""
     with contextlib.suppress(TypeError, ValueError):
         return [(p.name, p.kind.name, p.default is p.empty and not p.kind.name.startswith("VAR"))
                 for p in inspect.signature(thing).parameters.values()]
 
 
 def words():
-    """Everything that is a plain name: settings, options, statistics, metrics, commands and their flags."""
+    """Return the public names that are no Python objects: options, statistics, metrics, commands and their flags."""
     peers = peerage.Peers()
     commands = cli.parser()._subparsers._group_actions[0].choices
     return sorted({
@@ -50,7 +50,7 @@ def words():
 
 
 def public_things(documents):
-    """What `peerage` exports, and what the release's documents name of its other public modules."""
+    """Yield what `peerage` exports, and what the release's documents name of its other public modules."""
     yield from ((f"peerage:{name}", getattr(peerage, name)) for name in peerage.__all__ if name != "__version__")
     for found in pkgutil.walk_packages(peerage.__path__, "peerage."):
         if found.name.startswith(MODULES):
@@ -75,7 +75,7 @@ def describe(documents):
     for label, thing in examples().items():
         names |= {f"example:{label}.{name}": None for name in dir(thing) if name[0] != "_"}
     return {"names": names, "tuples": tuples, "words": words(),
-            "settings": [(one.variable, one.keyword) for one in settings.SETTINGS]}
+            "settings": [(setting.variable, setting.keyword) for setting in settings.SETTINGS]}
 
 
 def find(path, made):
@@ -88,7 +88,7 @@ def find(path, made):
 
 
 def lost_parameters(before, now):
-    """The parameters that an old call can no longer pass as it did, and new ones that it would have to."""
+    """Yield the parameters that an old call can no longer pass as it did, and new ones that it would have to."""
     keywords = {name for name, kind, _ in now if kind in ("POSITIONAL_OR_KEYWORD", "KEYWORD_ONLY")}
     if ("options", "VAR_KEYWORD", False) in now:
         keywords |= peerage.Options.__annotations__.keys()
@@ -105,7 +105,7 @@ def lost_parameters(before, now):
 
 
 def lacks(earlier):
-    """What this peerage lacks of the names, parameters and words that `describe` found in another."""
+    """Return what this peerage lacks of the names, parameters and words that `describe` found in another."""
     lacking, made = set(earlier["words"]) - set(words()), examples()
     for path, before in earlier["names"].items():
         try:

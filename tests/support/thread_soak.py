@@ -71,12 +71,12 @@ def current(name):
 
 
 @cache.cached(ttl=0.1)
-def one(anything):
+def always_one(anything):
     return 1
 
 
 class User:
-    """One thread. Each of its STEPS checks what it gets."""
+    """The work of one thread, which runs random STEPS. Each step checks what it gets."""
 
     def __init__(self, name):
         self.name, self.chance, self.counts = name, random.Random(name), collections.Counter()
@@ -127,7 +127,7 @@ class User:
             number = self.chance.randrange(8)
             restless["list"][:] = [f"item {number}"] * number
             restless["dict"].update({str(n): [number] for n in range(8)})
-            assert one(restless["list"]) == 1
+            assert always_one(restless["list"]) == 1
             try:
                 cache.set("restless", restless)
             except TypeError as error:

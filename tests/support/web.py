@@ -1,4 +1,4 @@
-"""Web servers, and requests to them."""
+"""Starts web servers, and sends requests to them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 from rig.processes import DEADLINE_S, Process, until
 
 
-class Answer(NamedTuple):
+class HttpAnswer(NamedTuple):
     status: int
     headers: http.client.HTTPMessage
     body: bytes
@@ -24,7 +24,7 @@ class Answer(NamedTuple):
 
 
 def fetch(port: int, path: str = "/", headers: Mapping[str, str] | None = None, body: bytes | None = None,
-          host: str = "127.0.0.1", attempts: int = 1, timeout: float = DEADLINE_S) -> Answer:
+          host: str = "127.0.0.1", attempts: int = 1, timeout: float = DEADLINE_S) -> HttpAnswer:
     """GET, or POST if there is a body. Each request has a connection of its own, so any worker may answer.
 
     When a worker ends, gunicorn resets connections that it has accepted but not read. A load balancer would ask
@@ -35,11 +35,11 @@ def fetch(port: int, path: str = "/", headers: Mapping[str, str] | None = None, 
     with contextlib.closing(http.client.HTTPConnection(host, port, timeout=timeout)) as connection:
         connection.request("GET" if body is None else "POST", path, body, {"Connection": "close", **(headers or {})})
         response = connection.getresponse()
-        return Answer(response.status, response.headers, response.read())
+        return HttpAnswer(response.status, response.headers, response.read())
 
 
-def try_fetch(port: int, path: str = "/", **options: Any) -> Answer | None:
-    """None: nobody listens, or the connection broke."""
+def try_fetch(port: int, path: str = "/", **options: Any) -> HttpAnswer | None:
+    """Call `fetch`, and return None if nobody listens or the connection broke."""
     with contextlib.suppress(OSError, http.client.HTTPException):
         return fetch(port, path, **options)
     return None
@@ -55,7 +55,10 @@ def await_port(port: int) -> None:
 
 
 class Server(Process):
-    """`command` is what follows `python -m`, with {port} in it. The other arguments are those of Process."""
+    """A web server process on a port of loopback.
+
+    `command` is what follows `python -m`, with {port} in it. The other arguments are those of Process.
+    """
 
     def __init__(self, command: str | Sequence[object], port: int, env: Mapping[str, str] | None = None,
                  log: Path | None = None, **options: Any) -> None:
@@ -64,7 +67,7 @@ class Server(Process):
         super().__init__([sys.executable, "-m", *(word.replace("{port}", str(port)) for word in words)], env, log,
                          **options)
 
-    def get(self, path: str = "/", **options: Any) -> Answer:
+    def get(self, path: str = "/", **options: Any) -> HttpAnswer:
         return fetch(self.port, path, **options)
 
     def await_page(self, path: str = "/") -> None:

@@ -27,7 +27,7 @@ def at_once(cache, method, keys, *args):
 
 
 def load(cache, key, value):
-    """Returns the key's value, and when this call began to load it, if it did."""
+    """Get or load a key. Return its value, and the time at which this call began to load it, or None."""
     began = None
 
     def loader():
@@ -40,9 +40,9 @@ def load(cache, key, value):
 
 
 def replicas(cache, keys):
-    """For each key, the addresses of its owner and its backup, as far as they hold a value."""
+    """Return, for each key, the addresses of its owner and its backup, as far as they hold a value."""
     places = (peers.explain(caches[cache].key(key)) for key in keys)
-    return [[one.address for one in place.workers if one.role and one.has] for place in places]
+    return [[worker.address for worker in place.workers if worker.role and worker.has] for place in places]
 
 
 def health():

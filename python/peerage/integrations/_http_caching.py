@@ -1,8 +1,8 @@
 """Reads from ASGI headers what a shared cache may store, and for how long.
 
-The rules and the cited sections are those of RFC 9111.
-There are two deviations: only `max-age` and `s-maxage` make a response storable, and `stale-while-revalidate` counts beside
-`s-maxage`, because the application that says both means this cache.
+The rules and the cited sections are those of RFC 9111, with two deviations: only `max-age` and `s-maxage` make a
+response storable, and `stale-while-revalidate` counts beside `s-maxage`, because the application that says both means
+this cache.
 """
 
 from __future__ import annotations

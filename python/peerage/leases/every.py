@@ -22,7 +22,7 @@ from ..node import Node
 from ..processes._serving import is_starting
 from ..processes._shutdown import shutdown
 from . import _jobs
-from ._runs import ScheduleRun, Runs
+from ._runs import Runs, ScheduleRun
 from ._schedule_status import OVERDUE_S, ask, utc
 from ._timetables import Timetable, latest
 from .lease import Held, Hold, LeaseLost, LeaseTimeout

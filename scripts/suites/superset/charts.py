@@ -1,5 +1,7 @@
-"""A user's day in Superset: a login, a chart, a large query, and a crash of all workers. superset.sh makes the settings
-and runs this file with pytest in their folder."""
+"""Tests Superset on peerage: a login, a chart, a large query, and a crash of all workers.
+
+superset.sh makes the settings, and runs this file with pytest in their folder.
+"""
 
 from __future__ import annotations
 
@@ -33,8 +35,8 @@ def until(is_done: Callable[[], object]) -> None:
         time.sleep(0.5)
 
 
-class Site:
-    """The server, and one user's browser."""
+class SupersetSite:
+    """A running Superset server, and one user's HTTP session with it."""
 
     def __init__(self, server: subprocess.Popen[bytes], port: int) -> None:
         self._server, self._url, self._browser = server, f"http://127.0.0.1:{port}", requests.Session()
@@ -46,7 +48,7 @@ class Site:
         return set(map(int, listed.stdout.split()))
 
     def _served(self, path: str) -> list[int]:
-        """The worker of each request for this path."""
+        """Return the pid of the worker that served each request for this path, from the access log."""
         lines = ACCESS_LOG.read_text().splitlines() if ACCESS_LOG.exists() else []
         return [int(line.split()[0].strip("<>")) for line in lines if line.endswith(f" {path}")]
 
@@ -108,7 +110,7 @@ def make_sales() -> str:
 
 
 @pytest.fixture(scope="module")
-def site() -> Iterator[Site]:
+def site() -> Iterator[SupersetSite]:
     os.environ.update(ENABLE_PEERS="true", HOME=str(Path.cwd()),
                       SUPERSET_CONFIG_PATH=str(Path("superset_config.py").absolute()))  # fmt: skip
     admin = "fab create-admin --username ann --firstname A --lastname N --email ann@example.com --password right"
@@ -121,7 +123,7 @@ def site() -> Iterator[Site]:
             f"--timeout={PATIENCE_S}", f"--bind=127.0.0.1:{port}", f"--access-logfile={ACCESS_LOG}",
             "--access-logformat=%(p)s %(U)s", "--preload", "superset.app:create_app()"]))  # fmt: skip
         stack.callback(server.terminate)
-        made = Site(server, port)
+        made = SupersetSite(server, port)
         made.settle(set())
         made.log_in()
         made.database = made.api("database/", json={"database_name": "sales", "sqlalchemy_uri": make_sales()})["id"]
@@ -129,26 +131,27 @@ def site() -> Iterator[Site]:
         yield made
 
 
-def test_each_worker_knows_the_user(site: Site) -> None:
+def test_each_worker_knows_the_user(site: SupersetSite) -> None:
     assert set(site.at_each_worker("me/", site.user)) == {"ann"}
 
 
-def test_a_chart_is_cached_for_all_workers(site: Site) -> None:
+def test_a_chart_is_cached_for_all_workers(site: SupersetSite) -> None:
     def chart() -> Any:
         return site.chart(columns=["shop"], metrics=["count"])
 
     first = chart()
     assert not first["is_cached"] and [row["count"] for row in first["data"]] == [ROWS // 10] * 10
-    assert all(one["is_cached"] and one["data"] == first["data"] for one in site.at_each_worker("chart/data", chart))
+    answers = site.at_each_worker("chart/data", chart)
+    assert all(answer["is_cached"] and answer["data"] == first["data"] for answer in answers)
 
 
-def test_a_chart_of_100000_rows_is_cached(site: Site) -> None:
+def test_a_chart_of_100000_rows_is_cached(site: SupersetSite) -> None:
     first, second = (site.chart(columns=["id", "note"], row_limit=ROWS) for _ in range(2))
     assert not first["is_cached"] and second["is_cached"]
     assert len(first["data"]) == ROWS and second["data"] == first["data"]
 
 
-def test_each_worker_has_a_result_of_100000_rows(site: Site) -> None:
+def test_each_worker_has_a_result_of_100000_rows(site: SupersetSite) -> None:
     query = {"database_id": site.database, "sql": "select * from sales order by id", "queryLimit": ROWS}
     key = site.api("sqllab/execute/", json=query)["query"]["resultsKey"]
 
@@ -159,7 +162,7 @@ def test_each_worker_has_a_result_of_100000_rows(site: Site) -> None:
     assert set(site.at_each_worker("sqllab/results/", ends)) == {(ROWS, ROWS - 1)}
 
 
-def test_the_user_is_still_logged_in_after_all_workers_are_killed(site: Site) -> None:
+def test_the_user_is_still_logged_in_after_all_workers_are_killed(site: SupersetSite) -> None:
     killed = site.workers()
     for pid in killed:
         os.kill(pid, signal.SIGKILL)

@@ -34,13 +34,16 @@ def until(is_done: Callable[[], object]) -> None:
         time.sleep(0.05)
 
 
-class Visitor:
+class Browser:
     def __init__(self, port: int) -> None:
         self.port = port
         self.cookies: dict[str, str] = {}
 
     def request(self, path: str, form: dict[str, str] | None = None) -> tuple[int, str]:
-        """It never forgets a cookie, so only the server can end a session."""
+        """Send a GET, or a POST of the form, and return the status and the text.
+
+        This browser never forgets a cookie, so only the server can end a session.
+        """
         headers = {"Cookie": "; ".join(map("=".join, self.cookies.items())),
                    "X-CSRFToken": self.cookies.get("csrftoken", ""),
                    "Content-Type": "application/x-www-form-urlencoded"}  # fmt: skip
@@ -56,10 +59,10 @@ class Visitor:
         return self.request("/accounts/login/", {"login": name, "password": password})[0]
 
 
-class Site:
+class WagtailSite:
     def __init__(self, port: int, stack: contextlib.ExitStack) -> None:
         self.port, self._stack = port, stack
-        self.expected: dict[Visitor, str] = {}      # the user's name; empty: logged out
+        self.expected: dict[Browser, str] = {}      # the user's name; empty: logged out
 
     def spawn(self, *arguments: str) -> subprocess.Popen[bytes]:
         process = self._stack.enter_context(subprocess.Popen([sys.executable, *arguments]))
@@ -80,16 +83,16 @@ class Site:
 
         def is_settled() -> bool:
             with contextlib.suppress(ConnectionError), ThreadPoolExecutor(2 * WORKERS) as pool:
-                ready.update(int(pid) for _, pid in pool.map(Visitor(self.port).request, ["/worker"] * 2 * WORKERS))
+                ready.update(int(pid) for _, pid in pool.map(Browser(self.port).request, ["/worker"] * 2 * WORKERS))
             workers = self.workers()
             return len(workers) == WORKERS and workers <= ready - ended
 
         until(is_settled)
 
     def come_and_go(self) -> None:
-        """All users log in once more, and half as many of the oldest sessions end."""
+        """Log all users in once more, and log out half as many of the oldest sessions."""
         for number in range(USERS):
-            visitor = Visitor(self.port)
+            visitor = Browser(self.port)
             assert visitor.log_in(f"user-{number}") == 302
             self.expected[visitor] = f"user-{number}"
             if number % 2:
@@ -97,13 +100,13 @@ class Site:
                     assert oldest.request("/accounts/logout/", {})[0] == 302
 
     @contextlib.contextmanager
-    def leaving(self) -> Iterator[Visitor]:
+    def leaving(self) -> Iterator[Browser]:
         visitor = next(visitor for visitor, name in self.expected.items() if name)
         del self.expected[visitor]      # either answer is right meanwhile
         yield visitor
         self.expected[visitor] = ""
 
-    def check(self, visitor: Visitor) -> None:
+    def check(self, visitor: Browser) -> None:
         name = self.expected.get(visitor)
         answer = visitor.request("/whoami")
         if name is not None and name == self.expected.get(visitor):
@@ -118,31 +121,31 @@ class Site:
 
 
 @pytest.fixture(scope="module")
-def site() -> Iterator[Site]:
+def site() -> Iterator[WagtailSite]:
     with contextlib.ExitStack() as stack:
         ports = stack.enter_context(contextlib.closing(Ports()))
         broker = stack.enter_context(contextlib.closing(RedisServer(ports.base + 1, Path.cwd())))
         os.environ.update(ENABLE_PEERS="true", REDIS_URL=broker.url, PEER_REDIS_URL="off",
                           PEER_STATE_DIR=str(Path("state").absolute()))  # fmt: skip
-        made = Site(ports.base, stack)
+        made = WagtailSite(ports.base, stack)
         assert made.spawn("manage.py", "migrate", "-v0").wait() == 0
         assert made.spawn("manage.py", "shell", "-c", MAKE_USERS).wait() == 0
         made.start()
         made.spawn("manage.py", "rqworker")
         made.settle(set())
-        assert [Visitor(made.port).log_in("user-guessed", "wrong") for _ in range(3)] == [200, 200, 429]
+        assert [Browser(made.port).log_in("user-guessed", "wrong") for _ in range(3)] == [200, 200, 429]
         yield made
         assert not broker.keys("peerage*")
 
 
-def reload(site: Site) -> None:
+def reload(site: WagtailSite) -> None:
     old = site.workers()
     site.server.send_signal(signal.SIGHUP)
     site.come_and_go()
     site.settle(old)
 
 
-def pause(site: Site, workers: set[int]) -> None:
+def pause(site: WagtailSite, workers: set[int]) -> None:
     with ThreadPoolExecutor(1) as pool:
         try:
             for pid in workers:
@@ -155,15 +158,15 @@ def pause(site: Site, workers: set[int]) -> None:
         meanwhile.result()
 
 
-def pause_one(site: Site) -> None:
+def pause_one(site: WagtailSite) -> None:
     pause(site, {min(site.workers())})
 
 
-def pause_all(site: Site) -> None:
+def pause_all(site: WagtailSite) -> None:
     pause(site, site.workers())
 
 
-def kill_one(site: Site) -> None:
+def kill_one(site: WagtailSite) -> None:
     pid = min(site.workers())
     os.kill(pid, signal.SIGKILL)
     until(lambda: pid not in site.workers())
@@ -171,7 +174,7 @@ def kill_one(site: Site) -> None:
     site.settle({pid})
 
 
-def restart(site: Site) -> None:
+def restart(site: WagtailSite) -> None:
     site.server.terminate()
     site.server.wait()
     site.start()
@@ -179,11 +182,11 @@ def restart(site: Site) -> None:
 
 
 @pytest.mark.parametrize("fault", [reload, pause_one, pause_all, kill_one, restart])
-def test_logins_and_logouts_last(site: Site, fault: Callable[[Site], None]) -> None:
+def test_logins_and_logouts_last(site: WagtailSite, fault: Callable[[WagtailSite], None]) -> None:
     site.come_and_go()
     with site.leaving() as leaver:
         job = f"/job/{leaver.request('/log-out-later')[1]}"
-        until(lambda: Visitor(site.port).request(job) == (200, "1"))
+        until(lambda: Browser(site.port).request(job) == (200, "1"))
     done = threading.Event()
     with ThreadPoolExecutor(WORKERS) as pool:
         browsing = pool.submit(site.browse, done)
@@ -195,4 +198,4 @@ def test_logins_and_logouts_last(site: Site, fault: Callable[[Site], None]) -> N
         browsing.result()
     editor = next(visitor for visitor, name in site.expected.items() if name)
     assert [visitor.request("/admin/")[0] for visitor in (editor, leaver)] == [200, 302]
-    assert Visitor(site.port).log_in("user-guessed") == 429, "django-axes has forgotten a lockout"
+    assert Browser(site.port).log_in("user-guessed") == 429, "django-axes has forgotten a lockout"

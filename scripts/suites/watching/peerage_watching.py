@@ -14,5 +14,5 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """By now the tests have imported and configured their library."""
+    """Start watching transactions, now that the tests have imported and configured their library."""
     peerage.cache("watching", ttl="1h", transactions=True).cached(name="answer")(lambda: 42)()

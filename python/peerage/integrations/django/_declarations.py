@@ -65,7 +65,8 @@ class Declaration(NamedTuple):
 
     def results(self, request: Any) -> list[Any]:
         """Call each function of `vary` with the request, and return the results."""
-        return [async_to_sync(function)(request) if iscoroutinefunction(function) else function(request) for function in self.vary or ()]
+        return [async_to_sync(function)(request) if iscoroutinefunction(function) else function(request)
+                for function in self.vary or ()]
 
     async def aresults(self, request: Any) -> list[Any]:
         return [await (function(request) if iscoroutinefunction(function) else _on_both_threads(function, request))

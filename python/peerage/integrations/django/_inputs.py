@@ -162,7 +162,7 @@ class Inputs:
     def _beside_url(self, args: Any, kwargs: Mapping[str, Any]) -> dict[Any, Any]:
         match = self._plain.resolver_match
         of_path, named = (match.args, _of_url(match)) if match else ((), {})
-        further: dict[Any, Any] = {at: argument for at, argument in enumerate(args) if of_path[at : at + 1] != (argument,)}
+        further: dict[Any, Any] = {at: value for at, value in enumerate(args) if of_path[at : at + 1] != (value,)}
         return further | {name: argument for name, argument in kwargs.items() if named.get(name, ...) is not argument}
 
     def values(self, names: Iterable[str]) -> dict[str, str | None]:
@@ -231,7 +231,8 @@ class Inputs:
 
     def _is_absent(self, source: str, name: str) -> bool:
         """Return whether the request lacks this attribute. REST framework may authenticate at this first access."""
-        return (getattr(self._request, name, None) if source == "api" else self._before.get(source, {}).get(name)) is None
+        found = getattr(self._request, name, None) if source == "api" else self._before.get(source, {}).get(name)
+        return found is None
 
     def _is_impersonal(self, source: str, name: str, value: Any) -> bool:
         """Return whether an attribute's value is the same for all requests, so that no page varies on it."""
@@ -243,8 +244,8 @@ class Inputs:
         held = None if is_lazy(cls) else getattr(value, "__dict__", None)
         if held and all(attribute is self._plain for attribute in held.values()):
             return True         # such as `request.htmx`, which asks the request each time
-        if (source, name, cls) == ("view", "headers", dict) and "Allow" in value:     # REST framework's, for the response
-            return True
+        if (source, name, cls) == ("view", "headers", dict) and "Allow" in value:
+            return True         # REST framework's headers for the response
         if source == "view":      # an option of `as_view` in the URLconf
             routed = getattr(self._plain.resolver_match, "func", None)
             return getattr(routed, "view_initkwargs", getattr(routed, "initkwargs", {})).get(name) is value
@@ -286,7 +287,8 @@ class Inputs:
         self._read["meta"].update(PARSED[name] for name in PARSED.keys() & self._read.get("request", ()))
         return sorted(
             f"{source} {name}" for source, names in self._read.items() for name in names
-            if self._is_input(source, name) or (name in MAY_BE_ABSENT.get(source, ()) and self._is_absent(source, name)))
+            if self._is_input(source, name)
+            or (name in MAY_BE_ABSENT.get(source, ()) and self._is_absent(source, name)))
 
     def _is_input(self, source: str, name: str) -> bool:
         if name in self._declared.ignored:

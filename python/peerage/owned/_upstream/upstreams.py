@@ -1,4 +1,4 @@
-"""Implements `Owned.upstream`, which attaches to the holder's connection, or connects directly if there is no holder."""
+"""Implements `Owned.upstream`, which attaches to the holder's connection, or connects directly without a holder."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class Upstream:
         `peerage hold` in order with what is written."""
         body = json.dumps(state).encode()
         if len(body) > BODY_BYTES_MAX:
-            raise ValueError(f"the connection's state has {len(body)} bytes as JSON; save at most {BODY_BYTES_MAX} bytes")
+            raise ValueError(f"the state has {len(body)} bytes as JSON; save at most {BODY_BYTES_MAX} bytes")
         self.state = state
         if self._holder:
             self._holder.send(FrameKind.STATE, body)
