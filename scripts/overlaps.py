@@ -86,10 +86,10 @@ class OverlapSite:
         time.sleep(overlap_s)
         ended = {"kill both": [old, new], "kill the new": [new]}.get(ending, [old])
         self.serving = [container for container in self.serving if container not in ended]
-        for one in ended:
+        for container in ended:
             if ending == "stop the old":
-                one.shut_down()
-            one.close()
+                container.shut_down()
+            container.close()
         if not self.serving:
             self.start(new.number + 1)
 

@@ -138,4 +138,5 @@ def play(series: Series, settings: Mapping[str, str], interrupted: threading.Eve
                     break
         except (AssertionError, TimeoutError, RuntimeError, subprocess.SubprocessError) as error:
             violations = [str(error)]
-        return SeriesOutcome(sum((ledger.counts for ledger in clients), counts), violations, stage.server.log.read_text())
+        counts = sum((ledger.counts for ledger in clients), counts)
+        return SeriesOutcome(counts, violations, stage.server.log.read_text())

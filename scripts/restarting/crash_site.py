@@ -95,7 +95,8 @@ def attempt(call: ClientCall) -> Any:
 def respond(body: bytes) -> bytes:
     """Run a request's calls, and return their results as JSON. Adjacent sets in one cache become a `set_many`."""
     results = []
-    for (verb, place), group in itertools.groupby(itertools.starmap(ClientCall, json.loads(body)), lambda call: call[:2]):
+    received = itertools.starmap(ClientCall, json.loads(body))
+    for (verb, place), group in itertools.groupby(received, lambda call: call[:2]):
         calls = list(group)
         if verb == "set" and len(calls) > 1:
             report = CACHES[place].set_many({call.key: padded(call.number) for call in calls})

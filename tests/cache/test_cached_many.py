@@ -33,7 +33,7 @@ class Table:
 
     def __init__(self, cache, is_async, options):
         self.runs, self.is_async = [], is_async
-        self.answer = lambda ids: {one: f"row {one}" for one in ids if one != 404}
+        self.answer = lambda ids: {pk: f"row {pk}" for pk in ids if pk != 404}
 
         def rows(ids, shop=1):
             self.runs.append(list(ids))
@@ -86,17 +86,17 @@ def test_empty_values_are_present_and_ids_that_nobody_asked_for_are_dropped(tabl
 
 
 @pytest.mark.parametrize("vary", [(), lambda: "de"], ids=["fixed", "varying"])
-@pytest.mark.parametrize("one", [2, "a/b=c", "long" * 400, (1, "x")], ids=["int", "text", "hashed", "tuple"])
-def test_each_kind_of_invalidation_reaches_one_id(table, peers, vary, one):
+@pytest.mark.parametrize("pk", [2, "a/b=c", "long" * 400, (1, "x")], ids=["int", "text", "hashed", "tuple"])
+def test_each_kind_of_invalidation_reaches_one_id(table, peers, vary, pk):
     cache = peers.cache("v", vary=vary)
     rows = table(cache, tags=["row:{ids}"], channel="of:{ids}")
-    rows([1, one], shop=7)
-    for invalidate in (lambda: rows.invalidate([one], shop=7), lambda: cache.invalidate_tag(f"row:{one}"),
-                       lambda: cache.invalidate_channel(f"of:{one}"), lambda: rows.invalidate([]),
+    rows([1, pk], shop=7)
+    for invalidate in (lambda: rows.invalidate([pk], shop=7), lambda: cache.invalidate_tag(f"row:{pk}"),
+                       lambda: cache.invalidate_channel(f"of:{pk}"), lambda: rows.invalidate([]),
                        rows.function.invalidate_all):
         invalidate()
-        rows([1, one], 7)
-    assert rows.runs == [[1, one], [one], [one], [one], [1, one]]
+        rows([1, pk], 7)
+    assert rows.runs == [[1, pk], [pk], [pk], [pk], [1, pk]]
 
 
 def test_an_id_that_is_invalidated_during_the_run_is_not_stored(table):
@@ -111,7 +111,7 @@ def test_methods_and_annotated_classes(cache):
     class Shop:
         @cache.cached_many(ignore=["self"])
         def users(self, ids: list[int], shop: int) -> dict[int, User]:
-            return {one: User(one, shop) for one in ids}
+            return {pk: User(pk, shop) for pk in ids}
 
         @cache.cached_many(ignore=["cls"])
         @classmethod
@@ -165,7 +165,7 @@ def test_what_it_cannot_support_is_refused_at_decoration(cache, peers):
 
 def test_ids_of_another_type_in_the_result_get_a_warning(table, caplog):
     rows = table()
-    rows.answer = lambda ids: {int(one): one for one in ids}
+    rows.answer = lambda ids: {int(pk): pk for pk in ids}
     assert rows(["7"]) == {}
     assert "returns ids of another type" in caplog.text
 
@@ -206,7 +206,7 @@ def test_stale_results_hide_a_failure_if_each_id_has_one_but_no_expected_excepti
 
 def test_an_expected_exception_of_a_list_is_not_kept_for_its_ids(table):
     rows = table(negative_ttl=60, expected=KeyError)
-    rows.answer = lambda ids: {one: {1: "a"}[one] for one in ids}
+    rows.answer = lambda ids: {pk: {1: "a"}[pk] for pk in ids}
     with pytest.raises(KeyError):
         rows([1, 2])
     assert rows([1]) == {1: "a"}
@@ -252,7 +252,7 @@ def test_a_caller_runs_its_own_ids_before_it_waits_and_takes_over_after_a_failur
         gate.set()
         assert list(second.result()) == [3, 4, 2]
     assert isinstance(first.exception(), OSError) == fails
-    assert sorted(one for run in rows.runs[2:] for one in run) == [2, 3] * fails
+    assert sorted(pk for run in rows.runs[2:] for pk in run) == [2, 3] * fails
 
 
 @pytest.mark.parametrize("option", ["timeout", "load_timeout"])
@@ -284,9 +284,9 @@ def test_a_long_list_behind_a_run_that_hangs_is_run_in_one_go(table):
 @pytest.mark.parametrize("is_list", [True, False])
 def test_an_exception_at_any_step_of_a_miss_leaves_no_load_behind(cache, is_list):
     """A signal's handler may raise at any call of a function, and when one of C returns."""
-    one = cache.cached(name="one", timeout=5)(lambda shop: 1)
+    single = cache.cached(name="one", timeout=5)(lambda shop: 1)
     many = cache.cached_many(name="many", timeout=5)(lambda ids, shop: dict.fromkeys(ids))
-    call = (lambda shop: many([1, 2, 3], shop)) if is_list else one
+    call = (lambda shop: many([1, 2, 3], shop)) if is_list else single
 
     def interrupt(frame, event, _):
         is_ours = frame.f_globals.get("__name__", "").startswith("peerage.")
@@ -310,8 +310,8 @@ def test_an_exception_at_any_step_of_a_miss_leaves_no_load_behind(cache, is_list
 def test_a_run_may_ask_for_ids_that_it_holds(cache):
     @cache.cached_many(load_timeout=3600)
     async def depths(ids):
-        above = await depths([one - 1 for one in ids if one])
-        return {one: above[one - 1] + 1 if one else 0 for one in ids}
+        above = await depths([number - 1 for number in ids if number])
+        return {number: above[number - 1] + 1 if number else 0 for number in ids}
 
     assert asyncio.run(depths([1, 2, 3])) == {1: 1, 2: 2, 3: 3}
 

@@ -72,7 +72,7 @@ def idle(nodes):
 @pytest.mark.parametrize("first", range(3))
 def test_it_deletes_the_stale_result_everywhere_and_is_no_failure(nodes, slug, function, first):
     functions, failed = decorate(nodes, slug, function, ttl=0.05, stale=600), total(nodes, "loads_failed")
-    assert [outcome(one, slug) for one in functions] == ["the text"] * 3
+    assert [outcome(function, slug) for function in functions] == ["the text"] * 3
     idle(nodes)
     time.sleep(0.07)
     errors[slug] = Withdrawn
@@ -81,9 +81,9 @@ def test_it_deletes_the_stale_result_everywhere_and_is_no_failure(nodes, slug, f
         assert set(pool.map(outcome, functions * 10, [slug] * 30)) == {Withdrawn}
     idle(nodes)
     assert total(nodes, "loads_failed") == failed
-    assert not any(one.definition.usage.totals().failed or one.cache_info().error for one in functions)
+    assert not any(function.definition.usage.totals().failed or function.cache_info().error for function in functions)
     errors[slug] = OSError
-    assert [outcome(one, slug) for one in functions] == [OSError] * 3
+    assert [outcome(function, slug) for function in functions] == [OSError] * 3
     idle(nodes)
 
 
@@ -105,7 +105,7 @@ def test_a_negative_ttl_keeps_it_and_not_the_stale_result(nodes, slug, at_owner)
     functions[1](slug)
     errors[slug] = Withdrawn
     until(lambda: outcome(functions[1], slug) is Withdrawn)
-    assert {outcome(one, slug) for one in functions * 3} == {Withdrawn}
+    assert {outcome(function, slug) for function in functions * 3} == {Withdrawn}
     assert runs[slug] <= 3      # the run that deleted the result is outdated by that too
 
 
@@ -116,7 +116,7 @@ def test_a_refresh_deletes_a_fresh_result(nodes, slug, at_owner):
     idle(nodes)
     errors[slug] = Withdrawn
     assert outcome(functions[2].refresh, slug) is Withdrawn
-    assert {outcome(one, slug) for one in functions} == {Withdrawn}
+    assert {outcome(function, slug) for function in functions} == {Withdrawn}
 
 
 @pytest.mark.quick

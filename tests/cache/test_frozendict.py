@@ -50,13 +50,13 @@ def test_it_is_packed_as_a_dict_with_a_mark():
 @needs_frozendict
 def test_it_is_an_argument_whatever_its_order(cache):
     search = cache.cached(lambda filters: repr(type(filters)), name="search", tags=["{filters}"])
-    one, same = FROZENDICT(a=1, b=(2,)), FROZENDICT(b=(2,), a=1)
-    others = dict(one), Filters(one), FROZENDICT(a=1), Shop(one), FROZENDICT.fromkeys(range(500))
-    assert [search.lookup(value).tier for value in (one, *others, same)] == ["load"] * 6 + ["local"]
-    assert key_values.text(one) == key_values.text_in_python(same) == b"M(sa,i1,sb,(i2))"
-    assert kinds(key_values.read(key_values.text(one))) == kinds([one])
+    first, same = FROZENDICT(a=1, b=(2,)), FROZENDICT(b=(2,), a=1)
+    others = dict(first), Filters(first), FROZENDICT(a=1), Shop(first), FROZENDICT.fromkeys(range(500))
+    assert [search.lookup(value).tier for value in (first, *others, same)] == ["load"] * 6 + ["local"]
+    assert key_values.text(first) == key_values.text_in_python(same) == b"M(sa,i1,sb,(i2))"
+    assert kinds(key_values.read(key_values.text(first))) == kinds([first])
     search.invalidate(same)
-    assert search.lookup(one).tier == "load"
+    assert search.lookup(first).tier == "load"
 
 
 @pytest.mark.quick
@@ -92,5 +92,5 @@ def test_it_is_a_set_value_and_a_mapping_of_results(cache):
     assert cache.set("a", Filters(n=1)) and kinds(cache.get("a")) == kinds(FROZENDICT(n=1))
     cache.set_many(FROZENDICT(b=FROZENDICT(n=2)))
     assert kinds(cache.get_many(["b"])) == kinds({"b": FROZENDICT(n=2)})
-    rows = cache.cached_many(lambda ids: FROZENDICT((one, FROZENDICT(id=one)) for one in ids), name="rows")
+    rows = cache.cached_many(lambda ids: FROZENDICT((pk, FROZENDICT(id=pk)) for pk in ids), name="rows")
     assert kinds(rows([1])) == kinds(rows([1])) == kinds({1: FROZENDICT(id=1)})

@@ -67,8 +67,8 @@ def test_a_result_is_charged_what_it_takes(peers, cache, make):
         while not peers.stats()["kept_bytes"]:
             cache.get("a")
         gc.collect()
-        taken = sum(one.size for one in tracemalloc.take_snapshot().statistics("filename")
-                    if one.traceback[0].filename == __file__)
+        taken = sum(statistic.size for statistic in tracemalloc.take_snapshot().statistics("filename")
+                    if statistic.traceback[0].filename == __file__)
     finally:
         tracemalloc.stop()
     assert 0.9 * taken < peers.stats()["kept_bytes"] < 1.4 * taken

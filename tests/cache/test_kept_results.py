@@ -99,7 +99,7 @@ def test_a_model_is_built_as_its_own_setstate_would(cache):
 def test_every_way_to_read_uses_the_kept_state(peers):
     plain, varying = peers.cache("plain"), peers.cache("varying", vary=lambda: "de")
     many = plain.cached_many(name="many")(lambda ids: dict.fromkeys(ids, rows()))
-    one = plain.cached(name="one")(rows)
+    single = plain.cached(name="one")(rows)
     for key in "abcd":
         plain.set(key, rows())
     varying.set("a", rows())
@@ -107,7 +107,7 @@ def test_every_way_to_read_uses_the_kept_state(peers):
         for read in (
             lambda: plain.get("a"), lambda: plain.get_many(["b"])["b"], lambda: plain.lookup("c").value,
             lambda: loop.run(plain.aget_many(["d"]))["d"], lambda: varying.get("a"), lambda: many([1])[1],
-            lambda: one.lookup().value,
+            lambda: single.lookup().value,
         ):
             heat(read)
             assert read() == rows() and read()[0] is not read()[0] and read()[0]["name"] is read()[0]["name"]

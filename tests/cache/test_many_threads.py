@@ -28,9 +28,9 @@ def test_eight_threads_on_two_workers_get_no_wrong_answer(spawn, peer_env, root,
                for _ in range(2)]
     said = [json.loads(worker.stdout.readline()) for worker in workers]
     print(said)
-    for one, worker in zip(said, workers, strict=True):
-        assert one["wrong"] == [] and one["has_gil"] != IS_FREE_THREADED
-        assert one["count"] == sum(each["steps"]["count"] for each in said)
+    for report, worker in zip(said, workers, strict=True):
+        assert report["wrong"] == [] and report["has_gil"] != IS_FREE_THREADED
+        assert report["count"] == sum(each["steps"]["count"] for each in said)
         assert worker.wait() == 0
 
 

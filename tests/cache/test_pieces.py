@@ -78,9 +78,9 @@ def test_a_function_runs_once_and_again_when_a_piece_is_lost(caches):
         return [LARGE]
 
     reports = [cache.cached(name="report")(report) for cache in caches]
-    assert all(one() == [LARGE] == one.lookup().value for one in reports) and len(runs) == 1
+    assert all(report() == [LARGE] == report.lookup().value for report in reports) and len(runs) == 1
     caches[0].delete(pieces_of(caches[0], reports[0].key())[3])
-    assert all(one() == [LARGE] for one in reports) and len(runs) == 2
+    assert all(report() == [LARGE] for report in reports) and len(runs) == 2
     reports[1].invalidate()
 
 

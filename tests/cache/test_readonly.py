@@ -134,9 +134,9 @@ def test_verify_notices_a_change(cache):
     async def later():
         return table()
 
-    one, awaited = cache.cached(readonly=True)(table), cache.cached(name="later", readonly=True)(later)
+    single, awaited = cache.cached(readonly=True)(table), cache.cached(name="later", readonly=True)(later)
     many = cache.cached_many(name="many", readonly=True)(lambda ids: {n: table() for n in ids})
-    for read in one, lambda: asyncio.run(awaited()), lambda: many([1])[1]:
+    for read in single, lambda: asyncio.run(awaited()), lambda: many([1])[1]:
         read()
         read()["/old/1"].append("mine")
         with pytest.raises(AssertionError, match="when it ran again. It is readonly"), testing.verify():

@@ -66,7 +66,8 @@ def hidden() -> "Undefined":        # noqa: F821
     (plain, "return plain values"), (point, "annotation that names its class"), (hidden, "not defined at run time")])
 def test_a_result_that_is_not_shared_names_a_cure_that_works(cache, caplog, function, cure):
     cached, pickled = cache.cached(function), cache.cached(name="pickled", pickle=True)(function)
-    assert [one.lookup().tier for one in (cached, cached, pickled, pickled)] == ["load", "load", "load", "local"]
+    tiers = [function.lookup().tier for function in (cached, cached, pickled, pickled)]
+    assert tiers == ["load", "load", "load", "local"]
     [line] = caplog.messages
     assert cure in line and "pickle=True" in line
 
@@ -93,8 +94,8 @@ def test_a_function_that_is_decorated_for_each_call_is_reported(cache, caplog, c
 
 
 def test_other_workers_learn_the_reason():
-    with peerage.testing.fleet(2) as (one, other):
-        cached = [peers.cache().cached(plain) for peers in (one, other)]
+    with peerage.testing.fleet(2) as (first, other):
+        cached = [peers.cache().cached(plain) for peers in (first, other)]
         cached[0]()
         [row] = Fleet(other).snapshot()["uncached"]
         assert row["name"].endswith(".plain") and "pickle=True" in row["why"]

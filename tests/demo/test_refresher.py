@@ -20,7 +20,7 @@ def test_one_worker_refreshes_what_is_popular_elsewhere_and_the_next_follows():
             return stats(worker)["demo_refreshed"]
 
         until(lambda: has_refreshed(first))
-        assert [stats(one)["demo_refreshing"] for one in (first, second, third)] == [1, 0, 0]
+        assert [stats(worker)["demo_refreshing"] for worker in (first, second, third)] == [1, 0, 0]
         assert stats(second)["demo_refreshed"] == 0
 
         os.kill(int(ready(first)["worker"]), signal.SIGKILL)

@@ -90,7 +90,7 @@ def test_a_list_shares_values_in_pieces_and_runs_those_of_another_definition(nod
 
     def files(ids):
         runs.append(ids)
-        return {one: bytes(one) for one in ids}
+        return {pk: bytes(pk) for pk in ids}
 
     for node in nodes[:2]:
         assert node.cache(label).cached_many(name="files")(files)([1, 9 << 20]) == {1: b"\0", 9 << 20: bytes(9 << 20)}
@@ -112,22 +112,21 @@ def ask_overlapping(workers, command, count, victim=None):
     ids = range(count * 5 // 4)
     lists = [random.Random(seed).sample(ids, count) for seed in range(len(workers))]
     wanted = set().union(*lists)
-    for one in workers:
-        one("shut_gate")
-    calls = [one.ask(command, own) for one, own in zip(workers, lists, strict=True)]
-    until(lambda: wanted <= {number for one in workers for number in one("runs")["begun"]})
-    assert max(one("runs")["descriptors"] for one in workers) < 100
+    for worker in workers:
+        worker("shut_gate")
+    calls = [worker.ask(command, own) for worker, own in zip(workers, lists, strict=True)]
+    until(lambda: wanted <= {number for worker in workers for number in worker("runs")["begun"]})
+    assert max(worker("runs")["descriptors"] for worker in workers) < 100
     if victim is not None:
-        victim = sorted((one for one in workers if one("runs")["begun"]), key=lambda one: len(one("runs")["begun"]))[
-            victim
-        ]
+        loading = [worker for worker in workers if worker("runs")["begun"]]
+        victim = sorted(loading, key=lambda worker: len(worker("runs")["begun"]))[victim]
         victim.end()
-    living = [one for one in workers if one is not victim]
-    for one in living:
-        one("open_gate")
-    for one, call, own in zip(workers, calls, lists, strict=True):
-        assert one is victim or call.result(DEADLINE_S) == [number * number for number in own]
-    finished = [number for one in living for number in one("runs")["finished"]]
+    living = [worker for worker in workers if worker is not victim]
+    for worker in living:
+        worker("open_gate")
+    for worker, call, own in zip(workers, calls, lists, strict=True):
+        assert worker is victim or call.result(DEADLINE_S) == [number * number for number in own]
+    finished = [number for worker in living for number in worker("runs")["finished"]]
     return len(finished) / len(set(finished))
 
 
@@ -178,8 +177,8 @@ def test_greenlets_of_a_guest_share_lists_and_take_over(start, peer_env):
 
 
 def test_stale_results_outlive_a_join_a_leave_a_crash_and_a_restart(start, tmp_path):
-    def survives(one):
-        assert one("prices", 60, True) == list(range(60))
+    def survives(worker):
+        assert worker("prices", 60, True) == list(range(60))
 
     state = {"PEER_STATE_DIR": tmp_path / "state"}
     state["PEER_STATE_DIR"].mkdir(mode=0o700)
@@ -194,6 +193,6 @@ def test_stale_results_outlive_a_join_a_leave_a_crash_and_a_restart(start, tmp_p
     settled([second, third, fourth])
     second.end()
     survives(fourth)
-    for closing in [one.ask("close") for one in settled([third, fourth])]:
+    for closing in [worker.ask("close") for worker in settled([third, fourth])]:
         closing.result(DEADLINE_S)
     survives(start(2, **state)[0])

@@ -38,7 +38,7 @@ def test_no_reader_gets_a_mix_while_a_value_is_overwritten_and_a_worker_is_kille
     for worker in others:
         assert worker("read") == [7, SIZE]
         worker("tell_to_stop")
-    found = [one for reader in reading for one in reader.result(60) if one]
+    found = [version for reader in reading for version in reader.result(60) if version]
     assert found and {size for _, size in found} == {SIZE}
 
 

@@ -159,10 +159,10 @@ def test_queued_writes_arrive_and_leave_newer_ones_alone(redis, process, stored)
 
 
 def test_of_processes_without_peers_the_last_writer_wins(redis, process):
-    (_, one), (_, two) = process(redis.url), process(redis.url)
+    (_, first), (_, second) = process(redis.url), process(redis.url)
     for n in range(200):
-        one.set(f"key{n}", 1)
-        two.delete(f"key{n}")
+        first.set(f"key{n}", 1)
+        second.delete(f"key{n}")
     assert not redis.values()
 
 
@@ -249,17 +249,17 @@ def sessions(redis, peer_env, launch):
 
     def make(*urls, **env):
         workers = [launch(peer_env(REDIS_URL=url, **env), command) for url in urls]
-        for one in workers:
-            one.call = functools.partial(one, "call", "sessions")
+        for worker in workers:
+            worker.call = functools.partial(worker, "call", "sessions")
         return joined(started(workers, "start"))
 
     return make
 
 
 def kill(*workers):
-    for one in workers:
-        one.process.kill()
-        one.process.wait()
+    for worker in workers:
+        worker.process.kill()
+        worker.process.wait()
 
 
 def test_get_and_add_of_a_new_fleet_find_what_redis_has(redis, sessions):
@@ -284,7 +284,7 @@ def test_a_new_fleet_keeps_a_count_that_it_has_read_from_redis(redis, sessions):
     new = sessions(redis.url, redis.url)
     until(lambda: new[0].call("get", "count") == 7)
     redis.kill()
-    assert [one.call("incr", "count") for one in new] == [8, 9]
+    assert [worker.call("incr", "count") for worker in new] == [8, 9]
 
 
 def test_a_delete_does_not_find_in_redis_what_a_mark_has_dropped(redis, sessions):
@@ -406,14 +406,14 @@ def test_each_address_of_a_name_is_tried(stack, redis, tmp_path, worker):
     replica = RedisServer(redis.port, tmp_path, "--bind", "127.0.0.3", "--replicaof", "127.0.0.1", str(redis.port + 1))
     stack.callback(replica.kill)
     (tmp_path / "hosts").write_text("".join(f"127.0.0.{n} localhost\n" for n in (2, 3, 1)))
-    one = worker(
+    first = worker(
         ENABLE_PEERS="false",
         REDIS_URL=f"redis://localhost:{redis.port}",
         LD_PRELOAD="libnss_wrapper.so",
         NSS_WRAPPER_HOSTS=tmp_path / "hosts",
     )
-    one("start")
-    one("put", "a", 1)
+    first("start")
+    first("put", "a", 1)
     until(redis.values)
 
 

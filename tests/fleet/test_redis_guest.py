@@ -91,10 +91,10 @@ def test_no_kind_of_write_makes_a_full_server_grow(redis, process, caplog):
 
 
 def test_a_delete_without_room_for_its_tombstone_stops_an_earlier_load(redis, process):
-    (_, one), (_, two) = process(), process()
-    with loading(one, "a"):
+    (_, first), (_, second) = process(), process()
+    with loading(first, "a"):
         redis("CONFIG", "SET", "maxmemory", 1)
-        two.delete("a")
+        second.delete("a")
         redis("CONFIG", "SET", "maxmemory", 0)
     assert not redis.values()
 
@@ -141,11 +141,11 @@ def test_cleared_values_stay_cleared_when_records_are_evicted(redis, process, ki
 
 
 def test_writes_are_shared_right_after_a_flush(redis, process):
-    (_, one), (_, two) = process(), process()
+    (_, first), (_, second) = process(), process()
     for n in range(3):
         redis("FLUSHALL")
-        assert one.set(f"key {n}", n).acknowledged == ("redis",)
-        assert two.incr(f"key {n}") == n + 1
+        assert first.set(f"key {n}", n).acknowledged == ("redis",)
+        assert second.incr(f"key {n}") == n + 1
 
 
 def test_an_invalidated_channel_stays_so_when_its_set_is_evicted(redis, process):
@@ -159,12 +159,12 @@ def test_an_invalidated_channel_stays_so_when_its_set_is_evicted(redis, process)
 
 @pytest.mark.parametrize("kinds", ["gone", "gone written"])
 def test_an_evicted_tombstone_still_stops_an_earlier_load(redis, process, kinds):
-    (_, one), (_, two) = process(), process()
-    with loading(one, "a"):
-        two.delete("a")
+    (_, first), (_, second) = process(), process()
+    with loading(first, "a"):
+        second.delete("a")
         evict(redis, *kinds.split())
     assert not redis.values()
-    assert one.set("a", "new").acknowledged == ("redis",)
+    assert first.set("a", "new").acknowledged == ("redis",)
 
 
 def test_an_evicted_tombstone_still_stops_an_earlier_set(redis, process):

@@ -127,7 +127,7 @@ def edit(request, text):
 def cached(view, **options):
     """An earlier release has the program as it was before these options."""
     known = inspect.signature(cache_page).parameters
-    return cache_page("10m", tags=["news"], **{name: one for name, one in options.items() if name in known})(view)
+    return cache_page("10m", tags=["news"], **{name: value for name, value in options.items() if name in known})(view)
 
 
 for_proxies = cache_control(public=True, max_age=0, s_maxage=600)

@@ -185,17 +185,17 @@ def test_tags_and_channels_equal_the_f_string(cache, plan):
 
 
 @quick
-@pytest.mark.parametrize("one, other", [
+@pytest.mark.parametrize("first, other", [
     ({"a": 1, "b": {2: 0, 1: 0}}, {"b": {1: 0, 2: 0}, "a": 1}), ({0, 8}, {8, 0}),
     ([{"it's, ": '"{', "a": 0}], [{"a": 0, "it's, ": '"{'}])])
-def test_equal_sets_and_dicts_fill_one_tag_and_one_channel(cache, one, other):
-    assert f"{one}" != f"{other}"
+def test_equal_sets_and_dicts_fill_one_tag_and_one_channel(cache, first, other):
+    assert f"{first}" != f"{other}"
     rows = cache.cached(tags=["{{z, a}}:{by}"], channel="it's {by}")(lambda by: 1)
-    assert rows.key(one).channel == rows.key(other).channel
+    assert rows.key(first).channel == rows.key(other).channel
     for invalidate, name in (cache.invalidate_tag, f"{{z, a}}:{other}"), (cache.invalidate_channel, f"it's {other}"):
-        rows(one), rows({"a": 2})
+        rows(first), rows({"a": 2})
         invalidate(name)
-        assert (rows.lookup(one).tier, rows.lookup({"a": 2}).tier) == ("load", "local")
+        assert (rows.lookup(first).tier, rows.lookup({"a": 2}).tier) == ("load", "local")
 
 
 @quick
@@ -343,7 +343,8 @@ def test_tags_are_filled_with_the_arguments_of_the_caller(cache):
 
 @quick
 def test_a_decorator_that_supplies_nothing_changes_no_key(cache):
-    plain, wrapped = (cache.cached(ignore=["db"], name="orders")(one) for one in (orders_of, timed(orders_of)))
+    plain, wrapped = (cache.cached(ignore=["db"], name="orders")(function)
+                      for function in (orders_of, timed(orders_of)))
     assert wrapped.key("primary") == wrapped.key(object()) == plain.key("replica")
 
 
@@ -354,8 +355,8 @@ def test_an_object_that_a_record_gains_later_counts(key):
     assert key(ann) != key(bob)
     assert key(holding(Service("a"), threading.Lock())) == key(Service("a"))
     for make in object, lambda: (letter for letter in "a"):
-        one, other = make(), make()
-        assert key(holding(Service("a"), one)) != key(holding(Service("a"), other))
+        first, other = make(), make()
+        assert key(holding(Service("a"), first)) != key(holding(Service("a"), other))
     assert key(Scoped(object())) != key(Scoped(object()))
 
 

@@ -115,36 +115,36 @@ def on(node, module, make):
         return make()
 
 
-def by_result(one, other, values):
-    made = one.cache("results").cached(name="made")(lambda number: values[number])
+def by_result(sender, other, values):
+    made = sender.cache("results").cached(name="made")(lambda number: values[number])
     found = other.cache("results").cached(name="made")(lambda number: "ran again")
     return [(made(number), found(number))[1] for number in range(len(values))]
 
 
-def by_set(one, other, values):
-    return [(one.cache().set("k", value), other.cache().get("k"))[1] for value in values]
+def by_set(sender, other, values):
+    return [(sender.cache().set("k", value), other.cache().get("k"))[1] for value in values]
 
 
-def by_bus(one, other, values):
+def by_bus(sender, other, values):
     with other.bus("news").subscribe("all") as messages:
-        return [(one.bus("news").publish("all", value), next(messages))[1] for value in values]
+        return [(sender.bus("news").publish("all", value), next(messages))[1] for value in values]
 
 
-def by_presence(one, other, values):
+def by_presence(sender, other, values):
     def seen(room, value):
-        with one.presence("online").here(room, value, about=value):
+        with sender.presence("online").here(room, value, about=value):
             (holder,) = until(lambda: other.presence("online").holders(room, value))
         return holder.about
 
     return [seen(str(number), value) for number, value in enumerate(values)]
 
 
-def by_code(one, other, values):
-    return [other.once("codes", ttl=60).take(one.once("codes", ttl=60).put(value)) for value in values]
+def by_code(sender, other, values):
+    return [other.once("codes", ttl=60).take(sender.once("codes", ttl=60).put(value)) for value in values]
 
 
-def by_channels(one, other, values):
-    sender, receiver = (on(node, layers, layers.PeerageChannelLayer) for node in (one, other))
+def by_channels(sending_peers, other, values):
+    sender, receiver = (on(node, layers, layers.PeerageChannelLayer) for node in (sending_peers, other))
     channel = async_to_sync(receiver.new_channel)()
     async_to_sync(receiver.group_add)("shop", channel)
     for value in values:
@@ -152,7 +152,7 @@ def by_channels(one, other, values):
     return [async_to_sync(receiver.receive)(channel)["value"] for _ in values]
 
 
-def by_socketio(one, other, values):
+def by_socketio(sending_peers, other, values):
     """As far as the call by which the other server writes to its clients."""
     async def main():
         heard = asyncio.Queue()
@@ -168,7 +168,7 @@ def by_socketio(one, other, values):
         listener.rooms["/"] = {}
         listener.initialize()
         assert await heard.get() == ("resync", ())
-        sender = on(one, managers, lambda: managers.PeerageManager(write_only=True))
+        sender = on(sending_peers, managers, lambda: managers.PeerageManager(write_only=True))
         for value in values:
             sender.emit("news", {"value": value})
         return [(await heard.get())[1]["value"] for _ in values]
@@ -176,7 +176,7 @@ def by_socketio(one, other, values):
     return asyncio.run(main())
 
 
-def by_relay(one, other, values):
+def by_relay(sender, other, values):
     """As events of a websocket, to the room's node and back."""
     async def echo(scope, receive, send):
         await receive()
@@ -184,14 +184,14 @@ def by_relay(one, other, values):
             await send({**await receive(), "type": "websocket.send"})
 
     async def main():
-        room = a_name_of(other, one)
-        front, there = one.owned("rooms", [], best_effort=True), other.owned("rooms", [room], best_effort=True)
+        room = a_name_of(other, sender)
+        front, there = sender.owned("rooms", [], best_effort=True), other.owned("rooms", [room], best_effort=True)
         door = front.route(None, by=lambda scope: room)
         there.route(echo, by=lambda scope: None)
         said, heard = asyncio.Queue(), asyncio.Queue()
         for event in {"type": "websocket.connect"}, *({"type": "websocket.receive", "value": v} for v in values):
             said.put_nowait(event)
-        async with one, other:
+        async with sender, other:
             await asyncio.to_thread(until, lambda: room in there.here and front.where(room))
             await door({"type": "websocket", "asgi": {}, "path": "/", "headers": []}, said.get, heard.put)
         return [heard.get_nowait()["value"] for _ in values]

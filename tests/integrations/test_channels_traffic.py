@@ -120,8 +120,8 @@ def consumers(worker):
         for release in wanted:
             command = releases.python(release, PROGRAM.format(support=str(releases.source(release) / "tests/support")))
             made.append(worker(command))
-        for one in joined(started(made)):
-            one("consume", "a", "b", "c")
+        for member in joined(started(made)):
+            member("consume", "a", "b", "c")
         return made
 
     return make

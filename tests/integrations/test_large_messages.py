@@ -29,14 +29,14 @@ def pair(peer_env, launch):
     """pair(release of the receiver) -> sender, receiver, and the receiver's channel."""
 
     def start(release=PRESENT):
-        workers = [launch(peer_env(PEER_ROLE="worker"), python(one, MAIN)) for one in (PRESENT, release)]
+        workers = [launch(peer_env(PEER_ROLE="worker"), python(version, MAIN)) for version in (PRESENT, release)]
         channels = [worker("listen") for worker in workers]
         until(lambda: all(worker("peers_seen") == 2 for worker in workers))
         for backend in BACKENDS:
-            until(lambda one=backend: workers[0]("send", one, [99]) or text_of(0, 99) in workers[1]("heard", one))
+            until(lambda kind=backend: workers[0]("send", kind, [99]) or text_of(0, 99) in workers[1]("heard", kind))
             workers[0]("send", backend, [98])
             for worker in workers:
-                until(lambda one=backend, who=worker: text_of(0, 98) in who("heard", one))
+                until(lambda kind=backend, who=worker: text_of(0, 98) in who("heard", kind))
         return *workers, channels[1]
 
     return start
@@ -64,8 +64,8 @@ def test_large_messages_come_in_order_to_all_workers(pair, backend):
 
 @pytest.mark.parametrize("backend", BACKENDS)
 def test_two_workers_send_messages_in_parts_at_once(pair, backend):
-    one, other, _ = pair()
-    sizes = {one: [(8 << 20) - 5000, (8 << 20) - 4000, 8 << 20, 20 << 20, 50], other: [LARGEST, 9 << 20, 51]}
+    first, other, _ = pair()
+    sizes = {first: [(8 << 20) - 5000, (8 << 20) - 4000, 8 << 20, 20 << 20, 50], other: [LARGEST, 9 << 20, 51]}
     with ThreadPoolExecutor() as pool:
         list(pool.map(lambda worker: worker("send", backend, sizes[worker]), sizes))
     for worker in sizes:

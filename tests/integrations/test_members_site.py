@@ -94,8 +94,8 @@ def in_turn(urls, number):
 @pytest.mark.parametrize("kind", ["sync", "async"])
 def test_40_anonymous_visitors_cost_one_render(urls, kind):
     got = [get(f"{in_turn(urls, n)}/{kind}/news/crowd", stranger()) for n in range(40)]
-    assert len({one.text for one in got}) == 1 and "Sign In" in got[0].text
-    assert {(one.headers["cache-control"], one.headers["vary"]) for one in got} == {("max-age=0", "Cookie")}
+    assert len({response.text for response in got}) == 1 and "Sign In" in got[0].text
+    assert {(page.headers["cache-control"], page.headers["vary"]) for page in got} == {("max-age=0", "Cookie")}
 
 
 @pytest.mark.parametrize("route, how", [
@@ -108,7 +108,7 @@ def test_nobody_gets_the_page_of_another(urls, route, how):
         of_strangers = []
         for n, name in enumerate(turns):
             text = page(f"{in_turn(urls, n)}/{route}/{how}-{len(turns)}", known[name][0] if name else stranger())
-            assert [one for one in NAMES if known[one][1] in text] == ([name] if name else [])
+            assert [name for name in NAMES if known[name][1] in text] == ([name] if name else [])
             of_strangers += [] if name else [text]
         assert (of_strangers[-1] == of_strangers[-2]) is (route != "calls-auser")
 

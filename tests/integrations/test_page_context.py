@@ -187,7 +187,7 @@ def test_another_database_counts_too(monkeypatch):
 
 def test_a_connection_that_hides_its_address_makes_the_page_personal():
     """A generator hides its state, as the connection of a driver in C does."""
-    assert visit(lambda _: next(LOCAL.db), lambda _, who: setattr(LOCAL, "db", (one for one in [who]))) == (
+    assert visit(lambda _: next(LOCAL.db), lambda _, who: setattr(LOCAL, "db", (name for name in [who]))) == (
         [*VISITORS], 4)
 
 

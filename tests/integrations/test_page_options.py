@@ -126,7 +126,7 @@ def test_a_member_makes_no_stranger_wait():
 
 def test_a_page_around_an_anonymous_one_is_not_stored_for_everybody():
     view = cache_page(600)(cache_page(600, anonymous=True, max_age=60)(showing(cart)))
-    assert [view(visit(cart=one)).content.split()[0] for one in (None, "bread", None)] == [b"None", b"bread", b"None"]
+    assert [view(visit(cart=cart)).content.split()[0] for cart in (None, "bread", None)] == [b"None", b"bread", b"None"]
 
 
 def test_the_log_says_if_middleware_gives_everybody_a_session(caplog):

@@ -315,8 +315,8 @@ PERSONAL_INPUTS = {
 @pytest.mark.parametrize("visitors", [("ann", "bob", None), (None, "ann", "bob")])
 def test_a_page_varies_on_what_its_view_has_read(source, visitors):
     pages = [get(PERSONAL_INPUTS[source], **({"HTTP_X_USER": who} if who else {})) for who in visitors * 3]
-    assert [one.split()[0] for one in pages] == list(map(str, visitors * 3))
-    assert len({one for one in pages[3:] if not one.startswith("None")}) == 2
+    assert [page.split()[0] for page in pages] == list(map(str, visitors * 3))
+    assert len({page for page in pages[3:] if not page.startswith("None")}) == 2
 
 
 @pytest.mark.parametrize("view,is_shared", [
@@ -383,7 +383,7 @@ def test_a_page_that_lists_messages_is_shared_by_those_who_have_none():
     storage.add(20, "saved")
     storage.update(response)
     cookie = f"messages={response.cookies['messages'].value}"
-    first, told, again, other = (get(respond, HTTP_COOKIE=one) for one in ("", cookie, cookie, "_ga=1"))
+    first, told, again, other = (get(respond, HTTP_COOKIE=cookies) for cookies in ("", cookie, cookie, "_ga=1"))
     assert first == other and "saved" in told and told != again
     assert respond(RequestFactory().get("/"))["Vary"] == "Cookie"
 
@@ -491,7 +491,7 @@ def test_a_key_function_keeps_the_pages_and_results_of_tenants_apart():
     with override_settings(CACHES={"default": backend}):
         for schema in "aba":        # noqa: B007
             seen.append(get(cached(page)))
-    assert [one[0] + one[-1] for one in seen] == ["aa", "bb", "aa"] and seen[0] == seen[2]
+    assert [page[0] + page[-1] for page in seen] == ["aa", "bb", "aa"] and seen[0] == seen[2]
 
 
 @dataclasses.dataclass
@@ -508,8 +508,8 @@ def test_a_reading_of_the_clock_is_no_obstacle():
         BEGAN.set(round(time.time(), 2) - 1.123456)
         return get(cached(lambda request: HttpResponse(VISIT.get().tenant + secrets.token_hex(8))))
 
-    one, other, again = (copy_context().run(visit, tenant) for tenant in "aba")
-    assert (one[0], other[0], again) == ("a", "b", one)
+    first, other, again = (copy_context().run(visit, tenant) for tenant in "aba")
+    assert (first[0], other[0], again) == ("a", "b", first)
 
 
 class ByKey(authentication.BaseAuthentication):

@@ -74,8 +74,8 @@ def test_each_value_of_a_header_that_was_read_has_its_own_page(cache, path, toke
 
 def test_each_address_has_its_own_page_if_it_was_read(cache):
     get, addresses = client(cache), ["127.0.0.1", "127.0.0.2"] * 2
-    assert [get("/address", address=one).json() for one in addresses] == [["127.0.0.1", 0], ["127.0.0.2", 1]] * 2
-    assert {get("/direct", address=one).json()[1] for one in addresses} == {2}
+    assert [get("/address", address=host).json() for host in addresses] == [["127.0.0.1", 0], ["127.0.0.2", 1]] * 2
+    assert {get("/direct", address=address).json()[1] for address in addresses} == {2}
     assert "vary" not in get("/address").headers
 
 
@@ -153,7 +153,7 @@ def test_a_header_that_is_read_while_the_body_is_sent_counts(cache, is_compresse
             return [await http.get("/", headers={"x-token": who}) for who in ("ann", "bob") * 2]
 
     answers = asyncio.run(ask())
-    assert [one.text for one in answers] == ["0ann", "1bob"] * 2 and "x-token" in answers[-1].headers["vary"]
+    assert [answer.text for answer in answers] == ["0ann", "1bob"] * 2 and "x-token" in answers[-1].headers["vary"]
 
 
 def test_what_outer_middleware_reads_during_a_compressed_response_does_not_count(cache):
@@ -190,4 +190,4 @@ def test_what_outer_middleware_reads_during_a_compressed_response_does_not_count
             return await http.get("/", headers={"user-agent": str(number)})
 
     answers = [asyncio.run(ask(number)) for number in (1, 2, 3)]
-    assert [one.text for one in answers] == ["0"] * 3 and answers[-1].headers["vary"].lower() == "accept-encoding"
+    assert [answer.text for answer in answers] == ["0"] * 3 and answers[-1].headers["vary"].lower() == "accept-encoding"

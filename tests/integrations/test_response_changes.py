@@ -141,7 +141,7 @@ def test_a_page_that_a_write_has_overtaken_reaches_no_later_request(app, url, ha
         second = asyncio.create_task(aask(app, url))
         await asyncio.sleep(0.05)
         may_end.set()
-        return [(await one).json() for one in (first, second, aask(app, url))]
+        return [(await request).json() for request in (first, second, aask(app, url))]
 
     assert asyncio.run(main()) == ["old", "new", "new"]
 
@@ -229,7 +229,7 @@ def test_a_full_cache_keeps_the_note_of_a_page_that_is_read():
         app.put("/price")(lambda: held.__setitem__(0, 2))
         for number in range(60):
             ask(app, "/price?page=2")
-            for key in [f"{number}.{one}" for one in range(50)] * 2:
+            for key in [f"{number}.{step}" for step in range(50)] * 2:
                 cache.get_or_load(key, lambda: b"x" * 2000)
         ask(app, "/price", "PUT")
         assert ask(app, "/price?page=2").json() == 2

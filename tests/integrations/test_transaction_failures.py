@@ -281,13 +281,13 @@ def test_writers_wait_for_a_commit_until_their_time_is_over(make_shop, database,
         assert allowed.acquire(timeout=60)
         return price
 
-    one = shop.cached(name="report")(report)
+    single = shop.cached(name="report")(report)
     many = shop.cached_many(name="reports")(lambda pks: {1: report(1)})
 
     def request(number):
         with contextlib.closing(shop), shop.transaction():
             shop.sql(f"INSERT INTO sale VALUES ({number})")
-            found = many([1])[1] if is_list else one(1)
+            found = many([1])[1] if is_list else single(1)
             assert may_commit.wait(60)
         return found
 

@@ -65,9 +65,9 @@ def test_a_result_without_queries_is_remembered_until_it_is_invalidated(shop, is
         asked.append(country)
         return peerage.Loaded(len(asked), tags=["taxes"])
 
-    one = shop.cached(name="tax")(ask)
+    single = shop.cached(name="tax")(ask)
     many = shop.cached_many(name="taxes")(lambda countries: {country: ask(country) for country in countries})
-    tax = (lambda: many(["cz"])["cz"]) if is_list else lambda: one("cz")
+    tax = (lambda: many(["cz"])["cz"]) if is_list else lambda: single("cz")
     with shop.transaction():
         for row in range(20):
             shop.sell()
@@ -156,9 +156,9 @@ def test_further_entries_are_held_with_their_result(shop, commits):
 @pytest.mark.parametrize("is_list", [False, True])
 @pytest.mark.parametrize("commits", [True, False])
 def test_an_exception_for_negative_ttl_is_held(shop, commits, is_list):
-    one = shop.cached(name="inverse", negative_ttl="1h")(lambda pk: 10 // shop.read(pk))
+    single = shop.cached(name="inverse", negative_ttl="1h")(lambda pk: 10 // shop.read(pk))
     many = shop.cached_many(name="inverses", negative_ttl="1h")(lambda pks: {1: 10 // shop.read(1)})
-    inverse = (lambda: many([1])[1]) if is_list else lambda: one(1)
+    inverse = (lambda: many([1])[1]) if is_list else lambda: single(1)
     with shop.transaction(commits):
         shop.change(1, 0)
         for _ in range(3):

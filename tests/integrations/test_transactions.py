@@ -46,7 +46,7 @@ def check_rollback(writer, other, kind):
     assert writer(f"begin(0), {kind}({during}), {kind}({after})")[1:] == [0, 0]
     assert other(f"{kind}({during})") == 1      # and it did not wait for the transaction
     writer("rollback()")
-    assert [one(f"{kind}({after})") for one in (other, writer)] == [1, 1]
+    assert [worker(f"{kind}({after})") for worker in (other, writer)] == [1, 1]
 
 
 def check_savepoint(writer, other, kind):

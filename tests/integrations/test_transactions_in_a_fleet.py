@@ -228,7 +228,7 @@ class Crowd:
 
     def end(self):
         self.allow("go")
-        assert [one.result(60) for one in self.asked] == ["report"] * len(self.asked)
+        assert [future.result(60) for future in self.asked] == ["report"] * len(self.asked)
         return self.count("runs")
 
 
@@ -236,7 +236,7 @@ def check_commits(crowd):
     crowd.send(50, "writing_request({0}, {1}, {2}, True)")
     crowd.until_all_wait(50)
     crowd.allow("go-1")
-    until(lambda: any(one.done() for one in crowd.asked))       # the first has committed, while the second runs
+    until(lambda: any(future.done() for future in crowd.asked))       # the first has committed, while the second runs
     assert crowd.end() <= 2
 
 

@@ -132,8 +132,8 @@ class Repository:
 
 
 def test_a_cached_property_that_a_method_assigns_is_an_ordinary_attribute(key):
-    one, other = sqlalchemy.orm.Session(), sqlalchemy.orm.Session()
-    assert key(Repository().using(one)) == key(Repository().using(one)) != key(Repository().using(other))
+    first, other = sqlalchemy.orm.Session(), sqlalchemy.orm.Session()
+    assert key(Repository().using(first)) == key(Repository().using(first)) != key(Repository().using(other))
 
 
 class Policy:
@@ -158,11 +158,11 @@ def test_a_cached_property_of_a_held_object_counts(key):
 
 def test_cached_properties_may_form_a_cycle(key):
     make = record_with(lambda self: None)
-    one, other, third = make(), make(text="other"), make(text="third")
-    one.memo, other.memo = other, one
-    before = key(one)
+    first, other, third = make(), make(text="other"), make(text="third")
+    first.memo, other.memo = other, first
+    before = key(first)
     other.memo = third
-    assert before != key(one)
+    assert before != key(first)
 
 
 @dataclasses.dataclass
@@ -267,9 +267,9 @@ def test_the_credentials_of_another_client_count(key):
 
 def test_a_record_with_the_name_of_a_tool_is_data(key):
     make, client = record_with(lambda self: None), dataclasses.make_dataclass("Client", ["number"])
-    one, other = make(), make()
-    one.memo, other.memo = client(1), client(2)
-    assert key(one) != key(other)
+    first, other = make(), make()
+    first.memo, other.memo = client(1), client(2)
+    assert key(first) != key(other)
 
 
 def test_what_is_set_on_a_session_of_aiohttp_counts(key):

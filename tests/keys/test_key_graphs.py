@@ -235,8 +235,8 @@ def test_classes_that_close_over_equal_tables_differ(key):
 
 
 def test_members_of_enums_with_one_name_differ(key):
-    one, same, other = (enum.Enum("Plan", {"PRO": price}).PRO for price in (1, 1, 2))
-    assert key(one) == key(same) != key(other)
+    first, same, other = (enum.Enum("Plan", {"PRO": price}).PRO for price in (1, 1, 2))
+    assert key(first) == key(same) != key(other)
 
 
 def test_a_record_s_class_does_not_count_by_the_name_of_its_constructor(key):

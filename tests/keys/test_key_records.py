@@ -167,9 +167,9 @@ def test_records_that_hold_different_objects_have_different_keys(cache, make):
     key, seeded = cache.cached(lambda record: None).key, random.Random(40)
     for leaf in LEAVES * 6:
         holders = seeded.choices(HOLDERS, k=seeded.randint(0, 3))
-        one, same, other = (key(searching(functools.reduce(lambda x, hold: hold(x), holders, leaf(n)), make))
+        first, same, other = (key(searching(functools.reduce(lambda x, hold: hold(x), holders, leaf(n)), make))
                             for n in (0, 0, 1))
-        assert one == same != other, (LEAVES.index(leaf), [*map(HOLDERS.index, holders)])
+        assert first == same != other, (LEAVES.index(leaf), [*map(HOLDERS.index, holders)])
 
 
 def test_a_tool_does_not_hide_its_neighbours(cache):
@@ -206,8 +206,8 @@ def test_a_tool_of_a_record_changes_no_key(cache, tool):
 
     key, services = cache.cached(lambda record: None).key, (Equipped(), Equipped())
     assert key(services[0]) == key(services[1])
-    for one in services:
-        for made in one.tool, *one.tools, one.rule.limit:
+    for service in services:
+        for made in service.tool, *service.tools, service.rule.limit:
             getattr(made, "close", bool)()
 
 
@@ -500,8 +500,8 @@ def given(db):
     Orders, given, lambda db: Bound().using(db), lambda db: searching(dataclasses.make_dataclass("Of", ["db"])(db))])
 def test_a_connection_from_the_caller_counts(cache, make):
     key = cache.cached(lambda record: None).key
-    with sqlalchemy.orm.Session() as one, sqlalchemy.orm.Session() as other:
-        assert key(make(one)) == key(make(one)) != key(make(other))
+    with sqlalchemy.orm.Session() as first, sqlalchemy.orm.Session() as other:
+        assert key(make(first)) == key(make(first)) != key(make(other))
 
 
 def test_the_data_beside_a_client_counts_in_an_object_of_the_application(cache):
@@ -536,13 +536,14 @@ def test_a_variant_that_was_stored_by_hand_is_invalidated_too(cache, options, st
 @pytest.mark.parametrize("note", [None, "a"])
 def test_a_set_leaves_no_old_variant(cache, options, note):
     found, notes = cache.cached(**options)(lambda record: 1), {None, "a", "b"} - {note}
-    for one in note, *notes:
-        found(noting("x", one))
+    for instance in note, *notes:
+        found(noting("x", instance))
     with pytest.raises(TypeError):
         cache.set(found.key(noting("x", note)), object())
-    assert {found.lookup(noting("x", one)).tier for one in notes} == {"local"}
+    assert {found.lookup(noting("x", instance)).tier for instance in notes} == {"local"}
     assert cache.set(found.key(noting("x", note)), 5).existed
-    assert {found.lookup(noting("x", one)).tier for one in notes} == {"load"} and found(noting("x", note)) == 5
+    assert {found.lookup(noting("x", instance)).tier for instance in notes} == {"load"}
+    assert found(noting("x", note)) == 5
 
 
 def test_a_variant_can_be_set_with_seven_tags(cache):

@@ -113,7 +113,7 @@ def test_a_helper_whose_use_may_change_its_key_gives_right_results(cache):
     render = cache.cached(lambda record: record.tool.convert("[a](b)"))
     plain, strict = record_of(markdown.Markdown), record_of(markdown.Markdown)
     strict.tool.inlinePatterns.deregister("link")
-    assert [render(one) for one in (plain, strict) * 2] == ['<p><a href="b">a</a></p>', "<p>[a](b)</p>"] * 2
+    assert [render(record) for record in (plain, strict) * 2] == ['<p><a href="b">a</a></p>', "<p>[a](b)</p>"] * 2
     assert render.lookup(record_of(markdown.Markdown)).tier == "local"
 
 
@@ -227,10 +227,10 @@ def test_connections_to_postgresql(key, servers):
 @quick
 @pytest.mark.parametrize("make", [socket.socket, mock.MagicMock])
 def test_an_unknown_connection_equals_only_itself(key, caplog, make):
-    one, other = record_of(make), record_of(make)
-    assert key(one) == key(one) != key(other)
+    first, other = record_of(make), record_of(make)
+    assert key(first) == key(first) != key(other)
     assert f"holds a {make.__name__}, which has no key" in caplog.text
-    one.tool.close(), other.tool.close()
+    first.tool.close(), other.tool.close()
 
 
 @quick
@@ -245,8 +245,8 @@ def test_a_future_counts_by_its_result(key):
 @quick
 def test_a_file_counts_by_its_contents_and_position(key, tmp_path):
     (path := tmp_path / "rows").write_text("a\nb\n")
-    with path.open("rb") as one, path.open("rb") as other:
-        first, second = record_of(lambda: one), record_of(lambda: other)
+    with path.open("rb") as file, path.open("rb") as other:
+        first, second = record_of(lambda: file), record_of(lambda: other)
         keys = {key(first), key(second)}
         other.readline()
         keys.add(key(second))

@@ -12,7 +12,7 @@ import peerage
     (lambda fleet: fleet.lease("leader").hold(), "who has a lease"),
 ])  # fmt: skip
 def test_a_missing_arbiter_is_reported_in_the_words_of_the_feature(secret, use, decision):
-    with pytest.raises(peerage.SettingError, match=f"must decide {decision}. Set it to host, .*best_effort=True") as error:
+    with pytest.raises(peerage.SettingError, match=f"must decide {decision}. Set it to host, .*best_effort") as error:
         use(peerage.Peers(enable_peers=True, secret=secret))
     assert ("lease" in str(error.value)) == ("lease" in decision)
 
@@ -20,7 +20,8 @@ def test_a_missing_arbiter_is_reported_in_the_words_of_the_feature(secret, use, 
 def test_codes_speak_of_codes_when_their_redis_evicts_keys_or_is_unavailable(make_server, label, secret, ports):
     server = make_server("redis")
     server("CONFIG", "SET", "maxmemory-policy", "allkeys-lru")
-    for url, kind in (server.url, peerage.UnsupportedError), (f"redis://127.0.0.1:{ports.base}", peerage.UnreachableError):
+    unused_port = f"redis://127.0.0.1:{ports.base}"
+    for url, kind in (server.url, peerage.UnsupportedError), (unused_port, peerage.UnreachableError):
         with pytest.raises(kind, match="a one-time code") as error:
             peerage.Peers(arbiter=url, label=label, secret=secret).once("login", ttl=60).put(7)
         assert "lease" not in str(error.value)

@@ -33,10 +33,10 @@ def with_defaults(url, *settings):
 
 def test_sessions_may_differ_in_time_zone_and_date_style(servers, label):
     url = servers("postgresql").url
-    one, other = (Asker(PostgresArbiter(with_defaults(url, *settings), label, TTL))
+    first, other = (Asker(PostgresArbiter(with_defaults(url, *settings), label, TTL))
                   for settings in (["timezone=UTC"], ["timezone=Asia/Kolkata", "datestyle=German"]))
-    one.open("a")
-    assert other.turn("b").granted and one.turn("c").granted
+    first.open("a")
+    assert other.turn("b").granted and first.turn("c").granted
 
 
 def test_a_role_needs_neither_wal_functions_nor_the_right_to_create_tables(database, label):

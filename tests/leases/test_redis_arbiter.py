@@ -142,7 +142,7 @@ def test_a_server_that_became_a_replica_is_left(stack, base_port, tmp_path, secr
     asker, codes = users_of(f"unix://{link}", secret)
     others = [users_of(f"unix://{link}", secret)[1] for _ in range(2)]
     asker.open("a")
-    assert all(one.put(1) for one in (codes, *others))
+    assert all(once.put(1) for once in (codes, *others))
     old("REPLICAOF", "127.0.0.1", new.port)
     link.unlink()
     link.symlink_to("1.sock")

@@ -47,12 +47,12 @@ def test_a_fleet_of_two_releases_runs_each_job_once(arbiter, servers, spawn, pee
     for release, more in (PROTOCOL_1, {}), (PRESENT, new), (PROTOCOL_1, {}):
         started.append(spawn(python(release, TICKS), env=env | more, stdin=subprocess.PIPE))
         until(lambda: f"migrated {len(started) == 1}" in started[-1].log.read_text())
-        before = sum(len(slots(one)) for one in started)
-        until(lambda before=before: sum(len(slots(one)) for one in started) >= before + 3)
+        before = sum(len(slots(process)) for process in started)
+        until(lambda before=before: sum(len(slots(process)) for process in started) >= before + 3)
         if len(started) > 1:
             end(started[-2])
         until(lambda: slots(started[-1]))
-    ran = [slot for one in started for slot in slots(one)]
+    ran = [slot for process in started for slot in slots(process)]
     assert len(ran) == len(set(ran))
 
 

@@ -27,9 +27,9 @@ def test_a_worker_that_ends_refuses_what_it_has_not_begun(relay, unix_sockets, m
     monkeypatch.setattr(relays, "DIAL_S", 60)
 
     async def main():
-        front, ending = Relays(one._node), Relays(other._node)
+        front, ending = Relays(first._node), Relays(other._node)
         await ending.begin("rooms", answer)
-        connection = await front.open(*name_of(other, one))
+        connection = await front.open(*name_of(other, first))
         if relay == "used before":
             connection.send(("rooms", "first"))
             assert await connection.receive() == END
@@ -40,7 +40,7 @@ def test_a_worker_that_ends_refuses_what_it_has_not_begun(relay, unix_sockets, m
         with contextlib.closing(connection):
             return await connection.receive()
 
-    with fleet(2, unix_sockets=unix_sockets) as (one, other):
+    with fleet(2, unix_sockets=unix_sockets) as (first, other):
         assert asyncio.run(main()) == REFUSED
 
 
@@ -52,9 +52,9 @@ def test_no_request_is_sent_on_a_relay_that_no_application_takes(has_answered):
             await ending.begin("rooms", answer)
             await ending.end("rooms", 10)
         with pytest.raises(UnreachableError):
-            await Relays(one._node).open(*name_of(other, one))
+            await Relays(first._node).open(*name_of(other, first))
 
-    with fleet(2) as (one, other):
+    with fleet(2) as (first, other):
         asyncio.run(main())
 
 
@@ -68,7 +68,7 @@ def test_a_request_that_was_refused_never_runs(monkeypatch):
     async def main():
         owner = Relays(other._node)
         await owner.begin("rooms", note)
-        connection = await Relays(one._node).open(*name_of(other, one))
+        connection = await Relays(first._node).open(*name_of(other, first))
         connection.send(("rooms", "pay"), now=True)
         ((served, task),) = owner._served.items()
         while not served._messages:
@@ -78,7 +78,7 @@ def test_a_request_that_was_refused_never_runs(monkeypatch):
         with contextlib.closing(connection):
             return await connection.receive()
 
-    with fleet(2) as (one, other):
+    with fleet(2) as (first, other):
         assert asyncio.run(main()) == REFUSED and not asked
 
 
@@ -95,7 +95,7 @@ def test_a_front_that_the_owner_does_not_know_yet_gets_its_answer(monkeypatch):
 
         owner = Relays(other._node)
         await owner.begin("rooms", answer_after_a_change)
-        connection = await Relays(one._node).open(*name_of(other, one))
+        connection = await Relays(first._node).open(*name_of(other, first))
         connection.send(("rooms", "first"))
         assert await connection.receive() == END
         monkeypatch.setattr(relays, "UNKNOWN_S", 0.2)       # it stays unknown
@@ -103,5 +103,5 @@ def test_a_front_that_the_owner_does_not_know_yet_gets_its_answer(monkeypatch):
         assert await connection.receive() == REFUSED
         connection.close()
 
-    with fleet(2) as (one, other):
+    with fleet(2) as (first, other):
         asyncio.run(main())

@@ -22,10 +22,10 @@ def nodes():
 
 def visit(nodes, app, visitor):
     """Runs `visitor(front door, the owner's door, remove the name)`."""
-    one, other = nodes
-    title, names = f"rooms {id(app)}", [a_name_of(other, one)]
+    first, other = nodes
+    title, names = f"rooms {id(app)}", [a_name_of(other, first)]
     room = names[0]
-    front, there = one.owned(title, [], best_effort=True), other.owned(title, names, best_effort=True)
+    front, there = first.owned(title, [], best_effort=True), other.owned(title, names, best_effort=True)
 
     def remove():
         names.clear()
@@ -34,7 +34,7 @@ def visit(nodes, app, visitor):
 
     async def main():
         doors = [rooms.route(app, by=lambda scope: room) for rooms in (front, there)]
-        await asyncio.gather(one.astart(), other.astart())
+        await asyncio.gather(first.astart(), other.astart())
         await until(lambda: room in there.here and front.where(room))
         await visitor(*doors, remove)
 

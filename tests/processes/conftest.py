@@ -64,6 +64,6 @@ def shell(spawn, peer_env, tmp_path):
         return made[-1]
 
     yield make
-    for one in made:
-        if one.process.returncode is None:
-            one.kill()
+    for process in made:
+        if process.process.returncode is None:
+            process.kill()

@@ -37,7 +37,7 @@ def settle(*workers, journal_state=1):
     look = (
         "sum(member.owns for member in peers.members()), peers.stats()['rebalancing'], peers.stats()['journal_state']"
     )
-    until(lambda: {one(look) for one in workers} == {(len(workers), 0, journal_state)})
+    until(lambda: {worker(look) for worker in workers} == {(len(workers), 0, journal_state)})
 
 
 def hold(process, wait):
@@ -77,7 +77,7 @@ def test_a_process_that_can_not_join_succeeds_the_workers_only_when_they_have_en
     assert "UnreachableError: this process can't join" in new("error_of(lambda: sessions.add('a', 0))")
     assert "their keys are left" in new("error_of(lambda: sessions.delete_pattern('a*'))")
     assert (old(READY), new(READY)) == (True, False)
-    until(lambda: all("uses the same PEER_STATE_DIR" in one.log.read_text() for one in (old, new)))
+    until(lambda: all("uses the same PEER_STATE_DIR" in worker.log.read_text() for worker in (old, new)))
     assert files == sorted([*state.rglob("*.holder"), *state.rglob("*.log")])
     old("sessions.delete('c'); 0")
     old.exit()
@@ -129,7 +129,7 @@ def test_log_and_doctor_name_the_worker_without_the_directory(node, peer_env, ba
         threading.Thread(target=lambda: proxy.accept()[0].close(), daemon=True).start()
         faults = doctor(peer_env(PEER_SECRET=None), "--env-file", tmp_path / "env")
     assert [said in fault["said"] for fault in faults] == [True]
-    until(lambda: any(said in one.log.read_text() for one in workers))
+    until(lambda: any(said in worker.log.read_text() for worker in workers))
 
 
 @pytest.mark.quick

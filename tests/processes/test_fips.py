@@ -23,6 +23,7 @@ def test_files_open_with_and_without_fips_mode(shell, fips, tmp_path):
 def test_encrypted_frames_pass_between_nodes_with_and_without_fips_mode(shell, fips):
     start = functools.partial(shell, PEER_ROLE="worker", PEER_ENCRYPTION="true")
     writer, reader = start(**fips), start()
-    until(lambda: [one("me(); sum(member.owns for member in peers.members())") for one in (writer, reader)] == [2, 2])
+    count_owners = "me(); sum(member.owns for member in peers.members())"
+    until(lambda: [worker(count_owners) for worker in (writer, reader)] == [2, 2])
     writer("sessions.set_many({str(n): bytes([n]) * 100_001 for n in range(20)})")
     assert reader("all(sessions.get(str(n)) == bytes([n]) * 100_001 for n in range(20))")

@@ -38,7 +38,7 @@ def start(command):
     def start(count=1, journal_state=WHOLE, **changes):
         workers = [command(PEER_ROLE="worker", **changes) for _ in range(count)]
         settled = f"me(); sum(member.owns for member in peers.members()), peers.stats()['rebalancing'], {STATE}"
-        until(lambda: {one(settled) for one in workers} == {(count, 0, journal_state)})
+        until(lambda: {worker(settled) for worker in workers} == {(count, 0, journal_state)})
         return workers
 
     return start
@@ -59,10 +59,10 @@ def fill(worker):
 
 
 def kill(*workers):
-    for one in workers:
-        one.process.kill()
-    for one in workers:
-        one.kill()
+    for worker in workers:
+        worker.process.kill()
+    for worker in workers:
+        worker.kill()
 
 
 def logs(state):
@@ -102,8 +102,8 @@ def test_a_survivor_misses_nothing_when_both_replicas_die(start):
 def test_a_survivor_misses_nothing_when_workers_die_with_all_who_watched_them(start):
     survivor, *others = start(8)
     fill(survivor)
-    for one in others:
-        one.process.send_signal(signal.SIGSTOP)     # so that none tells of another's end
+    for worker in others:
+        worker.process.send_signal(signal.SIGSTOP)     # so that none tells of another's end
     kill(*others)
     assert survivor(f"sessions.get_many({KEYS})") == FILLED
     assert survivor("len(peers.members()), peers.stats()['reads_unanswered']") == (1, 0)
@@ -139,7 +139,7 @@ def test_batches_among_many_workers_reach_both_replicas_and_the_files(start):
     for first in range(0, 200, 40):
         workers[0](f"sessions.set_many({{str(n): n for n in range({first}, {first + 40})}}); 0")
     workers[1]("sessions.delete_many(['7', *map(str, range(200, 240))]); 0")
-    assert sum(one("peers.stats()['entries']") for one in workers) == 2 * len(FILLED)
+    assert sum(worker("peers.stats()['entries']") for worker in workers) == 2 * len(FILLED)
     kill(*workers)
     assert start()[0](f"sessions.get_many({KEYS})") == FILLED
 
@@ -351,16 +351,16 @@ def test_a_delete_while_the_directory_is_read_only_is_not_undone(command, state,
     def chmod(change):
         subprocess.run(["chmod", "-R", change, state], check=True)
 
-    one = process("worker")
-    until(lambda: one(f"me(); {STATE}") == (WHOLE if journal == "true" else 0))
-    fill(one)
+    worker = process("worker")
+    until(lambda: worker(f"me(); {STATE}") == (WHOLE if journal == "true" else 0))
+    fill(worker)
     if writer != "running":
-        one("peers.close()")
-        one = process(writer)
+        worker("peers.close()")
+        worker = process(writer)
     chmod("a-w")
-    one("sessions.delete('8'); 0")
-    assert one("sessions.get('8'), sessions.incr('new', initial=0)") == (None, 1)
-    kill(one)
+    worker("sessions.delete('8'); 0")
+    assert worker("sessions.get('8'), sessions.incr('new', initial=0)") == (None, 1)
+    kill(worker)
     chmod("u+w")
     assert process("worker")("sessions.get('8')") is None
 
@@ -428,15 +428,15 @@ def test_a_disk_that_hangs_costs_no_request(start, command, bad_disk):
 def test_a_write_that_others_have_read_lasts_although_the_disk_blocks_its_caller(start, bad_disk, state, caller_dies):
     caller, *others = start(3, PEER_LOAD_TIMEOUT=3600, **bad_disk)
     gate, value_bytes = bad_disk["SLOW_DISK"], 100_000
-    for one in others:
-        one("del os.environ['SLOW_DISK']; 0")
+    for worker in others:
+        worker("del os.environ['SLOW_DISK']; 0")
     key = caller(f"next(key for key in {KEYS} if not peers.owner(sessions.key(key)).self)")
     gate.touch()
     caller("import concurrent.futures; pool = concurrent.futures.ThreadPoolExecutor(); 0")
     caller(f"job = pool.submit(sessions.set, {key!r}, bytes({value_bytes})); 0")
     until(gate.with_suffix(".blocks").exists)
     length = f"len(sessions.get({key!r}, b''))"
-    until(lambda: {one(length) for one in others} == {value_bytes})
+    until(lambda: {worker(length) for worker in others} == {value_bytes})
     assert not caller("job.done()")
     if caller_dies:
         kill(caller)

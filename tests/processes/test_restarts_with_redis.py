@@ -23,7 +23,7 @@ def start(shell, redis, tmp_path):
         workers = [shell(**settings) for _ in range(count)]
         seen = "me(); s = peers.stats(); sum(m.owns for m in peers.members()), s['rebalancing'], s['journal_state']"
         settled = (count + len(beside), 0, "PEER_JOURNAL" not in changes)
-        until(lambda: {(one(seen), one(REDIS)) for one in [*beside, *workers]} == {(settled, "there")})
+        until(lambda: {(worker(seen), worker(REDIS)) for worker in [*beside, *workers]} == {(settled, "there")})
         return workers
 
     return start
@@ -94,8 +94,8 @@ def test_a_survivor_raises_the_epoch_if_workers_die_while_redis_hangs(start, red
     try:
         survivor(f"sessions.delete_many({KEYS}); 0")
         until(lambda: survivor(REDIS) == "away")
-        for one in others:
-            one.kill()
+        for worker in others:
+            worker.kill()
     finally:
         redis.go_on()
     until(lambda: survivor("peers.stats()['redis_epochs']") and not redis.values())

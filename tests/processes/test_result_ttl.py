@@ -13,7 +13,7 @@ STALL_S = 1.0
 def test_a_stall_of_the_owner_or_the_backup_does_not_lengthen_the_ttl(shell):
     maker, other = workers = [shell(PEER_ROLE="worker", PEER_TIMEOUT=20) for _ in range(2)]
     look = "me(); sum(member.owns for member in peers.members()), peers.stats()['rebalancing']"
-    until(lambda: {one(look) for one in workers} == {(2, 0)})
+    until(lambda: {worker(look) for worker in workers} == {(2, 0)})
     owned = maker("{peers.owner(cache.key(str(i))).self: str(i) for i in range(100)}")
     for key in owned[True], owned[False]:
         maker(f"cache.get_or_load({key!r}, lambda: os.kill({other.pid}, {signal.SIGSTOP:d}) or 1)")

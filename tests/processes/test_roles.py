@@ -49,9 +49,9 @@ def test_status_and_the_dashboard_show_roles(shell, peer_env):
     until(lambda: worker("len({member.zone for member in peers.members()} - {0})") == 2)
     status = subprocess.run([sys.executable, "-m", "peerage", "status", "--json"], env=peer_env(), capture_output=True,
                             check=False)  # fmt: skip
-    assert {one["address"]: one["role"] for one in json.loads(status.stdout)["members"]} == roles
+    assert {member["address"]: member["role"] for member in json.loads(status.stdout)["members"]} == roles
     shown = worker("from peerage.fleet import Fleet; Fleet(peers).snapshot()['members']")
-    assert {one["address"]: one["role"] for one in shown} == roles
+    assert {member["address"]: member["role"] for member in shown} == roles
 
 
 def test_doctor_notes_very_uneven_hosts():

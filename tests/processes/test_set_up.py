@@ -119,7 +119,7 @@ def test_no_command_prints_the_control_characters_of_a_key(own, peer_env):
 def test_the_doctor_notes_a_second_application(own, peer_env):
     with peerage.Peers.from_env(peer_env(PEER_SECRET=secrets.token_hex(32))) as other:
         found = json.loads(run("-m", "peerage", "doctor", "--json", env=peer_env()).stdout)
-        (note,) = [one for one in found["findings"] if one["about"] == other.address]
+        (note,) = [finding for finding in found["findings"] if finding["about"] == other.address]
     assert found["well"] and note["level"] == "note" and "PEER_PORT" in note["fix"] and own.enabled
 
 

@@ -64,37 +64,37 @@ def start(shell, tmp_path):
 def pair(start, request):
     pair = [start(PYTHONHASHSEED=seed, PEER_TIMEOUT=5, **getattr(request, "param", {})) for seed in (1, 2)]
     state = "sum(member.owns for member in peers.members()), peers.stats()['rebalancing']"
-    until(lambda: all(one(state) == (2, 0) for one in pair))
+    until(lambda: all(worker(state) == (2, 0) for worker in pair))
     return pair
 
 
 def test_the_owner_repeats_a_call_as_it_was_spelt(pair):
-    one, other = pair
-    titles = one(TITLES)
+    first, other = pair
+    titles = first(TITLES)
     assert [language for language, _, _ in titles] == ["cs", "en", "de"] * 20
-    assert {pid for _, pid, _ in titles[1::3]} == {one.pid, other.pid} and other(TITLES) == titles
+    assert {pid for _, pid, _ in titles[1::3]} == {first.pid, other.pid} and other(TITLES) == titles
     other("for pk in range(20): app.title.invalidate(pk, page=1); None")
-    assert [old == new for old, new in zip(titles, one(TITLES), strict=True)] == [False, False, True] * 20
+    assert [old == new for old, new in zip(titles, first(TITLES), strict=True)] == [False, False, True] * 20
 
 
 def test_processes_agree_on_sets_in_keys_and_tags(pair):
-    one, other = pair
+    first, other = pair
     call = "app.found(app.Search(), app.COLOURS)"
-    result = one(call)
-    assert other(call) == result and one("f'{app.COLOURS}'") != other("f'{app.COLOURS}'")
+    result = first(call)
+    assert other(call) == result and first("f'{app.COLOURS}'") != other("f'{app.COLOURS}'")
     other("cache.invalidate_tag(f'colours:{app.COLOURS}')")
-    assert one(call) != result
+    assert first(call) != result
 
 
 @pytest.mark.parametrize("pair", [{}, {"TEST_CHANNEL": "carts"}], indirect=True)
 def test_an_invalidation_reaches_the_variants_of_a_record_in_another_process(pair):
-    one, other = pair
+    first, other = pair
     call = "[app.price(number, coupon) for number in range(10) for coupon in (None, 'a', 'b')]"
-    prices = one(call)
-    one("app.shop.set('motd', 'stays', channel='carts').existed")
+    prices = first(call)
+    first("app.shop.set('motd', 'stays', channel='carts').existed")
     assert other(call) == prices
     other("for number in range(5): app.priced.invalidate(app.Cart(number)); None")
-    assert [old == new for old, new in zip(prices, one(call), strict=True)] == [False] * 15 + [True] * 15
+    assert [old == new for old, new in zip(prices, first(call), strict=True)] == [False] * 15 + [True] * 15
     assert other("app.shop.get('motd', channel='carts')") == "stays"
 
 

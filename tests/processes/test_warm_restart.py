@@ -36,7 +36,7 @@ def fill(worker):
 
 def settled(workers):
     line = "me(); sum(member.owns for member in peers.members()), peers.stats()['rebalancing']"
-    until(lambda: {one(line) for one in workers} == {(len(workers), 0)})
+    until(lambda: {worker(line) for worker in workers} == {(len(workers), 0)})
     return workers
 
 
@@ -56,12 +56,12 @@ def snapshot(start, state):
 @pytest.mark.parametrize("journal", ["true", "false"])
 def test_values_counts_and_expiry_outlive_a_stop_of_all_workers(start, journal):
     old = [start(PEER_JOURNAL=journal), start(PEER_JOURNAL=journal)]
-    until(lambda: [one("me(); sum(member.owns for member in peers.members())") for one in old] == [2, 2])
+    until(lambda: [worker("me(); sum(member.owns for member in peers.members())") for worker in old] == [2, 2])
     old[0]("sessions.set_many({str(n): n for n in range(100)}); sessions.delete('7'); cache.set('brief', 1, ttl=1)")
     old[1]("cache.set('tagged', 1, tags=['t']); cache.invalidate_tag('t')")
     old[1]("peerage.counter('c', window='40d').add('k', 3)")
     assert old[0]("cache.get_or_set('result', lambda: 'first')") == "first"
-    assert [one.exit() for one in old] == [[], []]
+    assert [worker.exit() for worker in old] == [[], []]
     time.sleep(1)
     new = start()
     assert new("sessions.get_many(map(str, range(100)))") == {str(n): n for n in range(100) if n != 7}
@@ -72,10 +72,10 @@ def test_values_counts_and_expiry_outlive_a_stop_of_all_workers(start, journal):
 
 def test_more_than_one_worker_can_hold_outlives_a_stop(start):
     old = [start(PEER_CACHE_BYTES="2MiB") for _ in range(4)]
-    until(lambda: {one("me(); sum(member.owns for member in peers.members())") for one in old} == {4})
+    until(lambda: {worker("me(); sum(member.owns for member in peers.members())") for worker in old} == {4})
     old[0]("sessions.set_many({str(n): bytes(2000) for n in range(1200)})")
-    for one in old:
-        one.exit()
+    for member in old:
+        member.exit()
     assert start(PEER_CACHE_BYTES="2MiB")("len(sessions.get_many(map(str, range(1200))))") == 1200
 
 
@@ -87,16 +87,16 @@ def test_workers_that_start_one_by_one_evict_nothing_and_give_the_memory_back(st
     new = []
     for _ in range(4):
         new = settled([*new, start(PEER_JOURNAL=journal, PEER_CACHE_BYTES="2MiB")])
-    assert [one("peers.stats()['evicted']") for one in new] == [0] * 4
+    assert [worker("peers.stats()['evicted']") for worker in new] == [0] * 4
     assert new[0]("len(sessions.get_many(map(str, range(1200))))") == 1200
-    until(lambda: {one("peers.stats()['cache_bytes_max']") for one in new} == {2 << 20})
+    until(lambda: {worker("peers.stats()['cache_bytes_max']") for worker in new} == {2 << 20})
 
 
 def test_the_repair_after_a_crash_evicts_nothing_while_the_successor_starts(start):
     workers = settled([start(PEER_JOURNAL="false", PEER_CACHE_BYTES="2MiB") for _ in range(3)])
     workers[0]("sessions.set_many({str(n): bytes(2000) for n in range(1100)})")
     workers.pop().kill()
-    assert [one("peers.stats()['evicted']") for one in settled(workers)] == [0, 0]
+    assert [worker("peers.stats()['evicted']") for worker in settled(workers)] == [0, 0]
 
 
 def test_a_snapshot_is_synced_with_its_name(start, state):

@@ -40,8 +40,9 @@ def uses_of(header, with_values):
     yield "#include <peerage.h>"
     for result, name, parameters in re.findall(r"(?ms)^PEERAGE_API ([\w *]+?)(peerage_\w+)\((.*?)\);", text):
         declared = [] if parameters == "void" else re.split(r",(?![^(]*\))", parameters)
-        declared = [f"{one} unnamed{i}" if one.endswith("*") else one for i, one in enumerate(declared)]
-        names = [re.search(r"(\w+)(\)\(.*|\[\w*\])?$", one)[1] for one in declared]
+        declared = [f"{parameter} unnamed{i}" if parameter.endswith("*") else parameter
+                    for i, parameter in enumerate(declared)]
+        names = [re.search(r"(\w+)(\)\(.*|\[\w*\])?$", parameter)[1] for parameter in declared]
         call = f"{'' if result == 'void ' else 'return '}{name}({', '.join(names)});"
         yield f"{result}use_{name}({','.join(declared) or 'void'}) {{ {call} }}"
     for struct, body in re.findall(r"^(struct \w+) {(.*?)};", text, re.DOTALL | re.MULTILINE):

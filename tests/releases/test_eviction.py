@@ -16,7 +16,7 @@ release_worker.main()
 @pytest.mark.parametrize("release", [PRESENT, V0_2])
 def test_active_sessions_survive_a_crash_of_their_reader_with_a_full_cache(release, peer_env, launch):
     env = peer_env(PEER_CACHE_BYTES="2MiB", PEER_TIMEOUT=3)
-    reader, other = settled(started([launch(env, python(one, PROGRAM)) for one in (PRESENT, release)], "start"))
+    reader, other = settled(started([launch(env, python(version, PROGRAM)) for version in (PRESENT, release)], "start"))
     active = {f"active{n}": n for n in range(100)}
     reader("call", "sessions", "set_many", active)
     for batch in range(40):

@@ -67,7 +67,7 @@ class Traffic:
         for worker, (cache, expected) in itertools.product(self.serving, self.expected.items()):
             wrong = [
                 f"{key} is {got}, not {expected[key]}, after {self.history[cache, key][-3:]}; "
-                f"read again: {[(one.name, one('read', cache, [key])[key]) for one in self.serving]}"
+                f"read again: {[(worker.name, worker('read', cache, [key])[key]) for worker in self.serving]}"
                 for key, got in worker("read", cache, list(expected)).items() if got != expected[key]]
             assert not wrong, f"{cache} at {worker.name}, after {self.writes} writes:\n" + "\n".join(wrong)
 

@@ -67,7 +67,7 @@ def test_old_variables_take_effect_and_new_ones_win(caplog):
 def test_a_warning_points_at_the_application(use, peers):
     with pytest.warns(DeprecationWarning, match="is deprecated; ") as warned:
         use(peers)
-    assert [one.filename for one in warned] == [__file__]
+    assert [warning.filename for warning in warned] == [__file__]
 
 
 def test_todays_names_do_not_warn(run):

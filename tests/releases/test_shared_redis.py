@@ -45,4 +45,4 @@ def test_workers_find_each_other_through_redis(peer_env, redis, base_port, launc
         url = redis.url.replace("//", "//blind:word@") if release == first == V0_2 else redis.url
         env = peer_env(REDIS_URL=url, PEER_PORT=base_port + 8 * at, PEER_PORT_RANGE=4)
         workers += started([launch(env, python(release, "import release_worker; release_worker.main()"))], "start")
-    until(lambda: all(len(one("members")) == 2 for one in workers))
+    until(lambda: all(len(worker("members")) == 2 for worker in workers))

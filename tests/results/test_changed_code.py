@@ -107,7 +107,8 @@ def test_only_the_changed_function_runs_again_once_for_each_key(site, way, reque
 def test_an_owner_without_the_function_follows_its_callers(site):
     site.start("")
     old, new, second = (site.guest(source) for source in (OLD, NEW, NEW))
-    assert [one("each(f), runs['f']") for one in (old, new, second)] == [[["old"], 20], [["new"], 20], [["new"], 0]]
+    found = [worker("each(f), runs['f']") for worker in (old, new, second)]
+    assert found == [[["old"], 20], [["new"], 20], [["new"], 0]]
 
 
 def test_a_guest_without_the_release_is_warned_and_leaves_no_old_result(site):
@@ -136,11 +137,11 @@ def test_results_of_0_3_hit_and_belong_to_the_first_definition_that_meets_them(s
 def test_a_fleet_with_0_3_shares_results_and_invalidates_both_ways(site):
     (old,), (new,) = site.start(OLD, release=V0_3), site.start(OLD)
     assert site.everywhere("each(same)") == [["first"]] * 2 and site.take_runs("same") == 20
-    for number, (one, how) in enumerate([(one, how) for how in ("each(same.invalidate)", "cache.invalidate_tag('t')")
-                                         for one in (old, new)]):
+    ways = "each(same.invalidate)", "cache.invalidate_tag('t')"
+    for number, (worker, how) in enumerate([(worker, how) for how in ways for worker in (old, new)]):
         site.write(str(number))
-        one(how)
-        first, second = (new, old) if one is new else (old, new)
+        worker(how)
+        first, second = (new, old) if worker is new else (old, new)
         assert first("each(same)") == second("each(same)") == [str(number)] and site.take_runs("same") == 20
     site.write("refreshed")
     assert new("each(same.refresh)") == old("each(same)") == new("each(same)") == ["refreshed"]

@@ -51,8 +51,8 @@ def load(tmp_path, monkeypatch):
         return module
 
     yield load
-    for one in made:
-        one.close()
+    for peers in made:
+        peers.close()
 
 
 def digest(module):
@@ -98,9 +98,9 @@ def request(user):
         return "body"
     return f.key(user).definition
 """
-    one, other, edited = load(source), load(source), load(source.replace("body", "other"))
-    one.request(1), other.request(2), edited.request(1)
-    assert one.request(4) == one.request(4) == other.request(3) != edited.request(4)
+    first, other, edited = load(source), load(source), load(source.replace("body", "other"))
+    first.request(1), other.request(2), edited.request(1)
+    assert first.request(4) == first.request(4) == other.request(3) != edited.request(4)
 
 
 def test_a_default_factory_that_raises_stops_no_invalidation(cache):
@@ -167,13 +167,13 @@ def test_invalidate_all_reaches_every_object_long_keys_and_a_running_load(cache)
 @pytest.mark.parametrize("vary", [(), lambda: "en"])
 def test_only_invalidate_leaves_its_caches_version(peers, vary):
     caches = [peers.cache("c", version=version, vary=vary) for version in (None, 1, 2)]
-    functions = [one.cached(name="f", tags=["t"])(lambda text: 1) for one in caches]
+    functions = [cache.cached(name="f", tags=["t"])(lambda text: 1) for cache in caches]
     text = "long" * 500
     assert [f.lookup(text).tier for f in functions] == ["load"] * 3
     caches[2].delete(functions[2].key(text)), caches[2].invalidate_tag("t"), caches[2].clear()
     assert [f.lookup(text).tier for f in functions] == ["local", "local", "load"]
-    for one in functions:
-        one.invalidate(text)
+    for function in functions:
+        function.invalidate(text)
         assert [f.lookup(text).tier for f in functions] == ["load"] * 3
 
 

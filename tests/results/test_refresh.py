@@ -21,7 +21,7 @@ def nodes():
 @pytest.fixture
 def everywhere(nodes, label):
     return lambda function, **options: [
-        one.cache(label, **options).cached(name="f", tags=["t"])(function) for one in nodes
+        node.cache(label, **options).cached(name="f", tags=["t"])(function) for node in nodes
     ]
 
 
@@ -91,9 +91,10 @@ def test_it_does_not_outdate_a_later_refresh(everywhere):
 
 
 def test_further_entries_and_pieces_stay(nodes, label):
-    runs, caches = itertools.count(), [one.cache(label) for one in nodes]
-    functions = [one.cached(name="f", channel=label)(lambda: Loaded(bytes([next(runs)]) * 9_000_000, also={"more": 1}))
-                 for one in caches]
+    runs, caches = itertools.count(), [node.cache(label) for node in nodes]
+    functions = [cache.cached(name="f", channel=label)(
+                     lambda: Loaded(bytes([next(runs)]) * 9_000_000, also={"more": 1}))
+                 for cache in caches]
     assert [f()[0] for f in functions] == [0] * 3
     functions[0].refresh()
-    assert [f()[0] for f in functions] == [one.get("more", channel=label) for one in caches] == [1] * 3
+    assert [f()[0] for f in functions] == [cache.get("more", channel=label) for cache in caches] == [1] * 3

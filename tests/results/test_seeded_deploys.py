@@ -88,10 +88,10 @@ class Story:
         self.traffic()
 
     def start(self, release, count):
-        for one in self.site.start(
+        for worker in self.site.start(
             *[SOURCE.format(r=release)] * count, release=self.peerage, PEER_RELEASE=release.name
         ):
-            one.release = release
+            worker.release = release
 
     def deploy(self, release):
         old = list(self.site.workers)
@@ -115,24 +115,24 @@ class Story:
                 self.edit(n)
                 continue
             callers = self.chance.sample(workers, self.chance.randint(1, len(workers)))
-            for one, answer in [(one, one.ask(f"read({n})")) for one in callers]:
-                assert answer.result(60) == one.release.answers(n, str(self.rows[n])), f"a wrong result for row {n}"
+            for worker, answer in [(worker, worker.ask(f"read({n})")) for worker in callers]:
+                assert answer.result(60) == worker.release.answers(n, str(self.rows[n])), f"a wrong result for row {n}"
 
     def edit(self, n):
         """Meanwhile the others read the row, and may get the old one."""
         editor, way = self.chance.choice(self.site.workers), self.chance.choice(self.ways)
         print(way, n, "by", editor.release)
         reads = [
-            (one, one.ask(f"read({n})"))
-            for one in self.site.workers
-            if one is not editor and self.chance.random() < 0.5
+            (worker, worker.ask(f"read({n})"))
+            for worker in self.site.workers
+            if worker is not editor and self.chance.random() < 0.5
         ]
         self.rows[n] += 1
         self.site.write(str(self.rows[n]), "new")
         (self.site.folder / "new").rename(self.site.folder / str(n))
         editor(f"{way}({n})")
-        for one, answer in reads:
-            allowed = [one.release.answers(n, str(self.rows[n] - age)) for age in (0, 1)]
+        for member, answer in reads:
+            allowed = [member.release.answers(n, str(self.rows[n] - age)) for age in (0, 1)]
             assert all(got in either for got, *either in zip(answer.result(60), *allowed, strict=True)), (
                 "a wrong result"
             )

@@ -1,7 +1,7 @@
 """Implements `cache_page(anonymous=True)`, which shares a page among anonymous visitors only.
 
 A visitor is anonymous if they have no login, no session and no message. That is decided before the cache is asked. So
-other visitors never get the shared page, make anonymous_class wait, and store nothing under its URL.
+other visitors never get the shared page, make nobody wait, and store nothing under its URL.
 """
 
 from __future__ import annotations
