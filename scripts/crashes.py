@@ -27,7 +27,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
 from restarting.crash_events import EVENTS, SERVERS, CrashSite
-from restarting.crash_rounds import SeriesOutcome, Series, play
+from restarting.crash_rounds import Series, SeriesOutcome, play
 
 SERIES_ROUNDS = 5
 COUNTED = "set", "add", "delete", "incr", "put", "take", "get", "unconfirmed"

@@ -1,8 +1,7 @@
 """A misspelt option of an integration gets a suggestion. An option that earlier releases ignored is only logged."""
 
-import pytest
-
 import django_site  # noqa: F401  (configures Django)
+import pytest
 from django.core.exceptions import ImproperlyConfigured
 from django.http import HttpResponse
 from django.test import RequestFactory, override_settings
