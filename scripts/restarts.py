@@ -20,7 +20,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from restarting.web_servers import KINDS, ServerKind, WebServer, serving
+from restarting.web_servers import KINDS, ServerKind, SiteServer, serving
 from rig import Process
 
 READERS = 2
@@ -28,10 +28,10 @@ READ_KEYS = 20      # the keys that one request reads
 CLEAN, ABSENT = "0 / 0 / 0", "n/a"
 AT_IMPORT = "CACHES[0].get('at import')\nwith peerage.lease('migrate').hold(): pass"
 
-Event = Callable[[WebServer], tuple[int, int] | None]
+Event = Callable[[SiteServer], tuple[int, int] | None]
 
 
-def read_until(done: threading.Event, server: WebServer, keys: int) -> list[list[int]]:
+def read_until(done: threading.Event, server: SiteServer, keys: int) -> list[list[int]]:
     found = []
     while not done.wait(0.01):
         first = random.randrange(keys - READ_KEYS)
@@ -39,7 +39,7 @@ def read_until(done: threading.Event, server: WebServer, keys: int) -> list[list
     return found
 
 
-def observe(server: WebServer, keys: int, event: Event) -> str:
+def observe(server: SiteServer, keys: int, event: Event) -> str:
     """Play an event while clients read, and return the table's cell for it.
 
     The cell has the values lost afterwards, the reads that missed meanwhile, and the deleted values that were seen. An
@@ -60,7 +60,7 @@ def observe(server: WebServer, keys: int, event: Event) -> str:
     return f"{sum(lost for lost, _ in checks)} / {sum(missed for missed, _ in reads)} / {back}"
 
 
-def reload_beside_guests(server: WebServer) -> tuple[int, int]:
+def reload_beside_guests(server: SiteServer) -> tuple[int, int]:
     with Process([sys.executable, "-m", "restarting.jobs"], server.env, stdin=subprocess.PIPE,
                  stdout=subprocess.PIPE) as jobs:
         time.sleep(1)
@@ -70,12 +70,12 @@ def reload_beside_guests(server: WebServer) -> tuple[int, int]:
     return lost, back
 
 
-def recycle(server: WebServer) -> None:
+def recycle(server: SiteServer) -> None:
     for _ in range(2):
         server.await_successors(set(server.pids))
 
 
-def restart(server: WebServer) -> None:
+def restart(server: SiteServer) -> None:
     server.stop()
     server.start()
     server.get("/role")
@@ -85,7 +85,7 @@ def cells(kind: ServerKind, keys: int) -> Iterator[str]:
     with serving(kind.command, workers=3) as server:
         server.fill(keys)
         yield observe(server, keys, lambda server: None)
-        for event in (WebServer.reload, reload_beside_guests):
+        for event in (SiteServer.reload, reload_beside_guests):
             yield observe(server, keys, event) if kind.reloads else ABSENT
     if kind.recycling:
         with serving(f"{kind.command} {kind.recycling}", workers=1) as server:

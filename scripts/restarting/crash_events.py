@@ -21,7 +21,7 @@ from rig.processes import with_import_path
 from rig.redis_server import RedisServer
 
 from .ledger import UNCONFIRMED, ClientCall, Ledger
-from .web_servers import PATIENCE_S, WebServer
+from .web_servers import PATIENCE_S, SiteServer
 
 SERVERS = "gunicorn", "gunicorn --preload, hooks", "uvicorn"
 RECOVERING_S = 1.5      # the longest pause before a second kill
@@ -58,7 +58,7 @@ class CrashSite(NamedTuple):
                 + ", ".join(name if has else f"no {name}" for name, has in parts.items()))
 
 
-def send(server: WebServer, ledger: Ledger, calls: list[ClientCall]) -> bool:
+def send(server: SiteServer, ledger: Ledger, calls: list[ClientCall]) -> bool:
     """Send calls to the server, record their results in the ledger, and return whether all got an answer."""
     body = server.post_once(json.dumps(calls).encode())
     results = [UNCONFIRMED] * len(calls) if body is None else json.loads(body)
@@ -72,7 +72,7 @@ class Stage:
     """A running site, with one method for each event. Each such method returns a description of what it did."""
 
     site: CrashSite
-    server: WebServer
+    server: SiteServer
     redis: RedisServer | None
     jobs: Ledger            # follows the keys that commands and events write
     chance: random.Random

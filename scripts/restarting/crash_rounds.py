@@ -22,7 +22,7 @@ from rig.redis_server import RedisServer
 
 from .crash_events import EVENTS, CrashSite, Stage, send
 from .ledger import Ledger
-from .web_servers import KINDS, PATIENCE_S, WebServer, serving
+from .web_servers import KINDS, PATIENCE_S, SiteServer, serving
 
 CLIENTS = 3
 AUDIT_BATCH = 500
@@ -48,18 +48,18 @@ class SeriesOutcome(NamedTuple):
     log: str
 
 
-def warm_up(server: WebServer, ledger: Ledger) -> None:
+def warm_up(server: SiteServer, ledger: Ledger) -> None:
     for _ in range(REQUESTS):
         send(server, ledger, ledger.next_calls())
 
 
-def write_until(done: threading.Event, server: WebServer, ledger: Ledger) -> None:
+def write_until(done: threading.Event, server: SiteServer, ledger: Ledger) -> None:
     rush_ends = time.monotonic() + RUSH_S
     while not done.wait(PAUSE_S if time.monotonic() > rush_ends else 0):
         send(server, ledger, ledger.next_calls())
 
 
-def audit(server: WebServer, ledger: Ledger, is_last: bool) -> None:
+def audit(server: SiteServer, ledger: Ledger, is_last: bool) -> None:
     calls, until = ledger.audit_calls(is_last), time.monotonic() + PATIENCE_S
     for first in range(0, len(calls), AUDIT_BATCH):
         while not send(server, ledger, calls[first:first + AUDIT_BATCH]):

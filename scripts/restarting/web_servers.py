@@ -53,7 +53,7 @@ KINDS = {
 }  # fmt: skip
 
 
-class WebServer:
+class SiteServer:
     """A web server process that can be reloaded, stopped and asked. It runs in the folder of its log."""
 
     def __init__(self, command: str, port: int, env: Mapping[str, str], log: Path, workers: int) -> None:
@@ -157,11 +157,11 @@ def _is_running(pid: int) -> bool:
 
 
 @contextlib.contextmanager
-def serving(command: str, workers: int = 2, **settings: str) -> Iterator[WebServer]:
+def serving(command: str, workers: int = 2, **settings: str) -> Iterator[SiteServer]:
     """Run a server for the `with` block, with a fleet, ports and a folder of its own."""
     with contextlib.closing(Ports()) as ports, tempfile.TemporaryDirectory() as folder:
         env = new_fleet(ports.base, PEER_ADVERTISE_ADDR=None) | settings
-        server = WebServer(command, ports.base + 30, env, Path(folder, "log"), workers)
+        server = SiteServer(command, ports.base + 30, env, Path(folder, "log"), workers)
         server.start()
         try:
             yield server

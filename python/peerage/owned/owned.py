@@ -21,7 +21,7 @@ from ..node import DRAIN_S, Node
 from ..processes._connections import acheck_connections
 from ..processes._shutdown import shutdown
 from . import _twisted
-from ._upstream.target import Target, Tls
+from ._upstream.target import Endpoint, Tls
 from ._upstream.upstreams import Pace, Upstream, Upstreams, checked_keepalive
 from .client import Client, answer_here
 from .placement import Names, Placement
@@ -128,7 +128,7 @@ class Owned:
         - `key`: tells several connections of one name apart.
 
         A ConnectionError if it can't connect, LeaseLost if this worker does not have the name."""
-        target, words = Target.of(host, port, source, tls), checked_keepalive(keepalive)
+        target, words = Endpoint.of(host, port, source, tls), checked_keepalive(keepalive)
         self.check(name)
         return self._upstreams.open(name, checks.readable("a connection's key", key), target, words, pace)
 

@@ -13,7 +13,7 @@ from typing import cast
 
 from .backlog import Backlog
 from .frames import Framed, FrameKind
-from .target import Target
+from .target import Endpoint
 
 FLUSH_S = 10.0
 
@@ -44,7 +44,7 @@ def _abort_unflushed(transport: asyncio.Transport) -> None:
 class HeldConnection(asyncio.Protocol):
     """A connection to a server that the holder keeps open while workers attach and detach."""
 
-    def __init__(self, target: Target, budget: Budget, closed: Callable[[HeldConnection], None]) -> None:
+    def __init__(self, target: Endpoint, budget: Budget, closed: Callable[[HeldConnection], None]) -> None:
         self.target, self._budget, self._closed = target, budget, closed
         self.worker: Framed | None = None
         self.epoch = 0

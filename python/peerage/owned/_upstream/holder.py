@@ -21,7 +21,7 @@ from typing import Any
 
 from .connection import Budget, HeldConnection, close_soon
 from .frames import VERSION, Framed, FrameKind, ProtocolError, fields_of
-from .target import Target
+from .target import Endpoint
 
 log = logging.getLogger("peerage")
 
@@ -42,7 +42,7 @@ class HeldConnections:
         self.open: dict[Name, HeldConnection] = {}
         self._closed: dict[Name, tuple[int, str | None]] = {}
 
-    def admit(self, worker: Framed, name: Name, epoch: int, target: Target) -> HeldConnection | None:
+    def admit(self, worker: Framed, name: Name, epoch: int, target: Endpoint) -> HeldConnection | None:
         """Answer an ATTACH. Return the connection, without its former worker, or None if this worker is refused."""
         held = self.open.get(name)
         last_epoch = held.epoch if held else self._closed.get(name, (0, None))[0]
@@ -169,8 +169,8 @@ class WorkerConnection(Framed):
     def _attach(self, body: bytes) -> None:
         asked = fields_of(body, group=str, name=str, key=str, epoch=int, ping=str, pong=str)
         try:
-            known = {field.name for field in dataclasses.fields(Target)}
-            target = Target(**{name: value for name, value in asked.items() if name in known})
+            known = {field.name for field in dataclasses.fields(Endpoint)}
+            target = Endpoint(**{name: value for name, value in asked.items() if name in known})
             keepalive = asked["ping"].encode(), asked["pong"].encode()
         except (TypeError, ValueError) as error:
             raise ProtocolError(str(error)[:200]) from None

@@ -26,7 +26,7 @@ class Tls:
 
 
 @dataclass(frozen=True)
-class Target:
+class Endpoint:
     """The address of a server, with the local address and the TLS settings for connecting to it."""
 
     host: str
@@ -50,7 +50,7 @@ class Target:
             ipaddress.ip_address(self.source)
 
     @classmethod
-    def of(cls, host: str, port: int, source: str | None, tls: bool | Tls) -> Target:
+    def of(cls, host: str, port: int, source: str | None, tls: bool | Tls) -> Endpoint:
         if isinstance(tls, bool):
             return cls(host, port, source, tls)
         if not isinstance(tls, Tls):

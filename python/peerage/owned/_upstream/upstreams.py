@@ -16,7 +16,7 @@ from ..placement import Placement
 from .attachment import Attachment
 from .frames import BODY_BYTES_MAX, FrameKind, fields_of
 from .orphans import Orphans
-from .target import Target
+from .target import Endpoint
 
 log = logging.getLogger("peerage")
 
@@ -69,7 +69,7 @@ class Upstreams:
 
     @contextlib.asynccontextmanager
     async def open(
-        self, name: str, key: str, target: Target, keepalive: tuple[str, str], pace: Pace | None
+        self, name: str, key: str, target: Endpoint, keepalive: tuple[str, str], pace: Pace | None
     ) -> AsyncIterator[Upstream]:
         placement, pace = self._placement, pace or self._pace
         work, is_interrupted = placement.works[name], False
@@ -137,7 +137,7 @@ def checked_keepalive(given: object) -> tuple[str, str]:
     raise ValueError(f'keepalive is {given!r:.80}; pass two words, such as ("PING", "PONG")')
 
 
-async def _connect_directly(target: Target) -> Upstream:
+async def _connect_directly(target: Endpoint) -> Upstream:
     reader = asyncio.StreamReader()
     protocol = asyncio.StreamReaderProtocol(reader)
     transport = await target.connect(protocol)
