@@ -1,8 +1,5 @@
-"""Runs shutdown work under daphne, by a shutdown trigger of Twisted.
-
-daphne has no lifespan, and its event loop has stopped when `atexit` runs. But Twisted keeps the loop running until its
-shutdown triggers have ended.
-"""
+"""daphne has no lifespan, and its event loop has stopped when `atexit` runs. But Twisted keeps the loop running until
+its shutdown triggers have ended."""
 
 from __future__ import annotations
 
