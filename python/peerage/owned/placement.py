@@ -273,7 +273,7 @@ def _checked(names: Iterable[Any]) -> tuple[dict[str, None], Set[str]]:
     for name in names:
         try:
             if len(readable("an owned thing", name).encode()) > NAME_BYTES_MAX:
-                raise ValueError(f"the owned name {shown(name)} is too long; use at most {NAME_BYTES_MAX} bytes")
+                raise ValueError(f"the name is too long; use one of at most {NAME_BYTES_MAX} bytes, not {shown(name)}")
             good[str(name)] = None
         except (TypeError, ValueError) as error:
             complaints.add(str(error))
