@@ -49,5 +49,6 @@ def shared(ttl: Seconds, *, stale: Seconds = 0) -> Callable[[Response], None]:
 def _whole(what: str, given: Seconds) -> int:
     seconds = checks.seconds(what, given)
     if not 1 <= seconds < 2**31:
-        raise ValueError(f"{what} is {checks.shown(given)}; pass at least a second, and less than 68 years")
+        limit = "" if seconds < 1 else ", and less than 68 years"
+        raise ValueError(f"pass another {what}: at least a second{limit}, not {checks.shown(given)}")
     return int(seconds)
