@@ -1,25 +1,20 @@
-"""Suggests the right spelling for a misspelt option of an integration.
+"""Suggests the right spelling for a misspelt key in an integration's dict of options.
 
 An option that has always been refused gets the suggestion in its error. One that has always been ignored gets a
-warning, and only if it resembles a known option: it may be meant for another library.
+warning, and only if it resembles a known option: it may be meant for another library. Keyword arguments are covered by
+peerage/_suggestions.py.
 """
 
 from __future__ import annotations
 
 import difflib
-import functools
-import inspect
-from collections.abc import Callable, Collection, Iterable
-from typing import ParamSpec, TypeVar
+from collections.abc import Collection, Iterable
 
 from .. import checks
 from .._config.environment import warn_once
 
 SIMILARITY_MIN = 0.75       # difflib's ratio; two swapped letters in a word of four have this
 WARNING_SIMILARITY_MIN = 0.85       # stricter, because a warning about another library's option would mislead
-
-P = ParamSpec("P")
-R = TypeVar("R")
 
 
 def nearest(name: object, known: Iterable[str], similarity_min: float = SIMILARITY_MIN) -> str | None:
@@ -40,24 +35,3 @@ def warn_of_misspelt(owner: str, given: Iterable[object], known: Collection[str]
     for name in given:
         if name not in known and nearest(name, known, WARNING_SIMILARITY_MIN):
             warn_once(f"Misspelt option: {owner} ignores {with_suggestion(name, known)}")
-
-
-def unexpected_keyword(function: str, name: str, known: Collection[str]) -> TypeError:
-    """Build Python's error for an unknown keyword argument, with a suggestion or else the known keywords."""
-    right = nearest(name, known)
-    advice = f"did you mean {right!r}?" if right else f"it takes {', '.join(known)}"
-    return TypeError(f"{function}() got an unexpected keyword argument {checks.shown(name)}; {advice}")
-
-
-def suggesting_keywords(function: Callable[P, R]) -> Callable[P, R]:
-    """Decorate a function without `**kwargs`, so that its error for an unknown keyword suggests the right one."""
-    known = [name for name in inspect.signature(function).parameters if name != "self"]
-
-    @functools.wraps(function)
-    def checked(*args: P.args, **kwargs: P.kwargs) -> R:
-        for name in kwargs:
-            if name not in known and name != "self":
-                raise unexpected_keyword(function.__qualname__, name, known)
-        return function(*args, **kwargs)
-
-    return checked

@@ -22,7 +22,7 @@ import peerage._release  # noqa: F401
 from .. import checks
 from ._cachelib_values import FLASK_PREFIX, Unprefixed
 from ._cachelib_values import with_prefix as _full
-from ._spelling import suggesting_keywords
+from .._suggestions import suggests_keywords
 from .._native import MISS
 from ..default import cache
 from ..errors import log_too_big
@@ -49,7 +49,7 @@ class PeerageCache(BaseCache):
 
     Only two workers keep a value, and the others ask them. So everybody sees a `set` at once."""
 
-    @suggesting_keywords
+    @suggests_keywords
     def __init__(
         self, default_timeout: int | timedelta = 300, ignore_delete_many_errors: bool = True, name: str = "cachelib",
         key_prefix: str | Callable[[], str] | None = None,

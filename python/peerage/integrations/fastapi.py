@@ -21,13 +21,13 @@ import peerage._release  # noqa: F401
 
 from .. import checks
 from ..checks import Seconds
-from ._spelling import suggesting_keywords
+from .._suggestions import suggests_keywords
 from .responses import IS_SHARED
 
 CREDENTIALS = {b"authorization", b"x-api-key", b"cookie"}
 
 
-@suggesting_keywords
+@suggests_keywords
 def shared(ttl: Seconds, *, stale: Seconds = 0) -> Callable[[Response], None]:
     """The response may be stored for `ttl`, and then used for another `stale` while a new one is made. Browsers ask
     each time, and get a 304 if nothing has changed. With `stale`, a browser may first show its own copy, if that is

@@ -29,7 +29,7 @@ from ..bus import LostError
 from ..default import get_peers
 from ._parts import MESSAGE_BYTES_MAX, MISSED, Joiner
 from ._sender import Sender
-from ._spelling import suggesting_keywords
+from .._suggestions import suggests_keywords
 
 
 def _check_size(data: Any, options: dict[str, Any]) -> None:
@@ -55,7 +55,7 @@ class _Manager:
     channel: str
     rooms: dict[str, Any]       # by namespace
 
-    @suggesting_keywords
+    @suggests_keywords
     def __init__(
         self, channel: str = "socketio", *, lost: str | None = None, write_only: bool = False, logger: Any = None,
         json: Any = None,

@@ -28,7 +28,7 @@ from ... import _native, checks
 from ...default import get_peers
 from .._parts import MESSAGE_BYTES_MAX
 from .._sender import Sender
-from .._spelling import suggesting_keywords
+from ..._suggestions import suggests_keywords
 from ._shared import SharedChannels
 from ._topics import Topics, until_begun
 from .mailbox import Mailbox
@@ -56,7 +56,7 @@ class PeerageChannelLayer(BaseChannelLayer):  # type: ignore[misc]
 
     extensions = ["groups", "flush"]
 
-    @suggesting_keywords
+    @suggests_keywords
     def __init__(
         self, name: str = "channels", *, lost: Mapping[str, Any] | None = None, expiry: float = 60, capacity: int = 100,
         channel_capacity: Mapping[Any, int] | None = None, group_expiry: float | None = None,
