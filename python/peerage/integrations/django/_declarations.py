@@ -25,7 +25,7 @@ ADDRESS = frozenset({"REMOTE_ADDR", "REMOTE_HOST", "REMOTE_PORT", "HTTP_X_FORWAR
 SETTINGS = "PEERAGE_PAGE_VARY", "PEERAGE_PAGE_IGNORE"
 
 
-class Declaration(NamedTuple):
+class PageDeclaration(NamedTuple):
     """The checked options of `cache_page` that say what a page depends on, and who may share it."""
 
     vary: tuple[Function, ...] | None       # None: nothing is declared, so the safety net searches
@@ -34,7 +34,7 @@ class Declaration(NamedTuple):
     is_client: bool = False                 # only clients that have passed REST framework's checks ask the cache
 
     @classmethod
-    def of(cls, vary: Vary | None, ignore: Iterable[str], anonymous: bool = False) -> Declaration:
+    def of(cls, vary: Vary | None, ignore: Iterable[str], anonymous: bool = False) -> PageDeclaration:
         ignored = frozenset(checks.several("names to ignore", ignore))
         for name in ignored:
             if not isinstance(name, str):
@@ -49,10 +49,10 @@ class Declaration(NamedTuple):
             checks.function("vary: functions of the request", function)
         return cls(functions, ignored, anonymous)
 
-    def for_clients(self) -> Declaration:
+    def for_clients(self) -> PageDeclaration:
         return self._replace(is_anonymous=False, is_client=True)
 
-    def with_site(self) -> Declaration:
+    def with_site(self) -> PageDeclaration:
         """Return this declaration merged with the site's settings.
 
         Both count, because a view's `vary` must not mix the site's tenants.
@@ -61,7 +61,7 @@ class Declaration(NamedTuple):
         if site.vary is None and not site.ignored:
             return self
         vary = self.vary if site.vary is None else site.vary + (self.vary or ())
-        return Declaration(vary, site.ignored | self.ignored, self.is_anonymous, self.is_client)
+        return PageDeclaration(vary, site.ignored | self.ignored, self.is_anonymous, self.is_client)
 
     def results(self, request: Any) -> list[Any]:
         """Call each function of `vary` with the request, and return the results."""
@@ -88,12 +88,12 @@ async def _on_both_threads(function: Function, request: Any) -> list[Any]:
 
 
 @functools.cache
-def _of_site() -> Declaration:
+def _of_site() -> PageDeclaration:
     """Return the declaration in the settings PEERAGE_PAGE_VARY and PEERAGE_PAGE_IGNORE."""
     vary, ignore = getattr(settings, "PEERAGE_PAGE_VARY", None), getattr(settings, "PEERAGE_PAGE_IGNORE", ())
     warn_of_misspelt("cache_page", [name for name in dir(settings) if name.startswith("PE")], SETTINGS)
     try:
-        return Declaration.of(vary, ignore)
+        return PageDeclaration.of(vary, ignore)
     except (TypeError, ImportError) as error:
         raise ImproperlyConfigured(f"PEERAGE_PAGE_VARY or PEERAGE_PAGE_IGNORE: {error}") from error
 

@@ -16,7 +16,7 @@ from typing import Any
 from django.http import HttpRequest
 
 from .._read_headers import TRACING
-from ._declarations import ADDRESS, Declaration
+from ._declarations import ADDRESS, PageDeclaration
 from ._digests import OPAQUE, UNREAD, digest, is_lazy, named_digest
 from ._input_names import (
     ALL_BUT_ADDRESS,
@@ -68,10 +68,10 @@ OF_TRACING = frozenset(f"HTTP_{name.upper().replace('-', '_')}" for name in TRAC
 FLAGS = {"csrf_processing_done", "_dont_enforce_csrf_checks", "LANGUAGE_CODE", "GET"}
 
 
-class Inputs:
+class PageInputs:
     """Holds the inputs of one request, and records which of them the view reads. `call` runs that view."""
 
-    def __init__(self, request: Any, call: functools.partial[Any], declared: Declaration) -> None:
+    def __init__(self, request: Any, call: functools.partial[Any], declared: PageDeclaration) -> None:
         self._request, self._call, self._declared = request, call, declared
         self._infers = declared.vary is None
         self._plain = plain = getattr(request, "_request", request)     # REST framework wraps Django's
@@ -144,7 +144,7 @@ class Inputs:
 
         The functions' results replace those of these inputs that have no digest.
         """
-        inputs = Inputs(self._request, self._call, self._declared)
+        inputs = PageInputs(self._request, self._call, self._declared)
         inputs.keep()
         with contextlib.suppress(Exception), inputs.watched():
             self._declared.results(self._request)
@@ -353,19 +353,19 @@ class Inputs:
 
 
 _ATTRIBUTE = InputKind.ATTRIBUTE        # each hit compares with this member, and a lookup in an enum is slow
-_READERS: dict[InputKind, Callable[[Inputs, InputName], str | None]] = {
-    InputKind.HEADER: Inputs._read_header,
-    InputKind.ATTRIBUTE: Inputs._read_attribute,
-    InputKind.CLIENT_HOST: Inputs._read_attribute,
-    InputKind.VIEW_ARGS: Inputs._read_attribute,
-    InputKind.VIEW_KWARGS: Inputs._read_attribute,
-    InputKind.WHOLE_SOURCE: Inputs._read_whole_source,
-    InputKind.ALL_HEADERS: Inputs._read_meta,
-    InputKind.META_WITHOUT_ADDRESS: Inputs._read_meta,
-    InputKind.CONTEXT: Inputs._read_context,
-    InputKind.HAS_COOKIE: Inputs._read_has_cookie,
-    InputKind.HAS_IDENTITY: Inputs._read_has_identity,
-    InputKind.IS_KNOWN_VISITOR: Inputs._read_is_known_visitor,
+_READERS: dict[InputKind, Callable[[PageInputs, InputName], str | None]] = {
+    InputKind.HEADER: PageInputs._read_header,
+    InputKind.ATTRIBUTE: PageInputs._read_attribute,
+    InputKind.CLIENT_HOST: PageInputs._read_attribute,
+    InputKind.VIEW_ARGS: PageInputs._read_attribute,
+    InputKind.VIEW_KWARGS: PageInputs._read_attribute,
+    InputKind.WHOLE_SOURCE: PageInputs._read_whole_source,
+    InputKind.ALL_HEADERS: PageInputs._read_meta,
+    InputKind.META_WITHOUT_ADDRESS: PageInputs._read_meta,
+    InputKind.CONTEXT: PageInputs._read_context,
+    InputKind.HAS_COOKIE: PageInputs._read_has_cookie,
+    InputKind.HAS_IDENTITY: PageInputs._read_has_identity,
+    InputKind.IS_KNOWN_VISITOR: PageInputs._read_is_known_visitor,
 }
 
 

@@ -17,11 +17,11 @@ from django.utils.cache import get_max_age, has_vary_header
 from ... import _integration_api
 from ..._native import Error, encode
 from ._anonymous import has_session, looks_anonymous
-from ._declarations import Declaration
+from ._declarations import PageDeclaration
 from ._digests import OPAQUE, UNREAD
 from ._freshness import proxies_only_s
 from ._input_names import CONTEXT, VISITOR, parse_name
-from ._inputs import Inputs, without_address
+from ._inputs import PageInputs, without_address
 from ._page_reports import CACHE_DATA, DECLARE, SPLIT, Obstacle, named
 from ._stored_pages import attributes_of
 from ._tokens import IDENTITY, is_behind_checks, is_client
@@ -47,7 +47,8 @@ class Inspection:
     """
 
     def __init__(
-        self, request: Any, run: functools.partial[Any], declared: Declaration, inputs: Inputs, is_survey: bool = False
+        self, request: Any, run: functools.partial[Any], declared: PageDeclaration, inputs: PageInputs,
+        is_survey: bool = False,
     ) -> None:
         self._request, self._view, self._declared, self._inputs = request, run.func, declared, inputs
         self._user = vars(getattr(request, "_request", request)).get("user")

@@ -13,9 +13,9 @@ from typing import Any
 from asgiref.sync import sync_to_async
 from django.http.response import HttpResponseBase
 
-from ._declarations import Declaration
+from ._declarations import PageDeclaration
 from ._digests import OPAQUE, UNREAD, digest
-from ._inputs import Inputs
+from ._inputs import PageInputs
 from ._obstacles import READS_CLIENT, VARIES_ON_CLIENT, Inspection
 from ._page_reports import CACHE_DATA, Obstacle
 from ._tokens import is_for_browser
@@ -37,11 +37,11 @@ class Survey:
     Afterwards `found` has the obstacle `known`, and if `is_complete` is true, all others.
     """
 
-    def __init__(self, request: Any, run: functools.partial[Any], declared: Declaration, known: Obstacle) -> None:
+    def __init__(self, request: Any, run: functools.partial[Any], declared: PageDeclaration, known: Obstacle) -> None:
         if known is NEEDS_TOKENS:       # look for the obstacles that would remain with tokens=True
             declared = declared.for_clients()
         self._request, self._run, self._declared = request, run, declared
-        self._inputs = Inputs(request, run, declared)
+        self._inputs = PageInputs(request, run, declared)
         self._inspection = Inspection(request, run, declared, self._inputs, is_survey=True)
         self.found, self.is_complete = [known], False
 

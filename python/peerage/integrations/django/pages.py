@@ -32,12 +32,12 @@ from ...keys import TAGS_MAX
 from ...terms import Loaded, warn_of_full_tags
 from .._ignored_query import IgnoredQuery
 from ._anonymous import for_anonymous
-from ._declarations import Declaration, Vary
+from ._declarations import PageDeclaration, Vary
 from ._definitions import PAGES, describe_tags, is_of_other_view, view_definition
 from ._digests import OPAQUE, UNREAD, digest
 from ._freshness import Freshness
 from ._hidden_query import without_query
-from ._inputs import URLCONF, Inputs, headers_among
+from ._inputs import URLCONF, PageInputs, headers_among
 from ._obstacles import Inspection
 from ._page_reports import Obstacle, Reports, name_of, named
 from ._stored_pages import CHECKED, SIGNPOST, Page
@@ -90,7 +90,7 @@ def cache_page(
     for option, value in ("anonymous", anonymous), ("tokens", tokens):
         if not isinstance(value, bool):
             raise TypeError(f"{option}: True or False, not {checks.kind(value)}")
-    declared = Declaration.of(vary, ignore, anonymous)
+    declared = PageDeclaration.of(vary, ignore, anonymous)
     ignored_query = IgnoredQuery(ignore_query)
     if max_age is None and (anonymous or tokens):
         max_age = 0     # a browser must ask again after a login, or with another token
@@ -124,7 +124,7 @@ class _Options(NamedTuple):
     surveys: dict[tuple[str, Obstacle], list[Obstacle]]
 
 
-def _caching(view: Callable[..., Any], name: str, options: _Options, declared: Declaration) -> Callable[..., Any]:
+def _caching(view: Callable[..., Any], name: str, options: _Options, declared: PageDeclaration) -> Callable[..., Any]:
     """The view behind the cache."""
     signature = callers_signature(view).signature if options.tags else None
 
@@ -194,7 +194,7 @@ class _Visit:
 
     def __init__(
         self, request: HttpRequest, run: functools.partial[Any], options: _Options, tags: list[str],
-        declared: Declaration, reports: Reports,
+        declared: PageDeclaration, reports: Reports,
     ) -> None:
         self.request, self.run, self.options, self.tags = request, run, options, tags
         self.declared, self.reports = declared, reports
@@ -208,7 +208,7 @@ class _Visit:
         if not self._may_share():
             return
         reports.url = url = f"{options.prefix}{request.build_absolute_uri()}"
-        self.inputs = Inputs(request, run, declared)
+        self.inputs = PageInputs(request, run, declared)
         arguments = self.inputs.arguments()
         if arguments in (OPAQUE, UNREAD):
             self._stop_at(KEYLESS_ARGUMENT)
