@@ -13,6 +13,8 @@ import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
+TUTORIAL = ROOT / "docs/TUTORIAL.md"       # test_tutorial.py runs its files and commands
+EXAMPLE_PAGES = [page for page in PAGES if page != TUTORIAL]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 # Runs the blocks of a page as one program, on the lines where they stand. Django takes its settings from there.
@@ -47,14 +49,15 @@ def blocks(page, language):
 
 
 def test_every_code_block_names_its_language():
-    known = {"", "python", "sh", "c", "yaml", "ini", "nginx", "json", "text"}
+    known = {"", "python", "sh", "c", "yaml", "ini", "nginx", "json", "text", "diff"}
     for page in PAGES:
         assert page.read_text().count("```") % 2 == 0, page
         for match in BLOCK.finditer(page.read_text()):
             assert match[1] in known, f"{page.name}: a block of {match[1]}"
 
 
-@pytest.mark.parametrize("page", [page for page in PAGES if blocks(page, "python")], ids=lambda page: page.name)
+@pytest.mark.parametrize("page", [page for page in EXAMPLE_PAGES if blocks(page, "python")],
+                         ids=lambda page: page.name)
 def test_python_examples_run(page, tmp_path):
     program = json.dumps([(str(page), *block) for block in blocks(page, "python")])
     env = os.environ | {"DJANGO_SETTINGS_MODULE": "documented"}
@@ -115,7 +118,7 @@ def check_make(words):
 
 
 @pytest.mark.parametrize("source", [
-    pytest.param(source, id=f"{page.name}:{line}") for page in PAGES for line, source in blocks(page, "sh")
+    pytest.param(source, id=f"{page.name}:{line}") for page in EXAMPLE_PAGES for line, source in blocks(page, "sh")
 ])  # fmt: skip
 def test_shell_examples_name_commands_and_files_that_exist(source):
     subprocess.run(["bash", "-n"], input=source, text=True, check=True)
