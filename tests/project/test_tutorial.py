@@ -21,7 +21,7 @@ from test_docs import BLOCK, ROOT, TUTORIAL
 pytestmark = pytest.mark.timeout(600)
 
 PROMPT = "<prompt>\n"
-# What differs from run to run: process ids, addresses, durations, sizes, and the numbers of entries and of sampled runs.
+# What differs from run to run: process ids, addresses, durations, sizes, and counts of entries and sampled runs.
 VARYING = re.compile(r"(?<=worker )\d+|[\d.]+:\d+|\b[\d.]+ (?:ms|s|min|KiB)\b|\d+(?= entries| runs\.)")
 
 
@@ -100,7 +100,8 @@ def terminals(tmp_path, spawn, ports, web_port):
         (programs / name).chmod(0o755)
     (tmp_path / "peerage").symlink_to(ROOT)
     (tmp_path / ".curlrc").write_text(f"connect-to = localhost:8000:127.0.0.1:{web_port}\nno-progress-meter\n")
-    env = {"HOME": str(tmp_path), "PATH": f"{programs}:/usr/bin:/bin", "GUNICORN_CMD_ARGS": f"--bind 127.0.0.1:{web_port}",
+    env = {"HOME": str(tmp_path), "PATH": f"{programs}:/usr/bin:/bin",
+           "GUNICORN_CMD_ARGS": f"--bind 127.0.0.1:{web_port}",
            "PEER_LISTEN": "127.0.0.1", "PEER_PORT": str(ports.base), "PEER_TIMEOUT": str(PATIENT_S)}
     return {number: Terminal(spawn, tmp_path, env) for number in "12"}
 
@@ -118,17 +119,25 @@ def look_at_the_dashboard(open_page, web_port, instruction):
     assert re.search(r"shop\.cheapest [^%]* 9\d(\.\d)? ?%", table), table
 
 
+def await_four_workers(terminal):
+    """Wait until all workers have joined. A reader takes longer to type the next command than they need."""
+    until(lambda: terminal.run("(. ./shop.env; peerage status)").count(" ready ") == 4, 120, terminal.output, pause_s=2)
+
+
 def type_in(step, terminals, web_port):
     server = terminals["1"]
     if "Ctrl-C" in step.instruction:
         server.press_ctrl_c()
     if awaited := re.search("has logged `(.+)` four times", step.instruction):
         until(lambda: server.output().count(awaited[1]) == 4, what=server.output)
+        await_four_workers(terminals["2"])
     terminal = terminals[re.findall(r"[Tt]erminal (\d)", step.instruction)[-1]]
     if step.source.splitlines()[-1].startswith("gunicorn"):
         terminal.type(step.source)
         until(lambda: "Booting worker" in terminal.output(), what=terminal.output)
         await_port(web_port)
+        if "-w 4" in step.source:
+            await_four_workers(terminals["2"])
         return
     promised = comparable(step.promised)
     if "repeat the last command" in step.instruction:
