@@ -1,5 +1,5 @@
-"""ASGI's lifespan protocol around an application: the nodes of this process start before it, and close before it
-ends."""
+"""Speaks ASGI's lifespan protocol around an application, so that this process's nodes start before the application
+starts, and close before it ends."""
 
 import logging
 import traceback
@@ -19,6 +19,8 @@ Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 
 class NodeLifespan:
+    """Wraps an ASGI application, which may handle lifespan events or not."""
+
     def __init__(self, app: Application) -> None:
         self.app = app
 
@@ -70,7 +72,9 @@ class NodeLifespan:
             await send({"type": "lifespan.shutdown.complete"})
 
     async def _complete_startup(self) -> Message:
-        """Only now is it known whether the application makes a `Peers` of its own."""
+        """Start the nodes that the application's startup has made, and return the message that ends the startup.
+
+        Only now is it known whether the application makes a `Peers` of its own."""
         try:
             self._expect_caches()
             await astart_all()

@@ -32,6 +32,7 @@ from typing import Any, NamedTuple
 from . import _native, _replica_health, metrics, settings
 from ._config import environment
 from ._native import Error, SettingError
+from ._patches import reports
 from .health import REDIS
 from .peers import Member, Peers
 from .processes._journal_folder import why_unwritable
@@ -51,7 +52,7 @@ log = logging.getLogger("peerage")
 
 class Finding(NamedTuple):
     level: str      # ok, note, fault
-    about: str      # settings, ports, or the address of a peer
+    about: str      # settings, ports, patches, or the address of a peer
     kind: str       # one word for programs: secret, clock, udp-out...
     said: str
     fix: str = ""
@@ -188,6 +189,7 @@ class Doctor:
         self.met: set[int] = set()      # ids of the nodes that were examined
         self.members: list[Member] = []
         self.mixed: str | None = None   # the workers that lack the others' PEER_STATE_DIR
+        self.patches: dict[str, bytes | None] = {}      # each worker's list of its patches, by its address
         self.given: dict[str, Any] = {}
         self.port, self.count, self.own_port = 7946, 16, 7946
 
@@ -201,8 +203,12 @@ class Doctor:
         return sum(found.level == "fault" for found in self.findings)
 
     def examine(self) -> None:
-        if not self.settings():
-            return
+        if self.settings():
+            self._fleet()
+        for level, kind, said, fix in reports.findings(self.patches.values()):
+            self.find(level, "patches", kind, said, fix)
+
+    def _fleet(self) -> None:
         self._own_ports()
         self._state_dir()
         targets = self.targets()
@@ -479,6 +485,13 @@ class Doctor:
         if fault := _replica_health.journal_fault(counts):
             self.find("fault", address, "journal", fault, 'Search its log for "The journal"')
 
+    def _ask_for_patches(self, observer: Peers, address: str) -> None:
+        """Ask the workers for their patches, unless this one was among those that were asked before."""
+        if address not in self.patches:
+            workers = {member.address for member in observer.members() if not (member.guest or member.observer)}
+            answers = observer._node.native.inquire(reports.QUESTION, b"", True)
+            self.patches |= {other: said for other, said in answers if other in workers}
+
     def _has(self, address: str, node_id: int) -> bool:
         """Does the peer list this node as a live member?"""
         return any(m.node_id == node_id and m.state < 2 for m in probe(self.given, address).seen or ())
@@ -503,6 +516,7 @@ class Doctor:
                 if joined or time.monotonic() > until:
                     self.members = max(self.members, peers.members(), key=len)
                     self._journal(peers, address)
+                    self._ask_for_patches(peers, address)
                     self.mixed = self.mixed or find_mixed_workers(peers._node.native)
                     return joined, stats, peers.address
                 time.sleep(0.1)

@@ -9,7 +9,7 @@ import pytest
 from restarting.web_servers import GUNICORN, HOOKS, serving
 from rig import until
 
-from peerage.processes import _granian
+from peerage.processes._servers import granian
 
 # A run takes SECONDS from when the test lets it. The application notes the end of its lifespan.
 APPLICATION = """
@@ -99,7 +99,7 @@ def test_the_lifespan_ends_after_a_run(running, command):
 def test_a_spawned_worker_reads_the_kill_timeout_of_granian(monkeypatch, words, variable, seconds):
     monkeypatch.setattr("sys.argv", ["granian", *words.split()])
     monkeypatch.setenv("GRANIAN_WORKERS_KILL_TIMEOUT", variable)
-    assert _granian.kill_timeout() == seconds
+    assert granian.kill_timeout() == seconds
 
 
 def test_a_run_that_outlasts_the_graceful_timeout_is_logged(running):

@@ -11,7 +11,7 @@ import pytest
 from restarting.web_servers import KINDS, serving
 from rig import PATIENT_S, until
 
-from peerage.processes import _heartbeat
+from peerage.processes._servers import gunicorn as adapter
 
 # The workers believe in a short timeout, and their master keeps its long one.
 STUCK_SITE = """
@@ -91,9 +91,9 @@ def test_requests_that_resume_find_a_working_cache(stuck):
 @pytest.mark.parametrize(("timeout", "idle_s", "overdue_s"), [(30, 24, 25), (6, 4, 4.5), (4, 3.1, 3.2), (1, 1.1, 1.7)])
 def test_only_a_heartbeat_that_an_idle_worker_would_have_sent_is_overdue(monkeypatch, timeout, idle_s, overdue_s):
     state = types.SimpleNamespace(now=0, st_ctime=0, timeout=timeout, fileno=int)
-    monkeypatch.setattr(_heartbeat, "time", types.SimpleNamespace(time=lambda: state.now, monotonic=lambda: state.now))
-    monkeypatch.setattr(_heartbeat, "os", types.SimpleNamespace(fstat=lambda fd: state))
-    heartbeat = _heartbeat.Heartbeat(types.SimpleNamespace(cfg=state, tmp=state))
+    monkeypatch.setattr(adapter, "time", types.SimpleNamespace(time=lambda: state.now, monotonic=lambda: state.now))
+    monkeypatch.setattr(adapter, "os", types.SimpleNamespace(fstat=lambda fd: state))
+    heartbeat = adapter.FileHeartbeat(types.SimpleNamespace(cfg=state, tmp=state))
 
     def look(now):
         state.now = now

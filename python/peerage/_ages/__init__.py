@@ -1,4 +1,4 @@
-"""How old the arguments of a call are, if its key does not say what they hold (docs/ROWS.md).
+"""Finds out how old the arguments of a call are, if its key does not say what they hold (docs/ROWS.md).
 
     1. A request loads a row that has a `__cache_key__`, or that the function ignores.
     2. An editor saves the row, and invalidates the call.
@@ -12,5 +12,6 @@ result.
     requests.py     when the present request or task began
     rows.py         when each row was loaded. django.py and sqlalchemy.py report that
     withheld.py     the results that a row or request keeps for itself
+    support.py      which ages are unknown because a patch has failed
     inputs.py       all of this for one call
 """

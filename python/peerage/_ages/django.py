@@ -1,4 +1,4 @@
-"""Reports when Django loads rows, and when its requests begin.
+"""Reports when Django loads and saves rows.
 
 No signal comes before a query, and `from_db` comes too late: an edit may lie between the SELECT and the object. An
 execute wrapper can't tell which statement a row is from, if others run while an iterator is read. So the iterators are
@@ -16,18 +16,20 @@ from django.core.exceptions import FieldDoesNotExist
 from django.db import connections
 from django.db.models import Model, query, signals
 
+from .._patches import failures, install, note_failure
 from . import rows
 from .moments import Moments, earliest, moments, snapshot_finders
-from .requests import Request
+from .support import LIBRARY_HAS_CHANGED, listener_of
 
 Path = tuple[Any, ...]      # the relations that lead from the row of a query to one of its `select_related`
 
-_saves: weakref.WeakKeyDictionary[Any, Moments] = weakref.WeakKeyDictionary()       # that run, by the row's state
+_saves: weakref.WeakKeyDictionary[Any, Moments] = weakref.WeakKeyDictionary()       # when each running save began
 
 
 def watch_classes() -> list[type]:
-    """Return the present classes. Later ones report themselves."""
-    signals.class_prepared.connect(_on_class)
+    """Return the present model classes, and listen for later ones."""
+    with install("django.models") as patch:
+        patch.connect(signals.class_prepared, _on_class)
     found: list[type] = [Model]
     for cls in found:
         found += cls.__subclasses__()
@@ -39,10 +41,12 @@ def _on_class(sender: type, **_: Any) -> None:
 
 
 def watch_rows(cls: type) -> None:
-    if issubclass(cls, Model):
+    """Note from now on when the rows of a class are loaded and saved, if it is a model of Django."""
+    if issubclass(cls, Model) and "django.rows" not in failures:
         _wrap_loading()
-        signals.pre_save.connect(_before_save, sender=cls)
-        signals.post_save.connect(_after_save, sender=cls)
+        with install("django.rows") as patch:
+            patch.connect(signals.pre_save, _before_save, sender=cls)
+            patch.connect(signals.post_save, _after_save, sender=cls)
 
 
 # -- loading ---------------------------------------------------------------------------------------------
@@ -50,11 +54,13 @@ def watch_rows(cls: type) -> None:
 
 @functools.cache
 def _wrap_loading() -> None:
-    iterables: Any = query.ModelIterable, query.RawModelIterable
-    for iterable in iterables:
-        iterable.__iter__ = _dating(iterable.__iter__)
-    refresh = Model.refresh_from_db
+    with install("django.rows") as patch:
+        patch.wrap(query.ModelIterable, "__iter__", _dating)
+        patch.wrap(query.RawModelIterable, "__iter__", _dating)
+        patch.wrap(Model, "refresh_from_db", _renewing, takes=("using", "fields"))
 
+
+def _renewing(refresh: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(refresh)
     def refresh_from_db(row: Any, using: Any = None, fields: Any = None, *args: Any, **kwargs: Any) -> Any:
         since = moments() if fields is None and type(row) in rows.dated else None
@@ -62,16 +68,17 @@ def _wrap_loading() -> None:
         _renew(row, None if since is None else _in_snapshot(since, row._state.db))
         return result
 
-    Model.refresh_from_db = refresh_from_db  # type: ignore[method-assign,assignment]
+    return refresh_from_db
 
 
 def _in_snapshot(since: Moments, alias: str) -> Moments:
+    """Return `since`, or the start of the connection's snapshot if that is earlier."""
     find = snapshot_finders.get("django")
     return earliest(since, find(connections[alias]) if find else None)
 
 
 def _renew(row: Any, since: Moments | None) -> None:
-    """`since`: from when on all of the row equals the database's. None: only a part does."""
+    """Record that a row equalled the database's at `since`. With None, only a part did, so the row keeps its age."""
     if since is None:
         rows.forget_results(row._state)
     else:
@@ -79,6 +86,7 @@ def _renew(row: Any, since: Moments | None) -> None:
 
 
 def _dating(iterate: Callable[[Any], Iterator[Any]]) -> Callable[[Any], Iterator[Any]]:
+    """Return a wrapper of a queryset's iterator, which gives each dated row the time of its query."""
     def dated_rows(iterable: Any, paths: list[Path]) -> Iterator[Any]:
         since, ages = _in_snapshot(moments(), iterable.queryset.db), rows.ages
         for row in iterate(iterable):
@@ -92,19 +100,23 @@ def _dating(iterate: Callable[[Any], Iterator[Any]]) -> Callable[[Any], Iterator
 
     @functools.wraps(iterate)
     def watched(iterable: Any) -> Iterator[Any]:
-        queryset = iterable.queryset
-        selected = getattr(queryset.query, "select_related", False)
-        if not selected and queryset.model not in rows.dated:
+        try:
+            queryset = iterable.queryset
+            selected = getattr(queryset.query, "select_related", False)
+            may_be_dated = selected or queryset.model in rows.dated
+            paths = may_be_dated and list(_paths(queryset.model, selected, getattr(queryset.query, "max_depth", 0)))
+        except LIBRARY_HAS_CHANGED as error:
+            note_failure("django.rows", error)
             return iterate(iterable)
-        paths = list(_paths(queryset.model, selected, getattr(queryset.query, "max_depth", 0)))
         return dated_rows(iterable, paths) if paths else iterate(iterable)
 
     return watched
 
 
 def _paths(model: Any, selected: Any, depth: int) -> Iterator[Path]:
-    """Those to the dated rows that a query loads. `selected` is a tree of names, or True for all foreign keys that
-    can't be null, down to `depth`."""
+    """Yield the paths to the dated rows that a query loads.
+
+    `selected` is a tree of names, or True for all foreign keys that can't be null, down to `depth`."""
     if model in rows.dated:
         yield ()
     if selected is True:
@@ -127,36 +139,15 @@ def _paths(model: Any, selected: Any, depth: int) -> Iterator[Path]:
 # -- saving ----------------------------------------------------------------------------------------------
 
 
+@listener_of("django.rows")
 def _before_save(instance: Any, **_: Any) -> None:
     _saves[instance._state] = moments()
 
 
+@listener_of("django.rows")
 def _after_save(instance: Any, created: bool, update_fields: Any, **_: Any) -> None:
-    """A save does not renew annotations or prefetched rows."""
+    """Renew the age of a row that was saved whole. A save does not renew annotations or prefetched rows."""
     since = _saves.pop(instance._state, None)
     columns = {field.attname for field in instance._meta.concrete_fields}
     is_whole = created or (update_fields is None and vars(instance).keys() - columns <= {"_state"})
     _renew(instance, since if is_whole else None)
-
-
-# -- requests --------------------------------------------------------------------------------------------
-
-
-def watch_requests() -> None:
-    """Not by `request_started`: under ASGI, its receivers run in a context of their own."""
-    from django.core.handlers.base import BaseHandler
-
-    respond, arespond = BaseHandler.get_response, BaseHandler.get_response_async
-
-    @functools.wraps(respond)
-    def get_response(handler: Any, request: Any) -> Any:
-        with Request():
-            return respond(handler, request)
-
-    @functools.wraps(arespond)
-    async def get_response_async(handler: Any, request: Any) -> Any:
-        with Request():
-            return await arespond(handler, request)
-
-    BaseHandler.get_response = get_response  # type: ignore[method-assign,assignment]
-    BaseHandler.get_response_async = get_response_async  # type: ignore[method-assign,assignment]

@@ -1,4 +1,4 @@
-"""The arguments of one call that its key does not cover, with their ages, and the results that only they may have."""
+"""Finds the ages of the arguments that a call's key does not cover, and keeps the results that only they may have."""
 
 from __future__ import annotations
 
@@ -17,16 +17,17 @@ from ..terms import Terms
 from . import own, requests, rows
 from .moments import Moments, add_node, moments
 from .rows import Age
+from .support import misses_requests, misses_rows
 from .withheld import Withheld
 
-IGNORED_VALUES_MAX = 10_000     # among which rows are looked for
+IGNORED_VALUES_MAX = 10_000     # the most values of ignored arguments that are searched for rows
 
 _first_moments: Moments = {}        # when each node got its first function that needs ages
 _modules_seen = 0
 
 
 def watch(node: Node) -> None:
-    """Prepare for a function that may be given such arguments."""
+    """Begin to note ages, for a function that may be given rows, declared objects or ignored arguments."""
     if weakref.ref(node) not in _first_moments:
         add_node(node)
         _first_moments.update({**moments(), **_first_moments})
@@ -36,8 +37,9 @@ def watch(node: Node) -> None:
 
 
 def inputs_of(node: Node, objects: Objects | None, ignored: list[Any]) -> Inputs | None:
-    """Call it in the caller's context, before the run. `objects` are of the arguments that count. None: nothing is
-    known to be older than the run."""
+    """Return the inputs of a call, or None if nothing is known to be older than its run.
+
+    Call it in the caller's context, before the run. `objects` come from the arguments that are part of the key."""
     global _modules_seen
     if _modules_seen != len(sys.modules) or weakref.ref(node) not in _first_moments:
         _modules_seen = len(sys.modules)
@@ -46,7 +48,9 @@ def inputs_of(node: Node, objects: Objects | None, ignored: list[Any]) -> Inputs
     return found if found.matter else None
 
 
-class _Result(NamedTuple):
+class _WithheldResult(NamedTuple):
+    """Holds a result that only calls with the same objects may get."""
+
     node: Node
     item: Item
     made_of: list[Any]
@@ -55,23 +59,30 @@ class _Result(NamedTuple):
 
 
 class Inputs:
+    """Holds the ages of the arguments that one call's key does not cover."""
+
     def __init__(self, objects: Objects | None, ignored: list[Any]) -> None:
         self.objects, self._request, self._own = objects, requests.current(), own.mine.get()
         self._ages: list[Age] = []
-        self._others: list[Any] = []        # which are as old as the request
+        self._others: list[Any] = []        # the arguments that are no rows, and so are as old as the request
         given = [behind(value, evaluates=False) for value in ignored if value is not None]
         found = [*(objects.declared if objects else ()), *search(given, values_max=IGNORED_VALUES_MAX)]
-        if found:
-            self._add_rows([row for row in found if model_of(type(row))])
+        found_rows = [row for row in found if model_of(type(row))]
+        if found_rows:
+            self._add_rows(found_rows)
+        # Where a patch has failed, an argument may be of any age, so every invalidation counts.
+        self._has_unknown_age = bool(
+            (found_rows and misses_rows()) or (self._request is None and (given or found) and misses_requests()))
         if self._request is not None:
             self._others = [value for value in (*given, *found) if not model_of(type(value))]
 
     @property
     def matter(self) -> bool:
-        return bool(self._ages or self._others or (self.objects and self.objects.deferred))
+        """Whether anything has to be checked before the call's result is shared."""
+        return bool(self._ages or self._others or self._has_unknown_age or (self.objects and self.objects.deferred))
 
     def _add_rows(self, found: list[Any]) -> None:
-        """A row is no newer than the related rows that it holds."""
+        """Note the ages of rows, and of the related rows that they hold, which may be older."""
         given, seen = len(found), set(map(id, found))
         for at, row in enumerate(found):
             model: Any = model_of(type(row))
@@ -83,8 +94,10 @@ class Inputs:
                 found += [other for other in related.values() if model_of(type(other))]
 
     def _age_of(self, row: Any, model: Any, *, is_given: bool) -> Age | None:
-        """A row without an age, such as a copy, gets that of the request. Outside of one, it may have been loaded
-        before its class was dated."""
+        """Return the age of a row, or None if it counts as fresh.
+
+        A row without an age, such as a copy, gets that of the request. Outside of one, it may have been loaded before
+        its class was dated."""
         state, cls = model.state(row), type(row)
         if state is None or model.is_expired(row):
             return None
@@ -92,7 +105,8 @@ class Inputs:
             return age
         since = None if self._request is None else self._request.since
         if is_given:
-            if since is None and not (hasattr(cls, "__cache_key__") and cls in rows.dated) and not model.is_new(row):
+            was_dated_early = hasattr(cls, "__cache_key__") and cls in rows.dated
+            if since is None and not was_dated_early and not model.is_new(row):
                 since = dict(_first_moments)
             rows.date(cls)
         if since is None:
@@ -101,31 +115,38 @@ class Inputs:
         return made
 
     def is_overtaken(self, node: Node, terms: Terms, place: Place, tags: bytes, load_id: int) -> bool:
-        """Has somebody else invalidated the call since the oldest of these was loaded?"""
+        """Return whether somebody else has invalidated the call since its oldest argument was loaded."""
         times = [age.since for age in self._ages] + ([self._request.since] if self._request and self._others else [])
+        if self._has_unknown_age:
+            times.append(_first_moments)
         if not times:
             return False
         reference = weakref.ref(node)
         since = min(each.get(reference, 0) for each in times)
         if not node.invalidated_since(*place, tags, since, load_id):
             return False
-        excused = own.excused_until(node, _names_of(terms, place, tags), since, own.mine.get() or self._own)
-        return excused == since or node.invalidated_since(*place, tags, excused, load_id)
+        own_until = own.sole_invalidator_until(node, _names_of(terms, place, tags), since, own.mine.get() or self._own)
+        return own_until == since or node.invalidated_since(*place, tags, own_until, load_id)
 
     # -- withheld results ----------------------------------------------------------------------------
 
     def _results(self) -> Withheld:
-        """Nothing that a row's age holds may refer to the row, or the row would never be freed."""
+        """Return where this call's withheld results are kept: with its request, or else with its first row.
+
+        Nothing that a row's age holds may refer to the row, or the row would never be freed."""
+        if self._has_unknown_age:       # an argument may have been loaded anew unseen, so nothing is kept
+            return Withheld()
         if self._request and self._others:
             return self._request.results
         return self._ages[0].results if self._ages else Withheld()
 
     def keep(self, node: Node, key: bytes, item: Item, moment: int) -> None:
-        """Remember a result for calls with these very objects. `moment`: when its run began."""
-        result = _Result(node, item, [*self._ages, *self._others], time.monotonic(), moment)
+        """Remember a result for calls with these very objects. `moment` is when its run began."""
+        result = _WithheldResult(node, item, [*self._ages, *self._others], time.monotonic(), moment)
         self._results().add(key, result, len(item.content))
 
     def recall(self, node: Node, terms: Terms, place: Place) -> Hit | None:
+        """Return the result that was withheld for these very objects, if it is still good."""
         results = self._results()
         found, made_of = results.get(place[0]), [*self._ages, *self._others]
         if found is None or found.node is not node or len(found.made_of) != len(made_of):
@@ -149,7 +170,7 @@ def _are_same(value: Any, other: Any) -> bool:
 
 
 def _names_of(terms: Terms, place: Place, tags: bytes) -> list[Place]:
-    """Those by which an invalidation reaches a result: its key, channel, cache, function and tags."""
+    """Return the names that can invalidate a result: its key, channel, cache, function and tags."""
     key, channel = place
     marks = terms.names.prefix, b",".join(key.split(b":")[:2]), *filter(None, tags.split(b","))
     return [(key, b""), *([(channel, channel)] if channel else []), *((name, MARKS) for name in marks)]

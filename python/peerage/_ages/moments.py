@@ -1,5 +1,7 @@
-"""Points in time that compare with invalidations: a node's *moment* is the greatest version that it has heard of
-(native/core/cache/basis.c)."""
+"""Provides points in time that can be compared with invalidations.
+
+A node's *moment* is the greatest version that it has heard of (native/core/cache/basis.c).
+"""
 
 from __future__ import annotations
 
@@ -18,11 +20,13 @@ _nodes: list[weakref.ref[Node]] = []
 
 
 def add_node(node: Node) -> None:
+    """Include a node in all later points in time."""
     if weakref.ref(node) not in _nodes:
         _nodes[:] = *(reference for reference in _nodes if reference()), weakref.ref(node)
 
 
 def moments() -> Moments:
+    """Return the present point in time."""
     found = {}
     for reference in _nodes:
         try:

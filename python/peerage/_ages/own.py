@@ -1,4 +1,5 @@
-"""The invalidations that the caller has made itself. A request that saves a row, invalidates and calls has the new row.
+"""Notes the invalidations that the caller has made itself. These don't make its arguments old: a request that saves a
+row, invalidates and calls has the new row.
 
 A node remembers only the last invalidation of each name. So the caller notes which version each of its own has
 replaced, and can look behind them. If the node has applied any other write meanwhile, another caller's invalidation
@@ -21,14 +22,15 @@ from .._changes import DELETE, Change, Place
 from .._native import Error, Node
 from ..keys import Key
 
-NOTES_MAX = 10_000      # of one caller; then it forgets the oldest
+NOTES_MAX = 10_000      # the most notes of one caller; then it forgets the oldest
 ALL = sys.maxsize
 
-Begun = tuple[Node, list[Place], tuple[int, ...]]       # with the version of each place, and the number of all writes
+# An invalidation that has begun: its node, its places, and the version of each place with the count of all writes.
+Pending = tuple[Node, list[Place], tuple[int, ...]]
 
 
 class Notes(collections.deque[tuple[bytes, int, int, int]]):
-    """Each has a name, the version of its invalidation, the version before that, and its number."""
+    """Lists one caller's invalidations. A note has a name, the new version, the version before, and its own number."""
 
     last_number = 0
 
@@ -39,22 +41,23 @@ is_needed = False       # a function may get arguments that are older than its r
 mine: contextvars.ContextVar[tuple[Notes, int] | None] = contextvars.ContextVar("peerage.own", default=None)
 
 
-def begin(node: Node, changes: Sequence[Change]) -> Begun | None:
-    """Call it before an invalidation, and `end` after it. None: no function's result has such a key."""
+def begin(node: Node, changes: Sequence[Change]) -> Pending | None:
+    """Read the versions that an invalidation is about to replace, for `end`. Return None if it can't hit a result."""
     if len(changes) != 1:
         return _begin_at(node, [place for change in changes for place in change.places])
     verb, places, _, _ = changes[0]
     return None if verb is DELETE and places and type(places[0][0]) is not Key else _begin_at(node, places)
 
 
-def _begin_at(node: Node, places: list[Place]) -> Begun | None:
+def _begin_at(node: Node, places: list[Place]) -> Pending | None:
     try:
         return (node, places, node.last_invalidations(places)) if 0 < len(places) <= NOTES_MAX else None
     except Error:       # the invalidation itself will say that the node has closed
         return None
 
 
-def end(begun: Begun) -> None:
+def end(begun: Pending) -> None:
+    """Note a finished invalidation as the caller's own, unless the node has applied another write meanwhile."""
     node, places, before = begun
     try:
         after = node.last_invalidations(places)
@@ -76,6 +79,7 @@ def end(begun: Begun) -> None:
 
 @contextlib.contextmanager
 def during(node: Node, changes: Sequence[Change]) -> Iterator[None]:
+    """Note the block's invalidation as the caller's own."""
     begun = is_needed and begin(node, changes)
     yield
     if begun:
@@ -84,8 +88,10 @@ def during(node: Node, changes: Sequence[Change]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def repeating(invalidations: Iterable[tuple[Node, Sequence[Change]]]) -> Iterator[None]:
-    """Around a commit's repetition of invalidations. That may run in a copy of the caller's context, which the caller
-    never sees. So each gets the number of the note that it repeats."""
+    """Note the invalidations that a commit repeats in the block as the caller's own.
+
+    The block may run in a copy of the caller's context, which the caller never sees. So each invalidation gets the
+    number of the note that it repeats."""
     found = mine.get()
     by_node: dict[Node, dict[Place, None]] = {}
     for node, changes in invalidations if found else ():
@@ -102,7 +108,7 @@ def repeating(invalidations: Iterable[tuple[Node, Sequence[Change]]]) -> Iterato
 
 
 def _numbers_of(notes: Notes, places: list[Place], versions: tuple[int, ...]) -> dict[tuple[bytes, int], int]:
-    """Those of the notes with these names and versions. They are mostly the newest."""
+    """Return the numbers of the notes with these names and versions. The search begins with the newest note."""
     wanted = {(name, version) for (name, _), version in zip(places, versions, strict=False)}
     found = {}
     for name, version, _, number in reversed(notes):
@@ -113,7 +119,7 @@ def _numbers_of(notes: Notes, places: list[Place], versions: tuple[int, ...]) ->
     return found
 
 
-def excused_until(node: Node, places: list[Place], since: int, own: tuple[Notes, int] | None) -> int:
+def sole_invalidator_until(node: Node, places: list[Place], since: int, own: tuple[Notes, int] | None) -> int:
     """Return the latest moment up to which nobody but the caller has invalidated these names. That is at least
     `since`."""
     if own is None:

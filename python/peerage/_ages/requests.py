@@ -1,23 +1,27 @@
-"""When the present request began. A task of Celery counts as a request."""
+"""Notes when the present request began. A task of Celery counts as a request."""
 
 from __future__ import annotations
 
 import contextvars
+import functools
 import importlib
 import sys
 from collections.abc import Callable
 from typing import Any
 
+from .._patches import install
 from . import own
 from .moments import Moments, moments
-from .support import unless_unsupported
+from .support import listener_of
 from .withheld import Withheld
 
-_current: contextvars.ContextVar[Request | None] = contextvars.ContextVar("peerage.request_age", default=None)
+_current: contextvars.ContextVar[RequestAge | None] = contextvars.ContextVar("peerage.request_age", default=None)
 
 
-class Request:
-    """Enter it for one request. A request within another, such as an eager task, is as old as the outer one."""
+class RequestAge:
+    """Records when one request began, and holds its withheld results, while it is entered.
+
+    A request within another, such as an eager task, is as old as the outer one."""
 
     __slots__ = ("_notes", "_outer", "is_open", "results", "since")
 
@@ -31,20 +35,21 @@ class Request:
             own.mine.set((own.Notes((), own.NOTES_MAX), own.ALL))
 
     def __exit__(self, *_: object) -> None:
-        self.is_open = False        # a task that outlives it is on its own
+        self.is_open = False        # a task that outlives the request is on its own
         self.results.clear()
         if _current.get() is self:
             _current.set(self._outer)
             own.mine.set(self._notes)
 
 
-def current() -> Request | None:
+def current() -> RequestAge | None:
+    """Return the record of the caller's request, or None outside of one."""
     request = _current.get()
     return request if request is not None and request.is_open else None
 
 
 def _begin(*_: Any, **__: Any) -> None:
-    Request().__enter__()
+    RequestAge().__enter__()
 
 
 def _end(*_: Any, **__: Any) -> None:
@@ -53,33 +58,62 @@ def _end(*_: Any, **__: Any) -> None:
 
 
 def _watch_celery() -> None:
-    signals = importlib.import_module("celery.signals")
-    signals.task_prerun.connect(_begin)
-    signals.task_postrun.connect(_end)
+    with install("celery.tasks") as patch:
+        signals = importlib.import_module("celery.signals")
+        patch.connect(signals.task_prerun, _begin)
+        patch.connect(signals.task_postrun, _end)
 
 
 def _watch_flask() -> None:
-    signals = importlib.import_module("flask.signals")
-    signals.request_started.connect(_begin_in_flask)
-    signals.request_tearing_down.connect(_end_in_flask)
+    with install("flask.requests") as patch:
+        signals = importlib.import_module("flask.signals")
+        patch.connect(signals.request_started, _begin_in_flask)
+        patch.connect(signals.request_tearing_down, _end_in_flask)
 
 
+@listener_of("flask.requests")
 def _begin_in_flask(*_: Any, **__: Any) -> None:
-    """A request's context can be torn down without a start, or after the start of the next request."""
-    made = sys.modules["flask"].request.environ["peerage.request"] = Request()
+    """Begin a request, and keep its record in the WSGI environment.
+
+    A request's context can be torn down without a start, or after the start of the next request."""
+    made = sys.modules["flask"].request.environ["peerage.request"] = RequestAge()
     made.__enter__()
 
 
+@listener_of("flask.requests")
 def _end_in_flask(*_: Any, **__: Any) -> None:
     if (made := sys.modules["flask"].request.environ.pop("peerage.request", None)) is not None:
         made.__exit__()
 
 
 def _watch_django() -> None:
-    importlib.import_module(f"{__package__}.django").watch_requests()
+    """Wrap Django's handler. The signal `request_started` would not do: under ASGI, it has a context of its own."""
+    with install("django.requests") as patch:
+        handler = importlib.import_module("django.core.handlers.base").BaseHandler
+        patch.wrap(handler, "get_response", _as_request)
+        patch.wrap(handler, "get_response_async", _as_async_request)
 
 
-# By the module that shows that a framework is in use. ASGI applications have the middleware `Transactions`.
+def _as_request(respond: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(respond)
+    def get_response(*args: Any, **kwargs: Any) -> Any:
+        with RequestAge():
+            return respond(*args, **kwargs)
+
+    return get_response
+
+
+def _as_async_request(respond: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(respond)
+    async def get_response_async(*args: Any, **kwargs: Any) -> Any:
+        with RequestAge():
+            return await respond(*args, **kwargs)
+
+    return get_response_async
+
+
+# The frameworks that are not watched yet, each by a module that shows that it is in use. Other ASGI applications have
+# the middleware `Transactions`.
 _unwatched: dict[str, Callable[[], None]] = {
     "celery": _watch_celery,
     "django.db.models": _watch_django,
@@ -91,5 +125,4 @@ def watch() -> None:
     """Notice the requests of the frameworks that the program has imported."""
     for module in _unwatched.keys() & sys.modules.keys() if _unwatched else ():
         if start := _unwatched.pop(module, None):
-            with unless_unsupported(module):
-                start()
+            start()

@@ -1,5 +1,8 @@
-"""When each row was loaded. That costs a little for each row, so only the rows of *dated* classes have an age: classes
-with `__cache_key__`, and those of the rows that a function has been given as ignored arguments."""
+"""Records when each row was loaded.
+
+That costs a little for each row, so only the rows of *dated* classes have an age: classes with `__cache_key__`, and
+those of the rows that a function has been given as ignored arguments.
+"""
 
 from __future__ import annotations
 
@@ -9,14 +12,15 @@ import threading
 import weakref
 from typing import Any
 
+from .._patches import install
 from .._values.rows.models import ADAPTERS
 from .moments import Moments
-from .support import unless_unsupported
 from .withheld import Withheld
 
 
 class Age:
-    """Of one row, once a function has been given it. A row that is loaded anew gets another."""
+    """Holds when a row was loaded, and its withheld results. A row gets one when a function is first given it, and
+    another after it is loaded anew."""
 
     __slots__ = ("results", "since")
 
@@ -25,7 +29,7 @@ class Age:
         self.results = Withheld()
 
 
-# By the library's state of a row. On the row itself, an age would be pickled with it.
+# The age of each row, by the library's state of that row. On the row itself, an age would be pickled with it.
 ages: weakref.WeakKeyDictionary[Any, Moments | Age] = weakref.WeakKeyDictionary()
 dated: weakref.WeakSet[type] = weakref.WeakSet()
 
@@ -38,7 +42,7 @@ def watch() -> None:
     """Date the classes with `__cache_key__` of the libraries that the program has imported, also future ones."""
     for module in [module for module in list(_unwatched) if module in sys.modules]:
         if name := _unwatched.pop(module, None):
-            with unless_unsupported(module):
+            with install(f"{name}.models"):
                 _adapters.append(adapter := importlib.import_module(f"{__package__}.{name}"))
                 for cls in adapter.watch_classes():
                     date_if_declared(cls)
@@ -55,11 +59,11 @@ def date(cls: type) -> None:
         if cls not in dated:
             dated.add(cls)
             for adapter in _adapters:
-                with unless_unsupported(adapter.__name__.rpartition(".")[2]):
-                    adapter.watch_rows(cls)
+                adapter.watch_rows(cls)
 
 
 def age_of(state: Any) -> Age | None:
+    """Return the age of the row that has this state, or None if nobody saw it being loaded."""
     found = ages.get(state)
     if found is None or isinstance(found, Age):
         return found
@@ -68,6 +72,6 @@ def age_of(state: Any) -> Age | None:
 
 
 def forget_results(state: Any) -> None:
-    """A part of the row was loaded or saved. It keeps its age, but what was made of it is no longer good."""
+    """Drop a row's withheld results, because a part of it was loaded or saved. The row keeps its age."""
     if isinstance(found := ages.get(state), Age):
         ages[state] = found.since

@@ -1,15 +1,15 @@
-"""The results that one row or request keeps for itself, because others must not get them (inputs.py)."""
+"""Holds the results that one row or request keeps for itself, because others must not get them (inputs.py)."""
 
 from __future__ import annotations
 
 from typing import Any
 
 BYTES_MAX = 64 << 20
-BYTES_OF_ENTRY = 500        # beside its key and value
+BYTES_OF_ENTRY = 500        # the estimated memory of an entry, beside its key and value
 
 
 class Withheld(dict[bytes, Any]):
-    """Results by their keys. When it is full, it begins anew."""
+    """Maps keys to results. When it is full, it drops them all."""
 
     _bytes = 0
 

@@ -1,4 +1,4 @@
-"""Cached functions inside a database transaction. A transaction sees rows that others don't, and may yet roll back.
+"""Keeps cached functions right inside a database transaction, which sees rows that others don't, and may yet roll back.
 
 1. An invalidation happens at once, and again when the transaction ends. Until then, the transaction runs cached
    functions itself (`transaction.py`, `invalidations.py`).
@@ -10,5 +10,5 @@
 
 Rule 4 holds for all caches. The others hold for the libraries that `Terms.transactions` names. A miss sees them only
 through `isolation.py`. `django.py` and `sqlalchemy.py` only report what their library does, and `libraries.py` loads
-them.
+them. `unwatched.py` takes over if a library does not fit its patches.
 """

@@ -20,9 +20,10 @@ from django.db.utils import DatabaseErrorWrapper
 
 from .._ages import own
 from .._ages.moments import moments, snapshot_finders
+from .._patches import failures, install
 from . import libraries
 from .drivers import Driver
-from .invalidations import Invalidation, repeat
+from .invalidations import PastInvalidation, repeat
 from .libraries import guarded
 from .statements import is_snapshot
 from .transaction import Moments, Transaction, keep_from_new_threads, note_query
@@ -39,11 +40,13 @@ def _is_in_transaction(connection: Any) -> bool:
 
 
 class _Atomic(Transaction):
+    """Tracks a transaction of one of Django's connections."""
+
     library = libraries.DJANGO
     has_statement = False
 
     def __init__(self, connection: Any, depth: int) -> None:
-        """`depth`: of the blocks of a TestCase around it."""
+        """Begin a transaction. `depth` counts the atomic blocks that a TestCase has put around it."""
         super().__init__(isolates=not depth)
         self._connection, self._depth, self._thread = weakref.ref(connection), depth, threading.get_ident()
         self._block = connection.atomic_blocks[depth] if depth else None
@@ -76,7 +79,7 @@ class _Atomic(Transaction):
         has_one = self.isolates and connection is not None and (self.reads_snapshot or _reads_snapshots(connection))
         return self.began if has_one else None
 
-    def note_invalidation(self, invalidation: Invalidation) -> None:
+    def note_invalidation(self, invalidation: PastInvalidation) -> None:
         connection: Any = self._connection()
         if self._depth and invalidation.is_wide:
             connection.on_commit(functools.partial(_repeat_in_test, invalidation))
@@ -86,12 +89,13 @@ class _Atomic(Transaction):
             super().note_invalidation(invalidation._replace(is_wide=False))
 
 
-def _repeat_in_test(invalidation: Invalidation) -> None:
+def _repeat_in_test(invalidation: PastInvalidation) -> None:
     with own.repeating([(invalidation.node, invalidation.changes)]):
         repeat([invalidation])
 
 
 def _reads_snapshots(connection: Any) -> bool:
+    """Return whether a connection's transactions miss what others commit after they have begun."""
     if connection.vendor == "postgresql" and "isolation_level" not in connection.settings_dict["OPTIONS"]:
         if connection.alias not in _server_levels:
             with contextlib.suppress(Exception), connection.connection.cursor() as cursor:      # it may be aborted
@@ -118,20 +122,26 @@ class _WatchedErrors(DatabaseErrorWrapper):
             super().__exit__(kind, error, trace)
 
 
-class _Watch:
-    """The execute wrapper of one connection. It also wraps the methods that begin and end a transaction, so that a task
-    knows of it before the first statement, and invalidations are repeated before the application's commit hooks."""
+class _ConnectionWatch:
+    """Watches one connection, as its execute wrapper.
 
-    def __init__(self, connection: Any) -> None:
+    It also wraps the methods that begin and end a transaction, so that a task knows of the transaction before its first
+    statement, and invalidations are repeated before the application's commit hooks."""
+
+    def __init__(self) -> None:
         self._open: _Atomic | None = None
-        connection.commit = functools.partial(self._end_by, connection, connection.commit, True)
-        connection.rollback = functools.partial(self._end_by, connection, connection.rollback, False)
-        connection.close = functools.partial(self._switch_by, connection, connection.close)
-        connection.set_autocommit = functools.partial(self._switch_by, connection, connection.set_autocommit)
-        connection.wrap_database_errors = _WatchedErrors(connection, self._note_error)
-        connection.execute_wrappers.insert(0, self)     # `execute_wrapper` pops the last one, whoever has added it
+
+    def attach(self, connection: Any) -> None:
+        with install("django.transactions", fall_back=_turn_cache_off) as patch:
+            patch.wrap(connection, "commit", lambda end: functools.partial(self._end_by, connection, end, True))
+            patch.wrap(connection, "rollback", lambda end: functools.partial(self._end_by, connection, end, False))
+            for name in "close", "set_autocommit":
+                patch.wrap(connection, name, lambda switch: functools.partial(self._switch_by, connection, switch))
+            patch.replace(connection, "wrap_database_errors", _WatchedErrors(connection, self._note_error))
+            connection.execute_wrappers.insert(0, self)     # `execute_wrapper` pops the last one, whoever has added it
 
     def transaction(self, connection: Any) -> _Atomic | None:
+        """Return the connection's open transaction, which this call may be the first to notice."""
         if self._open is not None and not self._open.is_open():
             self.end()
         if self._open is None and _is_in_transaction(connection):
@@ -159,10 +169,11 @@ class _Watch:
         if (begun := self.transaction(connection)) is not None:
             begun.enter()
 
-    def _end_by(self, connection: Any, end: Callable[[], None], commits: bool) -> None:
+    def _end_by(self, connection: Any, end: Callable[..., None], commits: bool, /, *args: Any, **kwargs: Any) -> None:
+        """Call the connection's own `commit` or `rollback`, and then end our record of the transaction."""
         ending, has_succeeded = self._before_end(connection), False
         try:
-            end()
+            end(*args, **kwargs)
             has_succeeded = True
         finally:
             if ending is not None:
@@ -170,7 +181,7 @@ class _Watch:
 
     @guarded
     def _before_end(self, connection: Any) -> _Atomic | None:
-        if self._open is None or not self._open.is_open() or connection.in_atomic_block:    # Django refuses the last
+        if self._open is None or not self._open.is_open() or connection.in_atomic_block:    # in a block, Django raises
             return None
         self._open.read_status()
         return self._open
@@ -195,7 +206,7 @@ class _Watch:
             note_query(None)
             return None
         if not transaction.has_statement:       # a snapshot begins only now
-            transaction.has_statement, transaction.began, transaction.excused = True, moments(), {}
+            transaction.has_statement, transaction.began, transaction.sole_invalidator_until = True, moments(), {}
         transaction.note_statement(sql if isinstance(sql, str) else _text_of(sql, connection))
         return transaction
 
@@ -212,8 +223,20 @@ def _text_of(sql: Any, connection: Any) -> str:
     return ""
 
 
-def _watch_of(connection: Any) -> _Watch | None:
-    return next((wrapper for wrapper in connection.execute_wrappers if isinstance(wrapper, _Watch)), None)
+def _watch_of(connection: Any) -> _ConnectionWatch | None:
+    wrappers = getattr(connection, "execute_wrappers", ())
+    return next((wrapper for wrapper in wrappers if isinstance(wrapper, _ConnectionWatch)), None)
+
+
+def _begin_watch(connection: Any) -> _ConnectionWatch | None:
+    """Begin to watch a connection. Return None if this version of Django does not fit the patch."""
+    if "django.transactions" not in failures:
+        _ConnectionWatch().attach(connection)
+    return _watch_of(connection)
+
+
+def _turn_cache_off() -> None:
+    libraries.turn_cache_off(libraries.DJANGO)
 
 
 @guarded
@@ -225,22 +248,26 @@ def _snapshot_of(connection: Any) -> Moments | None:
 
 @guarded
 def _on_connect(connection: Any, **_: Any) -> None:
-    (_watch_of(connection) or _Watch(connection)).end()
+    if watch := _watch_of(connection) or _begin_watch(connection):
+        watch.end()
 
 
 @guarded
 def _find() -> None:
+    """Add the open transactions of this thread's connections to the caller's context."""
     # Before the first use of a connection, `all` would read DATABASES, which may be lazy or not configured yet.
     for connection in connections.all(initialized_only=True) if "settings" in vars(connections) else ():
-        watch = _watch_of(connection)
-        if (transaction := (watch or _Watch(connection)).transaction(connection)) is not None:
+        earlier = _watch_of(connection)
+        watch = earlier or _begin_watch(connection)
+        if watch is not None and (transaction := watch.transaction(connection)) is not None:
             transaction.enter()
-            if watch is None:       # it may have read and written before this module was imported
+            if earlier is None:     # the transaction may have read and written before this module was imported
                 transaction.number, transaction.writes, transaction.has_statement = 0, 1, True
 
 
 keep_from_new_threads()
-connection_created.connect(_on_connect)
+with install("django.transactions", fall_back=_turn_cache_off) as _patch:
+    _patch.connect(connection_created, _on_connect)
 libraries.finders.append(_find)
 snapshot_finders[libraries.DJANGO] = _snapshot_of
 _find()

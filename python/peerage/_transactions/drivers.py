@@ -21,23 +21,23 @@ MYSQL_IS_INSIDE = 1568      # the error with which the probe fails inside a tran
 
 
 class Fate(enum.Enum):
-    """What has become of a transaction's writes."""
+    """Says what has become of a transaction's writes."""
 
     INTACT = enum.auto()
     ABORTED = enum.auto()       # only a rollback to a savepoint can save the earlier ones
-    UNDONE = enum.auto()        # they are gone, and further statements begin a new transaction
+    UNDONE = enum.auto()        # the writes are gone, and further statements begin a new transaction
     UNKNOWN = enum.auto()
 
 
 class Driver(NamedTuple):
-    """The driver's side of one connection."""
+    """Asks the database driver about one connection."""
 
-    database: str       # as Django and SQLAlchemy name it
+    database: str       # the kind of database, as Django and SQLAlchemy name it
     connection: Any
     cursor: Callable[[], Any]       # makes a blocking cursor, also for an async driver
 
     def is_inside(self) -> bool | None:
-        """Return whether a transaction has begun on the server. None: the driver does not report that."""
+        """Return whether a transaction has begun on the server, or None if the driver does not report that."""
         with contextlib.suppress(Exception):
             if self.database == "sqlite":
                 return bool(self.connection.in_transaction)

@@ -1,4 +1,4 @@
-"""An invalidation that a transaction has to carry out again when it ends."""
+"""Repeats the invalidations of a transaction when it ends."""
 
 from __future__ import annotations
 
@@ -12,10 +12,12 @@ from ..terms import Terms
 
 log = logging.getLogger("peerage")
 
-EVERYTHING = b""        # a name of every result
+EVERYTHING = b""        # the name that stands for all results
 
 
-class Invalidation(NamedTuple):
+class PastInvalidation(NamedTuple):
+    """Records one invalidation, so that it can be repeated."""
+
     node: Node
     changes: list[Change]
     is_wide: bool       # it turns the cache off for all functions, and not only for what it deletes
@@ -28,7 +30,7 @@ def names_of(terms: Terms, place: Place, tags: bytes) -> set[bytes]:
     return {*place, terms.names.prefix, b",".join(key.split(b":")[:2]), *tags.split(b",")} - {EVERYTHING}
 
 
-def repeat(invalidations: Iterable[Invalidation]) -> None:
+def repeat(invalidations: Iterable[PastInvalidation]) -> None:
     """Carry out invalidations again, and block until they are confirmed. A failure is logged, and stops no other.
 
     They go one by one, each at the place of its last occurrence, so that an outer function is not rebuilt from an

@@ -1,4 +1,4 @@
-"""All that a miss knows of database transactions. `watcher.py` implements it for a cache that needs them."""
+"""Defines the interface through which a miss sees database transactions. `watcher.py` implements it."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .._changes import Place
 from .._native import Hit, Node
 from ..terms import DATABASE_LIBRARIES, Item, Terms
 
-ERROR = -1      # as the type of an item: its content is an exception for `negative_ttl`
+ERROR = -1      # the type of an item whose content is an exception for `negative_ttl`
 
 Share = Callable[[Place, list[Item]], None]     # stores a result after the commit
 
@@ -33,8 +33,9 @@ class Calls(NamedTuple):
 
 
 class Isolation(contextlib.nullcontext[None]):
-    """What the caller's transactions mean for one run. It watches the run's queries while it is entered. This class
-    is the answer where there are none."""
+    """Tells one run what the caller's transactions mean for it, and watches its queries while it is entered.
+
+    This base class serves a caller without transactions."""
 
     def recall(self, keys: Iterable[Hashable]) -> Mapping[Hashable, Hit | BaseException]:
         """Return what the transactions have made for these keys already."""
@@ -67,6 +68,7 @@ NO_ISOLATION = Isolation()
 
 
 def isolation_for(node: Node, calls: Calls) -> Isolation:
+    """Return the isolation for one run. A cache that needs no watching gets the one that does nothing."""
     terms = calls.terms
     if not (terms.transactions or (terms.stale_ms and not sys.modules.keys().isdisjoint(DATABASE_LIBRARIES))):
         return NO_ISOLATION

@@ -1,8 +1,8 @@
-"""The database libraries whose transactions can be seen. Watching one costs a little at each of its statements, so that
-begins only when a cache needs it.
+"""Begins to watch the transactions of Django and SQLAlchemy. That costs a little at each statement, so it happens only
+when a cache needs it.
 
 Watching never makes a call or a connection fail. A library that is too old is not watched, and an error in a listener
-skips that event.
+skips that event. If a patch does not fit a supported library, the functions that follow it run uncached.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from collections.abc import Callable
 from typing import Any, ParamSpec, TypeVar
 
 from .._config.environment import warn_once
+from .._patches import failures, install, note_failure
 from ..terms import DATABASE_LIBRARIES
 
 DJANGO, SQLALCHEMY = DATABASE_LIBRARIES.values()
@@ -29,14 +30,14 @@ T = TypeVar("T")
 _unwatched = dict(DATABASE_LIBRARIES)
 _obstacles: dict[str, str] = {}     # why a library can't be watched
 
-# Each lets the open transactions of this thread enter its context.
+# Each of these functions adds the open transactions of this thread to the caller's context.
 finders: list[Callable[[], object]] = []
-# Each returns the transactions of the sessions that a call was given.
+# Each of these functions returns the transactions of the sessions that a call was given.
 searchers: list[Callable[[object], list[Any] | None]] = []
 
 
 def watch() -> bool:
-    """Watch those that the program has imported. True: that has only just begun for one of them."""
+    """Watch the libraries that the program has imported. Return whether that has only just begun for one of them."""
     new = [module for module in list(_unwatched) if module in sys.modules]
     for module in new:
         if (library := _unwatched.get(module)) and (obstacle := _load_adapter(library)):
@@ -48,26 +49,31 @@ def watch() -> bool:
 
 
 def _load_adapter(library: str) -> str | None:
-    """Begin to watch a library. Returns the reason if that is impossible."""
+    """Begin to watch a library, unless it is too old. In that case, return a text that says so."""
     name, oldest = OLDEST[library]
-    try:
-        version = importlib.import_module(library).__version__
-        if tuple(map(int, re.findall(r"\d+", version)[:2])) < oldest:
-            return f"{name} {version} is older than {oldest[0]}.{oldest[1]}"
+    version = str(getattr(sys.modules.get(library), "__version__", ""))
+    if () < tuple(map(int, re.findall(r"\d+", version)[:2])) < oldest:
+        return f"{name} {version} is older than {oldest[0]}.{oldest[1]}"
+    with install(f"{library}.transactions", fall_back=lambda: turn_cache_off(library)):
         importlib.import_module(f"{__package__}.{library}")
-    except Exception as error:
-        return f"the listeners for {name} could not be installed: {error!r}"
     return None
 
 
+def turn_cache_off(*names: str) -> None:
+    """Run the functions that follow these libraries uncached, because a patch for them has failed."""
+    importlib.import_module(f"{__package__}.unwatched").turn_cache_off(*names)
+
+
 def require() -> None:
-    """Watch for `transactions=True`. SQLAlchemy can't be asked later for transactions that have begun unseen, so it is
-    imported now."""
+    """Watch the libraries for a cache with `transactions=True`, and raise ImportError if none is supported.
+
+    SQLAlchemy can't be asked later for transactions that have begun unseen, so it is imported now."""
     with contextlib.suppress(ImportError):
         importlib.import_module("sqlalchemy.engine")
     watch()
     if SQLALCHEMY not in (*_unwatched.values(), *_obstacles):
-        importlib.import_module(f"{__package__}.{SQLALCHEMY}").watch_get()
+        if "sqlalchemy.transactions" not in failures:
+            importlib.import_module(f"{__package__}.{SQLALCHEMY}").watch_get()
     elif DJANGO in _obstacles or importlib.util.find_spec("django") is None:
         found = ", and ".join(_obstacles.values()) or "neither is installed"
         raise ImportError(f"transactions=True follows the transactions of SQLAlchemy 2 or Django, but {found}. The "
@@ -81,8 +87,20 @@ def guarded(listener: Callable[P, T]) -> Callable[P, T | None]:
         try:
             return listener(*args, **kwargs)
         except Exception as error:
-            warn_once(f"An event of a transaction was skipped, because {listener.__module__}.{listener.__qualname__} "
-                      f"raised {type(error).__name__}")
+            _report(listener, error)
             return None
 
     return call
+
+
+def _report(listener: Callable[..., Any], error: Exception) -> None:
+    """Log a listener's error. If the listener could not even be called, its event has other arguments now, and every
+    such event would be lost."""
+    library = listener.__module__.rpartition(".")[2]
+    is_from_call = error.__traceback__ is not None and error.__traceback__.tb_next is None
+    if isinstance(error, TypeError) and is_from_call and library in ALL:
+        turn_cache_off(library)
+        note_failure(f"{library}.transactions", error)
+    else:
+        warn_once(f"An event of a transaction was skipped, because {listener.__module__}.{listener.__qualname__} "
+                  f"raised {type(error).__name__}")

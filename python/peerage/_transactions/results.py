@@ -1,4 +1,4 @@
-"""A result that only some transactions may use, and how it is shared once they have committed.
+"""Holds a result that only some transactions may use, and shares it once they have committed.
 
 Its load has ended, because those who wait may hold locks that a transaction needs. At the commit, the result finishes a
 new load of its key, unless that was invalidated meanwhile (native/core/cache/basis.c).
@@ -20,29 +20,31 @@ from .transaction import Reads, Transaction, watchers
 
 
 @dataclasses.dataclass(eq=False)
-class Result:
+class HeldResult:
+    """Holds the packed result of one run, with all that decides who may use it."""
+
     node: Node
     terms: Terms
     place: Place
-    items: dict[bytes, Item]        # by key, the call's own first
-    share: Share | None             # None: it is never shared
-    holders: set[Transaction]       # that have yet to commit
+    items: dict[bytes, Item]        # the values by their keys, the call's own first
+    share: Share | None             # stores the result for all; None if it is never shared
+    holders: set[Transaction]       # the transactions that have yet to commit
     read: Reads
     has_queried: bool
-    has_used_objects: bool          # of a session, which may have unflushed changes
-    sessions: frozenset[object]     # that its call was given. A call that is given others does not get it
-    number: int                     # when its run began,
-    moment: int                     # and up to when the node knows of no invalidation
+    has_used_objects: bool          # the run has used a session's objects, which may have unflushed changes
+    sessions: frozenset[object]     # the sessions that its call was given. A call with others does not get it
+    number: int                     # the number that its run got when it began
+    moment: int                     # up to then, the node knows of no invalidation
     is_refreshed: bool              # the invalidation of its own refresh is yet to come
     made: float = dataclasses.field(default_factory=time.monotonic)
     is_void: bool = False           # a rollback to a savepoint has undone what it read
     conditions: list[Callable[[], bool]] = dataclasses.field(default_factory=list)      # it is good while they hold
 
     def _aged(self) -> list[Item]:
-        """With the ttl that they have left."""
+        """Return the items with the TTL that they have left."""
         age_ms = int((time.monotonic() - self.made) * 1000)
-        return [one._replace(ttl_ms=one.ttl_ms - age_ms) if one.ttl_ms < FOREVER_MS else one
-                for one in self.items.values()]
+        return [item._replace(ttl_ms=item.ttl_ms - age_ms) if item.ttl_ms < FOREVER_MS else item
+                for item in self.items.values()]
 
     def _is_usable(self, by: Transaction, place: Place) -> bool:
         item = self.items[place[0]]
@@ -54,8 +56,8 @@ class Result:
     def recall(self, by: Transaction, place: Place) -> Hit | BaseException | None:
         """Return the value or exception, if it is still good. The runs around this call inherit what it has read."""
         item, moment = self.items[place[0]], self.node.moment()
-        if not (self._is_usable(by, place) and all(one.is_open() for one in self.holders)) or (
-                self.node.invalidated_since(*place, item.tags, self.moment, 0)):
+        is_held = self._is_usable(by, place) and all(holder.is_open() for holder in self.holders)
+        if not is_held or self.node.invalidated_since(*place, item.tags, self.moment, 0):
             return None
         try:
             if item.value_type == ERROR:

@@ -1,4 +1,4 @@
-"""What a session of SQLAlchemy has that its database has not, and which sessions a call was given."""
+"""Finds the unflushed changes of a session of SQLAlchemy, and the sessions that a call was given."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.orm import InstanceState, Session, was_deleted
 from sqlalchemy.util import ScopedRegistry
 
-SEARCH_DEPTH = 8        # references from a call to a session, where an attribute counts as up to two
+SEARCH_DEPTH = 8        # the most references from a call to a session, where an attribute counts as up to two
 SEARCH_OBJECTS = 200
 
-# These lead to the sessions of all requests.
+# The search skips objects of these classes, because they lead to the sessions of all requests.
 _SHARED = type, types.ModuleType, Engine, ScopedRegistry
 
 

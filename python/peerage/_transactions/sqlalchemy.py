@@ -23,11 +23,12 @@ from sqlalchemy.orm import Session
 from sqlalchemy.util import await_only
 
 from .._ages.moments import snapshot_finders
+from .._patches import failures, install
 from . import libraries, sessions
 from .drivers import Driver, Fate
-from .invalidations import Invalidation
+from .invalidations import PastInvalidation
 from .libraries import guarded
-from .results import Result
+from .results import HeldResult
 from .statements import begins, commits, is_snapshot
 from .transaction import (
     Moments,
@@ -40,25 +41,32 @@ from .transaction import (
     watchers,
 )
 
-KEY = "peerage.transaction"     # in the `info` of connections and sessions
-LEVEL = "peerage.level"         # in that of a connection: the isolation level that its server has reported
-BEGINS = "peerage.begins"       # likewise: the application sends BEGIN itself
+# These are keys in the `info` of a connection. A session's `info` has the first one too.
+KEY = "peerage.transaction"     # our record of its transaction
+LEVEL = "peerage.level"         # the isolation level that its server has reported
+BEGINS = "peerage.begins"       # set if the application sends BEGIN itself
 
-UNFLUSHED_MAX = 16      # rows that are remembered with each result, to see whether their changes stand
+UNFLUSHED_MAX = 16      # the most rows that are remembered with a result, to see whether their changes stand
 
 
 def _nothing() -> Any:
-    """Stands in for a weak reference."""
+    """Return None, as a dead weak reference does."""
 
 
-class _Begun(Transaction):
-    """A session may begin one for a single query, so this does as little as it can until a cached function asks."""
+def _turn_cache_off() -> None:
+    libraries.turn_cache_off(libraries.SQLALCHEMY)
+
+
+class _Tracked(Transaction):
+    """Tracks a transaction of a session or a connection.
+
+    A session may begin one for a single query, so this class does as little as it can until a cached function asks."""
 
     library = libraries.SQLALCHEMY
     sessions_in = staticmethod(sessions.sessions_in)
     is_async = False
     _has_autocommit_on: bool | None = None
-    _unflushed: tuple[int, Callable[[], bool]] = 0, bool        # for the run of this number
+    _unflushed: tuple[int, Callable[[], bool]] = 0, bool        # a run's number, and the check of what it has read
 
     def __init__(self, session: Session | None = None) -> None:
         super().__init__()
@@ -68,9 +76,10 @@ class _Begun(Transaction):
         self.nested: dict[int, Savepoint] = {}      # a session sends its SAVEPOINT only with the next statement
 
     def connect(self, connection: Any, info: dict[str, Any]) -> None:
+        """Tie this record to the present transaction of a connection."""
         self.root, info[KEY], dialect = weakref.ref(connection.get_transaction()), self, connection.dialect
         self.is_async = dialect.is_async
-        if type(dialect.do_commit) is not _Ending:
+        if type(getattr(dialect, "do_commit", None)) is not _Ending and "sqlalchemy.transactions" not in failures:
             _wrap_ends(dialect)
 
     def leave_session(self) -> None:
@@ -83,7 +92,7 @@ class _Begun(Transaction):
 
     def hand_over(self, connection: Any) -> None:
         """Let a new transaction take its place in its connection and its session."""
-        successor = _Begun(session := self._session())
+        successor = _Tracked(session := self._session())
         successor.loaded_since = self.loaded_since
         successor.connect(connection, connection.info)
         connection.info.pop(BEGINS, None)
@@ -128,7 +137,7 @@ class _Begun(Transaction):
         else:
             self.autocommitted = next(numbers)
 
-    def note_invalidation(self, invalidation: Invalidation) -> None:
+    def note_invalidation(self, invalidation: PastInvalidation) -> None:
         if self.has_written() or not self._autocommits():
             super().note_invalidation(invalidation)
 
@@ -147,12 +156,12 @@ class _Begun(Transaction):
         return self.writes > 0 or any(self._count_unflushed())
 
     def memory(self) -> Moments | None:
-        """A session answers `get` from its objects, and a query does not renew their attributes."""
+        """Return since when the session has objects. It answers `get` from them, and a query does not renew them."""
         session = self._session()
         has_objects = session is not None and (len(session.identity_map) or any(self._count_unflushed()))
         return self.loaded_since if has_objects else None
 
-    def keep(self, result: Result, *, is_dependent: bool) -> None:
+    def keep(self, result: HeldResult, *, is_dependent: bool) -> None:
         """Keep a result as long as the unflushed changes that it may have read stand. If they are too many to check,
         it is never shared. Neither a query nor `get` sees an added row before its flush."""
         added, changed = self._count_unflushed() if is_dependent else (0, 0)
@@ -171,20 +180,22 @@ class _Begun(Transaction):
 
 
 def _has_autocommit_on(connection: Any) -> bool:
-    """Ask the driver, because an event or an argument of `connect` may have set what SQLAlchemy does not know."""
+    """Return whether a connection is in autocommit mode.
+
+    The driver is asked, because an event or an argument of `connect` may have set what SQLAlchemy does not know."""
     with contextlib.suppress(Exception):        # an older SQLAlchemy, or a dialect that can't tell
         driver = connection.connection.dbapi_connection
         return getattr(driver, "autocommit", None) is True or bool(connection.dialect.detect_autocommit_setting(driver))
     return bool(getattr(connection, "_is_autocommit_isolation", bool)())
 
 
-class _Idle(_Begun):
-    """A session between two transactions. Without `expire_on_commit`, it still has its objects."""
+class _Idle(_Tracked):
+    """Stands for a session between two transactions. Without `expire_on_commit`, it still has its objects."""
 
     def is_open(self) -> bool:
         return super().is_open() and self.memory() is not None
 
-    def note_invalidation(self, invalidation: Invalidation) -> None:
+    def note_invalidation(self, invalidation: PastInvalidation) -> None:
         pass
 
 
@@ -201,7 +212,7 @@ def _on_statement(cursor: Any, statement: str, *rest: Any) -> None:
         return note_query(None)
     transaction = (info := connection.connection.info).get(KEY)
     if transaction is None or not transaction.is_open():
-        transaction = _Begun()
+        transaction = _Tracked()
         transaction.connect(connection, info)
     if LEVEL not in info and watchers.get() and is_followed() and not transaction.reads_snapshot:
         _ask_for_level(connection, info)
@@ -213,7 +224,7 @@ def _on_statement(cursor: Any, statement: str, *rest: Any) -> None:
         transaction.read_status()
 
 
-def _after_own_commit(post_exec: Callable[[], None], ended: _Begun, connection: Any) -> None:
+def _after_own_commit(post_exec: Callable[[], None], ended: _Tracked, connection: Any) -> None:
     """End a transaction that the application has begun and committed by statements. SQLAlchemy's own goes on."""
     post_exec()
     _after_end(ended, True, True)
@@ -245,12 +256,15 @@ def _on_error(context: Any) -> None:
 
 
 class _Ending(functools.partial[None]):
-    """In place of a method of a dialect that ends a transaction."""
+    """Wraps a dialect's method that ends a transaction. The class shows that a dialect is wrapped already."""
 
 
 def _wrap_ends(dialect: Any) -> None:
-    for name in "do_rollback_twophase", "do_rollback", "do_commit_twophase", "do_commit":
-        setattr(dialect, name, _Ending(_end_by, getattr(dialect, name), "commit" in name))
+    with install("sqlalchemy.transactions", fall_back=_turn_cache_off) as patch:
+        for name in "do_rollback_twophase", "do_rollback":
+            patch.wrap(dialect, name, lambda end: _Ending(_end_by, end, False))
+        for name in "do_commit_twophase", "do_commit":
+            patch.wrap(dialect, name, lambda end: _Ending(_end_by, end, True))
 
 
 def _end_by(end: Callable[..., None], is_commit: bool, connection: Any, *args: Any, **kwargs: Any) -> None:
@@ -264,10 +278,10 @@ def _end_by(end: Callable[..., None], is_commit: bool, connection: Any, *args: A
 
 
 @guarded
-def _before_end(connection: Any, is_commit: bool) -> _Begun | None:
+def _before_end(connection: Any, is_commit: bool) -> _Tracked | None:
     """Return the transaction of a connection, if its end needs our attention."""
     try:
-        transaction: _Begun = connection.info[KEY]
+        transaction: _Tracked = connection.info[KEY]
     except (KeyError, AttributeError, NotImplementedError, TypeError):      # a dialect may pass the driver's connection
         return None
     if not ((is_commit or transaction.invalidations) and transaction.is_open()):
@@ -277,9 +291,9 @@ def _before_end(connection: Any, is_commit: bool) -> _Begun | None:
 
 
 @guarded
-def _after_end(ending: _Begun, is_commit: bool, has_succeeded: bool) -> None:
+def _after_end(ending: _Tracked, is_commit: bool, has_succeeded: bool) -> None:
     if is_commit:
-        ending.adopt_strays()
+        ending.adopt_unclaimed()
     ending.run_end(functools.partial(ending.commit, is_certain=has_succeeded) if is_commit else ending.roll_back)
 
 
@@ -287,24 +301,24 @@ def _after_end(ending: _Begun, is_commit: bool, has_succeeded: bool) -> None:
 
 
 def _on_session_begin(session: Session, transaction: Any) -> None:
-    earlier: _Begun | None = session.info.get(KEY)
+    earlier: _Tracked | None = session.info.get(KEY)
     if transaction.parent is None:
-        one = session.info[KEY] = _Begun(session)
+        begun = session.info[KEY] = _Tracked(session)
         if isinstance(earlier, _Idle):
-            one.loaded_since = earlier.memory() or one.began
+            begun.loaded_since = earlier.memory() or begun.began
             earlier.end()
-        one.enter()
+        begun.enter()
     elif transaction.nested and earlier is not None:
         earlier.nested[id(transaction)] = earlier.savepoint()
 
 
 def _on_session_connect(session: Session, transaction: Any, connection: Any) -> None:
-    own: _Begun | None = session.info.get(KEY)
-    other: _Begun | None = (info := connection.connection.info).get(KEY)
+    own: _Tracked | None = session.info.get(KEY)
+    other: _Tracked | None = (info := connection.connection.info).get(KEY)
     if own is None or own is other:
         return
     if other is None or not other.is_open():
-        other = own if own.root is None else _Begun()
+        other = own if own.root is None else _Tracked()
         other.connect(connection, info)
         other.number = own.number
     if other is not own:
@@ -314,7 +328,7 @@ def _on_session_connect(session: Session, transaction: Any, connection: Any) -> 
 
 
 def _on_session_rollback(session: Session, transaction: Any) -> None:
-    own: _Begun | None = session.info.get(KEY)
+    own: _Tracked | None = session.info.get(KEY)
     if own is not None and transaction.nested and (savepoint := own.nested.pop(id(transaction), None)):
         own.roll_back_to(savepoint)
 
@@ -329,7 +343,7 @@ def _on_session_end(session: Session, transaction: Any) -> None:
 
 
 @guarded
-def _transactions_in(given: object) -> list[_Begun]:
+def _transactions_in(given: object) -> list[_Tracked]:
     found: list[Any] = [reference() for reference in sessions.sessions_in(given)]
     usable = [each for each in found if isinstance(each, Session) or not (each.closed or each.invalidated)]
     return [each.info[KEY] for each in usable if KEY in each.info]
@@ -337,7 +351,7 @@ def _transactions_in(given: object) -> list[_Begun]:
 
 @guarded
 def _snapshot_of(session: Session) -> Moments | None:
-    own: _Begun | None = session.info.get(KEY)
+    own: _Tracked | None = session.info.get(KEY)
     return None if own is None else own.snapshot()
 
 
@@ -351,24 +365,28 @@ def _on_get(session: Session) -> None:
 @functools.cache
 def watch_get() -> None:
     """Wrap `Session.get`. It may answer from the session's objects, in any thread, and no event tells."""
-    get = Session.get
+    with install("sqlalchemy.get", fall_back=_turn_cache_off) as patch:
+        patch.wrap(Session, "get", _noting_get)
 
+
+def _noting_get(get: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(get)
     def watched(session: Session, *args: Any, **kwargs: Any) -> Any:
         if watchers.get():
             _on_get(session)
         return get(session, *args, **kwargs)
 
-    Session.get = watched  # type: ignore[method-assign,assignment]
+    return watched
 
 
 def _listen(target: Any, name: str, listener: Callable[..., None]) -> None:
     """Add a listener. An application's handler of errors may raise, which ends the event, so ours goes first. For
     the events of dialects, `listen` ignores `insert=True`."""
-    with contextlib.suppress(AttributeError):
-        if name == "handle_error":
-            return event.api._event_key(target, name, listener).base_listen(insert=True)
-    event.listen(target, name, listener)
+    with install("sqlalchemy.transactions", fall_back=_turn_cache_off):
+        with contextlib.suppress(AttributeError):
+            if name == "handle_error":
+                return event.api._event_key(target, name, listener).base_listen(insert=True)
+        event.listen(target, name, listener)
 
 
 LISTENERS: list[tuple[Any, str, Callable[..., None]]] = [

@@ -1,4 +1,4 @@
-"""What a statement of SQL does to the transaction."""
+"""Tells from the text of an SQL statement what it does to the transaction."""
 
 from __future__ import annotations
 
@@ -7,13 +7,15 @@ import re
 
 
 class Effect(enum.Enum):
+    """Says what a statement does to its transaction."""
+
     READ = enum.auto()
     WRITE = enum.auto()
     CHANGE_ROWS = enum.auto()   # a write that begins a transaction with every driver, which DDL does not with sqlite3
     SNAPSHOT = enum.auto()      # it raises the isolation level
     SAVEPOINT = enum.auto()
     RELEASE = enum.auto()
-    ROLLBACK = enum.auto()      # to the named savepoint, or else of everything
+    ROLLBACK = enum.auto()      # it goes back to the named savepoint, or else undoes everything
 
 
 READ = Effect.READ, ""
@@ -21,7 +23,7 @@ WRITE = Effect.WRITE, ""
 
 _FIRST_WORD = re.compile(r"(?:[\s(]|/\*(?:(?!\*/).)*\*/|--[^\n]*\n)*(\w+)", re.DOTALL)
 _NAME = re.compile(r"(?:\s+(?:TRANSACTION|WORK|TO|SAVEPOINT)\b)*\s*([^\s;]*)", re.IGNORECASE)
-_OPTIONS = re.compile(r"\s+STATEMENT\s.*?\sFOR\s+", re.IGNORECASE | re.DOTALL)      # of MariaDB, before any statement
+_OPTIONS = re.compile(r"\s+STATEMENT\s.*?\sFOR\s+", re.IGNORECASE | re.DOTALL)      # MariaDB's prefix of a statement
 _WRITING = re.compile(r"\b(?:INSERT|(?<!FOR )(?<!KEY )UPDATE|DELETE|MERGE)\b", re.IGNORECASE)
 _READING = {"SELECT", "SET", "SHOW", "VALUES", "TABLE", "DECLARE", "FETCH", "PRAGMA", "BEGIN", "WITH", "EXPLAIN"}
 _COMMIT = re.compile(r"\s*(?:COMMIT|END)(?:\s+(?:TRANSACTION|WORK))?[\s;]*", re.IGNORECASE)
@@ -47,7 +49,7 @@ def effect_of(sql: str) -> tuple[Effect, str]:
 
 
 def is_snapshot(isolation_level: object) -> bool:
-    """At this level, does a transaction miss what others have committed since it began?"""
+    """Return whether a transaction at this level misses what others have committed since it began."""
     return bool(_SNAPSHOT.search(repr(isolation_level)))
 
 

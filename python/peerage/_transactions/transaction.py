@@ -1,8 +1,8 @@
-"""One transaction: what it has written and invalidated. Also which transactions a caller has.
+"""Records what a transaction has written and invalidated, and finds the transactions of a caller.
 
 A transaction belongs to each context in which it has run a statement. Threads of an ASGI request get copies of its
-context, so a middleware gives them a `Request` in common. Without one, a session may have been used only in other
-threads or tasks than its invalidation. So an invalidation that finds no written transaction is a *stray*, and all
+context, so a middleware gives them a `RequestScope` in common. Without one, a session may have been used only in other
+threads or tasks than its invalidation. So an invalidation that finds no written transaction is *unclaimed*, and all
 sessions that are open at that time repeat it.
 """
 
@@ -16,7 +16,7 @@ import itertools
 import sys
 import threading
 import weakref
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple, Protocol
 
 from .. import greenlets
@@ -25,72 +25,78 @@ from .._ages.moments import Moments as Moments
 from .._ages.moments import add_node, moments
 from .._changes import Change
 from .._native import Error, Node
+from .._patches import install
 from ..terms import Terms
 from . import libraries
 from .drivers import Driver, Fate
-from .invalidations import EVERYTHING, Invalidation, repeat
+from .invalidations import EVERYTHING, PastInvalidation, repeat
 from .statements import READ, Effect, effect_of
 
 if TYPE_CHECKING:
-    from .results import Result
+    from .results import HeldResult
 
-RESULTS_MAX = 10_000            # of one transaction,
-RESULT_BYTES_MAX = 64 << 20     # and their bytes before the last one
-UNCLAIMED_MAX = 1000            # invalidations that wait for a transaction: strays, or those of one request
+RESULTS_MAX = 10_000            # the most results that one transaction keeps
+RESULT_BYTES_MAX = 64 << 20     # the most bytes of those results, not counting the last one
+UNCLAIMED_MAX = 1000            # the most invalidations that wait for a transaction, in the process or in one request
 
-numbers = itertools.count(1)        # they order the beginnings of transactions and runs, and invalidations
+numbers = itertools.count(1)        # orders the beginnings of transactions and runs, and the invalidations
 
-# The transactions that have invalidated something. While there is one, Python looks whose each call is.
+# The transactions that have invalidated something. While there is one, even a hit checks its caller's transactions.
 invalidating: set[Transaction] = set()
 
-strays: collections.deque[Invalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
+unclaimed: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
 
 _followed: set[str] = set()     # the libraries whose transactions some cache follows
 _mine: contextvars.ContextVar[tuple[Transaction, ...]] = contextvars.ContextVar("peerage.transactions", default=())
-_request: contextvars.ContextVar[Request | None] = contextvars.ContextVar("peerage.request", default=None)
+_request: contextvars.ContextVar[RequestScope | None] = contextvars.ContextVar("peerage.request", default=None)
 
 
-class Observer(Protocol):
+class QueryListener(Protocol):
+    """Hears what a run of a cached function reads."""
+
     def note_query(self, transaction: Transaction | None) -> None: ...
     def note_reads(self, reads: Reads, *, has_queried: bool, has_used_objects: bool) -> None: ...
 
 
-# The runs around this call.
-watchers: contextvars.ContextVar[tuple[Observer, ...]] = contextvars.ContextVar("peerage.watchers", default=())
+# The runs of cached functions within which the present code executes.
+watchers: contextvars.ContextVar[tuple[QueryListener, ...]] = contextvars.ContextVar("peerage.watchers", default=())
 
 
 class Savepoint(NamedTuple):
+    """Holds a transaction's counts and state at a savepoint."""
+
     writes: int
     invalidations: int
     is_aborted: bool
 
 
 class Transaction:
-    """An adapter reports its statements and errors, and calls `commit`, `roll_back` or `end`."""
+    """Tracks one database transaction. An adapter reports its statements and errors, and calls `commit`, `roll_back`
+    or `end`."""
 
-    library: ClassVar[str]
-    refreshes = 0       # that are running while it has written. They turn the cache off for what they call
+    library: str
+    refreshes = 0       # how many refreshes run in it after a write. They turn the cache off for what they call
     autocommitted = 0   # the number of its last write that took effect at once
-    last_statement = 0  # its number, once the transaction has written
-    last_of_all: ClassVar[int] = 0      # the greatest of those
+    last_statement = 0  # the number of its last statement, once it has written
+    last_of_all: ClassVar[int] = 0      # the greatest `last_statement` of all transactions
     _has_changed_rows = False
-    _fate = Fate.INTACT     # after the last error
+    _fate = Fate.INTACT     # what the last error has done to its writes
 
     def __init__(self, *, isolates: bool = True) -> None:
-        """`isolates`: others see its writes only after a commit."""
+        """Begin a transaction. If it `isolates`, others see its writes only after a commit."""
         self.number, self.isolates = next(numbers), isolates
         self.began = moments()
-        self.writes = 0         # that no rollback has undone
+        self.writes = 0         # how many writes no rollback has undone
         self.is_aborted = self.has_ended = self.has_committed = self.reads_snapshot = False
         # Before the last statement: `writes` and `is_aborted`. If that is a rollback, the invalidations that it drops.
-        self._before: tuple[int, bool, list[Invalidation] | None] = 0, False, None
+        self._before: tuple[int, bool, list[PastInvalidation] | None] = 0, False, None
         self._savepoints: dict[str, Savepoint] = {}
-        self.invalidations: list[Invalidation] = []
-        self._off: dict[bytes, int] = {}                # what they have turned off, with the index of the first
+        self.invalidations: list[PastInvalidation] = []
+        self._off: dict[bytes, int] = {}                # each name that they turn off, with the first one's index
         self.invalidated: dict[bytes, int] = {}         # by name, the number of the last one, also if it was undone
-        self.excused: Moments = {}      # up to then, only the transaction itself has invalidated anything
-        self.results: dict[bytes, Result] = {}
-        self._dependent: list[tuple[int, Result]] = []  # results that may have read so many writes
+        self.sole_invalidator_until: Moments = {}       # up to then, nobody else has invalidated anything
+        self.results: dict[bytes, HeldResult] = {}
+        self._dependent: list[tuple[int, HeldResult]] = []  # results that may have read so many writes
         self._result_bytes = 0
 
     def is_open(self) -> bool:
@@ -113,7 +119,7 @@ class Transaction:
         return self.writes > 0
 
     def has_changes(self) -> bool:
-        """Does it see something that others must not see yet?"""
+        """Return whether the transaction sees changes that others must not see yet."""
         return self.isolates and self.has_written()
 
     def is_lost(self) -> bool:
@@ -124,24 +130,24 @@ class Transaction:
         return self.is_aborted
 
     def snapshot(self) -> Moments | None:
-        """Since when its queries may miss the commits of others. None: they miss none."""
+        """Return since when its queries may miss the commits of others, or None if they miss none."""
         return self.began if self.reads_snapshot else None
 
     def memory(self) -> Moments | None:
-        """Since when it has rows that it gives out without a query. None: it has none."""
+        """Return since when it holds rows that it gives out without a query, or None if it holds none."""
         return None
 
     # -- statements ------------------------------------------------------------------------------
 
     def enter(self) -> None:
-        """Become one of the caller's transactions."""
+        """Add this transaction to those of the caller."""
         if self not in (mine := _mine.get()):
-            _mine.set((*[one for one in mine if not one.has_ended and one.is_open()], self))
+            _mine.set((*[other for other in mine if not other.has_ended and other.is_open()], self))
             if (request := _request.get()) is not None and request.is_open:
                 request.add(self)
 
     def note_statement(self, sql: str) -> None:
-        """Call it before the statement runs."""
+        """Record a statement and its effect. Call it before the statement runs."""
         if self not in _mine.get():
             self.enter()
         for watcher in watchers.get():
@@ -220,7 +226,7 @@ class Transaction:
 
     # -- invalidations -----------------------------------------------------------------------------
 
-    def note_invalidation(self, invalidation: Invalidation) -> None:
+    def note_invalidation(self, invalidation: PastInvalidation) -> None:
         deleted = [bytes(name) for change in invalidation.changes for name, _ in change.places]
         for name in [EVERYTHING] if invalidation.is_wide else deleted:
             self._off.setdefault(name, len(self.invalidations))
@@ -229,16 +235,23 @@ class Transaction:
         invalidating.add(self)
 
     @property
+    def bypasses_anything(self) -> bool:
+        """Whether the transaction may have turned the cache off for some calls."""
+        return bool(self.invalidations or self.refreshes)
+
+    @property
     def runs_everything(self) -> bool:
+        """Whether the transaction has turned the cache off for all calls."""
         return EVERYTHING in self._off or self.refreshes > 0
 
     def runs_itself(self, names: Iterable[bytes]) -> bool:
-        """Must a call with these names keep away from the results of others?"""
+        """Return whether a call with these names must run its function, and not use the results of others."""
         return self.runs_everything or (not self._off.keys().isdisjoint(names) and self.has_changes())
 
     # -- results -----------------------------------------------------------------------------------
 
-    def keep(self, result: Result, *, is_dependent: bool) -> None:
+    def keep(self, result: HeldResult, *, is_dependent: bool) -> None:
+        """Hold a result until the end. If it `is_dependent` on the writes so far, a rollback of these drops it."""
         if len(self.results) >= RESULTS_MAX or self._result_bytes > RESULT_BYTES_MAX:
             self._forget()
         self.results.update(dict.fromkeys(result.items, result))
@@ -259,17 +272,20 @@ class Transaction:
     def has_work_at_end(self) -> bool:
         return bool(self.invalidations or self.results)
 
-    def adopt_strays(self) -> None:
+    def adopt_unclaimed(self) -> None:
         """Take on the invalidations that no written transaction has claimed while this one was open. With AUTOCOMMIT,
         only those that came before one of its writes need to be repeated."""
-        if (self.writes or self.autocommitted) and strays and strays[-1].number > self.number:
-            self.invalidations += [stray for stray in strays.copy() if stray.number > self.number
-                                   and (self.writes or stray.number < self.autocommitted)]
+        if (self.writes or self.autocommitted) and unclaimed and unclaimed[-1].number > self.number:
+            since_begin = [invalidation for invalidation in unclaimed.copy() if invalidation.number > self.number]
+            self.invalidations += [invalidation for invalidation in since_begin
+                                   if self.writes or invalidation.number < self.autocommitted]
         if self.autocommitted and (request := _request.get()) is not None:
             self.invalidations += [early for early in request.early.copy() if early.number < self.autocommitted]
 
     def commit(self, *, is_certain: bool = True) -> None:
-        """Call it after the COMMIT. Blocks. Not `is_certain`: that has raised, and may have taken effect or not."""
+        """End the transaction after its COMMIT, and block while it repeats its invalidations and shares its results.
+
+        `is_certain` is False if the COMMIT has raised, so that it may or may not have taken effect."""
         self.has_committed = is_certain and not self.is_aborted       # PostgreSQL takes it for a ROLLBACK then
         invalidations = self.invalidations if self.writes or self.autocommitted or EVERYTHING in self._off else []
         results = list(dict.fromkeys(self.results.values())) if self.has_committed else []
@@ -278,7 +294,7 @@ class Transaction:
             with own.repeating((each.node, each.changes) for each in invalidations):
                 greenlets.run_blocking(self._publish, invalidations, results)
 
-    def _publish(self, invalidations: list[Invalidation], results: list[Result]) -> None:
+    def _publish(self, invalidations: list[PastInvalidation], results: list[HeldResult]) -> None:
         """Repeat the invalidations, and share the results. No failure here may reach the caller of the commit."""
         repeat(invalidations)
         with contextlib.suppress(Error):
@@ -305,7 +321,7 @@ Reads = dict[Transaction, Moments | None]       # the transactions that a run ha
 
 
 def follow(node: Node, terms: Terms, of_libraries: frozenset[str]) -> set[Transaction]:
-    """From now on, a cache follows the transactions of these. Returns the `detours` for its hits."""
+    """Make a cache follow the transactions of these libraries. Return the set that its hits check as `detours`."""
     terms.transactions = of_libraries
     add_node(node)
     _followed.update(of_libraries)
@@ -318,7 +334,7 @@ def is_followed() -> bool:
 
 
 def note_query(transaction: Transaction | None) -> None:
-    """Tell the runs around this call. None: the query is part of no transaction."""
+    """Report a query to the runs around this call. `transaction` is None if the query is part of none."""
     for watcher in watchers.get():
         watcher.note_query(transaction)
 
@@ -328,35 +344,43 @@ def note_query(transaction: Transaction | None) -> None:
 
 @contextlib.contextmanager
 def repeated(node: Node, terms: Terms, changes: list[Change], *, is_wide: bool = True) -> Iterator[None]:
-    """Around an invalidation, which the caller's transactions carry out again at their commit."""
-    invalidation, mine = Invalidation(node, changes, is_wide, next(numbers)), []
+    """Make the caller's transactions repeat the block's invalidation at their commit."""
+    invalidation, mine = PastInvalidation(node, changes, is_wide, next(numbers)), []
     if any(change.places for change in changes):
         libraries.watch()
         mine = all_open(terms.transactions)
-        for one in mine:
-            one.note_invalidation(invalidation)
-        if libraries.SQLALCHEMY in terms.transactions and not any(one.has_written() for one in mine):
+        for transaction in mine:
+            transaction.note_invalidation(invalidation)
+        if libraries.SQLALCHEMY in terms.transactions and not any(transaction.has_written() for transaction in mine):
             request = _request.get()
             if request is not None and request.is_open:
                 request.early.append(invalidation)
             else:
-                strays.append(invalidation)
-    with excused(node, mine, []):
+                unclaimed.append(invalidation)
+    with own_deletes(node, mine, []):
         yield
 
 
 @contextlib.contextmanager
-def excused(node: Node, transactions: list[Transaction], names: list[bytes]) -> Iterator[None]:
-    """Around their own deletes, which don't make their snapshots too old. That is certain only while nobody else has
-    invalidated anything."""
+def own_deletes(node: Node, transactions: list[Transaction], names: list[bytes]) -> Iterator[None]:
+    """Count the block's deletes as those of these transactions, so that they don't make their snapshots too old.
+
+    That is certain only while nobody else has invalidated anything."""
     reference = weakref.ref(node)
-    quiet = [one for one in transactions
-             if not node.invalidated_since(b"", b"", b"", (one.began | one.excused).get(reference, 0), 0)]
+
+    def is_sole_invalidator(transaction: Transaction) -> bool:
+        since = (transaction.began | transaction.sole_invalidator_until).get(reference, 0)
+        return not node.invalidated_since(b"", b"", b"", since, 0)
+
+    sole = list(filter(is_sole_invalidator, transactions))
     yield
-    for one in transactions:
-        one.invalidated.update(dict.fromkeys(names, next(numbers)))
-    for one in quiet:
-        one.excused[reference] = node.moment()
+    for transaction in transactions:
+        transaction.invalidated.update(dict.fromkeys(names, next(numbers)))
+    for transaction in sole:
+        transaction.sole_invalidator_until[reference] = node.moment()
+
+
+excused = own_deletes
 
 
 # -- the caller's transactions -------------------------------------------------------------------------
@@ -374,15 +398,15 @@ def all_open(of_libraries: frozenset[str]) -> list[Transaction]:
     found = _mine.get()
     if (request := _request.get()) is not None and request.is_open:
         found = tuple(dict.fromkeys((*found, *request.transactions)))
-    return [one for one in found if one.library in of_libraries and one.is_open()]
+    return [transaction for transaction in found if transaction.library in of_libraries and transaction.is_open()]
 
 
 def invalidators(terms: Terms) -> list[Transaction]:
-    """Those of the caller's transactions that have invalidated something. Quick while this process has none."""
+    """Return the caller's transactions that have invalidated something. This is quick while the process has none."""
     if not (invalidating and terms.transactions):
         return []
-    invalidating.difference_update([one for one in list(invalidating) if not one.is_open()])
-    return [one for one in current(terms.transactions) if one.invalidations or one.refreshes]
+    invalidating.difference_update([transaction for transaction in list(invalidating) if not transaction.is_open()])
+    return [transaction for transaction in current(terms.transactions) if transaction.bypasses_anything]
 
 
 def renew(terms: Terms, key: bytes) -> None:
@@ -394,39 +418,44 @@ def renew(terms: Terms, key: bytes) -> None:
 
 @functools.cache
 def keep_from_new_threads() -> None:
-    """Without the GIL, a thread begins with a copy of its starter's context. But it has a connection of its own, and in
-    a pool it serves others. So it begins outside of transactions, as with the GIL. Python has no hook for that."""
-    if not getattr(sys.flags, "thread_inherit_context", False):
-        return
-    start = threading.Thread.start
+    """Wrap `Thread.start`, so that a new thread begins outside of its starter's transactions.
 
+    Without the GIL, a thread begins with a copy of its starter's context. But it has a connection of its own, and in a
+    pool it serves others. Python has no hook for the start of a thread."""
+    if getattr(sys.flags, "thread_inherit_context", False):
+        with install("python.threads", fall_back=lambda: libraries.turn_cache_off(*libraries.ALL)) as patch:
+            patch.wrap(threading.Thread, "start", _outside_of_transactions)
+
+
+def _outside_of_transactions(start: Callable[..., None]) -> Callable[..., None]:
     @functools.wraps(start)
-    def start_outside(thread: threading.Thread) -> None:
+    def start_outside(*args: Any, **kwargs: Any) -> None:
         context = contextvars.copy_context()
         context.run(_mine.set, ())
         context.run(_request.set, None)
         context.run(watchers.set, ())
-        context.run(start, thread)
+        context.run(start, *args, **kwargs)
 
-    threading.Thread.start = start_outside  # type: ignore[method-assign,assignment]
+    return start_outside
 
 
-class Request:
-    """What the threads and tasks of one request have in common."""
+class RequestScope:
+    """Holds the transactions and invalidations that the threads and tasks of one request have in common."""
 
     def __init__(self) -> None:
         self.is_open = True     # a task that outlives the request is on its own
         self.transactions: list[Transaction] = []
         # Invalidations outside a transaction. A session has none before its first use, but its write may follow.
-        self.early: collections.deque[Invalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
+        self.early: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
 
     def add(self, transaction: Transaction) -> None:
-        for ended in [one for one in self.transactions if not one.is_open()]:
+        for ended in [earlier for earlier in self.transactions if not earlier.is_open()]:
             with contextlib.suppress(ValueError):       # another thread was faster
                 self.transactions.remove(ended)
         self.transactions.append(transaction)
 
     def hand_over(self, writer: Transaction) -> None:
+        """Give the request's early invalidations to a transaction that has begun to write."""
         with contextlib.suppress(IndexError):
             while self.is_open:
                 writer.note_invalidation(self.early.popleft())
@@ -434,7 +463,8 @@ class Request:
 
 @contextlib.contextmanager
 def request() -> Iterator[None]:
-    made = Request()
+    """Run the block as one request, which begins without transactions."""
+    made = RequestScope()
     tokens = _request.set(made), _mine.set(())
     try:
         yield

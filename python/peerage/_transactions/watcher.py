@@ -12,21 +12,23 @@ from ..terms import Item
 from . import libraries
 from .invalidations import names_of
 from .isolation import ERROR, Calls, Isolation, Share
-from .results import Result
+from .results import HeldResult
 from .transaction import Moments, Reads, Transaction, all_open, invalidating, numbers, watchers
 
 
 class Watcher(Isolation):
+    """Implements `Isolation` for a cache that follows transactions or has `stale`."""
+
     def __init__(self, node: Node, calls: Calls) -> None:
         self._node, self._calls, self._terms = node, calls, calls.terms
-        self._is_blind, self._number = libraries.watch(), next(numbers)
+        self._is_first_watch, self._number = libraries.watch(), next(numbers)
         self._all = all_open(libraries.ALL)
         self._mine = [each for each in self._all if each.library in calls.terms.transactions and each.is_in_reach()]
         self._writers = {each for each in self._all if each.has_written()} if calls.terms.stale_ms else set()
         self._has_queried = self._has_used_objects = False
-        self._sessions: dict[str, frozenset[object]] = {}       # that the call was given, by library
+        self._sessions: dict[str, frozenset[object]] = {}       # the sessions that the call was given, by library
         self._read: Reads = {}
-        self._holders: set[Transaction] = set()     # for whose sake the run has no load
+        self._holders: set[Transaction] = set()     # the transactions for whose sake the run has no load
 
     # -- before the run ------------------------------------------------------------------------------
 
@@ -42,7 +44,7 @@ class Watcher(Isolation):
                     break
         return found
 
-    def _may_use(self, result: Result) -> bool:
+    def _may_use(self, result: HeldResult) -> bool:
         if result.node is not self._node or (result.has_queried and self._runs_everything()):
             return False
         return result.sessions == self._given_sessions(result.read)
@@ -58,7 +60,7 @@ class Watcher(Isolation):
         return any(each.runs_everything for each in self._mine)
 
     def bypassed(self, keys: Iterable[Hashable]) -> Collection[Hashable]:
-        invalidators = [each for each in self._mine if each.invalidations or each.refreshes]
+        invalidators = [each for each in self._mine if each.bypasses_anything]
         if not invalidators:
             return ()
         if self._runs_everything():
@@ -98,7 +100,7 @@ class Watcher(Isolation):
         self._has_queried = True
         if transaction is None or transaction in self._read:
             return
-        if self._is_blind:      # it may have begun and written before its library was watched
+        if self._is_first_watch:      # the transaction may have written before its library was watched
             transaction.number, transaction.writes = 0, max(transaction.writes, 1)
         is_older = transaction.number < self._number
         if is_older and self._terms.stale_ms and transaction.has_written():
@@ -124,9 +126,13 @@ class Watcher(Isolation):
     def may_hide_error(self, keys: Collection[Hashable]) -> bool:
         """Return False if a write of the caller can no longer commit, or if the caller has to see its own rows."""
         self._note_unseen_queries()
-        has_lost_write = any(each.is_lost() and (each in self._writers or each.has_written()) and self._is_callers(each)
-                             for each in {*self._all, *self._read})
+        has_lost_write = any(map(self._has_lost_write, {*self._all, *self._read}))
         return not (has_lost_write or (self._has_queried and self.bypassed(keys)))
+
+    def _has_lost_write(self, transaction: Transaction) -> bool:
+        if not transaction.is_lost():
+            return False
+        return (transaction in self._writers or transaction.has_written()) and self._is_callers(transaction)
 
     def _is_callers(self, transaction: Transaction) -> bool:
         """Return False for a transaction that began and ended within the run, which is the function's own business."""
@@ -160,7 +166,7 @@ class Watcher(Isolation):
     def _remember(self, place: Place, items: list[Item], share: Share | None, holders: set[Transaction]) -> None:
         by_key = {bytes(item.key or place[0]): item for item in items}
         read = dict(self._read)
-        result = Result(self._node, self._terms, place, by_key, share, holders, read, self._has_queried,
+        result = HeldResult(self._node, self._terms, place, by_key, share, holders, read, self._has_queried,
                         self._has_used_objects, self._given_sessions(read), self._number, self._moment,
                         self._calls.is_refresh)
         for holder in holders:
@@ -169,8 +175,9 @@ class Watcher(Isolation):
                 holder.keep(result, is_dependent=holder in self._read)
 
     def _is_outdated(self, reader: Transaction, since: Moments | None, place: Place, tags: bytes, load_id: int) -> bool:
+        """Return whether somebody else has invalidated the call since the reader's rows were loaded."""
         if since is None:
             return False
         if since is reader.began and not reader.invalidated.keys().isdisjoint(names_of(self._terms, place, tags)):
-            since = since | reader.excused
+            since = since | reader.sole_invalidator_until
         return self._node.invalidated_since(*place, tags, since.get(weakref.ref(self._node), 0), load_id)

@@ -1,4 +1,4 @@
-"""What the hooks of servers have in common."""
+"""Holds the code that the hooks of all servers share."""
 
 from __future__ import annotations
 
@@ -11,7 +11,9 @@ from ..settings import FLAGS
 
 
 def expect_caches() -> None:
-    """Call it when the application has loaded. If that opens its caches only at a request, the worker must join all the
-    same: until it does, a command finds nobody to keep what it stores."""
+    """Create the process's node if the application will need one. Call it when the application has loaded.
+
+    An application may open its caches only at a request, but the worker must join all the same: until it does, a
+    command finds nobody to keep what it stores."""
     if FLAGS.get(os.environ.get("ENABLE_PEERS", "").strip().lower()) and (_django_caches.backends() or not has_nodes()):
         get_peers()

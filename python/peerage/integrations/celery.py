@@ -16,6 +16,7 @@ from celery import signals  # type: ignore[import-untyped]
 
 import peerage._release  # noqa: F401
 
+from .._patches import install
 from ..node import close_all, start_all
 from ._hooks import expect_caches
 
@@ -23,10 +24,11 @@ from ._hooks import expect_caches
 def connect() -> None:
     """Start this process's nodes with each worker process, and close them when it shuts down."""
     # Celery keeps receivers weakly: a function of this module stays.
-    signals.worker_process_init.connect(_start)
-    signals.worker_ready.connect(_start_without_processes)
-    signals.worker_process_shutdown.connect(_close)
-    signals.worker_shutdown.connect(_close)
+    with install("celery.workers") as patch:
+        patch.connect(signals.worker_process_init, _start)
+        patch.connect(signals.worker_ready, _start_without_processes)
+        patch.connect(signals.worker_process_shutdown, _close)
+        patch.connect(signals.worker_shutdown, _close)
 
 
 def _start(**said: Any) -> None:

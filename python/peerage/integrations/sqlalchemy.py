@@ -34,5 +34,6 @@ class Transactions:
             await self.app(scope, receive, send)
             return
         # A WebSocket may be open for hours, so what its handler is given is not as old as the connection.
-        with transaction.request(), requests.Request() if scope["type"] == "http" else contextlib.nullcontext():
+        age = requests.RequestAge() if scope["type"] == "http" else contextlib.nullcontext()
+        with transaction.request(), age:
             await self.app(scope, receive, send)

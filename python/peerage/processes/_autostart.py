@@ -17,8 +17,9 @@ from types import FrameType
 from typing import Any, Protocol
 
 from .. import _native, greenlets
-from . import _exits, _uwsgi
+from . import _exits
 from ._recognition import is_pool_child, is_tool, recognise
+from ._servers import SERVERS, embedding_server
 from ._serving import serving
 from ._stacks import local, place_of, search
 
@@ -26,10 +27,13 @@ log = logging.getLogger("peerage")
 
 LOOK_S, LOOK_MAX_S = 0.5, 5.0
 WARN_S = 10.0       # a script has this time to start its server or its node
-WEB_MODULES = "werkzeug", "starlette", "django", "aiohttp.web", "uvicorn", "hypercorn", "waitress", "granian"
+# A script that has imported one of these modules may start a server later.
+WEB_MODULES = "starlette", *(server.script_module for server in SERVERS if server.script_module)
 
 
 class Startable(Protocol):
+    """The part of a node that `Autostart` uses."""
+
     warn_of_due_runs: Callable[[], None]
 
     @property
@@ -41,30 +45,36 @@ class Startable(Protocol):
 
 
 class Autostart:
-    """Call `cancel` before the process closes its nodes: a later start would claim snapshots and die with them."""
+    """Waits in a thread until this process serves, and then starts its nodes.
+
+    Call `cancel` before the process closes its nodes: a later start would claim snapshots and die with them."""
 
     def __init__(
         self, nodes: Callable[[], list[Startable]], close: Callable[[], None], aclose: Callable[[], Awaitable[None]]
     ) -> None:
         self._nodes, self._close, self._aclose = nodes, close, aclose
-        self._pid = 0                   # of the process that has planned it
+        self._pid = 0                   # the process that has planned the start
         self._watcher: object = None    # a thread ends when this is no longer its token
         self._is_joining = False
         self._lock = threading.Lock()
         os.register_at_fork(after_in_child=self._inherit)
 
     def plan(self, has_jobs: bool) -> None:
-        """A node has got a reason to run. A master passes the plan on to the workers that it forks."""
-        uwsgi = _uwsgi.module()
-        if (self._watcher and not self._is_joining) or (uwsgi and (_uwsgi.is_master() or not uwsgi.has_threads)):
+        """Plan the start, because a node has got a reason to run. A master passes the plan on to its workers."""
+        if has_jobs:
+            _exits.expect_jobs()
+        if self._watcher and not self._is_joining:
             return
-        self._pid, kind = os.getpid(), recognise().kind
+        process, server = recognise(), embedding_server()
+        if server and not server.allows_autostart(process):
+            return
+        self._pid = os.getpid()
         may_serve = has_jobs or any(name in sys.modules for name in WEB_MODULES)
-        if kind == "worker" or (kind == "other" and may_serve and not uwsgi and not is_tool()):
+        if process.kind == "worker" or (process.kind == "other" and may_serve and not is_tool()):
             self._begin()
 
     def cancel(self) -> None:
-        """Waits for a start that has begun."""
+        """Drop the planned start, or wait for it if it has begun."""
         self._watcher = None
         if self._is_joining:
             with self._lock:
@@ -72,12 +82,12 @@ class Autostart:
 
     def _inherit(self) -> None:
         self._watcher, self._is_joining = None, False
-        if self._pid == os.getppid() and recognise().kind == "master":      # its stack still says so
+        if self._pid == os.getppid() and recognise().kind == "master":      # the child still has the master's stack
             self._begin()
 
     def _begin(self) -> None:
         if not self._is_joining:
-            self._lock = threading.Lock()       # gevent's, once it has patched the process
+            self._lock = threading.Lock()       # a new lock is gevent's, if that has patched the process
         token = self._watcher = object()
         atexit.unregister(self.cancel)
         atexit.register(self.cancel)
@@ -96,7 +106,7 @@ class Autostart:
                 self._watcher = None
 
     def _look(self, token: object, waited_s: float) -> bool:
-        """Is there nothing more to wait for?"""
+        """Start the nodes if the worker serves. Return whether there is nothing more to wait for."""
         kind = recognise().kind
         if kind == "worker":
             _exits.close_with_server(self._close, self._aclose)
@@ -130,10 +140,11 @@ def _start(node: Startable, loop: AbstractEventLoop | None) -> None:
     except _native.Error as error:
         log.error("the peer layer can't start: %s", error)
     if loop is not None:
-        with contextlib.suppress(RuntimeError):     # it has been closed
+        with contextlib.suppress(RuntimeError):     # the loop has been closed
             loop.call_soon_threadsafe(node.offer_loop, loop)
 
 
 def _main_hub(stack: list[FrameType]) -> Any:
+    """Return gevent's main hub, if this is its stack."""
     is_main = stack and place_of(stack[-1]) == ("gevent.hub", "run") and local(stack[-1], "self", "main_hub")
     return local(stack[-1], "self") if is_main else None

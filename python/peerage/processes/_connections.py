@@ -1,4 +1,4 @@
-"""Django's database connections in work that is no request: scheduled runs, loads at the owner, and callbacks.
+"""Looks after Django's database connections in work that is no request: scheduled runs, loads at the owner, and callbacks.
 
 Django keeps a connection for each thread, and replaces a broken one only between requests. Nothing here imports Django
 unless the application has.
@@ -20,14 +20,16 @@ from weakref import WeakKeyDictionary
 
 log = logging.getLogger("peerage")
 
-CHECK_S = 0.01      # no database restarts faster, and a burst of messages shares a check
-_checked_at: WeakKeyDictionary[object, float] = WeakKeyDictionary()     # by thread, or what stands for it in asgiref
+CHECK_S = 0.01      # the least time between checks: no database restarts faster, and a burst of messages shares one
+_checked_at: WeakKeyDictionary[object, float] = WeakKeyDictionary()     # by thread, or by asgiref's context
 _checks: set[asyncio.Task[None]] = set()
 
 
 @contextlib.contextmanager
 def job_connections(keeps: bool) -> Iterator[None]:
-    """For a thread of peerage. `keeps`: a connection stays open afterwards, as far as CONN_MAX_AGE allows."""
+    """Close this thread's connections before and after a job on a thread of peerage.
+
+    With `keeps`, a working connection stays open, as far as CONN_MAX_AGE allows."""
     _close(keeps)
     try:
         yield
@@ -37,13 +39,13 @@ def job_connections(keeps: bool) -> Iterator[None]:
 
 @contextlib.asynccontextmanager
 async def async_job_connections() -> AsyncIterator[None]:
-    """The task's queries get a thread and connections of their own, as those of an ASGI request do."""
+    """Give the task's queries a thread and connections of their own, as those of an ASGI request have."""
     if not _has_databases():
         yield
         return
     from asgiref.sync import AsyncToSync, ThreadSensitiveContext, sync_to_async
 
-    if asyncio.get_running_loop() in AsyncToSync.loop_thread_executors:     # they run in a request's or a test's thread
+    if asyncio.get_running_loop() in AsyncToSync.loop_thread_executors:     # a request's or a test's thread runs them
         yield
         return
     async with ThreadSensitiveContext():  # type: ignore[no-untyped-call, unused-ignore]
@@ -60,14 +62,16 @@ def check_connections() -> None:
 
 
 async def acheck_connections() -> None:
-    """The same for the thread that runs this task's queries."""
+    """Close the broken connections of the thread that runs this task's queries."""
     if start_check():
         await asyncio.sleep(0)
 
 
 def start_check() -> bool:
-    """Start a task for `acheck_connections`, if that is due. Nobody waits for it, because the thread may be busy. The
-    queries of later tasks queue up behind it. True: a check is under way, so let the loop turn before a query."""
+    """Start a task that closes broken connections, if a check is due. Return whether a check is under way.
+
+    Nobody waits for the task, because its thread may be busy. The queries of later tasks queue up behind it, so the
+    caller must let the loop turn before its next query."""
     bridge = getattr(sys.modules.get("asgiref.sync"), "SyncToAsync", None) if "django.db" in sys.modules else None
     if bridge is None or not _is_due(bridge.thread_sensitive_context.get(None) or bridge):
         return bool(_checks)
@@ -83,7 +87,7 @@ def start_check() -> bool:
 
 
 def doubt_connections() -> None:
-    """A callback has failed, so the next checks are due."""
+    """Make the next check of each thread's connections due at once, because a callback has failed."""
     _checked_at.clear()
 
 

@@ -1,4 +1,4 @@
-"""What the engine knows of the entries in its care (native/shell/runtime/stats.h)."""
+"""Reads the engine's status of the entries that this node is responsible for."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from .. import _native
 
 
 class Custody(NamedTuple):
+    """Mirrors the engine's record of that status. native/shell/runtime/stats.h defines each field."""
+
     heir_epoch: int
     writes: int
     pushes_taken: int

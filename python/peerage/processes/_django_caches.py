@@ -1,4 +1,4 @@
-"""The entries of Django's CACHES that peerage serves. Nothing here imports Django unless the application has."""
+"""Finds the entries of Django's CACHES that peerage serves. It does not import Django unless the application has."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 
 
 def backends() -> dict[str, Any]:
-    """By alias. Django itself opens a backend only at its first use."""
+    """Open peerage's backends, and return them by alias. Django itself opens a backend only at its first use."""
     settings = getattr(sys.modules.get("django.conf"), "settings", None)
     if settings is None or not settings.configured:
         return {}

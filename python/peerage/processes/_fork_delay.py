@@ -14,14 +14,15 @@ from typing import Any
 
 from ..greenlets import real_lock
 
-DELAY_S = 1.0       # a step that takes longer waits for the network, and has none of these locks
+DELAY_S = 1.0       # the longest wait. A step that takes longer waits for the network, and has none of these locks
 
-_gate = real_lock()     # a thread that forks has it, so that no step begins
+_gate = real_lock()     # held by a thread that forks, so that no step begins
 _steps: dict[Any, float] = {}       # the lock that each step holds, and until when a fork waits for it
 
 
 @contextlib.contextmanager
 def delaying_forks() -> Iterator[None]:
+    """Make a fork in another thread wait for the end of the block, for at most DELAY_S."""
     running = real_lock()
     with running:
         is_open = _gate.acquire(timeout=2 * DELAY_S)        # another hook of the fork may wait for this step

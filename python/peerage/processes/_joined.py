@@ -13,7 +13,7 @@ from ._snapshot_files import _identity
 
 
 def _folder() -> Path:
-    """Raises OSError, also if another user has made its parent first."""
+    """Return the folder of the notes, which is made if need be. Raise OSError if another user owns its parent."""
     parent = Path(f"/tmp/peerage-{os.geteuid()}")
     parent.mkdir(0o700, exist_ok=True)
     found = parent.lstat()
@@ -25,7 +25,7 @@ def _folder() -> Path:
 
 @functools.cache
 def note(master_pid: int) -> None:
-    """Also removes the notes of masters that have ended."""
+    """Note that this master's server has been ready, and remove the notes of masters that have ended."""
     with contextlib.suppress(OSError):
         folder = _folder()
         if master := _identity(master_pid):

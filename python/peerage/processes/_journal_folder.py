@@ -1,4 +1,4 @@
-"""Where a fleet's journal lies on this host. The engine keeps the files in it (native/core/journal).
+"""Finds and prepares the folder of a fleet's journal on this host. native/core/journal keeps the files in it.
 
     TAG.journals/                   the folder, beside the snapshots
     FLEET.MASTER.TAG.journal        a sentinel: the folder's files count only while it has one
@@ -18,17 +18,17 @@ from .. import _native
 from ..keys import Names
 from ._snapshot_files import SnapshotFiles, digest, places_of
 
-CODES = Names("peerage once", copies=False).prefix + b"=left "      # as leases/once_stores.py names them
+CODES = Names("peerage once", copies=False).prefix + b"=left "      # the prefix of one-time codes' keys
 
 
 def has_stored_entries(settings: Mapping[str, Any]) -> bool:
-    """Is there a journal, or a snapshot?"""
+    """Return whether this host has a journal or a snapshot of the fleet."""
     found = places_of(settings, 0)
     return any(files.pending() for files in found) or JournalFolder(found[0], settings).has_files
 
 
 def why_unwritable(folder: str) -> str | None:
-    """Tries it with a file that has no name, where the folder is or would be made."""
+    """Return why a folder can't be written, or None. The test writes a nameless file where it is or would be made."""
     nearest = next(path for path in (Path(folder).absolute(), *Path(folder).absolute().parents) if os.path.exists(path))
     try:
         with tempfile.TemporaryFile(dir=nearest, buffering=0) as file:
@@ -39,7 +39,7 @@ def why_unwritable(folder: str) -> str | None:
 
 
 class JournalFolder:
-    """Its methods raise OSError."""
+    """Manages the journal's folder and its sentinels. The methods raise OSError."""
 
     def __init__(self, files: SnapshotFiles, settings: Mapping[str, Any]) -> None:
         self._files, self._is_wanted = files, settings.get("journal", True)
@@ -47,7 +47,10 @@ class JournalFolder:
         self.path = files.folder / f"{self._tag}.journals"
 
     def _find_tag(self, settings: Mapping[str, Any]) -> str:
-        """Fleets that share /tmp differ by their secret, their port or their network. The secret may be rotated."""
+        """Return the tag that names this fleet's journal in /tmp.
+
+        Fleets that share /tmp differ by their secret, their port or their network. The secret may be rotated, so an
+        existing tag of this port and network stays."""
         network = os.stat("/proc/self/ns/net").st_ino if os.path.exists("/proc/self/ns/net") else 0
         place = digest(f"{settings.get('port', 0)} {network}")[:8]
         tags = (path.name.split(".")[2] for path in self._files.sentinels())
@@ -61,8 +64,10 @@ class JournalFolder:
         return self._files.folder / f"{self._files.fleet}.{master}.{self._tag}.journal"
 
     def prepare(self, master: str, stands_in: bool) -> bool:
-        """Is there a folder now? Only a process that knows a master makes one. A guest that stands in for stopped
-        workers needs one also with PEER_JOURNAL=false, since it may end without a snapshot."""
+        """Make the folder if this process should, and return whether the journal can be opened.
+
+        Only a process that knows a master makes the folder. A guest that stands in for stopped workers needs it also
+        with PEER_JOURNAL=false, since it may end without a snapshot."""
         if not self._is_wanted and not stands_in:
             return self.has_files
         if not master:

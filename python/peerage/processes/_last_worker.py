@@ -5,8 +5,8 @@ from __future__ import annotations
 import logging
 
 from .. import _native
-from . import _gunicorn
 from ._custody import Custody
+from ._servers import SERVERS
 from ._snapshot_files import SnapshotFiles
 
 log = logging.getLogger("peerage")
@@ -15,12 +15,15 @@ LOST = "No worker stays, and PEER_STATE_DIR is unset: this worker's set values (
 
 
 def warn_if_last(native: _native.Node, files: SnapshotFiles) -> None:
-    """Call it after the handoff. `files` count only while their master lives. Without a master, guests take over."""
+    """Warn if no member stays to keep this worker's set values. Call it after the handoff.
+
+    `files` count only while their master lives. Without a master, guests take over."""
     sets = Custody.of(native).sets
-    has_heir = any(not (m.self or m.draining or m.observer or (m.guest and files.master)) for m in native.members())
-    if not sets or has_heir:
+    staying = [member for member in native.members() if not (member.self or member.draining or member.observer)]
+    has_successor = any(not (member.guest and files.master) for member in staying)
+    if not sets or has_successor:
         return
     if not files.master:
         log.warning(LOST, sets, "")
-    elif not _gunicorn.goes_on() and files.next_master() == files.master:
+    elif not any(server.master_stays() for server in SERVERS) and files.next_master() == files.master:
         log.warning(LOST, sets, ", unless the server only reloads")

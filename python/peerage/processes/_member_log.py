@@ -20,18 +20,18 @@ LISTED_MAX = 32
 
 
 class MemberLog:
-    """For one life of a native node."""
+    """Logs the members that a native node sees, from its start to its close."""
 
     def __init__(self, native: _native.Node) -> None:
         self._native = native
         self._others: list[str] = []                # the other workers
-        self._settled: list[str] | None = None      # the same, when they last stopped changing
+        self._settled: list[str] | None = None      # the other workers, when they last stopped changing
         self._settles_at = math.inf
         self._is_worker = False
         self._has_warned = False
 
     def hear(self, level: int, line: str) -> None:
-        """A line of the engine."""
+        """Log a line of the engine. Its line that a member has left is only for debugging."""
         log.log(logging.DEBUG if level == logging.INFO and line.endswith(" left") else level, "%s", line)
 
     def note_change(self) -> None:
@@ -40,16 +40,19 @@ class MemberLog:
             self._others, self._settles_at = others, time.monotonic() + SETTLE_S
 
     def _look(self) -> list[str]:
+        """Return the addresses of the other workers, and note whether this node is a worker."""
         workers = [member for member in self._native.members() if not (member.guest or member.observer)]
         self._is_worker = any(member.self for member in workers)
         return [member.address for member in workers if not member.self]
 
     def tick(self) -> None:
+        """List the other workers if they have stopped changing, and this is the host's first one."""
         if time.monotonic() < self._settles_at:
             return
         self._settles_at, own = math.inf, self._native.address()
         host = own.rpartition(":")[0] + ":"
-        if self._others != self._settled and not any(other < own for other in self._others if other.startswith(host)):
+        is_first_of_host = not any(other < own for other in self._others if other.startswith(host))
+        if self._others != self._settled and is_first_of_host:
             self._list()
             if self._is_worker and self._others and not self._has_warned:
                 with contextlib.suppress(RuntimeError):     # no thread now
@@ -68,7 +71,7 @@ class MemberLog:
             log.info("Peers: %s%s", ", ".join(self._others[:LISTED_MAX]) or "none", more)
 
     def close(self) -> None:
-        """Call it before the node leaves."""
+        """Log that this worker leaves. Call it before the node does."""
         self._others, self._settles_at = self._look(), math.inf
         if self._others and self._is_worker:
             if self._settled is None:

@@ -1,4 +1,4 @@
-"""Warns of a process that has a cache of its own, but seems to be meant for a fleet. Only if ENABLE_PEERS is unset."""
+"""Warns if ENABLE_PEERS is unset in a process that seems to be meant for a fleet."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ UNSHARED_WRITE = (
 
 
 class PrivateCache:
-    """Make it at the node's start, when the stacks show what kind of process this is.
+    """Watches for writes that no worker will see. Make it at the node's start, when the stacks show what this
+    process is.
 
     A command of Django or Flask is warned of any write. Another program may want a cache of its own, but not if it
     deletes before it has stored anything."""
@@ -27,7 +28,9 @@ class PrivateCache:
             warn_once(UNUSED_SECRET)
 
     def check(self, has_deleted: bool = False) -> None:
-        """It reads the statistics, so that a write costs nothing more. `has_deleted`: by a pattern, which they omit."""
+        """Warn if this process has written in vain. It reads the statistics, so that a write costs nothing more.
+
+        `has_deleted` reports a delete by a pattern, which the statistics omit."""
         if not self._is_watched:
             return
         stats = self._native.stats()

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 import os
 
-from ._recognition import OTHER, Process, recognise
+from ._recognition import OTHER, ServerProcess, recognise
 
 
 class Role:
-    """The role of one node. It stays with the node across forks, and so knows what the parent was."""
+    """Holds the role of one node. It stays with the node across forks, and so knows what the parent was."""
 
     def __init__(self) -> None:
-        self.process: Process = OTHER
+        self.process: ServerProcess = OTHER
         self.is_guest = True
         self._requested_pid = 0
         self._worker_pid = 0
 
     def request_worker(self) -> None:
-        """`start()` or a server's hook was called in this process."""
+        """Ask for the role of a worker, because `start()` or a server's hook was called in this process."""
         self._requested_pid = os.getpid()
 
     def decide(self, setting: str | None) -> None:
-        """`setting` is PEER_ROLE."""
+        """Decide between worker and guest, from what this process is and from PEER_ROLE, which is `setting`."""
         self.process = recognise()
         self.is_guest = not self._is_worker(setting)
         if not self.is_guest:
@@ -29,11 +29,11 @@ class Role:
 
     @property
     def is_served(self) -> bool:
-        """Is it a worker that a server shuts down?"""
+        """Whether this is a worker that a server shuts down."""
         return not self.is_guest and (self.process.kind == "worker" or bool(self.process.master_pid))
 
     def has_changed(self) -> bool:
-        """Has a script started its server since `decide`?"""
+        """Return whether a script has started its server since `decide`."""
         return self.process.kind != "worker" and recognise().kind not in ("other", self.process.kind)
 
     def _is_worker(self, setting: str | None) -> bool:

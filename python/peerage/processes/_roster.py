@@ -1,5 +1,5 @@
-"""The folder in which the processes of one PEER_STATE_DIR find each other. The engine keeps a card there for each
-living node (native/shell/roster/cards.h)."""
+"""Manages the folder in which the processes of one PEER_STATE_DIR find each other. The engine keeps a file there, a
+*card*, for each living node (native/shell/roster/cards.h)."""
 
 from __future__ import annotations
 
@@ -13,16 +13,17 @@ from .. import _native
 from . import _told_stats
 from ._snapshot_files import SnapshotFiles
 
-GRANTED, APART = 1, 3       # of the statistic `state_dir`
+GRANTED, APART = 1, 3       # values of the statistic `state_dir`
 NAMED_MAX = 8
 
 
 def is_apart(native: _native.Node) -> bool:
+    """Return whether this node can't join the workers that use its PEER_STATE_DIR."""
     return bool(native.stats()["state_dir"] == APART)
 
 
 def find_mixed_workers(native: _native.Node) -> str | None:
-    """Names the workers without PEER_STATE_DIR, if others have it. It asks them, and blocks."""
+    """Return a text that names the workers without PEER_STATE_DIR, if others have it. This blocks while it asks them."""
     workers = {member.address for member in native.members() if not (member.guest or member.observer)}
     told: dict[str, Mapping[str, Any]] = {native.address(): native.stats()}
     told |= {address: _told_stats.read(said)[1] for address, said in native.inquire("counters", b"", True) if said}
@@ -37,15 +38,19 @@ def find_mixed_workers(native: _native.Node) -> str | None:
 
 
 class Card(NamedTuple):
+    """Describes one living node that uses the directory."""
+
     node_id: int
     boot: str
-    address: str        # empty until it has started
+    address: str        # empty until the node has started
     is_guest: bool
-    is_apart: bool      # it can't join those who use the directory
+    is_apart: bool      # the node can't join the others that use the directory
 
 
 class Roster:
-    """Without PEER_STATE_DIR it is empty. A directory that can't be used is the journal's to report."""
+    """Makes and reads the folder of cards, which is empty without PEER_STATE_DIR.
+
+    It ignores a directory that can't be used, because the journal reports that."""
 
     def __init__(self, settings: Mapping[str, Any]) -> None:
         self._files = SnapshotFiles(settings, 0) if "state_dir" in settings and settings["enable_peers"] else None
@@ -62,7 +67,7 @@ class Roster:
             native.open_roster(os.fsencode(self._path))
 
     def cards(self) -> list[Card]:
-        """Those of the living nodes."""
+        """Return the cards of the living nodes."""
         found = []
         with contextlib.suppress(OSError):
             for path in sorted(self._path.iterdir()) if self._path else ():
@@ -73,13 +78,14 @@ class Roster:
         return found
 
     def host_of(self, node_id: int) -> set[int]:
-        """The ids of the nodes that share the directory and a boot with this one."""
+        """Return the ids of the nodes that share the directory and a boot of the host with the given node."""
         cards = self.cards()
         boot = next((card.boot for card in cards if card.node_id == node_id), None)
         return {card.node_id for card in cards if card.boot == boot}
 
 
 def _read_if_locked(path: os.PathLike[str]) -> str:
+    """Return the text of a card, or "" if no living node holds its lock."""
     fd = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
     try:
         fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)

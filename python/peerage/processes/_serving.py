@@ -11,37 +11,36 @@ from types import FrameType
 from typing import NamedTuple
 
 from ..greenlets import Wakeup
-from . import _uwsgi
-from ._recognition import MARKERS, awaited_server, embedded, recognise
-from ._stacks import ASYNC_SERVERS, RUNNERS, loop_of, package_of, place_of, search, task_frames
+from ._event_loops import ASYNC_SERVERS, RUNNERS, loop_of, task_frames
+from ._recognition import MARKERS, awaited_server, recognise
+from ._servers import SERVERS, embedding_server
+from ._stacks import package_of, place_of, search
 
 LOOP_WAIT_S = 5.0
-# Where servers without an event loop wait for requests.
-ACCEPTING = {
-    ("gunicorn.workers.sync", "run"), ("gunicorn.workers.gthread", "run"), ("gunicorn.workers.ggevent", "run"),
-    ("granian.server.mp", "_spawn_wsgi_worker"), ("waitress.server", "run"), ("socketserver", "serve_forever"),
-}  # fmt: skip
-LOADING = {"<module>", "load_wsgi", "load_target"}
-# The coroutines of servers that wait for the application's lifespan.
-LIFESPAN = {"startup", "wait_for_startup", "setup", "shutdown", "wait_for_shutdown", "cleanup"}
+ACCEPTING = {location for server in SERVERS for location in server.accepting}
+LOADING = {"<module>", *(function for server in SERVERS for function in server.loading)}
+LIFESPAN = {coroutine for server in SERVERS for coroutine in server.lifespan}
 
 
 class Serving(NamedTuple):
+    """Says that a worker serves, and on which event loop, if it has one."""
+
     loop: asyncio.AbstractEventLoop | None = None
 
 
 def is_starting() -> bool:
-    """Is this a process of a known server, and does it not serve yet?"""
+    """Return whether this is a process of a known server that does not serve yet."""
     kind = recognise().kind
     return kind == "master" or (kind == "worker" and serving() is None)
 
 
 def serving() -> Serving | None:
-    """Call it in a server's worker. None: not yet."""
-    if uwsgi := _uwsgi.module():
-        return Serving() if uwsgi.workers()[uwsgi.worker_id() - 1]["apps"] else None
-    if embedded():      # the server is written in C, and has no frames
-        return None if search(lambda stack: any(frame.f_code.co_name in LOADING for frame in stack)) else Serving()
+    """Return how this worker serves, or None if it does not yet. Call it in a server's worker."""
+    if server := embedding_server():
+        has_loaded = server.has_loaded()
+        if has_loaded is None:
+            has_loaded = not search(lambda stack: any(frame.f_code.co_name in LOADING for frame in stack))
+        return Serving() if has_loaded else None
     found = search(_of_stack)
     if found is None and (awaited := awaited_server()):
         found = Serving(awaited[0])
@@ -64,12 +63,12 @@ def _is_past_startup(loop: asyncio.AbstractEventLoop) -> bool:
     answers, answered = [], Wakeup()
 
     def look() -> None:
-        frames = task_frames(loop)
-        answers.append(not any(package_of(one) in ASYNC_SERVERS and one.f_code.co_name in LIFESPAN for one in frames))
+        of_servers = [frame for frame in task_frames(loop) if package_of(frame) in ASYNC_SERVERS]
+        answers.append(not any(frame.f_code.co_name in LIFESPAN for frame in of_servers))
         answered.set()
 
     try:
         loop.call_soon_threadsafe(look)
-    except RuntimeError:        # it has been closed
+    except RuntimeError:        # the loop has been closed
         return False
     return answered.wait(LOOP_WAIT_S) and answers[0]

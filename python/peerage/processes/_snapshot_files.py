@@ -1,4 +1,4 @@
-"""Where a fleet's snapshots lie on this host, and how processes take turns with them.
+"""Names, locks and removes the files of a fleet's snapshots on this host.
 
     FLEET.MASTER.RANDOM.partial     being written
     FLEET.MASTER.RANDOM.snapshot    complete
@@ -27,30 +27,31 @@ from typing import Any
 
 from .. import _native
 from ..settings import show
-from ._gunicorn import new_master
+from ._servers import SERVERS
 
 ANY_MASTER = "any"
-WAIT_S = 20.0           # for another process's turn; below the 30 s after which gunicorn kills a worker
+WAIT_S = 20.0           # the longest wait for another process's lock; servers commonly kill a worker after 30 s
 POLL_S = 0.005
-ABANDONED_S = 600.0     # of a partial file
+ABANDONED_S = 600.0     # the age at which a partial file counts as abandoned
 REVOKED_S = 2           # the modification time of a file that could not be set aside
 
-Opened = dict[Path, int]
+Opened = dict[Path, int]        # the descriptor of each open file
 
 
 def places_of(settings: Mapping[str, Any], master_pid: int) -> list[SnapshotFiles]:
-    """PEER_STATE_DIR if it is set, then the default directory."""
+    """Return the places for snapshots: PEER_STATE_DIR if it is set, then the default directory."""
     default = SnapshotFiles({name: value for name, value in settings.items() if name != "state_dir"}, master_pid)
     return [SnapshotFiles(settings, master_pid), default] if "state_dir" in settings else [default]
 
 
-class Partial:
+class PartialSnapshot:
     """A snapshot that is being written."""
 
     def __init__(self, path: Path, fd: int, is_durable: bool) -> None:
         self._path, self.fd, self._is_durable = path, fd, is_durable
 
     def complete(self) -> Path:
+        """Give the file its final name, by which readers find it, and return that."""
         if self._is_durable:
             os.fsync(self.fd)
         snapshot = self._path.rename(self._path.with_suffix(".snapshot"))
@@ -60,7 +61,7 @@ class Partial:
 
 
 class SnapshotFiles:
-    """Its methods raise OSError."""
+    """Manages one fleet's snapshots in one directory. The methods raise OSError."""
 
     def __init__(self, settings: Mapping[str, Any], master_pid: int) -> None:
         label = settings.get("label", "default")
@@ -75,13 +76,17 @@ class SnapshotFiles:
         self.fleet = self._fleets[0]
 
     def next_master(self) -> str:
-        return ANY_MASTER if self.is_durable else _identity(new_master(self._master_pid)) or self.master
+        """Return the master for which new files are named: the present one, or its successor if it has one."""
+        if self.is_durable:
+            return ANY_MASTER
+        return _identity(max(server.next_master(self._master_pid) for server in SERVERS)) or self.master
 
     @staticmethod
     def master_of(opened: Opened) -> str:
         return next(iter(opened)).name.split(".")[1]
 
     def pending(self) -> list[Path]:
+        """Return the snapshots and logs of writes that wait to be restored, or are being written."""
         return [path for path in self._find(".partial", ".snapshot", ".journal") if not _is_sentinel(path)]
 
     def has_snapshots(self) -> bool:
@@ -93,7 +98,7 @@ class SnapshotFiles:
         return [path for path in self._find(".journal") if _is_sentinel(path)]
 
     def _find(self, *suffixes: str) -> list[Path]:
-        """Also removes what nobody will claim, of any fleet."""
+        """Return this fleet's files with these suffixes, and remove the abandoned files of any fleet."""
         if not self.is_private():
             return []
         found = []
@@ -117,14 +122,14 @@ class SnapshotFiles:
         return False
 
     def _abandon(self, path: Path) -> None:
-        """A journal goes with its last sentinel."""
+        """Remove an abandoned file. If it is a journal's last sentinel, remove that journal too."""
         path.unlink(missing_ok=True)
         tag = path.name.split(".")[2]
         if _is_sentinel(path) and tag.isalnum() and not any(self.folder.glob(f"*.*.{tag}.journal")):
             shutil.rmtree(self.folder / f"{tag}.journals", ignore_errors=True)
 
     def is_private(self) -> bool:
-        """Does the folder exist, and can it be trusted? Another user may have made the one in /tmp first."""
+        """Return whether the folder exists and can be trusted. Another user may have made the one in /tmp first."""
         return self.folder.is_dir() and (self.is_durable or self._has_private_parent())
 
     def _has_private_parent(self) -> bool:
@@ -133,8 +138,9 @@ class SnapshotFiles:
 
     @contextlib.contextmanager
     def opened(self, exclusively: bool) -> Iterator[Opened]:
-        """All snapshots and journals, once nobody writes or claims one. A guest may be suspended at any time, so it
-        keeps no lock."""
+        """Open all snapshots and journals for the block, once nobody writes or claims one.
+
+        They stay locked only if opened `exclusively`. A guest may be suspended at any time, so it keeps no lock."""
         until = time.monotonic() + WAIT_S
         while time.monotonic() < until:
             with contextlib.ExitStack() as stack:
@@ -151,8 +157,10 @@ class SnapshotFiles:
         raise TimeoutError(f"another process has held them for {WAIT_S:.0f} s")
 
     def restore(self, native: _native.Node, opened: Opened) -> None:
-        """All or nothing: one file may hold the tombstones for the values in another. The oldest is merged first: a
-        tombstone from beyond the horizon deletes what is there, but does not stay."""
+        """Merge all of the files into the node, or none: one may hold the tombstones for the values in another.
+
+        The oldest is merged first, because a tombstone from beyond the horizon deletes what is there, but does not
+        stay."""
         if opened and not os.access(self.folder, os.W_OK, effective_ids=True):
             raise PermissionError("the directory is not writable")
         if any(os.fstat(fd).st_mtime == REVOKED_S for fd in opened.values()):
@@ -174,21 +182,21 @@ class SnapshotFiles:
                 _sync_folder(made.parent)
 
     @contextlib.contextmanager
-    def created(self) -> Iterator[Partial]:
-        """A new snapshot. Readers wait for it until the block ends, and see it if the block completes it."""
+    def created(self) -> Iterator[PartialSnapshot]:
+        """Create a snapshot. Readers wait for it until the block ends, and see it if the block completes it."""
         self.make_folder()
         self.remove(self._find(".rejected"))
         path = self.folder / f"{self.fleet}.{self.next_master()}.{secrets.token_hex(8)}.partial"
         fd = self._create(path, os.O_EXCL)
         try:
             fcntl.flock(fd, fcntl.LOCK_EX)
-            yield Partial(path, fd, self.is_durable)
+            yield PartialSnapshot(path, fd, self.is_durable)
         finally:
             path.unlink(missing_ok=True)
             _release(fd)
 
     def open_log(self) -> int:
-        """For the writes that follow a snapshot. The host's processes share it."""
+        """Open the file for the writes that follow a snapshot. The host's processes share that file."""
         return self._create(self.folder / f"{self.fleet}.{self.next_master()}.guests.journal", os.O_APPEND)
 
     def touch(self, path: Path) -> None:
@@ -202,7 +210,7 @@ class SnapshotFiles:
         return fd
 
     def make_inside(self, folder: Path) -> None:
-        """Root's command beside another user's service gives the new folder to that user."""
+        """Make a subfolder. If root runs a command beside another user's service, that user gets the subfolder."""
         folder.mkdir(0o700, exist_ok=True)
         if os.geteuid() == 0:
             fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
@@ -211,13 +219,14 @@ class SnapshotFiles:
             os.close(fd)
 
     def remove(self, paths: list[Path]) -> None:
-        """Journals go last, and for good: a snapshot without them, or after a power failure, undoes deletes."""
+        """Remove files durably, journals last. A snapshot that stays without its journals would undo deletes."""
         for path in sorted(paths, key=is_journal):
             path.unlink(missing_ok=True)
         if paths and self.is_durable:
             _sync_folder(self.folder)
 
     def reject(self) -> None:
+        """Set the snapshots and their logs aside, so that no later start restores them."""
         for path in sorted(self._find(".snapshot", ".journal"), key=is_journal):
             if not _is_sentinel(path):
                 try:
@@ -230,7 +239,7 @@ class SnapshotFiles:
 
 
 def _sync_folder(folder: Path) -> None:
-    """So that its names outlive a power loss. Some file systems can't do that."""
+    """Write a folder's entries to disk, so that they outlive a power loss, if its file system can do that."""
     fd = os.open(folder, os.O_RDONLY)
     try:
         os.fsync(fd)
@@ -262,7 +271,7 @@ def _locked(path: Path, exclusively: bool) -> Iterator[int]:
 
 
 def _release(fd: int) -> None:
-    """A forked child may share the lock, so closing is not enough."""
+    """Unlock and close a file. Closing is not enough, because a forked child may share the lock."""
     fcntl.flock(fd, fcntl.LOCK_UN)
     os.close(fd)
 
@@ -272,7 +281,7 @@ def digest(text: str) -> str:
 
 
 def _identity(pid: int) -> str:
-    """Its pid and start time, since pids are reused. Empty if there is no such process."""
+    """Return a process's pid with its start time, since pids are reused, or an empty text if it has ended."""
     if not pid:
         return ""
     try:

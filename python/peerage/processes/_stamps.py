@@ -14,17 +14,18 @@ DIGEST_BYTES = 5
 
 
 class Stamps:
-    """A *description* is plain data that is equal in all workers with the same code."""
+    """Gives the engine a digest of each description, which is plain data that is equal in workers with the same code."""
 
     def __init__(self, native: Node, release: str) -> None:
         self._native, self._release = native, release
         self._descriptions: dict[bytes, Any] = {}       # by the beginning of the keys
         self._digests: dict[bytes, int] = {}
-        # By a cache's prefix: describes the settings of a framework that count too. None: they can't be read yet.
+        # By a cache's prefix, a function that describes the framework's settings, or returns None if it can't yet.
         self.settings_of: dict[bytes, Callable[[], Any]] = {}
 
     def define(self, cache: bytes, start: bytes, description: Any) -> bool:
-        """For the keys of this cache that begin with `start`. False: call it again later."""
+        """Define the keys of this cache that begin with `start`. Return False if that must be repeated later, because
+        the framework's settings can't be read yet."""
         self._descriptions[start] = cache, description
         of_framework = self.settings_of.get(cache, list)()
         if of_framework is None:
@@ -39,7 +40,7 @@ class Stamps:
         return self._digests.get(start)
 
     def define_again(self, release: str | None = None) -> None:
-        """The native node is a new one, or settings have changed."""
+        """Repeat all definitions, because the native node is a new one, or settings have changed."""
         self._release = self._release if release is None else release
         for start, (cache, description) in list(self._descriptions.items()):
             self.define(cache, start, description)

@@ -1,8 +1,8 @@
-"""A worker that its server is about to kill hands its entries off first.
+"""Hands off the entries of a worker that its server is about to kill.
 
-It does not close its node, because its request may yet resume, and needs its cache, leases and subscriptions. It steps
-back to be a guest, and the other workers take its keys. If there are none, as when a locked database holds up all, it
-keeps a snapshot for its successor, and logs the writes that follow.
+The worker does not close its node, because its request may yet resume, and needs its cache, leases and subscriptions.
+It steps back to be a guest, and the other workers take its keys. If there are none, as when a locked database holds up
+all, it keeps a snapshot for its successor, and logs the writes that follow.
 """
 
 from __future__ import annotations
@@ -20,18 +20,20 @@ log = logging.getLogger("peerage")
 
 
 class StepBack:
-    """From a missed heartbeat until the next one. Its methods block."""
+    """Protects a worker's entries from a missed heartbeat until the next one. The methods block."""
 
     def __init__(self, native: _native.Node, places: list[SnapshotFiles]) -> None:
         self._native, self._places = native, [files for files in places if files.master]
         self._is_guest = False
         self._snapshot: Path | None = None
-        self._taken = -1        # entries that others had handed to it, at the last snapshot
+        self._taken = -1        # how many entries others had handed to this worker at the last snapshot
         self._log_fd = -1
         log.warning("gunicorn is about to time this worker out: it hands its entries off")
 
     def go_on(self, taken: int) -> None:
-        """Call it often: the others may be stepping back too."""
+        """Become a guest if another worker can take the keys, and else save a snapshot.
+
+        Call it often, because the others may be stepping back too. `taken` counts the entries that they have sent."""
         if any(member.owns and not member.guest and not member.self for member in self._native.members()):
             if not self._is_guest:
                 self._native.set_guest(True)
@@ -65,7 +67,7 @@ class StepBack:
                 self._snapshot.unlink()
 
     def undo(self, claim_snapshots: Callable[[], None]) -> None:
-        """The worker has resumed. It logs its writes until the host's snapshots are gone."""
+        """Make the worker an owner again, because it has resumed. It logs its writes until the snapshots are gone."""
         self._drop_snapshot()
         self._native.set_guest(False)
         claim_snapshots()

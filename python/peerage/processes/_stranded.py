@@ -1,4 +1,6 @@
-"""A guest that has found none of the workers that PEERS or Redis names runs its writes itself. They would end with it.
+"""Protects the writes of a guest that has found none of the workers that PEERS or Redis names.
+
+Such a guest keeps its writes itself, so they are *stranded*: they would end with it.
 
 A job's network may begin to work seconds after its start, so such a guest waits at its end. It may also end by
 `os._exit`, as RQ's jobs do, so it warns as soon as it has written. So does a guest that is cut off later.
@@ -15,19 +17,21 @@ from ._custody import Custody
 
 log = logging.getLogger("peerage")
 
-PATIENCE_S = 6.0        # from its start. At 5 s the end would coincide with one of its tries to join
-HANDOFF_S = 5.0         # once a worker has answered
+PATIENCE_S = 6.0        # how long after its start a guest waits. At 5 s, that would coincide with a try to join
+HANDOFF_S = 5.0         # how long it waits for the handoff, once a worker has answered
 POLL_S = 0.02
 
 
 def misses_hosts(native: _native.Node) -> bool:
-    """Are there other hosts, of which some have no worker in this fleet?"""
+    """Return whether other hosts are named, of which some have no worker in this fleet."""
     stats = native.stats()
     return bool(stats["host_alone"] or stats["hosts_missing"])
 
 
 class StrandedWrites:
-    """Make it when the guest starts. `stands_in`: it has the files of stopped workers, which keep its writes."""
+    """Warns of a guest's stranded writes, and waits for a worker to take them. Make it when the guest starts.
+
+    `stands_in` returns whether the guest has the files of stopped workers, which keep its writes."""
 
     def __init__(self, native: _native.Node, stands_in: Callable[[], bool]) -> None:
         self._native, self._stands_in = native, stands_in
@@ -41,7 +45,7 @@ class StrandedWrites:
         return any(not (member.guest or member.observer) for member in self._native.members())
 
     def _lacks_workers(self) -> bool:
-        """If only this host is named, its workers are known to be down."""
+        """Return whether a worker may yet answer. If only this host is named, its workers are known to be down."""
         return not self._has_worker() and misses_hosts(self._native) and not self._stands_in()
 
     def note_write(self) -> None:
@@ -56,7 +60,7 @@ class StrandedWrites:
             log.warning("No worker has answered yet. If this process ends before one does, its writes are lost")
 
     def await_worker(self) -> bool:
-        """False: none has answered in time."""
+        """Wait for a worker if one may yet answer. Return False if none has answered in time."""
         while self._lacks_workers():
             if time.monotonic() > self._patient_until:
                 return False
@@ -64,7 +68,7 @@ class StrandedWrites:
         return True
 
     def await_handoff(self) -> None:
-        """Call it before the guest leaves."""
+        """Wait until a worker has taken the stranded writes, or warn. Call it before the guest leaves."""
         if self._has_any() and not self.await_worker():
             log.warning("No worker has answered, so this process's writes and deletes are lost")
         until = time.monotonic() + HANDOFF_S

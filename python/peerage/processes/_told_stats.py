@@ -1,4 +1,4 @@
-"""The statistics that another node tells of itself."""
+"""Parses the statistics that another node sends about itself."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import struct
 
 
 def read(said: bytes) -> tuple[str, dict[str, float]]:
-    """The release and the statistics in a worker's STATS message (docs/dev/PROTOCOL.md)."""
+    """Return the release and the statistics in a worker's STATS message (docs/dev/PROTOCOL.md)."""
     at = 1 + said[0]
     release, numbers = said[1:at].decode(), {}
     while at < len(said):

@@ -1,0 +1,64 @@
+"""Lists all patches, with the sentences that the log and `peerage doctor` print. docs/PATCHES.md says more."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Patch(NamedTuple):
+    """Describes one patch. Its name begins with the package that it changes, or with "python"."""
+
+    purpose: str
+    loss: str       # what happens without the patch
+
+
+_LIKE_A_CRASH = "A worker that stops may not hand its entries off, as in a crash"
+_EARLY_LIFESPAN = ("This server may end the application's lifespan during a scheduled run. To prevent that, wrap the "
+                   "application in peerage.integrations.asgi.Lifespan")
+_UNCACHED = "Functions that follow its transactions run uncached, and `stale` hides no error"
+_UNDATED = "After its first invalidation, a call with {} runs uncached"
+_UNDATED_REQUESTS = _UNDATED.format("an ignored argument or an object with __cache_key__")
+_UNDATED_ROWS = _UNDATED.format("an ignored row or a row with __cache_key__")
+
+_ENDS_RUNS_FIRST = "lets scheduled runs finish before the application's lifespan ends"
+_HANDS_OFF = "hands a worker's entries off before it ends"
+_FINDS_MODELS = "finds the models that have __cache_key__"
+
+CATALOG = {
+    "celery.exit": Patch("lets a process of the pool leave before it ends", _LIKE_A_CRASH),
+    "celery.tasks": Patch("notes when each task begins", _UNDATED_REQUESTS),
+    "celery.workers": Patch("starts and closes the nodes with each worker", "Celery's processes stay guests"),
+    "daphne.shutdown": Patch("ends owned names while the event loop still runs",
+                             "Owned names may not save their state when daphne stops"),
+    "django.models": Patch(_FINDS_MODELS, _UNDATED_ROWS),
+    "django.requests": Patch("notes when each request begins", _UNDATED_REQUESTS),
+    "django.rows": Patch("notes when rows are loaded and saved", _UNDATED_ROWS),
+    "django.transactions": Patch("watches the statements and transactions of each connection", _UNCACHED),
+    "flask.requests": Patch("notes when each request begins", _UNDATED_REQUESTS),
+    "granian.exit": Patch(_HANDS_OFF, _LIKE_A_CRASH),
+    "granian.lifespan": Patch(_ENDS_RUNS_FIRST, _EARLY_LIFESPAN),
+    "gunicorn.heartbeat": Patch("keeps a worker's heartbeat file open while it shuts down",
+                                "gunicorn may time a worker out before it has handed its entries off"),
+    "gunicorn.hooks": Patch("notices a forced stop", "A forced stop waits for scheduled runs as a graceful one does"),
+    "gunicorn.lifespan": Patch(_ENDS_RUNS_FIRST, _EARLY_LIFESPAN),
+    "gunicorn.uvicorn_worker": Patch("starts and closes the nodes with the lifespan of a uvicorn worker",
+                                     "The worker joins and leaves as it does without the hooks"),
+    "hypercorn.lifespan": Patch(_ENDS_RUNS_FIRST, _EARLY_LIFESPAN),
+    "python.exit": Patch("ends schedules before thread pools refuse work",
+                         "A scheduled run can't use a thread pool while the program exits"),
+    "python.lazy_imports": Patch("keeps peerage's own imports eager",
+                                 "A fork or an exit may hang on an import. Run Python without -X lazy_imports=all"),
+    "python.threads": Patch("starts new threads outside of their starter's transactions",
+                            "Functions that follow transactions run uncached, and `stale` hides no error"),
+    "sqlalchemy.get": Patch("notices that a cached function has used a session's objects", _UNCACHED),
+    "sqlalchemy.models": Patch(_FINDS_MODELS, _UNDATED_ROWS),
+    "sqlalchemy.rows": Patch("notes when rows are loaded and saved", _UNDATED_ROWS),
+    "sqlalchemy.transactions": Patch("watches the statements and transactions of engines and sessions", _UNCACHED),
+    "uvicorn.shutdown": Patch(f"{_HANDS_OFF}, and {_ENDS_RUNS_FIRST}",
+                              f"{_LIKE_A_CRASH}. Wrap the application in peerage.integrations.asgi.Lifespan"),
+    "uwsgi.exit": Patch(_HANDS_OFF, _LIKE_A_CRASH),
+    "uwsgi.fork": Patch("lets the master leave before it forks, and each worker join afterwards",
+                        "Start uWSGI with --lazy-apps, or a worker may hang if the application uses peerage at import"),
+    "uwsgi.signals": Patch("keeps a second stop signal from interrupting the handoff",
+                           "A second stop signal may end a worker before it has handed its entries off"),
+}

@@ -1,0 +1,19 @@
+"""Prepares a node for a server that embeds Python, such as uWSGI. Elsewhere these functions do nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from ._servers import embedding_server
+
+
+def guard_forks(leave: Callable[[], None], start: Callable[[], None]) -> None:
+    """In the server's master, call `leave` before each fork, and `start` in each new worker."""
+    if server := embedding_server():
+        server.patch_fork(leave, start)
+
+
+def check_threads(*, are_needed: bool) -> None:
+    """Warn if the server lets Python's threads stall, and raise UnsupportedError if they are needed."""
+    if server := embedding_server():
+        server.check_threads(are_needed=are_needed)

@@ -1,0 +1,17 @@
+"""The adapter for aiohttp's own server, `web.run_app`. It needs no patch."""
+
+from __future__ import annotations
+
+from .._stacks import local
+from .base import Frames, Grace, ServerAdapter, grace_for_requests, only_worker
+
+RUN_APP = "aiohttp.web", "run_app"
+
+
+class Aiohttp(ServerAdapter):
+    markers = {RUN_APP: only_worker}
+    lifespan = "setup", "startup", "shutdown", "cleanup"
+    loop_package, script_module = "aiohttp", "aiohttp.web"
+
+    def grace(self, frames: Frames) -> Grace | None:
+        return grace_for_requests(local(frames[RUN_APP], "shutdown_timeout")) if RUN_APP in frames else None

@@ -1,0 +1,32 @@
+"""The adapter for daphne.
+
+daphne has no lifespan, and its event loop has stopped when `atexit` runs. But Twisted, on which it is built, keeps the
+loop running until its shutdown triggers have ended.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from ..._patches import install
+from .base import ServerAdapter, only_worker
+
+
+class Daphne(ServerAdapter):
+    markers = {("daphne.cli", "run"): only_worker, ("daphne.server", "run"): only_worker}
+
+    def before_loop_stops(self, end: Callable[[], Any]) -> None:
+        reactor: Any = sys.modules.get("twisted.internet.reactor")
+        if not getattr(reactor, "running", False):
+            return
+        loop = asyncio.get_running_loop()
+        with install("daphne.shutdown"):
+            deferred_of = sys.modules["twisted.internet.defer"].Deferred.fromFuture
+
+            def trigger() -> Any:
+                return deferred_of(loop.run_in_executor(None, end)) if asyncio._get_running_loop() is loop else None
+
+            reactor.addSystemEventTrigger("before", "shutdown", trigger)

@@ -1,0 +1,187 @@
+"""The adapter for gunicorn. `integrations/gunicorn.py` has the hooks that a user may add to its configuration."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import sys
+import time
+from collections.abc import Awaitable, Callable
+from types import FrameType
+from typing import Any
+
+from ..._patches import failures, install
+from .._stacks import local
+from .base import Frames, Grace, ServerProcess, ServerAdapter, ShutdownListener, grace_before_kill, master, patch_lifespan
+
+SPAWN_WORKER = "gunicorn.arbiter", "spawn_worker"
+PF_FORKNOEXEC = 0x40        # in the flags of /proc/PID/stat: the process was forked, and has executed no new program
+
+MARGIN_S_MAX = 5.0      # how long before gunicorn's timeout a heartbeat counts as overdue, at most
+TICK_S = 1.2            # workers with an event loop check once a second whether a heartbeat is due
+CONFIRM_S = 0.05        # between the two checks that must both find a heartbeat overdue
+
+
+def _worker(frame: FrameType) -> ServerProcess:
+    return ServerProcess("worker", os.getppid(), bool(local(frame, "self", "cfg", "reload")))
+
+
+def _side_of_fork(frame: FrameType) -> ServerProcess:
+    return _worker(frame) if local(frame, "pid") == 0 else master(frame)
+
+
+class Gunicorn(ServerAdapter):
+    markers = {
+        ("gunicorn.workers.base", "init_process"): _worker,
+        SPAWN_WORKER: _side_of_fork,
+        ("gunicorn.app.base", "run"): master,
+    }
+    accepting = [(f"gunicorn.workers.{kind}", "run") for kind in ("sync", "gthread", "ggevent")]
+    loading = ("load_wsgi",)
+    lifespan = "startup", "shutdown"
+    loop_package = "gunicorn"
+
+    def __init__(self) -> None:
+        self._worker: Any = None        # gunicorn's object for this process
+        self._listeners: set[str] = set()       # the sockets that it shares with its master, as /proc names them
+
+    def _find_worker(self, frames: Frames) -> Any:
+        """Return gunicorn's object for this worker, or None. It is remembered, because its frame ends before exit."""
+        worker: Any = local(frames[SPAWN_WORKER], "worker") if SPAWN_WORKER in frames else None
+        if worker is not None and worker is not self._worker:
+            self._worker = worker
+            with contextlib.suppress(OSError, AttributeError):
+                self._listeners.update(os.readlink(f"/proc/self/fd/{socket.fileno()}") for socket in worker.sockets)
+        return self._worker
+
+    def grace(self, frames: Frames) -> Grace | None:
+        worker = self._find_worker(frames)
+        return grace_before_kill(_setting(worker, "graceful_timeout")) if worker else None
+
+    def patch_exit(self, frames: Frames, shutdown: ShutdownListener, close: Callable[[], None],
+                   aclose: Callable[[], Awaitable[None]]) -> None:
+        if worker := self._find_worker(frames):
+            _keep_heartbeat_file(worker)
+
+    def patch_for_jobs(self, frames: Frames, shutdown: ShutdownListener) -> None:
+        if worker := self._find_worker(frames):
+            _report_forced_stop(worker, shutdown)
+        if "gunicorn.workers.gasgi" in sys.modules:
+            patch_lifespan("gunicorn.lifespan", "gunicorn.asgi.lifespan:LifespanManager", "shutdown")
+
+    def heartbeat(self) -> FileHeartbeat | None:
+        is_this_process = getattr(self._worker, "pid", None) == os.getpid()
+        if is_this_process and _setting(self._worker, "timeout") and "gunicorn.heartbeat" not in failures:
+            with contextlib.suppress(ValueError, AttributeError):       # the worker has ended, or has no such file
+                return FileHeartbeat(self._worker)
+        return None
+
+    def send_heartbeat(self) -> None:
+        if self._worker:
+            with contextlib.suppress(OSError, ValueError, AttributeError):
+                self._worker.notify()
+
+    def master_stays(self) -> bool:
+        """Return whether the master still has its listeners. One that stops closes them before it tells the workers."""
+        descriptors = f"/proc/{os.getppid()}/fd"
+        with contextlib.suppress(OSError):
+            for fd in os.listdir(descriptors) if self._listeners else ():
+                with contextlib.suppress(FileNotFoundError):
+                    if os.readlink(f"{descriptors}/{fd}") in self._listeners:
+                        return True
+        return False
+
+    def next_master(self, master_pid: int) -> int:
+        """Return the child that has executed gunicorn anew, or 0. The workers have only been forked.
+
+        The master starts such a successor on SIGUSR2. Only this reloads the code of a preloaded application."""
+        with contextlib.suppress(OSError):
+            for pid in filter(str.isdecimal, os.listdir("/proc")) if "gunicorn.arbiter" in sys.modules else ():
+                with contextlib.suppress(OSError):
+                    fields = _read(f"/proc/{pid}/stat").rpartition(b")")[2].split()
+                    is_new_program = int(fields[1]) == master_pid and not int(fields[6]) & PF_FORKNOEXEC
+                    if is_new_program and b"gunicorn" in _read(f"/proc/{pid}/cmdline"):
+                        return int(pid)
+        return 0
+
+
+def _setting(worker: Any, name: str) -> Any:
+    return getattr(getattr(worker, "cfg", None), name, None)
+
+
+def _read(path: str) -> bytes:
+    with open(path, "rb") as file:
+        return file.read()
+
+
+@functools.cache
+def _keep_heartbeat_file(worker: Any) -> None:
+    """Keep the heartbeat file open. gunicorn closes it before `atexit`, where the worker may still have to wait."""
+    with install("gunicorn.heartbeat") as patch:
+        patch.replace(worker.tmp, "close", lambda: None)
+
+
+@functools.cache
+def _report_forced_stop(worker: Any, shutdown: ShutdownListener) -> None:
+    """Chain to the hooks that gunicorn calls when it interrupts or aborts a worker."""
+    def forcing(own_hook: Callable[[Any], None]) -> Callable[[Any], None]:
+        def hook(worker: Any) -> None:
+            shutdown.is_forced = lambda: True
+            own_hook(worker)
+
+        return hook
+
+    with install("gunicorn.hooks"):
+        for name, own_hook in {name: getattr(worker.cfg, name) for name in ("worker_int", "worker_abort")}.items():
+            worker.cfg.set(name, forcing(own_hook))
+
+
+def add_lifespan(worker: Any, with_lifespan: Callable[[Any], Any]) -> bool:
+    """Wrap the application of a uvicorn worker in a lifespan. Return False for any other kind of worker.
+
+    uvicorn ends its process by the signal that stopped it, so gunicorn's hook `worker_exit` does not run."""
+    if not any(cls.__name__ == "UvicornWorker" for cls in type(worker).__mro__):
+        return False
+    with install("gunicorn.uvicorn_worker") as patch:
+        application = worker.wsgi if worker.config.lifespan != "off" else _without_lifespan(worker.wsgi)
+        patch.replace(worker, "wsgi", with_lifespan(application))
+        patch.replace(worker.config, "lifespan", "on")
+    return True
+
+
+def _without_lifespan(application: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[None]]:
+    async def respond(scope: Any, receive: Any, send: Any) -> None:
+        if scope["type"] != "lifespan":
+            await application(scope, receive, send)
+
+    return respond
+
+
+class FileHeartbeat:
+    """Tells when gunicorn is about to time this worker out, by the file that the worker touches for its master.
+
+    A worker that waits in C, as in a database driver, never runs its handler of gunicorn's SIGABRT. So another thread
+    has to act before that signal."""
+
+    def __init__(self, worker: Any) -> None:
+        timeout, sync = worker.cfg.timeout, sys.modules.get("gunicorn.workers.sync")
+        margin_s = min(MARGIN_S_MAX, timeout / 4)
+        idle_s = timeout / 2 + (0 if sync and isinstance(worker, sync.SyncWorker) else TICK_S)
+        self.poll_s: float = margin_s / 10
+        self._silence_s_max: float = max(timeout - margin_s, idle_s)
+        self._fd = worker.tmp.fileno()
+        self._touched = os.fstat(self._fd).st_ctime
+        self._last = time.monotonic() - max(time.time() - self._touched, 0.0)
+        self._overdue_since: float | None = None
+
+    def is_overdue(self) -> bool:
+        """Return whether the heartbeat is overdue. Call it every `poll_s`.
+
+        Two calls must agree, because after a stall of the whole process the heartbeat comes between them."""
+        now, touched = time.monotonic(), os.fstat(self._fd).st_ctime
+        if touched != self._touched:
+            self._touched, self._last, self._overdue_since = touched, now, None
+        if self._overdue_since is None and now - self._last >= self._silence_s_max:
+            self._overdue_since = now
+        return self._overdue_since is not None and now - self._overdue_since >= CONFIRM_S

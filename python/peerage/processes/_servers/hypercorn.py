@@ -1,0 +1,46 @@
+"""The adapter for hypercorn, with asyncio or uvloop."""
+
+from __future__ import annotations
+
+import sys
+from types import FrameType
+
+from .._stacks import local
+from .base import (
+    Frames,
+    Grace,
+    ServerProcess,
+    ServerAdapter,
+    ShutdownListener,
+    grace_for_requests,
+    master,
+    multiprocessing_worker,
+    patch_lifespan,
+    reloader,
+)
+
+SERVE = "hypercorn.asyncio.run", "worker_serve"
+WORKERS = ("hypercorn.asyncio.run", "asyncio_worker"), ("hypercorn.asyncio.run", "uvloop_worker")
+
+
+def _worker(frame: FrameType) -> ServerProcess:
+    return multiprocessing_worker(in_development=bool(local(frame, "config", "use_reloader")))
+
+
+def _main_process(frame: FrameType) -> ServerProcess:
+    return reloader(frame) if local(frame, "config", "use_reloader") else master(frame)
+
+
+class Hypercorn(ServerAdapter):
+    markers = {**dict.fromkeys(WORKERS, _worker), ("hypercorn.run", "run"): _main_process}
+    awaited = {SERVE: _worker}
+    lifespan = "wait_for_startup", "wait_for_shutdown"
+    loop_package = script_module = "hypercorn"
+
+    def grace(self, frames: Frames) -> Grace | None:
+        frame = next((frames[location] for location in (SERVE, *WORKERS) if location in frames), None)
+        return grace_for_requests(local(frame, "config", "graceful_timeout")) if frame else None
+
+    def patch_for_jobs(self, frames: Frames, shutdown: ShutdownListener) -> None:
+        if "hypercorn.asyncio.lifespan" in sys.modules:
+            patch_lifespan("hypercorn.lifespan", "hypercorn.asyncio.lifespan:Lifespan", "wait_for_shutdown")

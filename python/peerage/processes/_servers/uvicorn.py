@@ -1,0 +1,79 @@
+"""The adapter for uvicorn, alone or as a worker of gunicorn.
+
+After its shutdown, uvicorn raises the signal that stopped it again. SIGTERM then kills the process without `atexit`, and
+under gunicorn so does SIGINT. uvicorn has no hook but the application's lifespan, so its `shutdown` is wrapped.
+"""
+
+from __future__ import annotations
+
+import functools
+import signal
+import sys
+from collections.abc import Awaitable, Callable
+from types import FrameType
+from typing import Any
+
+from ..._patches import install
+from .._stacks import local
+from .base import (
+    Frames,
+    Grace,
+    ServerProcess,
+    ServerAdapter,
+    ShutdownListener,
+    after_scheduled_runs,
+    grace_for_requests,
+    master,
+    multiprocessing_worker,
+    reloader,
+)
+
+RUN, SERVE = ("uvicorn.server", "run"), ("uvicorn.server", "serve")
+
+
+def _worker(frame: FrameType) -> ServerProcess:
+    return multiprocessing_worker(in_development=bool(local(frame, "self", "config", "reload")))
+
+
+class Uvicorn(ServerAdapter):
+    markers = {
+        RUN: _worker,
+        ("uvicorn.supervisors.multiprocess", "run"): master,
+        ("uvicorn.supervisors.basereload", "run"): reloader,
+    }
+    awaited = {SERVE: _worker}
+    lifespan = "startup", "shutdown"
+    loop_package = script_module = "uvicorn"
+
+    def grace(self, frames: Frames) -> Grace | None:
+        frame = frames.get(RUN) or frames.get(SERVE)
+        return grace_for_requests(local(frame, "self", "config", "timeout_graceful_shutdown")) if frame else None
+
+    def patch_exit(self, frames: Frames, shutdown: ShutdownListener, close: Callable[[], None],
+                   aclose: Callable[[], Awaitable[None]]) -> None:
+        if "uvicorn.server" in sys.modules:
+            _close_after_shutdown(shutdown, aclose)
+
+
+@functools.cache
+def _close_after_shutdown(shutdown: ShutdownListener, aclose: Callable[[], Awaitable[None]]) -> None:
+    def closing(own_shutdown: Callable[..., Awaitable[None]]) -> Callable[..., Awaitable[None]]:
+        @functools.wraps(own_shutdown)
+        async def shut_down(server: Any, *args: Any, **kwargs: Any) -> None:
+            shutdown.is_forced = lambda: getattr(server, "force_exit", False)
+            with install("uvicorn.shutdown") as patch:      # the configuration chooses the class of the lifespan
+                patch.wrap(server.lifespan, "shutdown", after_scheduled_runs)
+            with shutdown.ending():
+                await own_shutdown(server, *args, **kwargs)
+            if _will_be_killed(server):
+                await aclose()
+
+        return shut_down
+
+    with install("uvicorn.shutdown") as patch:
+        patch.wrap(sys.modules["uvicorn.server"].Server, "shutdown", closing)
+
+
+def _will_be_killed(server: Any) -> bool:
+    signals = getattr(server, "_captured_signals", ())
+    return signal.SIGTERM in signals or bool(signals and "gunicorn.workers.base" in sys.modules)
