@@ -60,6 +60,7 @@ class Changes:
     def connect(self, signal: Any, receiver: Callable[..., Any], **options: Any) -> None:
         """Connect a receiver to a signal of Django, Celery or Flask."""
         signal.connect(receiver, **options)
+        options.pop("weak", None)
         self._undo_steps.append(lambda: signal.disconnect(receiver, **options))
 
     def undo(self) -> None:

@@ -17,6 +17,7 @@ from . import failures, installed
 from .catalog import CATALOG
 
 QUESTION = "patches"
+FIX = "Upgrade peerage, or use an earlier version of that library (docs/PATCHES.md)"
 
 Report = dict[str, str]     # by the name of each patch: why it has failed, or "" if it works
 
@@ -40,8 +41,8 @@ def findings(answers: Iterable[bytes | None]) -> Iterator[tuple[str, str, str, s
         where = f"in {count} of {len(reports)} workers"
         patch = CATALOG.get(name)       # a worker of a later release may have others
         if reason:
-            yield ("note", "patch-failed", f"{name} has failed {where} ({reason}). {patch.loss if patch else ''}".strip(),
-                   "Upgrade peerage, or use an earlier version of that library (docs/PATCHES.md)")
+            said = f"{name} has failed {where} ({reason}). {patch.loss if patch else ''}".strip()
+            yield "note", "patch-failed", said, FIX
         else:
             yield "ok", "patch", f"{name} {patch.purpose if patch else 'is installed'} ({where})", ""
 

@@ -49,6 +49,8 @@ def _take_installed_release() -> None:
     """In a new worker: the two packages above this module may be outdated, and so may the check of the release."""
     sys.modules.pop("peerage._release", None)
     if not _is_loaded():
+        for name in "peerage._patches", "peerage._patches.catalog":      # the master has them with lazy imports
+            sys.modules.pop(name, None)
         importlib.invalidate_caches()
         for name in "peerage", "peerage.integrations":
             importlib.reload(sys.modules[name])

@@ -1,4 +1,4 @@
-"""Looks after Django's database connections in work that is no request: scheduled runs, loads at the owner, and callbacks.
+"""Renews Django's database connections outside of requests: in scheduled runs, loads at the owner, and callbacks.
 
 Django keeps a connection for each thread, and replaces a broken one only between requests. Nothing here imports Django
 unless the application has.

@@ -23,7 +23,7 @@ def is_apart(native: _native.Node) -> bool:
 
 
 def find_mixed_workers(native: _native.Node) -> str | None:
-    """Return a text that names the workers without PEER_STATE_DIR, if others have it. This blocks while it asks them."""
+    """Return a text that names the workers without PEER_STATE_DIR, if others have it. It blocks to ask them."""
     workers = {member.address for member in native.members() if not (member.guest or member.observer)}
     told: dict[str, Mapping[str, Any]] = {native.address(): native.stats()}
     told |= {address: _told_stats.read(said)[1] for address, said in native.inquire("counters", b"", True) if said}

@@ -14,7 +14,7 @@ DIGEST_BYTES = 5
 
 
 class Stamps:
-    """Gives the engine a digest of each description, which is plain data that is equal in workers with the same code."""
+    """Gives the engine a digest of each *description*: plain data that is equal in all workers with the same code."""
 
     def __init__(self, native: Node, release: str) -> None:
         self._native, self._release = native, release

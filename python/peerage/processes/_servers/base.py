@@ -7,7 +7,7 @@ import functools
 import os
 import pkgutil
 import sys
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Collection, Hashable, Mapping
 from types import FrameType
 from typing import Any, Literal, NamedTuple, Protocol
 
@@ -41,7 +41,7 @@ Frames = Mapping[Location, FrameType]       # the frames of servers that run in 
 Marker = Callable[[FrameType], ServerProcess]     # tells from a frame of a server what this process is
 
 
-class ShutdownListener(Protocol):
+class ShutdownListener(Hashable, Protocol):
     """Takes an adapter's news of a shutdown. `_shutdown.Shutdown` implements it."""
 
     is_forced: Callable[[], bool]

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from types import FrameType
 
 from ..._patches import install
-from .base import ServerProcess, ServerAdapter
+from .base import ServerAdapter, ServerProcess
 
 
 def _pool_process(frame: FrameType) -> ServerProcess:

@@ -18,8 +18,8 @@ from .._stacks import callers, local
 from .base import (
     Frames,
     Grace,
-    ServerProcess,
     ServerAdapter,
+    ServerProcess,
     ShutdownListener,
     grace_before_kill,
     master,

@@ -13,7 +13,16 @@ from typing import Any
 
 from ..._patches import failures, install
 from .._stacks import local
-from .base import Frames, Grace, ServerProcess, ServerAdapter, ShutdownListener, grace_before_kill, master, patch_lifespan
+from .base import (
+    Frames,
+    Grace,
+    ServerAdapter,
+    ServerProcess,
+    ShutdownListener,
+    grace_before_kill,
+    master,
+    patch_lifespan,
+)
 
 SPAWN_WORKER = "gunicorn.arbiter", "spawn_worker"
 PF_FORKNOEXEC = 0x40        # in the flags of /proc/PID/stat: the process was forked, and has executed no new program

@@ -9,8 +9,8 @@ from .._stacks import local
 from .base import (
     Frames,
     Grace,
-    ServerProcess,
     ServerAdapter,
+    ServerProcess,
     ShutdownListener,
     grace_for_requests,
     master,

@@ -1,7 +1,7 @@
 """The adapter for uvicorn, alone or as a worker of gunicorn.
 
-After its shutdown, uvicorn raises the signal that stopped it again. SIGTERM then kills the process without `atexit`, and
-under gunicorn so does SIGINT. uvicorn has no hook but the application's lifespan, so its `shutdown` is wrapped.
+After its shutdown, uvicorn raises the signal that stopped it again. SIGTERM then kills the process without `atexit`,
+and under gunicorn so does SIGINT. uvicorn has no hook but the application's lifespan, so `shutdown` is wrapped.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from .._stacks import local
 from .base import (
     Frames,
     Grace,
-    ServerProcess,
     ServerAdapter,
+    ServerProcess,
     ShutdownListener,
     after_scheduled_runs,
     grace_for_requests,

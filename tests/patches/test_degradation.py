@@ -1,0 +1,306 @@
+"""If the target of a patch is missing or has changed, one line is logged, the program goes on, and no answer is old."""
+
+import json
+import re
+
+import pytest
+from restarting.web_servers import GUNICORN, HOOKS, KINDS, serving
+from rig import run_python, until
+
+import peerage
+from peerage._patches.catalog import CATALOG
+
+FAILED = re.compile(r"The patch (\S+) does not fit")
+
+
+def run(program):
+    done = run_python("-c", program)
+    assert done.returncode == 0 and "Traceback" not in done.stderr, done.stderr
+    return done.stdout.split(), FAILED.findall(done.stderr)
+
+
+def cases(table):
+    return pytest.mark.parametrize(("patch", "setting", "change"), table, ids=[case[0] for case in table])
+
+
+# -- transactions and rows -------------------------------------------------------------------------------
+
+# Each of these defines `read`, `write`, `load` and `transaction`, for one product with the price 10.
+DJANGO = """
+import django, django.conf, django.core.handlers.base
+django.conf.settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
+django.setup()
+from django.db import connection, models
+from django.db.transaction import atomic as transaction
+
+class Product(models.Model):
+    price = models.IntegerField()
+    __cache_key__ = lambda row: row.pk
+    class Meta:
+        app_label = "shop"
+
+with connection.schema_editor() as schema:
+    schema.create_model(Product)
+Product.objects.create(id=1, price=10)
+load, write = lambda: Product.objects.all()[0], lambda price: Product.objects.update(price=price)
+read = lambda: load().price
+"""
+SQLALCHEMY = """
+import contextlib, sqlalchemy as sa
+from sqlalchemy import orm
+
+class Product(orm.declarative_base()):
+    __tablename__, __cache_key__ = "product", lambda row: row.id
+    id, price = sa.Column(sa.Integer, primary_key=True), sa.Column(sa.Integer)
+
+engine = sa.create_engine("sqlite://")
+Product.metadata.create_all(engine)
+db = orm.Session(engine)
+db.add(Product(id=1, price=10)), db.commit()
+read = lambda: db.scalar(sa.select(Product.price))
+write = lambda price: db.connection().execute(sa.update(Product).values(price=price))
+
+def load():
+    db.expunge(row := db.scalars(sa.select(Product)).one())
+    return row
+
+@contextlib.contextmanager
+def transaction():
+    db.rollback()
+    with db.begin():
+        yield
+"""
+ROLLED_BACK = """
+import contextlib, time, peerage
+cache = peerage.cache(ttl=60, transactions=True)
+price = cache.cached(name="price")(lambda: read())
+prices = cache.cached_many(name="prices")(lambda ids: dict.fromkeys(ids, read()))
+ask = lambda: print(price(), prices([1])[1], cache.get_or_load("price", read))
+with contextlib.suppress(LookupError), transaction():
+    write(11), ask(), price.refresh()
+    raise LookupError
+ask()
+with transaction():
+    write(12), price.invalidate(), prices.invalidate([1]), cache.delete("price"), ask()
+ask()
+
+answers = [1, 0]
+banner = peerage.cache("stale").cached(name="banner", ttl="1ms", stale="1h")(lambda: 1 // answers.pop(0))
+banner(), time.sleep(0.02)
+try:
+    banner()
+except ZeroDivisionError:
+    print("raised")
+cache.set("key", "kept"), print(cache.get("key"))
+"""
+TRANSACTIONS = [
+    ("django.transactions", DJANGO, "import django.db.backends.signals as signals; del signals.connection_created"),
+    ("django.transactions", DJANGO, "type(django.db.connections['default']).close = None"),
+    ("django.transactions", DJANGO, "import django.db.backends.signals as signals, peerage.integrations.django\n"
+                                    "signals.connection_created.send(None, link=connection)"),
+    ("sqlalchemy.transactions", SQLALCHEMY, "engine.dialect.do_commit_twophase = None"),
+    ("sqlalchemy.transactions", SQLALCHEMY, "del sa.util.await_only"),
+    ("sqlalchemy.get", SQLALCHEMY, "del orm.Session.get"),
+    ("python.threads", DJANGO, "import sys, threading, types\n"
+                               "names = [name for name in dir(sys.flags) if name[0] != '_']\n"
+                               "flags = {name: getattr(sys.flags, name) for name in names}\n"
+                               "sys.flags = types.SimpleNamespace(**flags | {'thread_inherit_context': 1})\n"
+                               "class Fixed(type):\n"
+                               "    def __setattr__(cls, name, value): raise TypeError('immutable type')\n"
+                               "threading.Thread = Fixed('Thread', (threading.Thread,), {})"),
+]
+
+
+@cases(TRANSACTIONS)
+def test_without_a_patch_for_transactions_no_undone_row_is_cached_and_no_error_is_hidden(patch, setting, change):
+    only_one_library = f"import sys; sys.modules[{'sqlalchemy' if setting is DJANGO else 'django'!r}] = None"
+    assert run(only_one_library + setting + change + ROLLED_BACK) == (
+        [*["11"] * 3, *["10"] * 3, *["12"] * 6, "raised", "kept"], [patch])
+
+
+EDITED = """
+import threading, peerage
+runs = []
+price = peerage.cache(ttl=60).cached(name="price", ignore=["row"])(lambda pk, row: runs.append(1) or {price_of})
+old = {load}
+print(price(1, old), price(1, old), len(runs))
+write(11)
+editor = threading.Thread(target=price.invalidate, args=(1, None))
+editor.start(), editor.join()
+print(price(1, old), price(1, {load}))
+"""
+ROWS = [
+    ("django.models", DJANGO, "del models.signals.class_prepared"),
+    ("django.rows", DJANGO, "del models.query.RawModelIterable"),
+    ("django.rows", DJANGO, "models.Model.refresh_from_db = lambda row, fields=None: None"),
+    ("sqlalchemy.models", SQLALCHEMY, "del orm.mapperlib"),
+    ("sqlalchemy.rows", SQLALCHEMY, "sa.event.registry._EventKey.listen = (lambda own: lambda key, *args, **kwargs: "
+                                    "own(key.missing if key.identifier == 'refresh' else key, *args, **kwargs))"
+                                    "(sa.event.registry._EventKey.listen)"),
+    ("sqlalchemy.rows", SQLALCHEMY, "del orm.ORMExecuteState.update_execution_options"),
+]
+NO_DATABASE = "prices = [10]\nread, write = lambda: prices[-1], prices.append\n"
+REQUESTS = [
+    ("django.requests", DJANGO, "del django.core.handlers.base.BaseHandler.get_response_async"),
+    ("flask.requests", NO_DATABASE, "import flask.signals; del flask.signals.request_tearing_down"),
+    ("celery.tasks", NO_DATABASE, "import celery.signals; del celery.signals.task_postrun"),
+]
+
+
+@cases(ROWS)
+def test_without_a_patch_for_rows_the_result_of_an_old_row_is_not_shared(patch, setting, change):
+    assert run(setting + change + EDITED.format(load="load()", price_of="row.price")) == (
+        ["10", "10", "1", "10", "11"], [patch])
+
+
+@cases(REQUESTS)
+def test_without_a_patch_for_requests_the_result_of_an_old_argument_is_not_shared(patch, setting, change):
+    assert run(setting + change + EDITED.format(load="[read()]", price_of="row[0]")) == (
+        ["10", "10", "1", "10", "11"], [patch])
+
+
+# -- servers ---------------------------------------------------------------------------------------------
+
+APPLICATION = """
+import json, os, pkgutil, types
+
+def made_plain(path, name):
+    own = getattr(cls := pkgutil.resolve_name(path), name)
+    setattr(cls, name, lambda *args, **kwargs: own(*args, **kwargs))
+
+def read_only(path, name):
+    own = getattr(cls := pkgutil.resolve_name(path), name)
+    setattr(cls, name, property(own.__get__))
+
+def without_hook(hook):
+    class Module(types.ModuleType):
+        def __setattr__(self, name, value):
+            self.missing if name == hook else super().__setattr__(name, value)
+    __import__("uwsgi").__class__ = Module
+
+def refusing(path, name, is_refused):
+    own = getattr(owner := pkgutil.resolve_name(path), name)
+    setattr(owner, name, lambda *args, **kwargs: owner.missing if is_refused(*args) else own(*args, **kwargs))
+
+{change}
+import peerage
+cache = peerage.cache()
+if "NO_JOB" not in os.environ:
+    peerage.every(3600, name="job")(lambda: None)
+
+def page():
+    cache.set("key", "kept")
+    return json.dumps([os.getpid(), cache.get("key")]).encode()
+
+def wsgi(environ, start_response):
+    start_response("200 OK", [])
+    return [page()]
+
+async def asgi(scope, receive, send):
+    if scope["type"] == "http":
+        await send(dict(type="http.response.start", status=200, headers=[]))
+        return await send(dict(type="http.response.body", body=page()))
+    for event in "startup", "shutdown":
+        await receive()
+        await send(dict(type="lifespan." + event + ".complete"))
+"""
+GRANIAN = "{python} -m granian --port {port} --interface asgi {site}:asgi"
+SERVERS = [
+    ("uvicorn.shutdown", KINDS["uvicorn"].command, "made_plain('uvicorn.server:Server', 'shutdown')"),
+    ("hypercorn.lifespan", KINDS["hypercorn"].command,
+     "made_plain('hypercorn.asyncio.lifespan:Lifespan', 'wait_for_shutdown')"),
+    ("granian.lifespan", GRANIAN, "made_plain('granian.asgi:LifespanProtocol', 'shutdown')"),
+    ("granian.exit", GRANIAN, "refusing('multiprocessing.util', 'Finalize', lambda owner, *_: owner is None)"),
+    ("gunicorn.lifespan", GUNICORN + "-k asgi {site}:asgi",
+     "made_plain('gunicorn.asgi.lifespan:LifespanManager', 'shutdown')"),
+    ("gunicorn.heartbeat", KINDS["gunicorn"].command, "read_only('gunicorn.workers.workertmp:WorkerTmp', 'close')"),
+    ("gunicorn.hooks", KINDS["gunicorn"].command,
+     "refusing('gunicorn.config:Config', 'set', lambda _, name, hook: name == 'worker_abort')"),
+    ("gunicorn.uvicorn_worker", GUNICORN + HOOKS + "-k uvicorn_worker.UvicornWorker {site}:asgi",
+     "pkgutil.resolve_name('uvicorn:Config').lifespan = property(lambda _: 'auto')"),
+    ("uwsgi.fork", KINDS["uWSGI"].command, "without_hook('post_fork_hook')"),
+    ("uwsgi.exit", KINDS["uWSGI --gevent"].command, "without_hook('atexit')"),
+]
+
+
+@pytest.fixture
+def server_with(tmp_path, monkeypatch):
+    """server_with(command, change, **environment) serves APPLICATION, after `change` has altered the server."""
+    def start(command, change, workers=1, **settings):
+        (tmp_path / "changed.py").write_text(APPLICATION.format(change=change))
+        monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=":")
+        return serving(command.replace("{site}", "changed"), workers=workers, PEER_ARBITER="host", **settings)
+
+    return start
+
+
+@cases(SERVERS)
+def test_a_server_that_does_not_fit_its_patch_serves_and_stops(server_with, patch, setting, change):
+    with server_with(setting, change) as server:
+        assert server.get("/") == "kept"
+        server.stop()
+        log = server.log.read_text()
+    assert FAILED.findall(log) == [patch] and "Traceback" not in log, log
+
+
+def doctor(env):
+    done = run_python("-m", "peerage", "doctor", "--json", env=env)
+    told = json.loads(done.stdout)
+    assert told.keys() == {"well", "findings"}
+    assert all(finding.keys() == {"level", "about", "kind", "said", "fix"} for finding in told["findings"])
+    return done.returncode, [(finding["kind"], finding["said"]) for finding in told["findings"]
+                             if finding["about"] == "patches"]
+
+
+def test_the_doctor_lists_what_the_workers_have_patched_and_what_has_failed(server_with):
+    change = "read_only('gunicorn.workers.workertmp:WorkerTmp', 'close')"
+    with server_with(KINDS["gunicorn"].command, change, workers=2, PEER_TIMEOUT="10") as server:
+        with peerage.Peers.from_env(server.env, role="guest") as command:
+            until(lambda: sum(member.owns and not member.guest for member in command.members()) == 2)
+        status, (failed, installed, _) = doctor(server.env)
+        assert status == 0
+        assert failed[0] == "patch-failed" and failed[1].startswith("gunicorn.heartbeat has failed in 2 of 2 workers")
+        assert installed == ("patch", "gunicorn.hooks notices a forced stop (in 2 of 2 workers)")
+        server.stop()
+        [(kind, said)] = doctor(server.env)[1]
+        assert kind == "patches-possible" and "uvicorn.shutdown" in said and "uwsgi.fork" in said
+
+
+def test_a_worker_without_jobs_leaves_the_lifespan_alone(server_with):
+    with server_with(GRANIAN, "", NO_JOB="1", PEER_TIMEOUT="10") as server:
+        server.get("/")
+        assert [said.split()[0] for _, said in doctor(server.env)[1]] == ["granian.exit"]
+
+
+# -- the rest, without a server --------------------------------------------------------------------------
+
+GOES_ON = "\nimport peerage; peerage.cache().set('key', 'kept'); print(peerage.cache().get('key'))"
+OTHERS = [
+    ("celery.workers", "from peerage.integrations import celery; celery.connect()",
+     "import celery.signals; del celery.signals.worker_shutdown"),
+    ("celery.exit", "from peerage.processes import _exits; _exits.close_with_pool(print)",
+     "import celery.signals; del celery.signals.worker_process_shutdown"),
+    ("daphne.shutdown", "from peerage.processes import _exits\n"
+                        "async def main(): _exits.before_loop_stops(print)\nasyncio.run(main())",
+     "import asyncio\nfrom twisted.internet import defer, reactor\n"
+     "reactor.running = True; del defer.Deferred.fromFuture"),
+    # This process lacks the signal handlers of uWSGI.
+    ("uwsgi.signals", "uwsgi._guard_signals(0)\n"
+                      "[thread.join() for thread in threading.enumerate() if 'exit-guard' in thread.name]",
+     "import threading\nfrom peerage.processes._servers import uwsgi\nuwsgi.HANDLERS_WAIT_S = 0"),
+    ("python.exit", "import peerage; peerage.every(3600, name='job')(lambda: None)",
+     "import concurrent.futures.thread, threading; del threading._register_atexit"),
+    ("python.lazy_imports", "sys.modules['gunicorn'] = sys; import peerage; sys.version_info = version",
+     "import sys\nversion, sys.version_info, sys.get_lazy_imports = sys.version_info, (3, 15), lambda: 'all'\n"
+     "sys.set_lazy_imports_filter = None"),
+]
+
+
+@cases(OTHERS)
+def test_a_program_goes_on_without_a_patch(patch, setting, change):
+    assert run(f"{change}\n{setting}{GOES_ON}") == (["kept"], [patch])
+
+
+@pytest.mark.quick
+def test_each_patch_is_broken_by_a_case_of_this_file():
+    assert {case[0] for case in TRANSACTIONS + ROWS + REQUESTS + SERVERS + OTHERS} == set(CATALOG)
