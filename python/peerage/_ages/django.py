@@ -23,7 +23,7 @@ from .support import LIBRARY_HAS_CHANGED, listener_of
 
 Path = tuple[Any, ...]      # the relations that lead from the row of a query to one of its `select_related`
 
-_saves: weakref.WeakKeyDictionary[Any, Moments] = weakref.WeakKeyDictionary()       # when each running save began
+_saves: weakref.WeakKeyDictionary[Any, Moments] = weakref.WeakKeyDictionary()       # when each open save began
 
 
 def watch_classes() -> list[type]:

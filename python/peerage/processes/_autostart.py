@@ -63,9 +63,10 @@ class Autostart:
         """Plan the start, because a node has got a reason to run. A master passes the plan on to its workers."""
         if has_jobs:
             _exits.expect_jobs()
-        if self._watcher and not self._is_joining:
+        server = embedding_server()
+        if (self._watcher and not self._is_joining) or (server and not server.has_threads()):
             return
-        process, server = recognise(), embedding_server()
+        process = recognise()
         if server and not server.allows_autostart(process):
             return
         self._pid = os.getpid()

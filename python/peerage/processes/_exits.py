@@ -42,7 +42,7 @@ def expect_jobs() -> None:
     """Note that a node has a schedule or an owned name, for which the server's shutdown must leave time."""
     global _has_jobs
     _has_jobs = True
-    if recognise().kind == "worker":
+    if embedding_server() is None and recognise().kind == "worker":      # an embedding one has no patch for jobs
         _patch_for_jobs()
 
 

@@ -122,6 +122,10 @@ class EmbeddingAdapter(ServerAdapter):
         """Return whether this worker has loaded the application, or None if the server does not say."""
         return None
 
+    def has_threads(self) -> bool:
+        """Return whether Python's threads also run between requests."""
+        return True
+
     def allows_autostart(self, process: ServerProcess) -> bool:
         """Return whether a thread may wait in this process to start the nodes."""
         return True

@@ -51,13 +51,16 @@ class Uwsgi(EmbeddingAdapter):
     def has_loaded(self) -> bool:
         return bool(_module().workers()[_module().worker_id() - 1]["apps"])
 
+    def has_threads(self) -> bool:
+        return bool(_module().has_threads)
+
     def allows_autostart(self, process: ServerProcess) -> bool:
         """Return True only in a worker. The master must have no thread when it forks."""
-        return process.kind == "worker" and bool(_module().has_threads)
+        return process.kind == "worker"
 
     def check_threads(self, *, are_needed: bool) -> None:
         """Check `--enable-threads`. A cache works without Python's threads, but logs and frees memory late."""
-        if not _module().has_threads:
+        if not self.has_threads():
             if are_needed:
                 raise _native.UnsupportedError(NO_THREADS)
             _warn_of_no_threads()
