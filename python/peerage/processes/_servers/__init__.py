@@ -1,4 +1,4 @@
-"""One adapter for each server, behind the interface in `base.py`. No other module of `processes` names a server.
+"""One adapter for each server, behind the interface in `base.py`. The rest of `processes` asks these adapters.
 
 To support another server, add its file and list it here. An adapter does not import its server unless the program has.
 All adapters are imported in advance, because they are also used in a fork hook, where an import could hang.
