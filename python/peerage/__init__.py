@@ -125,10 +125,11 @@ if sys.version_info[:2] == (3, 13) and "t" in sys.abiflags and sys._xoptions.get
 
 if sys.version_info >= (3, 15) and sys.get_lazy_imports() == "all":
     # Our modules register hooks when they are imported, and must not be imported in a fork hook or at exit.
-    def _may_be_lazy(importer: str, *imported: Any, former: Any = sys.get_lazy_imports_filter()) -> bool:
-        return str(importer).partition(".")[0] != __name__ and (former is None or former(importer, *imported))
+    with importlib.import_module(f"{__name__}._patches").install("python.lazy_imports"):
+        def _may_be_lazy(importer: str, *imported: Any, former: Any = sys.get_lazy_imports_filter()) -> bool:
+            return str(importer).partition(".")[0] != __name__ and (former is None or former(importer, *imported))
 
-    sys.set_lazy_imports_filter(_may_be_lazy)
+        sys.set_lazy_imports_filter(_may_be_lazy)
 sys.modules[__name__].__class__ = _Package
 __path__.append(os.path.join(os.path.dirname(__file__), "_deprecated", "modules"))      # import paths of 12028b4
 # What a cache needs is loaded now. But gunicorn's master must be able to import the hooks alone.

@@ -23,7 +23,7 @@ from .figures import Figures
 from .inboxes import Inboxes
 from .loads import Registry
 from .loops import Loops, in_loop, weakly
-from .processes import _exits, _uwsgi
+from .processes import _embedding, _exits
 from .processes._autostart import Autostart
 from .processes._connections import check_connections
 from .processes._role import Role
@@ -67,7 +67,7 @@ class Node:
         self._lock = threading.RLock()          # starting and closing
         self._reset()
         _of_process.add(self)
-        _uwsgi.guard_forks(suspend_all, start_all)
+        _embedding.guard_forks(suspend_all, start_all)
         self._plan_start()
 
     def _read(self, checked: Mapping[str, Any], observer: bool) -> None:
@@ -133,7 +133,7 @@ class Node:
                 if self.is_guest:
                     self._take_role()
                 return
-            _uwsgi.check_threads(are_needed=bool(self._at_start))
+            _embedding.check_threads(are_needed=bool(self._at_start))
             if self._closed:
                 self.native.reopen(None)
                 lock = self._lock
@@ -172,7 +172,7 @@ class Node:
         if self.role.process.kind == "worker":
             _exits.close_with_server(close_all, aclose_all)
         elif self.role.process.master_pid:
-            _exits.close_with_celery(close_all)
+            _exits.close_with_pool(close_all)
 
     @property
     def is_guest(self) -> bool:
@@ -265,7 +265,7 @@ class Node:
         again changes nothing."""
         if self._at_start.get(key) == (function, arguments):
             return
-        _uwsgi.check_threads(are_needed=self.is_running)
+        _embedding.check_threads(are_needed=self.is_running)
         self._at_start[key] = function, arguments
         if self.is_running:
             function(*arguments)

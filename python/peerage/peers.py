@@ -413,6 +413,10 @@ def _end_leases() -> None:
 def _answer(node: Node, question: str) -> bytes | None:
     """The node has its own figures. What a typed name stands for, only caches and functions know."""
     what, _, rest = question.partition(" ")
+    if what == "patches":
+        from ._patches import reports
+
+        return reports.answer()
     if what not in ("cache", "key"):
         return node.figures.answer(question)
     from . import typed_keys

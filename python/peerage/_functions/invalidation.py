@@ -17,7 +17,7 @@ from .._config.environment import warn_once
 from .._loading.callers import Caller
 from .._native import Error
 from .._row_keys import lacks_fields
-from .._transactions.transaction import current, excused, invalidators, renew, repeated
+from .._transactions.transaction import current, invalidators, own_deletes, renew, repeated
 from .._values.rows.arguments import search
 from .._values.rows.models import Model, model_of
 from ..asking import ainvalidate, change, invalidate
@@ -136,7 +136,7 @@ class Invalidator:
     def own_deletes(self, call: Call) -> contextlib.AbstractContextManager[None]:
         """Return a context manager for the deletes of a refresh, so that they don't outdate the refresh's own
         result."""
-        return excused(self._node.native, current(self._terms.transactions), [call.key])
+        return own_deletes(self._node.native, current(self._terms.transactions), [call.key])
 
     def sees_uncommitted(self) -> bool:
         """Return whether a transaction of the caller has rows that others don't see."""

@@ -380,9 +380,6 @@ def own_deletes(node: Node, transactions: list[Transaction], names: list[bytes])
         transaction.sole_invalidator_until[reference] = node.moment()
 
 
-excused = own_deletes
-
-
 # -- the caller's transactions -------------------------------------------------------------------------
 
 

@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 from .. import checks
 from .._config.environment import warn_once
 from .._native import Error
+from .._patches import install
 from ..checks import Seconds
 from ..greenlets import Wakeup, call_in_main, start_apart
 from ..loops import in_loop
@@ -185,7 +186,7 @@ def _close_with_main_thread() -> None:
             for schedules in list(_of_process):
                 schedules.close(DRAIN_S)
 
-    with contextlib.suppress(RuntimeError):     # the main thread has ended already
+    with install("python.exit"), contextlib.suppress(RuntimeError):     # the main thread has ended already
         from concurrent.futures import thread as pools  # its own hook must be the older one
 
         threading._register_atexit(close)  # type: ignore[attr-defined]

@@ -13,7 +13,6 @@ what an application calls.
     requests.py    HTTP requests and websockets that another worker answers
     streams.py     the same for TCP connections
     _loop_watch.py logs where a blocked event loop stands
-    _twisted.py    ends the names before daphne stops its event loop
     _upstream/     connections to other servers that outlive a worker
 """
 

@@ -19,8 +19,8 @@ from ..leases.leases import FOR_OWNED, Leases
 from ..loops import in_loop
 from ..node import DRAIN_S, Node
 from ..processes._connections import acheck_connections
+from ..processes._exits import before_loop_stops
 from ..processes._shutdown import shutdown
-from . import _twisted
 from ._upstream.target import Endpoint, Tls
 from ._upstream.upstreams import Pace, Upstream, Upstreams, checked_keepalive
 from .client import Client, answer_here
@@ -349,7 +349,7 @@ class Owned:
                 self._names,
                 lambda name, epoch: Work(name, epoch, self._run, self._open),
                 lambda: self._relays.begin(self.name, self._answer_other))
-            _twisted.before_shutdown(lambda: self._close(DRAIN_S))      # the node stays open: requests still come
+            before_loop_stops(lambda: self._close(DRAIN_S))      # the node stays open: requests still come
             given = self._node.settings
             self._upstreams = Upstreams(self._placement, given.get("holder"), f"{given.get('label', 'default')}/{self.name}")
 

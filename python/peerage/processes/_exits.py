@@ -35,9 +35,6 @@ def close_with_pool(close: Callable[[], None]) -> None:
         server.patch_guest_exit(close)
 
 
-close_with_celery = close_with_pool
-
-
 def expect_jobs() -> None:
     """Note that a node has a schedule or an owned name, for which the server's shutdown must leave time."""
     global _has_jobs
