@@ -1,4 +1,4 @@
-"""If the target of a patch is missing or has changed, one line is logged, the program goes on, and no answer is old."""
+"""If the target of a patch is missing or has changed, one line is logged, and the program goes on."""
 
 import json
 import re
@@ -127,7 +127,7 @@ print(price(1, old), price(1, old), len(runs))
 write(11)
 editor = threading.Thread(target=price.invalidate, args=(1, None))
 editor.start(), editor.join()
-print(price(1, old), price(1, {load}))
+print(price(1, {load}), price(1, {load}), len(runs))
 """
 ROWS = [
     ("django.models", DJANGO, "del models.signals.class_prepared"),
@@ -148,15 +148,15 @@ REQUESTS = [
 
 
 @cases(ROWS)
-def test_without_a_patch_for_rows_the_result_of_an_old_row_is_not_shared(patch, setting, change):
+def test_without_a_patch_for_rows_calls_are_invalidated_and_keep_their_hits(patch, setting, change):
     assert run(setting + change + EDITED.format(load="load()", price_of="row.price")) == (
-        ["10", "10", "1", "10", "11"], [patch])
+        ["10", "10", "1", "11", "11", "2"], [patch])
 
 
 @cases(REQUESTS)
-def test_without_a_patch_for_requests_the_result_of_an_old_argument_is_not_shared(patch, setting, change):
+def test_without_a_patch_for_requests_calls_are_invalidated_and_keep_their_hits(patch, setting, change):
     assert run(setting + change + EDITED.format(load="[read()]", price_of="row[0]")) == (
-        ["10", "10", "1", "10", "11"], [patch])
+        ["10", "10", "1", "11", "11", "2"], [patch])
 
 
 # -- servers ---------------------------------------------------------------------------------------------

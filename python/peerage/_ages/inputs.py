@@ -17,7 +17,6 @@ from ..terms import Terms
 from . import own, requests, rows
 from .moments import Moments, add_node, moments
 from .rows import Age
-from .support import misses_requests, misses_rows
 from .withheld import Withheld
 
 IGNORED_VALUES_MAX = 10_000     # the most values of ignored arguments that are searched for rows
@@ -67,19 +66,15 @@ class Inputs:
         self._others: list[Any] = []        # the arguments that are no rows, and so are as old as the request
         given = [behind(value, evaluates=False) for value in ignored if value is not None]
         found = [*(objects.declared if objects else ()), *search(given, values_max=IGNORED_VALUES_MAX)]
-        found_rows = [row for row in found if model_of(type(row))]
-        if found_rows:
-            self._add_rows(found_rows)
-        # Where a patch has failed, an argument may be of any age, so every invalidation counts.
-        self._has_unknown_age = bool(
-            (found_rows and misses_rows()) or (self._request is None and (given or found) and misses_requests()))
+        if found:
+            self._add_rows([row for row in found if model_of(type(row))])
         if self._request is not None:
             self._others = [value for value in (*given, *found) if not model_of(type(value))]
 
     @property
     def matter(self) -> bool:
         """Whether anything has to be checked before the call's result is shared."""
-        return bool(self._ages or self._others or self._has_unknown_age or (self.objects and self.objects.deferred))
+        return bool(self._ages or self._others or (self.objects and self.objects.deferred))
 
     def _add_rows(self, found: list[Any]) -> None:
         """Note the ages of rows, and of the related rows that they hold, which may be older."""
@@ -117,8 +112,6 @@ class Inputs:
     def is_overtaken(self, node: Node, terms: Terms, place: Place, tags: bytes, load_id: int) -> bool:
         """Return whether somebody else has invalidated the call since its oldest argument was loaded."""
         times = [age.since for age in self._ages] + ([self._request.since] if self._request and self._others else [])
-        if self._has_unknown_age:
-            times.append(_first_moments)
         if not times:
             return False
         reference = weakref.ref(node)
@@ -134,8 +127,6 @@ class Inputs:
         """Return where this call's withheld results are kept: with its request, or else with its first row.
 
         Nothing that a row's age holds may refer to the row, or the row would never be freed."""
-        if self._has_unknown_age:       # an argument may have been loaded anew unseen, so nothing is kept
-            return Withheld()
         if self._request and self._others:
             return self._request.results
         return self._ages[0].results if self._ages else Withheld()

@@ -1,14 +1,11 @@
-"""Keeps a listener's error from the application, and tells which ages can no longer be trusted."""
+"""Keeps a listener's error from the application."""
 
 from __future__ import annotations
 
 import functools
 from collections.abc import Callable
 
-from .._patches import failures, note_failure
-
-ROW_PATCHES = {"django.models", "django.rows", "sqlalchemy.models", "sqlalchemy.rows"}
-REQUEST_PATCHES = {"celery.tasks", "django.requests", "flask.requests"}
+from .._patches import note_failure
 
 LIBRARY_HAS_CHANGED = AttributeError, TypeError     # what our code raises if a library's objects or calls differ
 
@@ -26,13 +23,3 @@ def listener_of(patch: str) -> Callable[[Callable[..., None]], Callable[..., Non
         return call
 
     return decorate
-
-
-def misses_rows() -> bool:
-    """Return whether rows may have been loaded unseen."""
-    return bool(failures) and not failures.keys().isdisjoint(ROW_PATCHES)
-
-
-def misses_requests() -> bool:
-    """Return whether requests may have begun unseen."""
-    return bool(failures) and not failures.keys().isdisjoint(REQUEST_PATCHES)

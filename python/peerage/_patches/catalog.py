@@ -16,7 +16,7 @@ _LIKE_A_CRASH = "A worker that stops may not hand its entries off, as in a crash
 _EARLY_LIFESPAN = ("This server may end the application's lifespan during a scheduled run. To prevent that, wrap the "
                    "application in peerage.integrations.asgi.Lifespan")
 _UNCACHED = "Functions that follow its transactions run uncached, and `stale` hides no error"
-_UNDATED = "After its first invalidation, a call with {} runs uncached"
+_UNDATED = "A result that is made of {} may outlive an invalidation that came after the argument was loaded"
 _UNDATED_REQUESTS = _UNDATED.format("an ignored argument or an object with __cache_key__")
 _UNDATED_ROWS = _UNDATED.format("an ignored row or a row with __cache_key__")
 
