@@ -95,7 +95,7 @@ static struct blob *pick_replica(struct world *w, const struct message *m)
     e.item.bytes = span_text("\4\2");
     e.receipts = take_span(&w->in, min_size(more / 8, reader_left(&w->in)));
     if (m->kind == MESSAGE_WRITE)
-        command_put(&page, &(struct write_command){m->sender_id, m->delete_id, more % 8, 1});
+        command_put(&page, &(struct write_command){m->sender_id, m->delete_id, more % 8, 1, 1, 0});
     page_put_replica(&page, &e, w->now_ms);
     return page_take(&page);
 }
@@ -384,7 +384,8 @@ static void change(struct world *w)
                                      {span_text(keys[name.request_id]), SPAN_NONE, item}};
         enum write_verb verb = name.flags & 0x80 ? WRITE_DELETE_CHANNEL : name.flags % (WRITE_REPLACE + 1);
         struct write write = {.verb = verb, .amount = 1, .items = items, .caller_blocks = name.flags & 0x40,
-                              .count = verb == WRITE_SET || verb == WRITE_DELETE ? 2 : 1};
+                              .count = verb == WRITE_SET || verb == WRITE_DELETE ? 2 : 1,
+                              .expected_digest = verb == WRITE_REPLACE};
         replication_write(node_replication(w->node), &write, &a->waiter, w->now_ms, &w->fx);
     }
     blob_unref(value);

@@ -16,7 +16,7 @@
 #define WRITE_BACK_MS 30000u
 #define STALL_NOTICED_MS 1000u  /* as in shell/runtime/journaling.c */
 
-enum { APPEND, WATCH, CHORES, STOP, LANES };
+enum { APPEND, WATCH, MAINTENANCE, STOP, LANES };
 
 struct lane {
     struct port port;
@@ -224,7 +224,7 @@ static struct lane *beginning;      /* makecontext can't pass a pointer */
 
 static void stop(struct lane *l, struct process *p)
 {
-    while (!p->is_dead && (p->lanes[WATCH].has_begun || p->lanes[CHORES].has_begun))
+    while (!p->is_dead && (p->lanes[WATCH].has_begun || p->lanes[MAINTENANCE].has_begun))
         pause_lane(l, 1);
     journal_keep(p->journal, &l->port, p->is_handed_off);
     p->has_stopped = true;
@@ -240,9 +240,9 @@ static void run_lane(void)
         journal_append(p->journal, &l->port);
     } else if (l->kind == WATCH) {
         due_ms = journal_watch(p->journal, &l->port);
-    } else if (l->kind == CHORES) {
-        journal_chores(p->journal, &l->port);
-        due_ms = l->fleet->now_ms + JOURNAL_CHORES_MS;
+    } else if (l->kind == MAINTENANCE) {
+        journal_maintain(p->journal, &l->port);
+        due_ms = l->fleet->now_ms + JOURNAL_MAINTENANCE_MS;
     } else {
         stop(l, p);
     }
@@ -272,7 +272,7 @@ static uint64_t due_ms(const struct process *p, const struct lane *l)
 {
     if (l->has_begun)
         return l->resumes_ms;
-    return p->is_stopping && (l->kind == WATCH || l->kind == CHORES) ? NEVER_MS : l->due_ms;
+    return p->is_stopping && (l->kind == WATCH || l->kind == MAINTENANCE) ? NEVER_MS : l->due_ms;
 }
 
 uint64_t fleet_journal_tick(struct fleet *f)
@@ -324,7 +324,7 @@ void fleet_journal_start(struct fleet *f, unsigned i)
                                        .stack = p->lanes[kind].stack};
     }
     p->lanes[WATCH].due_ms = journal_watch(p->journal, &p->lanes[WATCH].port);
-    p->lanes[CHORES].due_ms = min_u64(p->lanes[CHORES].due_ms, f->now_ms + JOURNAL_CHORES_MS);
+    p->lanes[MAINTENANCE].due_ms = min_u64(p->lanes[MAINTENANCE].due_ms, f->now_ms + JOURNAL_MAINTENANCE_MS);
     for (unsigned kind = 0; kind < LANES; kind++)
         p->lanes[kind].may_pause = true;
 }
@@ -339,13 +339,13 @@ void fleet_journal_follow(struct fleet *f, unsigned i)
     struct process *p = find_process(f, i);
     unsigned lanes = p ? journal_take_lanes(p->journal) : 0;
 
-    for (unsigned kind = APPEND; kind <= CHORES; kind++) {
+    for (unsigned kind = APPEND; kind <= MAINTENANCE; kind++) {
         if (lanes >> kind & 1)
             p->lanes[kind].due_ms = min_u64(p->lanes[kind].due_ms, f->now_ms);
     }
 }
 
-_Static_assert(LANE_APPEND == 1 << APPEND && LANE_WATCH == 1 << WATCH && LANE_CHORES == 1 << CHORES, "a lane is a bit");
+_Static_assert(LANE_APPEND == 1 << APPEND && LANE_WATCH == 1 << WATCH && LANE_MAINTENANCE == 1 << MAINTENANCE, "a lane is a bit");
 
 void fleet_journal_members(struct fleet *f, unsigned i, const struct member_list *next)
 {

@@ -44,7 +44,8 @@ const struct fleet_change *fleet_write(struct fleet *f, unsigned i, const struct
 {
     struct changer *c = calloc(1, sizeof *c);
     struct write_item items[FLEET_BATCH_MAX];
-    struct write write = {w->verb, w->amount, items, 1, w->by_thread};
+    struct write write = {.verb = w->verb, .amount = w->amount, .items = items, .count = 1, .caller_blocks = w->by_thread,
+                          .expected_digest = w->verb == WRITE_REPLACE ? w->amount : 0};
     struct effects fx;
 
     if (!c)

@@ -64,6 +64,7 @@ static enum appended write_batch(struct journal *j, struct port *port, const str
 {
     uint64_t since_ms = CONTAINER_OF(batch->pages.next, struct wal_page, of)->at_ms, closed = 0;
 
+    assert(!list_empty(&batch->pages));
     for (unsigned tries = 0; tries < TRIES_MAX; tries++) {
         bool is_new = !j->log.file.generation;
         if (is_new && !port->call->exists(port, PATH_LIVE))
@@ -112,7 +113,7 @@ static enum appended sync_for_guest(struct journal *j, struct port *port)
     if (!j->config.is_durable || !j->log.file.generation)
         return APPENDED;
     if (j->log.synced_generation != j->log.file.generation)
-        chores_sync(j, port);       /* the log's name too */
+        maintenance_sync(j, port);  /* the log's name too */
     j->log.synced_generation = j->log.file.generation;
     return sync_open_log(j, port) == 0 ? APPENDED : APPEND_FAILED;
 }
@@ -133,8 +134,8 @@ static bool make_room(struct journal *j, struct port *port, uint64_t bytes)
         lineage_fail(j, port, NEWS_FULL);
     if (room == ROOM_AFTER_COMPACTION || room_wants_compaction(j, cap_bytes, l)) {
         lock(port);
-        j->lanes |= LANE_CHORES;
-        j->has_chores = true;
+        j->lanes |= LANE_MAINTENANCE;
+        j->has_maintenance = true;
         j->must_compact |= room == ROOM_AFTER_COMPACTION && !l->older;
         unlock(port);
     }
@@ -183,6 +184,7 @@ void journal_append(struct journal *j, struct port *port)
         close_log(j, port);
     }
     lock(port);
+    assert(j->is_appending);    /* take_batch has claimed the lane for this thread */
     j->is_appending = false;
     if (j->log.file.generation) {
         j->has_unsynced |= j->log.file.generation != generation;

@@ -45,7 +45,7 @@ int chunks_append(struct chunk_writer *c, struct port *port, const struct chunk 
 {
     size_t bytes = CHUNK_HEAD_BYTES + chunk->page.bytes + XCHACHA_TAG_BYTES;
 
-    assert(chunk->page.bytes <= SNAPSHOT_PAGE_BYTES_MAX);
+    assert(c->handle >= 0 && chunk->page.bytes <= SNAPSHOT_PAGE_BYTES_MAX);
     if (!make_room(&c->buffer, &c->room, bytes))
         return PORT_FAILED;
     struct writer w = writer_of(c->buffer, CHUNK_HEAD_BYTES);

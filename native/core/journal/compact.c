@@ -33,7 +33,7 @@ static bool goes_on(struct file_merge *m)
 {
     struct compaction *c = compaction_of(m);
 
-    chores_sync_if_due(c->journal, c->port);
+    maintenance_sync_if_due(c->journal, c->port);
     return journal_goes_on(c->journal, c->port);
 }
 
@@ -107,7 +107,7 @@ static bool write_marks(struct compaction *c)
 }
 
 /* True: the base is complete. */
-static bool write_base(struct compaction *c, const struct sight *s)
+static bool write_base(struct compaction *c, const struct scan *s)
 {
     struct journal *j = c->journal;
     struct file_merge *m = &c->merge;
@@ -148,7 +148,7 @@ static int replace_older(struct journal *j, struct port *port, const struct list
     return rc;
 }
 
-static void compact(struct journal *j, struct port *port, const struct sight *s, uint64_t cap_bytes)
+static void compact(struct journal *j, struct port *port, const struct scan *s, uint64_t cap_bytes)
 {
     const struct listing *l = &s->files;
     struct file partial = {FILE_PARTIAL, j->config.node_id, 0, PLACE_CURRENT, l->current, 0};
@@ -178,25 +178,25 @@ static void compact(struct journal *j, struct port *port, const struct sight *s,
     if (lacks_room && may_append)
         lineage_fail(j, port, c.room_bytes ? NEWS_FAILED : NEWS_FULL);
     else if (lacks_room || c.failure == PORT_FAILED || c.failure == PORT_SCARCE)
-        j->chores.compact_ms = port->call->now(port).boot_ms + FAILURE_PAUSE_MS;
+        j->maintenance.compact_ms = port->call->now(port).boot_ms + FAILURE_PAUSE_MS;
     lineage_remove(port, &partial);
 }
 
 /* During a rotation, files must be written anew before the old secret is dropped. */
-static bool has_other_key(const struct journal *j, const struct sight *s)
+static bool has_other_key(const struct journal *j, const struct scan *s)
 {
     FOREACH_FILE(&s->files, f) {
-        if ((f->kind == FILE_BASE || (f->kind == FILE_LOG && !sight_peer(s, f->id))) &&
+        if ((f->kind == FILE_BASE || (f->kind == FILE_LOG && !scan_peer(s, f->id))) &&
             f->detail != j->config.seal->keys[0].id)
             return true;
     }
     return false;
 }
 
-static bool is_being_merged(const struct sight *s)
+static bool is_being_merged(const struct scan *s)
 {
     FOREACH_FILE(&s->files, f) {
-        const struct peer *p = f->kind == FILE_PARTIAL ? sight_peer(s, f->id) : NULL;
+        const struct peer *p = f->kind == FILE_PARTIAL ? scan_peer(s, f->id) : NULL;
         if (p && !p->is_self)
             return true;
     }
@@ -208,30 +208,30 @@ static bool close_generation(struct journal *j, struct port *port)
 {
     int rc = port->call->rename(port, PATH_CURRENT, PATH_OLDER);
 
-    if (rc == PORT_FAILED && !j->chores.cannot_compact)
+    if (rc == PORT_FAILED && !j->maintenance.cannot_compact)
         port->call->tell(port, NEWS_UNCOMPACTED);
-    j->chores.cannot_compact = rc == PORT_FAILED;
+    j->maintenance.cannot_compact = rc == PORT_FAILED;
     return rc == 0;
 }
 
-void compact_if_due(struct journal *j, struct port *port, struct sight *s)
+void compact_if_due(struct journal *j, struct port *port, struct scan *s)
 {
     struct listing *l = &s->files;
 
     /* A recovery comes first: it needs the files as they are, to see a power loss. */
-    if (!l->has_live || !s->is_candidate || sight_has_dead(j, s) || s->now_ms < j->chores.compact_ms)
+    if (!l->has_live || !s->is_candidate || scan_has_dead(j, s) || s->now_ms < j->maintenance.compact_ms)
         return;
     uint64_t cap_bytes = room_cap(j, port, l);
-    bool rekeys = sight_leads(s) && !s->is_guest && s->now_ms >= j->chores.rekeyed_ms && has_other_key(j, s);
+    bool rekeys = scan_leads(s) && !s->is_guest && s->now_ms >= j->maintenance.rekeyed_ms && has_other_key(j, s);
     lock(port);
     bool is_due = !l->older && (j->must_compact || rekeys || room_wants_compaction(j, cap_bytes, l));
     j->must_compact = false;
     unlock(port);
-    if (is_due ? !close_generation(j, port) : !l->older || !sight_leads(s) || is_being_merged(s))
+    if (is_due ? !close_generation(j, port) : !l->older || !scan_leads(s) || is_being_merged(s))
         return;
-    j->chores.rekeyed_ms = rekeys ? s->now_ms + REKEY_EVERY_MS : j->chores.rekeyed_ms;
+    j->maintenance.rekeyed_ms = rekeys ? s->now_ms + REKEY_EVERY_MS : j->maintenance.rekeyed_ms;
     if (is_due || !l->current)
         lineage_open_generation(j, port);
-    if (sight_take(j, port, s) && l->older && l->current && !is_being_merged(s))
+    if (scan_take(j, port, s) && l->older && l->current && !is_being_merged(s))
         compact(j, port, s, cap_bytes);
 }

@@ -13,6 +13,7 @@ void journal_set_waits(struct journal *j, enum view_waits waits, uint64_t now_ms
 
 struct journal *journal_new(const struct journal_config *config, uint64_t now_ms)
 {
+    assert(config->node && config->seal && config->boot_id);
     struct journal *j = mem_zalloc(sizeof *j);
 
     if (!j)
@@ -39,12 +40,12 @@ void journal_free(struct journal *j)
         return;
     chunks_close(&j->log.writer, NULL);
     names_deinit(&j->log.files);
-    sight_deinit(&j->watch.sight);
-    sight_deinit(&j->chores.sight);
+    scan_deinit(&j->watch.scan);
+    scan_deinit(&j->maintenance.scan);
     mem_free(j->watch.orphans.at);
     mem_free(j->watch.readers.at);
     mem_free(j->watch.results.at);
-    mem_free(j->chores.strangers.at);
+    mem_free(j->maintenance.strangers.at);
     mem_free(j);
 }
 
@@ -91,7 +92,7 @@ static void raise_alarm(struct journal *j, enum view_waits waits, const struct m
     j->lanes |= LANE_WATCH;
     if (!answers_for_keys(list) || j->is_excluded)
         journal_set_waits(j, VIEW_NONE_WAIT, now_ms);
-    else if (waits > j->view->waits && (j->has_live || j->stats.state <= JOURNAL_FILLING))
+    else if (waits > j->view->waits && (j->has_live || !is_obstacle(j->stats.state)))
         journal_set_waits(j, waits, now_ms);
 }
 
@@ -101,6 +102,7 @@ void journal_members(struct journal *j, const struct member_list *next, uint64_t
     enum view_waits waits = waits_for_departures(j->view, next);
     bool was_seen = j->alarms == j->alarms_seen, may_have_orphans = j->has_orphans || !was_seen;
 
+    assert(!next || next->self < (int)next->count);
     if (is_candidate(next) && !is_candidate(before)) {
         bool is_calm = j->has_live && !may_have_orphans && !next->members[next->self].guest;
         waits = is_calm && waits != VIEW_ALL_WAIT ? VIEW_SOME_WAIT : VIEW_ALL_WAIT;

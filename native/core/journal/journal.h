@@ -70,7 +70,7 @@ void journal_members(struct journal *, const struct member_list *next, uint64_t 
 /* The process has not run since since_ms. Call it before the node answers anything. */
 void journal_woke(struct journal *, uint64_t since_ms, uint64_t now_ms);
 
-enum journal_lane { LANE_APPEND = 1, LANE_WATCH = 2, LANE_CHORES = 4 };
+enum journal_lane { LANE_APPEND = 1, LANE_WATCH = 2, LANE_MAINTENANCE = 4 };
 
 /* The lanes that have got work since the last call. Ask at the end of each locked section. */
 unsigned journal_take_lanes(struct journal *);
@@ -105,11 +105,11 @@ void journal_append(struct journal *, struct port *);
 uint64_t journal_watch(struct journal *, struct port *);
 /* After the first look: has a node of this host stopped gracefully, without heirs? */
 bool journal_has_stopped_holders(const struct journal *);
-/* Sync, seed, compact and clean up. Call it at least every JOURNAL_CHORES_MS. */
-void journal_chores(struct journal *, struct port *);
+/* Sync, seed, compact and clean up. Call it at least every JOURNAL_MAINTENANCE_MS. */
+void journal_maintain(struct journal *, struct port *);
 
 /* The node has drained. True: others have its entries, or the files do. In the second case its
- * results and counts are saved too. Call it when journal_watch and journal_chores have returned for good. */
+ * results and counts are saved too. Call it when journal_watch and journal_maintain have returned for good. */
 bool journal_keep(struct journal *, struct port *, bool handed_off);
 /* The node has left, and runs no more writes. */
 void journal_leave(struct journal *, struct port *);

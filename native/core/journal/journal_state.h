@@ -19,7 +19,7 @@ struct ids {
 };
 
 /* The members and the files at one moment. */
-struct sight {
+struct scan {
     struct listing files;
     struct peer {
         uint64_t node_id, hash;
@@ -35,8 +35,8 @@ struct sight {
     bool is_listed, is_candidate, is_guest, is_draining, is_settled, has_candidates;    /* this node */
 };
 
-#define FOREACH_PEER(sight, p) \
-    for (struct peer *p = (sight)->peers; p && p < (sight)->peers + (sight)->count; p++)
+#define FOREACH_PEER(scan, p) \
+    for (struct peer *p = (scan)->peers; p && p < (scan)->peers + (scan)->count; p++)
 
 struct journal {
     struct journal_config config;
@@ -53,7 +53,7 @@ struct journal {
     bool has_live, has_orphans;     /* at the last look */
     bool is_appending;              /* some thread is in the append lane */
     uint64_t started_ms;
-    uint64_t apart_ms;              /* it has recorded no write since then (aside.c); or NEVER_MS */
+    uint64_t apart_ms;              /* it has recorded no write since then (suspension.c); or NEVER_MS */
     bool is_interrupted;
     bool was_passed_by;             /* records were dropped for their age */
     bool has_unsynced;              /* any file or folder may need an fsync */
@@ -67,7 +67,7 @@ struct journal {
     uint64_t retry_ms;              /* no new lineage before */
     uint32_t pause_ms;              /* after the last fault */
     bool is_excluded;               /* a guest that can't read the files. It leaves them alone */
-    bool has_chores;                /* besides the fsync. Most members have none, and need not list the files */
+    bool has_maintenance;           /* besides the fsync. Most members have none, and need not list the files */
     bool must_compact;
     uint64_t room_retry_ms;         /* appends wait for a compaction until then */
     struct journal_stats stats;
@@ -82,7 +82,7 @@ struct journal {
         struct listing files;
     } log;
     struct {                        /* the watch lane */
-        struct sight sight;
+        struct scan scan;
         uint64_t lineage, current;  /* at the last look */
         bool had_older, had_outsiders;
         bool has_returned;          /* it was apart, and has not recovered since */
@@ -97,13 +97,13 @@ struct journal {
         bool are_in_doubt;
     } outsiders;
     struct {                        /* the lane of chores */
-        struct sight sight;
+        struct scan scan;
         uint64_t rekeyed_ms, strangers_ms;
         bool cannot_compact;        /* the log has heard of it */
         uint64_t compact_ms;        /* a compaction has failed: no other before */
         struct ids strangers;       /* markers without a member, at strangers_ms */
         uint64_t seeded;            /* the digest of the last round that it has seeded */
-    } chores;
+    } maintenance;
 };
 
 static inline bool keeps_rule(const struct journal *j, enum journal_rule rule)
@@ -112,13 +112,25 @@ static inline bool keeps_rule(const struct journal *j, enum journal_rule rule)
 }
 
 /* A guest has no other way to keep its writes between a stop and a start, since it may end without a snapshot. */
-static inline bool wants_files(const struct journal *j, const struct sight *s) { return j->config.is_wanted || s->is_guest; }
+static inline bool wants_files(const struct journal *j, const struct scan *s) { return j->config.is_wanted || s->is_guest; }
 
 /* In PEER_STATE_DIR it names the boot, by which the containers of one machine know each other. */
 static inline struct file member_marker(const struct journal *j)
 {
     return (struct file){FILE_MEMBER, j->config.node_id, .detail = j->config.is_durable ? j->config.boot_id : 0};
 }
+
+/* Return whether the state is a fault of this node's disk. */
+static inline bool is_fault(enum journal_state state) { return state == JOURNAL_FAILING || state == JOURNAL_FULL; }
+
+/* Return whether the state means that some worker does not share the files. */
+static inline bool has_outsider(enum journal_state state)
+{
+    return state == JOURNAL_OTHER_HOSTS || state == JOURNAL_OUTSIDER;
+}
+
+/* Return whether the state keeps the fleet from having a journal. */
+static inline bool is_obstacle(enum journal_state state) { return is_fault(state) || has_outsider(state); }
 
 static inline void lock(struct port *port) { port->call->lock(port, false); }
 static inline void unlock(struct port *port) { port->call->unlock(port); }
@@ -131,28 +143,28 @@ void journal_set_waits(struct journal *, enum view_waits, uint64_t now_ms);
 /* Tell the log why files can't be used. */
 void journal_tell_verdict(struct port *, enum chunk_verdict);
 
-/* sight.c */
+/* scan.c */
 bool ids_has(const struct ids *, uint64_t id);
 void ids_add(struct ids *, uint64_t id);
 /* False: the files can't be listed, or memory is short. It then has only the members. */
-bool sight_take(struct journal *, struct port *, struct sight *);
-void sight_deinit(struct sight *);
-const struct peer *sight_peer(const struct sight *, uint64_t node_id);      /* NULL: no member */
-bool sight_is_orphan(const struct journal *, const struct sight *, const struct file *);
+bool scan_take(struct journal *, struct port *, struct scan *);
+void scan_deinit(struct scan *);
+const struct peer *scan_peer(const struct scan *, uint64_t node_id);        /* NULL: no member */
+bool scan_is_orphan(const struct journal *, const struct scan *, const struct file *);
 /* Are there any, leaving out GUESTS_ORPHAN? */
-bool sight_has_dead(const struct journal *, const struct sight *);
+bool scan_has_dead(const struct journal *, const struct scan *);
 /* JOURNAL_OTHER_HOSTS or JOURNAL_OUTSIDER if a worker does not share the files, else JOURNAL_OFF. */
-enum journal_state sight_outsiders(const struct sight *);
+enum journal_state scan_outsiders(const struct scan *);
 /* Is this node the first of the candidates that share the files? */
-bool sight_leads(const struct sight *);
+bool scan_leads(const struct scan *);
 
 /* outsiders.c */
-/* As sight_outsiders, and sets outsiders.are_in_doubt. */
-enum journal_state outsiders_follow(struct journal *, struct port *, const struct sight *);
+/* As scan_outsiders, and sets outsiders.are_in_doubt. */
+enum journal_state outsiders_follow(struct journal *, struct port *, const struct scan *);
 
 /* watch.c */
 /* Act on files that can't be trusted. True: they are void now, or have changed. */
-bool watch_void_if_spoiled(struct journal *, struct port *, struct sight *);
+bool watch_void_if_spoiled(struct journal *, struct port *, struct scan *);
 
 /* lineage.c. The functions return 0 or the port's error. */
 int lineage_touch(struct port *, const struct file *);
@@ -165,14 +177,14 @@ int lineage_void(struct journal *, struct port *, bool keeps);
 /* The same for a fault of this node, which then rests for a while. */
 void lineage_fail(struct journal *, struct port *, enum journal_news);
 /* A round is a task that each candidate does for its own keys. Its digest covers the candidates. */
-uint64_t lineage_round(const struct sight *, uint64_t task);
+uint64_t lineage_round(const struct scan *, uint64_t task);
 /* This node has done its part. True: all have, and the caller ends the round. */
-bool lineage_finish_round(struct journal *, struct port *, struct sight *, enum file_kind, uint64_t digest);
+bool lineage_finish_round(struct journal *, struct port *, struct scan *, enum file_kind, uint64_t digest);
 
-/* aside.c. True: the node must leave the files alone for now. */
-bool aside_stands(struct journal *, struct port *, const struct sight *);
+/* suspension.c. True: the node must leave the files alone for now. */
+bool suspension_follow(struct journal *, struct port *, const struct scan *);
 /* After a recovery, and before any read: append the writes from the time when the node was apart. */
-void aside_record(struct journal *, struct port *);
+void suspension_record_writes(struct journal *, struct port *);
 
 /* room.c */
 enum room { ROOM_FREE, ROOM_AFTER_COMPACTION, ROOM_NONE };
@@ -192,14 +204,14 @@ void append_sync(struct journal *, struct port *);
 
 /* recover.c */
 enum recovery { RECOVERY_DONE, RECOVERY_AGAIN, RECOVERY_REFUSED };
-enum recovery recover_share(struct journal *, struct port *, const struct sight *);
+enum recovery recover_share(struct journal *, struct port *, const struct scan *);
 
-/* seed.c, compact.c, chores.c */
-void seed_unfiled(struct journal *, struct port *, struct sight *);
-void seed_round(struct journal *, struct port *, struct sight *);
-void compact_if_due(struct journal *, struct port *, struct sight *);
+/* seed.c, compact.c, maintenance.c */
+void seed_unfiled(struct journal *, struct port *, struct scan *);
+void seed_round(struct journal *, struct port *, struct scan *);
+void compact_if_due(struct journal *, struct port *, struct scan *);
 /* Sync this node's logs, and those of the dead. */
-void chores_sync(struct journal *, struct port *);
-void chores_sync_if_due(struct journal *, struct port *);
+void maintenance_sync(struct journal *, struct port *);
+void maintenance_sync_if_due(struct journal *, struct port *);
 
 #endif

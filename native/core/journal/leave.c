@@ -7,7 +7,7 @@
 #define HEIR_POLLS 50u
 #define HEIR_POLL_MS 2u
 
-static bool has_heirs(const struct sight *s)
+static bool has_heirs(const struct scan *s)
 {
     FOREACH_PEER(s, p) {
         if (p->is_candidate && p->is_insider && !names_find(&s->files, FILE_HOLDER, p->node_id))
@@ -54,7 +54,7 @@ static int save_counts(struct journal *j, struct port *port, struct chunk_writer
 }
 
 /* They can be loaded again, so a failure costs only them. */
-static void save(struct journal *j, struct port *port, const struct sight *s)
+static void save(struct journal *j, struct port *port, const struct scan *s)
 {
     const struct listing *l = &s->files;
     struct file partial = {FILE_PARTIAL, j->config.node_id, 1, PLACE_CURRENT, l->current, 0}, results = partial;
@@ -87,34 +87,55 @@ static void save(struct journal *j, struct port *port, const struct sight *s)
     }
 }
 
+/* Void the files if this node's last writes have bypassed or spoiled them. No later look would do so. */
+static void void_if_in_trouble(struct journal *j, struct port *port, enum wal_trouble trouble, bool must_void)
+{
+    struct scan *s = &j->watch.scan;
+
+    if (j->is_excluded)
+        return;
+    if (must_void || wal_is_bypassed(trouble))
+        lineage_void(j, port, false);
+    else if (trouble != WAL_FINE && scan_take(j, port, s))
+        watch_void_if_spoiled(j, port, s);
+}
+
+/* List the files. After a handoff, wait briefly until each heir has its marker. */
+static void await_heirs(struct journal *j, struct port *port, struct scan *s, bool handed_off)
+{
+    for (unsigned polls = 0; scan_take(j, port, s) && handed_off && !has_heirs(s) && polls < HEIR_POLLS; polls++)
+        port->call->sleep(port, HEIR_POLL_MS);
+}
+
 bool journal_keep(struct journal *j, struct port *port, bool handed_off)
 {
-    struct sight *s = &j->watch.sight;
+    struct scan *s = &j->watch.scan;
 
+    assert(port->call);
     lock(port);
     j->is_interrupted = false;
-    bool is_fine = wal_status(j->replication)->trouble == WAL_FINE && !j->must_void && !j->is_excluded;
-    bool is_bypassed = wal_status(j->replication)->trouble >= WAL_NO_MEMORY || j->must_void;
+    enum wal_trouble trouble = wal_status(j->replication)->trouble;
+    bool must_void = j->must_void;
+    bool has_recorded_all = trouble == WAL_FINE && !must_void && !j->is_excluded;
     bool was_whole = j->stats.state == JOURNAL_WHOLE;
-    bool stands_aside = j->view->directory.access != ACCESS_GRANTED;
+    bool is_suspended = j->view->directory.access != ACCESS_GRANTED;
     unlock(port);
-    if (stands_aside)
+    if (is_suspended)
         return handed_off;
-    if (is_bypassed && !j->is_excluded)
-        lineage_void(j, port, false);
-    else if (!is_fine && !j->is_excluded && sight_take(j, port, s))
-        watch_void_if_spoiled(j, port, s);
-    for (unsigned polls = 0; sight_take(j, port, s) && handed_off && !has_heirs(s) && polls < HEIR_POLLS; polls++)
-        port->call->sleep(port, HEIR_POLL_MS);
+    void_if_in_trouble(j, port, trouble, must_void);
+    await_heirs(j, port, s, handed_off);
     if (s->files.error)
-        return handed_off || (is_fine && was_whole);
+        return handed_off || (has_recorded_all && was_whole);
+
     const struct file *marker = names_find(&s->files, FILE_HOLDER, j->config.node_id);
-    if (marker && (!s->files.has_live || (handed_off && has_heirs(s))))
+    bool needs_recovery = s->files.has_live && !(handed_off && has_heirs(s));
+    if (marker && !needs_recovery)
         lineage_remove(port, marker);
-    if (handed_off || !is_fine || !s->files.is_whole || sight_outsiders(s))
+    bool files_have_all = has_recorded_all && s->files.is_whole && !scan_outsiders(s);
+    if (handed_off || !files_have_all)
         return handed_off;
     if (!s->files.current && lineage_open_generation(j, port) != PORT_FAILED)
-        sight_take(j, port, s);
+        scan_take(j, port, s);
     if (marker && s->files.current)
         save(j, port, s);
     return true;
@@ -126,7 +147,7 @@ void journal_leave(struct journal *j, struct port *port)
 
     journal_append(j, port);
     if (!j->is_excluded && port->call->exists(port, PATH_LIVE))
-        chores_sync(j, port);
+        maintenance_sync(j, port);
     chunks_close(&j->log.writer, port);
     j->log.file.generation = 0;
     synced.detail = 0;

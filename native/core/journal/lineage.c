@@ -92,8 +92,8 @@ int lineage_void(struct journal *j, struct port *port, bool keeps)
     lock(port);
     j->has_unsynced |= is_unsynced;
     j->must_void = rc == PORT_FAILED;
-    j->lanes |= LANE_WATCH | LANE_CHORES;
-    j->has_chores = true;
+    j->lanes |= LANE_WATCH | LANE_MAINTENANCE;
+    j->has_maintenance = true;
     if (j->stats.state == JOURNAL_WHOLE)
         j->stats.state = JOURNAL_FILLING;
     unlock(port);
@@ -122,7 +122,7 @@ void lineage_fail(struct journal *j, struct port *port, enum journal_news news)
 
 /* Rounds. */
 
-uint64_t lineage_round(const struct sight *s, uint64_t task)
+uint64_t lineage_round(const struct scan *s, uint64_t task)
 {
     uint64_t digest = names_mix(task, s->files.lineage);
 
@@ -141,11 +141,12 @@ static bool has_done(const struct listing *l, const struct file *marker)
 }
 
 /* Each makes its marker before it reads those of the others, so the last one sees all. */
-bool lineage_finish_round(struct journal *j, struct port *port, struct sight *s, enum file_kind kind, uint64_t digest)
+bool lineage_finish_round(struct journal *j, struct port *port, struct scan *s, enum file_kind kind, uint64_t digest)
 {
     struct file marker = {kind, j->config.node_id, digest, .place = PLACE_TOP};
     struct listing l = {.files = NULL};
 
+    assert((kind == FILE_RECOVERED || kind == FILE_SEEDED) && digest);
     if (!has_done(&s->files, &marker))
         lineage_touch(port, &marker);
     bool is_done = names_list(port, s->files.digest, &l) && l.lineage == s->files.lineage;

@@ -36,7 +36,7 @@ struct path names_path(const struct file *f)
     struct writer w = writer_of(path.text, sizeof path.text - 1);
 
     put_span(&w, span_text(places[f->place]));
-    if (f->kind >= FILE_LOG) {
+    if (file_is_in_generation(f->kind)) {
         put_name(&w, FILE_GENERATION, f->generation, 0);
         put_u8(&w, '/');
     }
@@ -129,7 +129,7 @@ static void add_file(void *argument, const char *path, uint64_t bytes)
         *(f.place == PLACE_CURRENT ? &l->current : &l->older) = f.id;
     l->log_bytes += f.kind == FILE_LOG ? bytes : 0;
     l->base_bytes += f.kind == FILE_BASE ? bytes : 0;
-    l->bytes += f.kind >= FILE_LOG ? bytes : 0;
+    l->bytes += file_is_in_generation(f.kind) ? bytes : 0;
 }
 
 bool names_list(struct port *port, uint64_t known, struct listing *out)

@@ -71,6 +71,9 @@ void names_deinit(struct listing *);
 /* NULL: there is none. */
 const struct file *names_find(const struct listing *, enum file_kind, uint64_t id);
 
+/* Return whether files of this kind lie in the folder of a generation. */
+static inline bool file_is_in_generation(enum file_kind kind) { return kind >= FILE_LOG; }
+
 static inline bool file_has_records(const struct file *f)
 {
     return f->kind == FILE_LOG || f->kind == FILE_BASE || f->kind == FILE_RESULTS;

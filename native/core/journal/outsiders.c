@@ -8,9 +8,9 @@
 
 static bool lacks_marker(const struct peer *p) { return !p->is_insider && !p->is_guest; }
 
-enum journal_state outsiders_follow(struct journal *j, struct port *port, const struct sight *s)
+enum journal_state outsiders_follow(struct journal *j, struct port *port, const struct scan *s)
 {
-    enum journal_state found = keeps_rule(j, JOURNAL_RULE_OUTSIDERS) ? sight_outsiders(s) : JOURNAL_OFF;
+    enum journal_state found = keeps_rule(j, JOURNAL_RULE_OUTSIDERS) ? scan_outsiders(s) : JOURNAL_OFF;
     bool has_answer = false, may_have_files = s->files.has_live || s->files.error;
     uint64_t digest = 0;
 

@@ -111,7 +111,7 @@ static bool store_marks_first(struct reading *r)
     return store_page(r, &page);
 }
 
-static bool find_readers(struct reading *r, const struct sight *s)
+static bool find_readers(struct reading *r, const struct scan *s)
 {
     r->has_zones = s->has_zones;
     r->hashes = mem_alloc(s->count * sizeof *r->hashes);
@@ -134,7 +134,7 @@ static bool has_lost_power(const struct journal *j, const struct listing *l)
 }
 
 /* A guest may only have the wrong secret, so it leaves the files to the workers. */
-static enum recovery refuse(struct journal *j, struct port *port, const struct sight *s, enum chunk_verdict verdict)
+static enum recovery refuse(struct journal *j, struct port *port, const struct scan *s, enum chunk_verdict verdict)
 {
     if (s->is_guest) {
         lock(port);
@@ -147,7 +147,7 @@ static enum recovery refuse(struct journal *j, struct port *port, const struct s
     return RECOVERY_REFUSED;
 }
 
-static enum recovery read_files(struct reading *r, const struct sight *s)
+static enum recovery read_files(struct reading *r, const struct scan *s)
 {
     struct journal *j = r->journal;
     struct port *port = r->port;
@@ -164,7 +164,7 @@ static enum recovery read_files(struct reading *r, const struct sight *s)
     lock(port);
     replication_resume_clock(j->replication, m->clock, m->idle_ms, port->now_ms);
     struct wal_files files = {m->idle_ms, m->away_ms, blob_span(m->side.bytes), m->side.age_ms, r->has_lost_power};
-    bool is_outdated = !wal_begin_recovery(j->replication, &files, sight_outsiders(s), port->now_ms);
+    bool is_outdated = !wal_begin_recovery(j->replication, &files, scan_outsiders(s), port->now_ms);
     unlock(port);
     if (is_outdated && j->outsiders.are_in_doubt)
         return RECOVERY_AGAIN;
@@ -187,13 +187,14 @@ static enum recovery read_files(struct reading *r, const struct sight *s)
     return RECOVERY_DONE;
 }
 
-enum recovery recover_share(struct journal *j, struct port *port, const struct sight *s)
+enum recovery recover_share(struct journal *j, struct port *port, const struct scan *s)
 {
     struct reading r = {.merge = {.call = &calls, .hash_key = journal_hash_key(j, port)}, .journal = j, .port = port,
                         .has_lost_power = has_lost_power(j, &s->files)};
     int rc = merge_files_open(&r.merge, port, &s->files, false);
     enum recovery result = RECOVERY_AGAIN;
 
+    assert(s->is_candidate && s->files.has_live);
     if (rc == PORT_FAILED)
         result = refuse(j, port, s, CHUNKS_UNREADABLE);
     else if (rc == PORT_SCARCE)
@@ -211,11 +212,11 @@ enum recovery recover_share(struct journal *j, struct port *port, const struct s
     /* The orphans are the only sign of the power loss. */
     if (result == RECOVERY_DONE && r.has_dropped_codes) {
         append_all(j, port);
-        chores_sync(j, port);
+        maintenance_sync(j, port);
     }
-    if (result == RECOVERY_DONE && r.merge.lacks_results && sight_leads(s))
+    if (result == RECOVERY_DONE && r.merge.lacks_results && scan_leads(s))
         port->call->tell(port, NEWS_RESULTS_LOST);
-    if (result == RECOVERY_DONE && r.merge.chunk_count && sight_leads(s) && sight_has_dead(j, s))
+    if (result == RECOVERY_DONE && r.merge.chunk_count && scan_leads(s) && scan_has_dead(j, s))
         port->call->tell(port, r.has_lost_power ? NEWS_POWER_LOST : NEWS_RECOVERED);
     return result;
 }

@@ -8,7 +8,7 @@
 #include "core/journal/journal_state.h"
 
 /* False: the members have changed, or there is no room yet. */
-static bool seed(struct journal *j, struct port *port, struct sight *s, uint64_t since_ms)
+static bool seed(struct journal *j, struct port *port, struct scan *s, uint64_t since_ms)
 {
     struct export_cursor cursor = {0};
     uint64_t lineage = s->files.lineage, changes = s->wal.changes;
@@ -20,19 +20,19 @@ static bool seed(struct journal *j, struct port *port, struct sight *s, uint64_t
         unlock(port);
         if (!is_same || !append_all(j, port))
             return false;
-        chores_sync_if_due(j, port);
+        maintenance_sync_if_due(j, port);
     }
-    chores_sync(j, port);
-    return sight_take(j, port, s) && s->files.lineage == lineage && s->wal.changes == changes;
+    maintenance_sync(j, port);
+    return scan_take(j, port, s) && s->files.lineage == lineage && s->wal.changes == changes;
 }
 
-static bool may_seed(const struct journal *j, const struct sight *s)
+static bool may_seed(const struct journal *j, const struct scan *s)
 {
-    return s->files.has_live && s->is_candidate && s->is_settled && !sight_has_dead(j, s) && !sight_outsiders(s) &&
+    return s->files.has_live && s->is_candidate && s->is_settled && !scan_has_dead(j, s) && !scan_outsiders(s) &&
            s->wal.trouble == WAL_FINE;
 }
 
-void seed_unfiled(struct journal *j, struct port *port, struct sight *s)
+void seed_unfiled(struct journal *j, struct port *port, struct scan *s)
 {
     if (s->wal.unfiled_ms == NEVER_MS || !keeps_rule(j, JOURNAL_RULE_UNFILED))
         return;
@@ -44,14 +44,14 @@ void seed_unfiled(struct journal *j, struct port *port, struct sight *s)
     unlock(port);
 }
 
-void seed_round(struct journal *j, struct port *port, struct sight *s)
+void seed_round(struct journal *j, struct port *port, struct scan *s)
 {
     if (s->files.is_whole || !may_seed(j, s))
         return;
     uint64_t digest = lineage_round(s, 0);
-    if (j->chores.seeded != digest && !seed(j, port, s, 0))
+    if (j->maintenance.seeded != digest && !seed(j, port, s, 0))
         return;
-    j->chores.seeded = digest;
+    j->maintenance.seeded = digest;
     if (!lineage_finish_round(j, port, s, FILE_SEEDED, digest))
         return;
     lineage_touch(port, &(struct file){FILE_WHOLE, s->files.lineage, .place = PLACE_LIVE});

@@ -16,7 +16,7 @@ enum look { LOOK_DONE, LOOK_SOON, LOOK_AGAIN };
 
 static void keep_marker(struct journal *j, struct port *port, const struct file *marker, bool is_wanted)
 {
-    const struct file *found = names_find(&j->watch.sight.files, marker->kind, marker->id);
+    const struct file *found = names_find(&j->watch.scan.files, marker->kind, marker->id);
 
     if (found && !is_wanted)
         lineage_remove(port, found);
@@ -28,19 +28,25 @@ static void keep_marker(struct journal *j, struct port *port, const struct file 
     lock(port);
     j->has_unsynced = true;
     /* Files that are there are recovered all the same, and the first append voids them. */
-    bool fails = rc == PORT_FAILED && !j->fault && !j->watch.sight.files.has_live;
+    bool fails = rc == PORT_FAILED && !j->fault && !j->watch.scan.files.has_live;
     unlock(port);
     if (fails)
         lineage_fail(j, port, NEWS_FAILED);
 }
 
-static void keep_markers(struct journal *j, struct port *port, const struct sight *s, bool shares)
+/* Return whether this node is a guest that owns keys, and keeps them in the files. */
+static bool is_owning_guest(const struct journal *j, const struct scan *s)
+{
+    return s->is_guest && s->is_candidate && s->files.has_live && !j->is_excluded;
+}
+
+static void keep_markers(struct journal *j, struct port *port, const struct scan *s, bool shares)
 {
     bool had_marker = names_find(&s->files, FILE_HOLDER, j->config.node_id);
 
     struct file member = member_marker(j);
     keep_marker(j, port, &member, shares);
-    if (s->is_guest && s->is_candidate && s->files.has_live && !j->is_excluded)
+    if (is_owning_guest(j, s))
         keep_marker(j, port, &(struct file){FILE_HOLDER, .id = GUESTS_ORPHAN}, true);
     keep_marker(j, port, &(struct file){FILE_HOLDER, j->config.node_id, .detail = j->config.boot_id},
                 !j->is_excluded && (shares || s->files.has_live) && (s->is_candidate || (had_marker && s->wal.holds)));
@@ -67,15 +73,15 @@ static bool demand_recovery(struct journal *j, struct port *port)
     return lineage_touch(port, &(struct file){FILE_HOLDER, .id = journal_random(j, port)}) == 0;
 }
 
-bool watch_void_if_spoiled(struct journal *j, struct port *port, struct sight *s)
+bool watch_void_if_spoiled(struct journal *j, struct port *port, struct scan *s)
 {
     enum wal_trouble trouble = s->wal.trouble;
     bool has_live = s->files.has_live;
 
     lock(port);
-    bool must_void = j->must_void || (trouble == WAL_EMPTIED && sight_outsiders(s));
+    bool must_void = j->must_void || (trouble == WAL_EMPTIED && scan_outsiders(s));
     unlock(port);
-    if (trouble >= WAL_NO_MEMORY) {
+    if (wal_is_bypassed(trouble)) {
         lineage_fail(j, port, trouble == WAL_HANGS ? NEWS_HANGS : NEWS_NO_MEMORY);
     } else if (has_live && must_void) {
         lineage_void(j, port, false);
@@ -107,7 +113,7 @@ bool watch_void_if_spoiled(struct journal *j, struct port *port, struct sight *s
 
 /* A compaction keeps a tombstone only for so long. A node that has slept for longer may hold a value whose
  * delete the files have forgotten. They have all of its writes, so it starts again from them. */
-static bool forget_if_passed_by(struct journal *j, struct port *port, const struct sight *s)
+static bool forget_if_passed_by(struct journal *j, struct port *port, const struct scan *s)
 {
     const struct listing *l = &s->files;
 
@@ -132,7 +138,7 @@ static bool forget_if_passed_by(struct journal *j, struct port *port, const stru
         unlock(port);
         return true;
     }
-    if (has_dropped && l->has_live && !sight_has_dead(j, s))
+    if (has_dropped && l->has_live && !scan_has_dead(j, s))
         lineage_void(j, port, false);
     return has_dropped;
 }
@@ -140,40 +146,40 @@ static bool forget_if_passed_by(struct journal *j, struct port *port, const stru
 /* Orphans. */
 
 /* Has it read its share of all that the orphans held? The share grows if another reader goes. */
-static bool has_recovered(struct journal *j, const struct sight *s)
+static bool has_recovered(struct journal *j, const struct scan *s)
 {
     FOREACH_FILE(&s->files, f) {
-        if (sight_is_orphan(j, s, f) && !ids_has(&j->watch.orphans, f->id))
+        if (scan_is_orphan(j, s, f) && !ids_has(&j->watch.orphans, f->id))
             return false;
     }
     for (uint32_t i = 0; i < j->watch.readers.count; i++) {
-        const struct peer *p = sight_peer(s, j->watch.readers.at[i]);
+        const struct peer *p = scan_peer(s, j->watch.readers.at[i]);
         if (!p || !p->is_candidate || !p->is_insider)
             return false;
     }
     return true;
 }
 
-static uint64_t digest_orphans(const struct journal *j, const struct sight *s)
+static uint64_t digest_orphans(const struct journal *j, const struct scan *s)
 {
     uint64_t digest = 0;
 
     FOREACH_FILE(&s->files, f)
-        digest += sight_is_orphan(j, s, f) ? names_mix(f->id, 2) : 0;
+        digest += scan_is_orphan(j, s, f) ? names_mix(f->id, 2) : 0;
     return digest;
 }
 
-static void note_orphans(struct journal *j, const struct sight *s)
+static void note_orphans(struct journal *j, const struct scan *s)
 {
     j->watch.orphans.count = 0;
     FOREACH_FILE(&s->files, f) {
-        if (sight_is_orphan(j, s, f))
+        if (scan_is_orphan(j, s, f))
             ids_add(&j->watch.orphans, f->id);
     }
 }
 
 /* May a caller still append a write that only the dead have, and confirm it? */
-static bool awaits_callers(struct journal *j, struct port *port, const struct sight *s)
+static bool awaits_callers(struct journal *j, struct port *port, const struct scan *s)
 {
     uint64_t digest = digest_orphans(j, s);
 
@@ -181,28 +187,28 @@ static bool awaits_callers(struct journal *j, struct port *port, const struct si
         j->watch.seen_orphans = digest;
         j->watch.seen_ms = port->call->now(port).boot_ms;
     }
-    return sight_has_dead(j, s) && s->now_ms < j->watch.seen_ms + WAL_PROMPT_MS && keeps_rule(j, JOURNAL_RULE_CALLERS);
+    return scan_has_dead(j, s) && s->now_ms < j->watch.seen_ms + WAL_PROMPT_MS && keeps_rule(j, JOURNAL_RULE_CALLERS);
 }
 
 /* Results may be restored only once: a later crash must not undo a refresh. */
-static void end_orphans(struct journal *j, struct port *port, const struct sight *s)
+static void end_orphans(struct journal *j, struct port *port, const struct scan *s)
 {
     FOREACH_FILE(&s->files, f) {
         if (f->kind == FILE_RESULTS && !s->is_guest)
             lineage_remove(port, f);
     }
     FOREACH_FILE(&s->files, f) {
-        if (sight_is_orphan(j, s, f) && (f->id != GUESTS_ORPHAN || !s->is_guest))
+        if (scan_is_orphan(j, s, f) && (f->id != GUESTS_ORPHAN || !s->is_guest))
             lineage_remove(port, f);
     }
 }
 
-static bool has_orphans(const struct journal *j, const struct sight *s)
+static bool has_orphans(const struct journal *j, const struct scan *s)
 {
-    return s->files.has_live && (sight_has_dead(j, s) || names_find(&s->files, FILE_HOLDER, GUESTS_ORPHAN));
+    return s->files.has_live && (scan_has_dead(j, s) || names_find(&s->files, FILE_HOLDER, GUESTS_ORPHAN));
 }
 
-static void set_waits(struct journal *j, struct port *port, const struct sight *s, bool lacks_entries)
+static void set_waits(struct journal *j, struct port *port, const struct scan *s, bool lacks_entries)
 {
     bool will_recover = has_orphans(j, s) && !s->is_guest && !s->is_draining && !j->is_excluded;
 
@@ -220,7 +226,7 @@ static void set_waits(struct journal *j, struct port *port, const struct sight *
     unlock(port);
 }
 
-static enum look follow_orphans(struct journal *j, struct port *port, struct sight *s)
+static enum look follow_orphans(struct journal *j, struct port *port, struct scan *s)
 {
     if (!has_orphans(j, s) || !s->is_candidate) {
         j->watch.orphans.count = j->watch.readers.count = 0;
@@ -234,7 +240,7 @@ static enum look follow_orphans(struct journal *j, struct port *port, struct sig
             return LOOK_SOON;
         if (recover_share(j, port, s) != RECOVERY_DONE)
             return LOOK_AGAIN;
-        aside_record(j, port);
+        suspension_record_writes(j, port);
         j->watch.readers.count = j->watch.results.count = 0;
         FOREACH_FILE(&s->files, f) {
             if (f->kind == FILE_RESULTS)
@@ -248,7 +254,7 @@ static enum look follow_orphans(struct journal *j, struct port *port, struct sig
     note_orphans(j, s);
     uint64_t digest = lineage_round(s, digest_orphans(j, s));
     set_waits(j, port, s, false);
-    if (s->is_guest && !sight_has_dead(j, s))
+    if (s->is_guest && !scan_has_dead(j, s))
         return LOOK_DONE;
     if (!lineage_finish_round(j, port, s, FILE_RECOVERED, digest))
         return LOOK_SOON;
@@ -261,7 +267,7 @@ static enum look follow_orphans(struct journal *j, struct port *port, struct sig
 
 /* Outsiders. */
 
-static bool has_far_peer(const struct sight *s)
+static bool has_far_peer(const struct scan *s)
 {
     FOREACH_PEER(s, p) {
         if (!p->is_near)
@@ -271,7 +277,7 @@ static bool has_far_peer(const struct sight *s)
 }
 
 /* Why there can be no journal now; JOURNAL_OFF: there can be one. */
-static enum journal_state find_obstacle(struct journal *j, struct port *port, const struct sight *s)
+static enum journal_state find_obstacle(struct journal *j, struct port *port, const struct scan *s)
 {
     enum journal_state outsiders = outsiders_follow(j, port, s);
 
@@ -288,87 +294,140 @@ static enum journal_state find_obstacle(struct journal *j, struct port *port, co
     return obstacle;
 }
 
-static void publish(struct journal *j, struct port *port, const struct sight *s, enum journal_state obstacle)
+/* Return the state that the statistic `journal_state` should show. Call it under the lock. */
+static enum journal_state choose_state(const struct journal *j, const struct scan *s, enum journal_state obstacle)
 {
-    const struct listing *l = &s->files;
-    uint64_t cap_bytes = room_cap(j, port, l);
-    enum journal_state state = l->is_whole ? JOURNAL_WHOLE : JOURNAL_FILLING;
-    enum wal_mode mode = keeps_rule(j, JOURNAL_RULE_APPEND) ? WAL_ON : WAL_UNAWAITED;
+    bool uses_files = j->config.is_wanted || (s->is_guest && s->files.has_live);
+    bool is_certain = j->fault || !j->outsiders.are_in_doubt;
 
+    if (!uses_files || j->is_excluded)
+        return JOURNAL_OFF;
+    if (obstacle && is_certain)
+        return obstacle;
+    return s->files.is_whole ? JOURNAL_WHOLE : JOURNAL_FILLING;
+}
+
+/* Turn the recording of writes on or off. Each write looks for files, unless none can appear, or the disk hangs.
+ * Call it under the lock. */
+static void update_wal_mode(struct journal *j, const struct scan *s, enum journal_state obstacle)
+{
+    bool can_have_files = !j->is_excluded && (s->files.has_live || obstacle != JOURNAL_OTHER_HOSTS);
+    bool disk_hangs = wal_status(j->replication)->trouble == WAL_HANGS || (j->fault && j->is_appending);
+
+    if (!can_have_files)
+        wal_set_mode(j->replication, WAL_OFF);
+    else if (!disk_hangs)
+        wal_set_mode(j->replication, keeps_rule(j, JOURNAL_RULE_APPEND) ? WAL_ON : WAL_UNAWAITED);
+}
+
+/* Return whether this node may have to clean up, compact or seed. Most members only sync their logs. */
+static bool needs_maintenance(const struct journal *j, const struct scan *s)
+{
+    bool must_seed = !s->files.is_whole || s->wal.unfiled_ms != NEVER_MS;
+
+    return !j->is_excluded && (scan_leads(s) || s->is_guest || must_seed);
+}
+
+/* Pass the result of a look on to the statistics, the view, the write-ahead log and the log. */
+static void publish(struct journal *j, struct port *port, const struct scan *s, enum journal_state obstacle)
+{
+    uint64_t cap_bytes = room_cap(j, port, &s->files);
+
+    assert(obstacle == JOURNAL_OFF || is_obstacle(obstacle));
     lock(port);
-    if (!(j->config.is_wanted || (s->is_guest && l->has_live)) || j->is_excluded)
-        state = JOURNAL_OFF;
-    else if (obstacle && (j->fault || !j->outsiders.are_in_doubt))
-        state = obstacle;
-    bool meets_outsider = state == JOURNAL_OUTSIDER && j->stats.state != state && sight_leads(s);
+    enum journal_state state = choose_state(j, s, obstacle);
+    bool meets_outsider = state == JOURNAL_OUTSIDER && j->stats.state != state && scan_leads(s);
     bool keeps_again = state == JOURNAL_WHOLE && j->last_fault && port->now_ms > j->retry_ms + j->pause_ms;
     j->last_fault = keeps_again ? JOURNAL_OFF : j->last_fault;
     j->stats.state = state;
-    j->stats.bytes = l->bytes;
+    j->stats.bytes = s->files.bytes;
     j->stats.cap_bytes = cap_bytes;
     FOREACH_PEER(s, p)
         j->view->directory.is_shared |= p->is_insider && !p->is_guest && !j->is_excluded;
     wal_set_whole(j->replication, state == JOURNAL_WHOLE);
-    /* Each write looks for files, unless none can appear, or the disk hangs. */
-    if (j->is_excluded || (!l->has_live && obstacle == JOURNAL_OTHER_HOSTS))
-        wal_set_mode(j->replication, WAL_OFF);
-    else if (wal_status(j->replication)->trouble != WAL_HANGS && !(j->fault && j->is_appending))
-        wal_set_mode(j->replication, mode);
-    j->has_chores |= !j->is_excluded && (sight_leads(s) || !l->is_whole || s->is_guest || s->wal.unfiled_ms != NEVER_MS);
-    j->lanes |= j->has_chores ? LANE_CHORES : 0;
+    update_wal_mode(j, s, obstacle);
+    j->has_maintenance |= needs_maintenance(j, s);
+    j->lanes |= j->has_maintenance ? LANE_MAINTENANCE : 0;
     unlock(port);
-    j->watch.had_outsiders = state == JOURNAL_OTHER_HOSTS || state == JOURNAL_OUTSIDER;
+    j->watch.had_outsiders = has_outsider(state);
     if (meets_outsider)
         port->call->tell(port, NEWS_OUTSIDER);
     if (keeps_again)
         port->call->tell(port, NEWS_KEEPS_AGAIN);
 }
 
-static enum look look(struct journal *j, struct port *port, struct sight *s)
+/* Return whether this node has emptied itself, and can't tell yet whether the side that has won shares the files.
+ * That side may be a worker that does, and has lost its marker during a stall. */
+static bool awaits_winners_marker(const struct journal *j, const struct scan *s)
 {
+    return s->wal.trouble == WAL_EMPTIED && j->outsiders.are_in_doubt && s->files.has_live;
+}
+
+/* Return whether this node is a guest that owns keys, and the listing lacks the GUESTS_ORPHAN that exists by now. */
+static bool has_new_guests_orphan(const struct journal *j, struct port *port, const struct scan *s)
+{
+    return is_owning_guest(j, s) && !has_orphans(j, s) &&
+           port->call->exists(port, names_path(&(struct file){FILE_HOLDER, .id = GUESTS_ORPHAN}).text);
+}
+
+/* If there are no files, remove what the last ones have left, and begin a lineage if this node `can_begin` one.
+ * Returns true if the listing is out of date afterwards. */
+static bool begin_if_missing(struct journal *j, struct port *port, const struct scan *s, bool can_begin)
+{
+    lock(port);
+    bool has_rested = port->now_ms >= j->retry_ms;
+    unlock(port);
+    if (s->files.has_live)
+        return false;
+    if (s->is_listed && !j->is_excluded)
+        end_orphans(j, port, s);
+    if (!can_begin || !has_rested)
+        return false;
+    if (lineage_begin(j, port) != PORT_FAILED)
+        return port->call->exists(port, PATH_LIVE);
+    lineage_fail(j, port, NEWS_FAILED);
+    return true;
+}
+
+/* Return whether this node should void the files, because the journal is turned off or writes bypass it. */
+static bool must_give_up_files(const struct journal *j, const struct scan *s, enum journal_state obstacle)
+{
+    bool is_unwanted = !wants_files(j, s) || (obstacle && !j->outsiders.are_in_doubt);
+
+    return is_unwanted && s->files.has_live && s->is_candidate && !j->is_excluded;
+}
+
+/* Act on one listing of the files, in the order that the top of this file draws. Returns when to look again. */
+static enum look look(struct journal *j, struct port *port, struct scan *s)
+{
+    assert(s == &j->watch.scan && !s->files.error && s->access == ACCESS_GRANTED);
     enum journal_state obstacle = find_obstacle(j, port, s);
-    bool shares = wants_files(j, s) && obstacle < JOURNAL_FAILING && !j->is_excluded;
+    bool shares = wants_files(j, s) && !is_fault(obstacle) && !j->is_excluded;
     enum look next = LOOK_DONE;
 
     append_follow(j, port, &s->files);
-    /* The side that has won may be a worker that shares the files, and has lost its marker during a stall. */
-    if (s->wal.trouble == WAL_EMPTIED && j->outsiders.are_in_doubt && s->files.has_live) {
+    if (awaits_winners_marker(j, s)) {
         keep_markers(j, port, s, shares);
         return LOOK_SOON;
     }
     if (!j->is_excluded && (watch_void_if_spoiled(j, port, s) || forget_if_passed_by(j, port, s)))
         return LOOK_AGAIN;
     keep_markers(j, port, s, shares);
-    if (s->is_guest && s->is_candidate && s->files.has_live && !j->is_excluded && !has_orphans(j, s) &&
-        port->call->exists(port, names_path(&(struct file){FILE_HOLDER, .id = GUESTS_ORPHAN}).text))
+    if (has_new_guests_orphan(j, port, s) || begin_if_missing(j, port, s, s->is_candidate && shares && !obstacle))
         return LOOK_AGAIN;
-    lock(port);
-    bool may_begin = s->is_candidate && shares && !obstacle && port->now_ms >= j->retry_ms;
-    unlock(port);
-    if (!s->files.has_live && s->is_listed && !j->is_excluded)
-        end_orphans(j, port, s);
-    if (!s->files.has_live && may_begin) {
-        int rc = lineage_begin(j, port);
-        if (rc == PORT_FAILED)
-            lineage_fail(j, port, NEWS_FAILED);
-        if (rc == PORT_FAILED || port->call->exists(port, PATH_LIVE))
-            return LOOK_AGAIN;
-    }
     if (j->is_excluded)
         set_waits(j, port, s, false);
     else if ((next = follow_orphans(j, port, s)) == LOOK_AGAIN)
         return next;
-    bool is_unwanted = !wants_files(j, s) || (obstacle && !j->outsiders.are_in_doubt);
-    if (s->files.has_live && s->is_candidate && is_unwanted && next == LOOK_DONE && !j->is_excluded &&
-        lineage_void(j, port, false) == 0)
+    if (next == LOOK_DONE && must_give_up_files(j, s, obstacle) && lineage_void(j, port, false) == 0)
         return LOOK_AGAIN;
     publish(j, port, s, obstacle);
-    bool fills = s->is_candidate && s->files.has_live && !s->files.is_whole;
-    return j->outsiders.are_in_doubt || fills ? LOOK_SOON : next;
+    bool is_filling = s->is_candidate && s->files.has_live && !s->files.is_whole;
+    return j->outsiders.are_in_doubt || is_filling ? LOOK_SOON : next;
 }
 
 /* Files that are void and can't be removed have nothing to wait for. */
-static bool is_stuck(struct journal *j, struct port *port, const struct sight *s)
+static bool is_stuck(struct journal *j, struct port *port, const struct scan *s)
 {
     lock(port);
     bool must_void = j->must_void;
@@ -388,13 +447,13 @@ static void stop_waiting(struct journal *j, struct port *port)
 
 /* The files can't be listed. That says nothing about them, so they stay unless writes bypass them. A shortage of
  * descriptors passes, and whoever waits for a recovery waits on. A broken disk must not hold up requests. */
-static enum look look_blindly(struct journal *j, struct port *port, const struct sight *s)
+static enum look look_blindly(struct journal *j, struct port *port, const struct scan *s)
 {
     bool has_outsiders = outsiders_follow(j, port, s) && !j->outsiders.are_in_doubt && s->is_candidate;
     bool is_scarce = s->files.error == PORT_SCARCE;
 
     lock(port);
-    bool is_bypassed = j->must_void || s->wal.trouble >= WAL_NO_MEMORY;
+    bool is_bypassed = j->must_void || wal_is_bypassed(s->wal.trouble);
     bool is_news = !is_scarce && j->last_fault != JOURNAL_FAILING;
     if (!is_scarce)
         j->stats.state = j->last_fault = JOURNAL_FAILING;
@@ -413,12 +472,13 @@ static enum look look_blindly(struct journal *j, struct port *port, const struct
 
 uint64_t journal_watch(struct journal *j, struct port *port)
 {
-    struct sight *s = &j->watch.sight;
+    struct scan *s = &j->watch.scan;
     enum look next = LOOK_AGAIN;
 
+    assert(port->call);
     for (unsigned looks = 0; next == LOOK_AGAIN && looks < 8 && journal_goes_on(j, port); looks++) {
-        bool is_listed = sight_take(j, port, s);
-        if (aside_stands(j, port, s)) {
+        bool is_listed = scan_take(j, port, s);
+        if (suspension_follow(j, port, s)) {
             next = LOOK_DONE;
             break;
         }
@@ -442,7 +502,7 @@ uint64_t journal_watch(struct journal *j, struct port *port)
 
 bool journal_has_stopped_holders(const struct journal *j)
 {
-    FOREACH_FILE(&j->watch.sight.files, f) {
+    FOREACH_FILE(&j->watch.scan.files, f) {
         if (f->kind == FILE_RESULTS)
             return true;
     }

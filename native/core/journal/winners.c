@@ -36,6 +36,7 @@ bool winners_offer(struct winners *w, const struct winner *offered)
 {
     struct winners_part *p = &w->parts[part_of(offered->hash)];
 
+    assert(offered->hash);
     if (p->count >= p->room / 5 * 4 && !grow(p))
         return false;
     struct winner *held = slot_of(p, offered->hash);

@@ -80,7 +80,7 @@ void backup_replicate(struct replication *r, struct asker asker, const struct me
         backup_echo(r, &e);     /* the owner may be cut off from the second tier, and end */
         confirmed &= !(m->flags & MESSAGE_ATOMIC) || confirms(r, &e, owner_id);
         if (!view_keeps(r->view, e.item.channel_hash, true)) {
-            handoff_note_stray(r);
+            handoff_note_misplaced(r);
             if (m->flags & MESSAGE_STAND_IN || m->placement != r->placement)
                 partners_owe_replicas(r, e.item.channel_hash);
         }

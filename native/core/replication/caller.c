@@ -91,12 +91,13 @@ static void learn_own_write(struct replication *r, const struct write_call *c, c
     }
 }
 
-void caller_note_written(struct replication *r, struct write_call *c, struct call_item *one, uint64_t version)
+void caller_note_written(struct replication *r, struct write_call *c, struct call_item *item, uint64_t version)
 {
-    one->state = ITEM_WRITTEN;
+    assert(item->state != ITEM_WRITTEN && c->open > 0);
+    item->state = ITEM_WRITTEN;
     c->open--;
-    c->report.sum = (int64_t)((uint64_t)c->report.sum + (uint64_t)one->existed);
-    learn_own_write(r, c, &one->it, version);
+    c->report.sum = (int64_t)((uint64_t)c->report.sum + (uint64_t)item->existed);
+    learn_own_write(r, c, &item->it, version);
 }
 
 static bool read_report(struct write_call *c, const struct message *m, struct blob *value)
@@ -115,20 +116,20 @@ static void answered(struct replication *r, const struct request_sent *q, const 
     int64_t existed = 0;
     bool written = delegates ? delegation_accept(c, value, &run_id, &existed) : m && read_report(c, m, value);
 
-    for (struct call_item *one = c->items; one < c->items + c->count; one++) {
-        if (one->state != ITEM_SENT || one->request_id != q->id)
+    for (struct call_item *item = c->items; item < c->items + c->count; item++) {
+        if (item->state != ITEM_SENT || item->request_id != q->id)
             continue;
         if (written && delegates) {
-            one->state = ITEM_DELEGATED;
-            one->run = (struct owners_run){q->node_id, run_id};
-            one->it.item.version = m->delete_id;
-            one->needs_record = m->flags & MESSAGE_APPEND;
-            one->existed = existed;
+            item->state = ITEM_DELEGATED;
+            item->run = (struct owners_run){q->node_id, run_id};
+            item->it.item.version = m->delete_id;
+            item->needs_record = m->flags & MESSAGE_APPEND;
+            item->existed = existed;
             existed = 0;
         } else if (written) {
-            caller_note_written(r, c, one, m->delete_id);
+            caller_note_written(r, c, item, m->delete_id);
         } else {
-            one->state = ITEM_UNSENT;
+            item->state = ITEM_UNSENT;
         }
     }
     if (!written || (delegates && m->placement != r->placement))
@@ -176,9 +177,9 @@ struct assignment {
     size_t bytes;
 };
 
-#define FOREACH_ASSIGNED(c, q, a, one)                                            \
-    for (struct call_item *one = (a).first; one < (c)->items + (c)->count; one++) \
-        if (one->state == ITEM_SENT && one->request_id == (q)->id)
+#define FOREACH_ASSIGNED(c, q, a, item)                                           \
+    for (struct call_item *item = (a).first; item < (c)->items + (c)->count; item++) \
+        if (item->state == ITEM_SENT && item->request_id == (q)->id)
 
 /* Give the request the items from `first` on that have its runner, as many as fit. */
 static struct assignment assign(struct write_call *c, struct call_item *first, const struct request_sent *q)
@@ -187,19 +188,19 @@ static struct assignment assign(struct write_call *c, struct call_item *first, c
     unsigned most = to.member && is_legacy(to.member) ? 1 : BATCH_ITEMS_MAX;
     struct assignment a = {.first = first};
 
-    for (struct call_item *one = first; one < c->items + c->count; one++) {
-        if (one->runner.member != to.member || one->state != ITEM_UNSENT || !one->runner.exists ||
-            one->runner.stands_in != to.stands_in)
+    for (struct call_item *item = first; item < c->items + c->count; item++) {
+        if (item->runner.member != to.member || item->state != ITEM_UNSENT || !item->runner.exists ||
+            item->runner.stands_in != to.stands_in)
             continue;
-        size_t bytes = a.bytes + replica_bytes(&one->it);
+        size_t bytes = a.bytes + replica_bytes(&item->it);
         if (a.count && (a.count == most || bytes > REQUEST_BYTES_MAX)) {
-            one->runner.exists = false;     /* it follows when this request is answered */
+            item->runner.exists = false;    /* it follows when this request is answered */
             most = a.count;
             continue;
         }
-        one->state = ITEM_SENT;
-        one->request_id = q->id;
-        one->existed = 0;
+        item->state = ITEM_SENT;
+        item->request_id = q->id;
+        item->existed = 0;
         a = (struct assignment){first, a.count + 1, bytes};
     }
     return a;
@@ -217,8 +218,8 @@ static void run_here(struct replication *r, struct write_call *c, struct assignm
     w->delegation.is_offered = c->delegation.state == DELEGATION_ASKING;
     w->delegation.caller_appends = w->delegation.is_offered && c->count == 1;
     w->client = q->client;
-    FOREACH_ASSIGNED(c, q, a, one)
-        write_add(w, &one->it);
+    FOREACH_ASSIGNED(c, q, a, item)
+        write_add(w, &item->it);
     write_begin(r, w);
 }
 
@@ -232,8 +233,8 @@ static void run_there(struct replication *r, struct write_call *c, struct assign
 
     page_reserve(&page, COMMAND_BYTES + a.bytes);
     command_put(&page, &c->command);
-    FOREACH_ASSIGNED(c, q, a, one)
-        page_put_replica(&page, &one->it, r->now_ms);
+    FOREACH_ASSIGNED(c, q, a, item)
+        page_put_replica(&page, &item->it, r->now_ms);
     requests_send(r, q, to.member, &m, page_take(&page));
 }
 
@@ -265,15 +266,15 @@ static void send_items(struct replication *r, struct write_call *c)
         delegation_stop(r, c);
         return;                 /* free_call makes it due */
     }
-    for (struct call_item *one = c->items; one < c->items + c->count; one++) {
-        if (one->state == ITEM_UNSENT) {
-            one->runner = find_runner(r, c, one->it.item.channel_hash);
-            waits |= !one->runner.exists;
+    for (struct call_item *item = c->items; item < c->items + c->count; item++) {
+        if (item->state == ITEM_UNSENT) {
+            item->runner = find_runner(r, c, item->it.item.channel_hash);
+            waits |= !item->runner.exists;
         }
     }
-    for (struct call_item *one = c->items; one < c->items + c->count; one++) {
-        if (one->state == ITEM_UNSENT && one->runner.exists)
-            send_request(r, c, one);
+    for (struct call_item *item = c->items; item < c->items + c->count; item++) {
+        if (item->state == ITEM_UNSENT && item->runner.exists)
+            send_request(r, c, item);
     }
     if (waits)
         retry(r, c);
@@ -328,7 +329,8 @@ void caller_begin(struct replication *r, const struct write *write, struct waite
     }
     *c = (struct write_call){
         .waiter = w, .text = text,
-        .command = {.caller = r->caller_id, .number = ++r->last_id, .verb = write->verb, .amount = write->amount},
+        .command = {.caller = r->caller_id, .number = ++r->last_id, .verb = write->verb, .amount = write->amount,
+                    .expected_digest = write->expected_digest, .refresh_age_ms = write->refresh_age_ms},
         .joining = r->view->list && r->view->list->phase <= PHASE_JOINING,
         .begun_ms = r->now_ms, .due_ms = NEVER_MS, .copies_dropped = store_copies_dropped(r->store),
         .count = write->count, .open = write->count,

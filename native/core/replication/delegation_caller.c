@@ -7,7 +7,7 @@
 #define FINISHED_RUNS_MAX 64u                   /* of one owner */
 #define FINISHED_BYTES_MAX REQUEST_BYTES_MAX    /* of all */
 
-#define FOREACH_ITEM(c, one) for (struct call_item *one = (c)->items; one < (c)->items + (c)->count; one++)
+#define FOREACH_ITEM(c, item) for (struct call_item *item = (c)->items; item < (c)->items + (c)->count; item++)
 
 static bool is_atomic(const struct write_call *c) { return verb_is_atomic(c->command.verb); }
 
@@ -62,10 +62,10 @@ void delegation_begin(struct replication *r, struct write_call *c, bool caller_b
     if (!list || list->legacy || list->candidates < 2 || list->self < 0 || !list->members[list->self].candidate ||
         !r->view->settled || c->count > BATCH_ITEMS_MAX || c->command.verb == WRITE_DELETE_CHANNEL)
         return;
-    FOREACH_ITEM(c, one) {
-        has_copies |= key_has_copies(one->it.item.key);
-        bytes += replica_bytes(&one->it);
-        if (!replicas_take_part(r, c, one->it.item.channel_hash))
+    FOREACH_ITEM(c, item) {
+        has_copies |= key_has_copies(item->it.item.key);
+        bytes += replica_bytes(&item->it);
+        if (!replicas_take_part(r, c, item->it.item.channel_hash))
             return;
     }
     /* An event loop would have to come round once more, so there it must save requests. */
@@ -176,17 +176,17 @@ static void put_sets(const struct replication *r, struct write_call *c, const st
     uint64_t id = to->self ? 0 : to->node_id;
     size_t bytes = 0;
 
-    FOREACH_ITEM(c, one)
-        bytes += one->backup == to ? replica_bytes(&one->it) : 0;
+    FOREACH_ITEM(c, item)
+        bytes += item->backup == to ? replica_bytes(&item->it) : 0;
     page_reserve(page, bytes);
-    FOREACH_ITEM(c, one) {
-        if (one->backup == to) {
-            page_put_replica(page, &one->it, r->now_ms);
-            one->backup = NULL;
-        } else if (c->delegation.state == DELEGATION_NOTIFYING && one->state == ITEM_DELEGATED && one->run.node_id != id &&
-                   key_has_copies(one->it.item.key) &&
-                   !member_list_is_replica(r->view->list, one->it.item.channel_hash, to->node_id)) {
-            struct replica notice = replica_notice(&one->it);
+    FOREACH_ITEM(c, item) {
+        if (item->backup == to) {
+            page_put_replica(page, &item->it, r->now_ms);
+            item->backup = NULL;
+        } else if (c->delegation.state == DELEGATION_NOTIFYING && item->state == ITEM_DELEGATED && item->run.node_id != id &&
+                   key_has_copies(item->it.item.key) &&
+                   !member_list_is_replica(r->view->list, item->it.item.channel_hash, to->node_id)) {
+            struct replica notice = replica_notice(&item->it);
             page_put_replica(page, &notice, r->now_ms);
         }
     }
@@ -215,9 +215,9 @@ static void find_backups(const struct member_list *list, struct write_call *c)
 {
     unsigned at[RANKS_MAX];
 
-    FOREACH_ITEM(c, one) {
-        member_list_rank(list, one->it.item.channel_hash, 2, at);
-        one->backup = one->state == ITEM_DELEGATED ? &list->members[at[1]] : NULL;
+    FOREACH_ITEM(c, item) {
+        member_list_rank(list, item->it.item.channel_hash, 2, at);
+        item->backup = item->state == ITEM_DELEGATED ? &list->members[at[1]] : NULL;
     }
 }
 
@@ -234,15 +234,15 @@ static void tell_next(struct replication *r, struct write_call *c)
         find_backups(list, c);
     for (unsigned i = 0; notifies && i < list->candidates; i++)
         is_sent = is_sent && tell(r, c, &list->members[list->places[i]]);
-    FOREACH_ITEM(c, one)
-        is_sent = is_sent && (!one->backup || tell(r, c, one->backup));
+    FOREACH_ITEM(c, item)
+        is_sent = is_sent && (!item->backup || tell(r, c, item->backup));
     if (!is_sent)
         delegation_stop(r, c);
 }
 
 /* Appending in place of the owners. */
 
-static bool lacks_record(const struct call_item *one) { return one->state == ITEM_DELEGATED && one->needs_record; }
+static bool lacks_record(const struct call_item *item) { return item->state == ITEM_DELEGATED && item->needs_record; }
 
 static void record_items(struct replication *r, struct write_call *c)
 {
@@ -250,14 +250,14 @@ static void record_items(struct replication *r, struct write_call *c)
     size_t bytes = 0;
     struct replica e;
 
-    FOREACH_ITEM(c, one)
-        bytes += lacks_record(one) ? replica_bytes(&one->it) : 0;
+    FOREACH_ITEM(c, item)
+        bytes += lacks_record(item) ? replica_bytes(&item->it) : 0;
     if (!bytes)
         return;
     wal_reserve(r, bytes);
-    FOREACH_ITEM(c, one) {
-        if (lacks_record(one) && (!is_atomic(c) || replica_decode(&state, r->now_ms, 0, &e)))
-            wal_record(r, is_atomic(c) ? &e : &one->it);
+    FOREACH_ITEM(c, item) {
+        if (lacks_record(item) && (!is_atomic(c) || replica_decode(&state, r->now_ms, 0, &e)))
+            wal_record(r, is_atomic(c) ? &e : &item->it);
     }
     if (wal_is_awaited(r))
         wal_await_for_call(r, &c->delegation.records);
@@ -274,9 +274,9 @@ void delegation_recorded(struct replication *r, struct wal_waiter *records, bool
 
 /* The end of each owner's run. */
 
-static bool shares_run(const struct call_item *one, struct owners_run run)
+static bool shares_run(const struct call_item *item, struct owners_run run)
 {
-    return one->state == ITEM_DELEGATED && one->run.node_id == run.node_id && one->run.id == run.id;
+    return item->state == ITEM_DELEGATED && item->run.node_id == run.node_id && item->run.id == run.id;
 }
 
 /* If the owner has gone, the items are sent anew. */
@@ -287,11 +287,11 @@ static void hand_back(struct replication *r, struct write_call *c, struct owners
     struct message m = {.kind = MESSAGE_HANDBACK, .budget_ms = owner_budget_ms(r)};
     struct page page = {.blob = NULL};
 
-    FOREACH_ITEM(c, one) {
-        if (!shares_run(one, run))
+    FOREACH_ITEM(c, item) {
+        if (!shares_run(item, run))
             continue;
-        one->state = q ? ITEM_SENT : ITEM_UNSENT;
-        one->request_id = q ? q->id : 0;
+        item->state = q ? ITEM_SENT : ITEM_UNSENT;
+        item->request_id = q ? q->id : 0;
     }
     if (!q)
         return;
@@ -319,11 +319,11 @@ static void finish(struct replication *r, struct write_call *c, struct owners_ru
         c->report.said = c->delegation.atomic.result.said;
         c->report.sum = c->delegation.atomic.result.sum;
     }
-    FOREACH_ITEM(c, one) {
-        if (!shares_run(one, run))
+    FOREACH_ITEM(c, item) {
+        if (!shares_run(item, run))
             continue;
-        r->finished.bytes += p ? replica_bytes(&one->it) : 0;
-        caller_note_written(r, c, one, one->it.item.version);
+        r->finished.bytes += p ? replica_bytes(&item->it) : 0;
+        caller_note_written(r, c, item, item->it.item.version);
     }
     if (!p) {
         delegation_release(r, run.id);
@@ -360,9 +360,9 @@ void delegation_go_on(struct replication *r, struct write_call *c)
         return;
     }
     enter_state(c, DELEGATION_OFF);
-    FOREACH_ITEM(c, one) {
-        if (one->state == ITEM_DELEGATED)
-            (has_told ? finish : hand_back)(r, c, one->run);
+    FOREACH_ITEM(c, item) {
+        if (item->state == ITEM_DELEGATED)
+            (has_told ? finish : hand_back)(r, c, item->run);
     }
 }
 

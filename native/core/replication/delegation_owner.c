@@ -12,14 +12,14 @@ bool delegation_is_possible(const struct replication *r, const struct run *w)
 {
     if (!w->delegation.is_offered || w->changes != r->changes || !r->view->settled || has_legacy(r) || is_caller_gone(r, w))
         return false;
-    if (w->receipts && *r->config.has_tier)     /* which waits for the backup's answer (tier.h) */
+    if (run_is_atomic(w) && *r->config.has_tier)     /* which waits for the backup's answer (tier.h) */
         return false;
-    if (w->receipts)
+    if (run_is_atomic(w))
         return !w->spread.broadcasts && !w->items[0].is_unstored && replica_bytes(&w->items[0].it) <= STATE_BYTES_MAX;
     /* The caller's items must be what this node would send. */
-    for (const struct run_item *one = w->items; one < w->items + w->count; one++) {
-        if (!one->is_latest || one->is_unstored || one->it.of_channel || one->it.is_mark ||
-            receipts_of(r, one->it.item.key).bytes)
+    for (const struct run_item *item = w->items; item < w->items + w->count; item++) {
+        if (!item->is_latest || item->is_unstored || item->it.of_channel || item->it.is_mark ||
+            receipts_of(r, item->it.item.key).bytes)
             return false;
     }
     return true;
@@ -37,18 +37,18 @@ static struct blob *encode_offer(const struct replication *r, struct run *w)
 {
     struct page page = {.blob = NULL};
 
-    for (struct run_item *one = w->items; !w->receipts && one < w->items + w->count; one++) {
-        w->report.sum += one->existed;
-        one->existed = false;
+    for (struct run_item *item = w->items; !run_is_atomic(w) && item < w->items + w->count; item++) {
+        w->report.sum += item->existed;
+        item->existed = false;
     }
-    w->report.count = w->receipts ? 0 : w->report.count;
+    w->report.count = run_is_atomic(w) ? 0 : w->report.count;
     struct blob *report = report_encode(&w->report);
     page.failed = !report;
     page_reserve(&page, sizeof w->delegation.id + blob_span(report).bytes +
-                            (w->receipts ? replica_bytes(&w->items[0].it) : 0));
+                            (run_is_atomic(w) ? replica_bytes(&w->items[0].it) : 0));
     page_put_u64(&page, w->delegation.id);
     page_put(&page, blob_span(report));
-    if (w->receipts)
+    if (run_is_atomic(w))
         page_put_replica(&page, &w->items[0].it, r->now_ms);
     else
         report_deinit(&w->report);      /* the caller adds reports up, so a later one must not repeat this */
@@ -68,8 +68,10 @@ void delegation_offer(struct replication *r, struct run *w)
     struct message m = {.kind = MESSAGE_WRITTEN, .delete_id = w->version,
                         .flags = MESSAGE_DELEGATE | (w->delegation.caller_appends ? MESSAGE_APPEND : 0)};
 
+    assert(w->state == RUN_SPREADING && list_empty(&w->requests));
     w->delegation.id = ++r->last_id;
-    w->delegation.floor = (w->receipts ? r->ahead_ms + w->begun_ms : w->version >> VERSION_TIME_SHIFT) << VERSION_TIME_SHIFT;
+    uint64_t floor_ms = run_is_atomic(w) ? r->ahead_ms + w->begun_ms : w->version >> VERSION_TIME_SHIFT;
+    w->delegation.floor = floor_ms << VERSION_TIME_SHIFT;
     requests_answer(r, w->asker, &m, encode_offer(r, w));
     w->asker = (struct asker){0, 0};
     w->client = NULL;
@@ -102,6 +104,7 @@ static void take_over(struct replication *r, struct run *w)
 /* A tick follows each change of members at once. */
 void delegation_tick_run(struct replication *r, struct run *w)
 {
+    assert(run_awaits_caller(w));
     if (r->now_ms < w->pause.due_ms && !delegation_has_lost_caller(r, w))
         tick_by(r, w->pause.due_ms);
     else if (w->state == RUN_DELEGATED && keeps_rule(r, RULE_TAKE_OVER))

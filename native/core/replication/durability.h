@@ -11,7 +11,7 @@
  *   2. Readers may see it before that, and its caller may die meanwhile. So the owner keeps a delegated write until
  *      it hears that it is finished, and takes it over if the caller is dead or silent (delegation.h). The owner may
  *      die too, so survivors record their recent entries when a caller vanishes (wal_lose_caller).
- *   3. What a replica may lack is a debt of the node that has it, until a handoff has paid it (partner_state.h).
+ *   3. What a replica may lack is a hint of the node that has it, until a handoff has paid it (partner_state.h).
  *   4. A node that ends without a handoff leaves its marker, and the owners read all files (journal.h). A process
  *      that can't reach the directory's living workers does not take them for dead (roster.h).
  *   5. Files are voided only if a confirmed write bypasses them, if one that may hold deletes is spoiled, or if an
@@ -67,9 +67,9 @@ static_assert(WAL_PROMPT_MS < WAL_FRESH_MS, "an owner may still record what its 
  * Assumed: a sync takes less than the rest of POWER_LOSS_MS, and the disk keeps what it has acknowledged. */
 #define POWER_LOSS_MS 2000u         /* promised: only younger writes may be lost */
 #define SYNC_EVERY_MS 1000u         /* a sync is due after half of this, */
-#define JOURNAL_CHORES_MS 500u      /* and journal_chores is called at least so often */
+#define JOURNAL_MAINTENANCE_MS 500u /* and journal_maintain is called at least so often */
 
-static_assert(SYNC_EVERY_MS / 2 + JOURNAL_CHORES_MS <= SYNC_EVERY_MS, "a sync begins in time");
+static_assert(SYNC_EVERY_MS / 2 + JOURNAL_MAINTENANCE_MS <= SYNC_EVERY_MS, "a sync begins in time");
 static_assert(2 * SYNC_EVERY_MS <= POWER_LOSS_MS, "the disk has as long again");
 
 /* A worker without a marker (A5, B3).

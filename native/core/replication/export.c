@@ -75,7 +75,7 @@ void export_share(struct replication *r)
 {
     r->has_writes = true;
     FOREACH_PARTNER(r, p) {
-        partners_owe(r, p, (struct debt){true, 0});
+        partners_owe(r, p, (struct hint){true, 0});
         partners_warn(r, p);
     }
     partners_doubt(r);

@@ -1,4 +1,4 @@
-/* Handoff: one walk through tombstones and entries pays all debts (partners.c), in pages.
+/* Handoff: one walk through tombstones and entries pays all hints (partners.c), in pages.
  *
  * Once the view is settled, a second walk cleans up. It drops what this node should no longer hold,
  * since later writes would not reach it here. It also frees marks that can't concern any entry.
@@ -15,33 +15,33 @@
 
 static bool leaves(const struct replication *r) { return r->view->list->phase == PHASE_DRAINING; }
 
-static void stop_paying(struct partner *p)
+static void stop_sending(struct partner *p)
 {
-    p->owed.moved |= p->paying.moved;
-    p->owed.since_ms = min_u64(p->owed.since_ms, p->paying.since_ms);
-    p->paying = NO_DEBT;
+    p->owed.moved |= p->sending.moved;
+    p->owed.since_ms = min_u64(p->owed.since_ms, p->sending.since_ms);
+    p->sending = NO_HINT;
     blob_unref(page_take(&p->page));
 }
 
 void handoff_abort(struct replication *r)
 {
-    r->has_strays |= r->walk.kind == WALK_CLEANUP;
+    r->has_misplaced |= r->walk.kind == WALK_CLEANUP;
     r->walk = (struct walk){.kind = WALK_NONE};
     requests_cancel(r, &r->pages);
     FOREACH_PARTNER(r, p) {
-        stop_paying(p);
+        stop_sending(p);
         if (!p->member->candidate) {
-            p->owed = NO_DEBT;
+            p->owed = NO_HINT;
             p->lacks = 0;
         }
     }
 }
 
-void handoff_note_stray(struct replication *r)
+void handoff_note_misplaced(struct replication *r)
 {
-    if (!r->has_strays)
+    if (!r->has_misplaced)
         partners_due(r, r->now_ms);
-    r->has_strays = true;
+    r->has_misplaced = true;
 }
 
 void handoff_note_mark(struct replication *r)
@@ -50,14 +50,14 @@ void handoff_note_mark(struct replication *r)
 
     if (m->tags.count + m->others.count > m->tags_max / 16 &&
         r->now_ms >= r->cleaned_ms + r->config.horizon_ms / 4)
-        handoff_note_stray(r);
+        handoff_note_misplaced(r);
 }
 
 /* Sending. */
 
 static void fail(struct replication *r, struct partner *p)
 {
-    stop_paying(p);
+    stop_sending(p);
     p->handoff_ms = r->now_ms + AGREE_MS;
 }
 
@@ -119,13 +119,13 @@ static bool is_owed(const struct replication *r, const struct partner *p, const 
     const struct view *v = r->view;
     uint64_t hash = e->item.channel_hash;
 
-    if (e->item.stored_ms >= p->paying.since_ms || (e->item.updated && p->paying.since_ms != NEVER_MS))
+    if (e->item.stored_ms >= p->sending.since_ms || (e->item.updated && p->sending.since_ms != NEVER_MS))
         return true;
     /* A replica that stays has the entry. That is not certain, so it counts only for loaded values. */
     if (e->has_value && !e->item.is_set && r->config.backs_up_loads && !v->doubts && v->moves &&
         view_times_kept(v, hash, p->link.hash) == v->moves)
         return false;
-    return p->paying.moved && (!view_keeps(v, hash, true) || view_has_moved(v, hash));
+    return p->sending.moved && (!view_keeps(v, hash, true) || view_has_moved(v, hash));
 }
 
 /* A node that leaves can't wait for an unreachable replica, so the next in rank stands in. */
@@ -219,17 +219,17 @@ static bool step(struct replication *r)
 
 static bool is_ready(const struct partner *p)
 {
-    return debt_is_open(p->owed) && partner_is_met(p) && !p->member->standing.unreachable;
+    return hint_is_pending(p->owed) && partner_is_met(p) && !p->member->standing.unreachable;
 }
 
-static bool begin_paying(struct replication *r)
+static bool begin_sending(struct replication *r)
 {
     uint64_t at_ms = NEVER_MS, agreed_ms = 0;
 
     FOREACH_PARTNER(r, p) {
         if (is_ready(p))
             at_ms = min_u64(at_ms, p->handoff_ms);
-        if (debt_is_open(p->owed) && !p->member->standing.unreachable && !is_legacy(p->member) &&
+        if (hint_is_pending(p->owed) && !p->member->standing.unreachable && !is_legacy(p->member) &&
             p->sync.placement != r->placement)
             agreed_ms = r->view->moved_ms + AGREE_MS;
     }
@@ -239,8 +239,8 @@ static bool begin_paying(struct replication *r)
     }
     FOREACH_PARTNER(r, p) {
         if (is_ready(p)) {
-            p->paying = p->owed;
-            p->owed = NO_DEBT;
+            p->sending = p->owed;
+            p->owed = NO_HINT;
             p->lacks = 0;
         }
     }
@@ -250,11 +250,11 @@ static bool begin_paying(struct replication *r)
 static bool begin_walk(struct replication *r)
 {
     partners_settle(r);
-    if (begin_paying(r)) {
+    if (begin_sending(r)) {
         r->walk = (struct walk){.kind = WALK_HANDOFF};
-    } else if (r->has_strays && r->view->settled && partners_are_paid(r) && !r->has_left) {
+    } else if (r->has_misplaced && r->view->settled && partners_are_owed_nothing(r) && !r->has_left) {
         r->walk = (struct walk){.kind = WALK_CLEANUP, .begun_clock = versions_now(r)};
-        r->has_strays = false;
+        r->has_misplaced = false;
         r->cleaned_ms = r->now_ms;
     }
     tombstones_rewind(store_tombstones(r->store, true), TOMBSTONES_HANDOFF);
@@ -267,12 +267,12 @@ static void end_walk(struct replication *r)
     struct marks *marks = store_marks(r->store);
 
     FOREACH_PARTNER(r, p) {
-        p->lacks = debt_is_open(p->owed) ? p->lacks : 0;
-        p->paying = NO_DEBT;
+        p->lacks = hint_is_pending(p->owed) ? p->lacks : 0;
+        p->sending = NO_HINT;
     }
     if (r->walk.kind == WALK_CLEANUP && marks->tags.count + marks->others.count > marks->tags_max / 16)
         marks_forget_before(marks, r->walk.begun_clock - min_u64(kept, r->walk.begun_clock));
-    if (r->walk.kind == WALK_CLEANUP && r->view->list && !r->has_strays)
+    if (r->walk.kind == WALK_CLEANUP && r->view->list && !r->has_misplaced)
         partners_cleaned(r);
     r->walk.kind = WALK_NONE;
     partners_due(r, r->now_ms);

@@ -46,14 +46,14 @@ static const char *check_sync(const struct replication *r, struct partner *p)
     return NULL;
 }
 
-static const char *check_debts(const struct replication *r, const struct partner *p)
+static const char *check_hints(const struct replication *r, const struct partner *p)
 {
-    REQUIRE(implies(debt_is_open(p->paying) || p->page.bytes, r->walk.kind == WALK_HANDOFF),
-            "a debt is being paid without a walk");
-    if (partner_is_paid(p))
+    REQUIRE(implies(hint_is_pending(p->sending) || p->page.bytes, r->walk.kind == WALK_HANDOFF),
+            "a hint is being delivered without a walk");
+    if (partner_is_owed_nothing(p))
         return NULL;
-    REQUIRE(r->holds && p->member->candidate, "a debt is not between replicas");
-    REQUIRE(r->floors_until_ms == NEVER_MS, "expiry leaves no floors, although a debt is open");
+    REQUIRE(r->holds && p->member->candidate, "a hint is not between replicas");
+    REQUIRE(r->floors_until_ms == NEVER_MS, "expiry leaves no floors, although a hint is open");
     REQUIRE(r->walk.kind != WALK_CLEANUP, "the cleanup may drop what a partner lacks");
     return NULL;
 }
@@ -101,9 +101,9 @@ static const char *check_call(const struct replication *r, const struct write_ca
     bool is_due = !list_empty(&c->of_due) && *r->config.due_ms <= c->due_ms;
     unsigned items[ITEM_WRITTEN + 1] = {0};
 
-    for (const struct call_item *one = c->items; one < c->items + c->count; one++) {
-        items[one->state]++;
-        REQUIRE(implies(tells && !verb_is_atomic(c->command.verb), !one->backup), "a delegation has skipped a backup");
+    for (const struct call_item *item = c->items; item < c->items + c->count; item++) {
+        items[item->state]++;
+        REQUIRE(implies(tells && !verb_is_atomic(c->command.verb), !item->backup), "a delegation has skipped a backup");
     }
     REQUIRE(c->open && c->open == c->count - items[ITEM_WRITTEN], "a call has miscounted its open items");
     REQUIRE(list_empty(&c->requests) == !items[ITEM_SENT], "a call's requests do not fit its items");
@@ -140,7 +140,7 @@ const char *replication_check(struct replication *r)
     FOREACH_PARTNER(r, p) {
         broken = broken ? broken : check_state(r, p);
         broken = broken ? broken : check_sync(r, p);
-        broken = broken ? broken : check_debts(r, p);
+        broken = broken ? broken : check_hints(r, p);
     }
     LIST_FOREACH(&r->runs, l)
         broken = broken ? broken : check_run(r, CONTAINER_OF(l, struct run, of));

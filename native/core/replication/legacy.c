@@ -167,19 +167,19 @@ static void synced(struct replication *r, const struct request_sent *q, const st
     sync_pause(r, p);
     if (m && m->kind == MESSAGE_MARKS) {
         store_read_marks(r->store, blob_span(value), false);
-        p->sync.errands &= ~(unsigned)ERRAND_FETCH_MARKS;
+        p->sync.tasks &= ~(unsigned)TASK_FETCH_MARKS;
     }
 }
 
 void legacy_sync(struct replication *r, struct partner *p)
 {
-    bool wants_marks = p->sync.errands & ERRAND_FETCH_MARKS;
+    bool wants_marks = p->sync.tasks & TASK_FETCH_MARKS;
     struct message m = {.kind = wants_marks ? MESSAGE_MARKS : MESSAGE_PING};
     struct request_sent how = {.done = synced, .owner = p}, *q;
 
     p->missed.told = p->missed.times;
     p->missed.since_ms = NEVER_MS;
-    p->sync.errands &= ~(unsigned)ERRAND_TELL_NEWS;
+    p->sync.tasks &= ~(unsigned)TASK_TELL_NEWS;
     if (partner_is_met(p) && r->now_ms >= max_u64(r->view->moved_ms + DRAIN_MS_MAX, r->offered_ms + QUIET_MS))
         partners_step(p, PARTNER_FINISHES);
     sync_pause(r, p);

@@ -64,39 +64,103 @@ static void note_conflict(struct replication *r, const struct replica *e, uint64
     backup_echo(r, &won);
 }
 
+/* What this node has of a key before a replica of that key is merged. */
+struct local_state {
+    bool holds;                 /* the store has an entry, which is `held` */
+    struct store_hit held;
+    uint64_t known;             /* the version of the last write that this node knows of, or 0 */
+};
+
+/* Return whether the replica is older than a write or an entry that this node has. */
+static bool is_superseded(const struct replica *e, const struct local_state *here)
+{
+    return e->item.version < max_u64(here->known, here->holds ? here->held.version : 0);
+}
+
+/* Return whether a set value loses in this merge, be it the one that arrives or the one that is held. */
+static bool defeats_set_value(const struct replica *e, const struct local_state *here)
+{
+    if (e->item.version < here->known)
+        return e->has_value && e->item.is_set;
+    return here->holds && here->held.is_set && here->held.version < e->item.version;
+}
+
+/* Return whether the replica's receipts take the place of the key's. A set or delete without receipts keeps
+ * them, also if a new owner has run it before it had them. */
+static bool replaces_receipts(const struct replica *e, const struct local_state *here)
+{
+    bool is_newer = e->item.version > here->known;
+
+    if (!e->receipts.bytes)
+        return is_newer && e->item.updated;
+    return is_newer || e->has_value || !here->holds;
+}
+
+/* Return whether the held entry is out of date: it is older than the replica, or only a load beside its value. */
+static bool outdates_held(const struct replica *e, const struct local_state *here)
+{
+    return here->holds && (here->held.version < e->item.version || (e->has_value && !here->held.is_set));
+}
+
+/* Return whether a write from a peer may be missing from the journal. A recent write may have left its owner
+ * before its record was in a file, and the files may still have the set value that a write replaces. */
+static bool may_lack_record(const struct replication *r, const struct replica *e, const struct local_state *here)
+{
+    bool is_new_here = e->item.version > here->known || (e->has_value && !here->holds);
+    bool is_recent = e->item.stored_ms + r->config.patience_ms > r->now_ms;
+
+    return (is_new_here && is_recent) || (outdates_held(e, here) && here->held.is_set);
+}
+
+/* Return whether other nodes may have copies of the held entry. Readers keep none during a series of atomic
+ * writes, but a node with a stale view can't be sure that the series went on. */
+static bool may_have_copies(const struct replication *r, const struct replica *e, const struct local_state *here)
+{
+    bool continues_series = here->held.updated && e->item.updated && !r->view->doubts;
+
+    return key_has_copies(e->item.key) && !continues_series;
+}
+
+/* Return whether the replica has a value that has not expired, and whose function's definition is still accepted. */
+static bool has_usable_value(const struct replication *r, const struct replica *e)
+{
+    return e->has_value && e->item.stale_until_ms > r->now_ms &&
+           !definitions_refuse(store_definitions(r->store), e->item.key, &e->item.tags);
+}
+
+/* Merge the state of one key into the store. Returns false if this node has a later version. */
 static bool merge_key(struct replication *r, const struct replica *e, enum merge_origin origin)
 {
     const struct store_item *item = &e->item;
-    struct store_hit held;
+    bool is_write = item->is_set || !e->has_value;      /* a set or a delete, and not the result of a load */
+    struct local_state here;
     struct last_write last;
-    bool holds = store_look_up(r->store, item, r->now_ms, &held, &last);
-    uint64_t known = last.version;
 
-    if (origin == FROM_PEER && (item->version < known ? e->has_value && item->is_set
-                                                      : holds && held.is_set && held.version < item->version))
-        note_conflict(r, e, max_u64(known, item->version));
-    if (item->version < max_u64(known, holds ? held.version : 0) && keeps_rule(r, RULE_ORDER))
+    assert(!e->is_mark && item->version < VERSION_MAX);
+    here.holds = store_look_up(r->store, item, r->now_ms, &here.held, &last);
+    here.known = last.version;
+    if (origin == FROM_PEER && defeats_set_value(e, &here))
+        note_conflict(r, e, max_u64(here.known, item->version));
+    if (is_superseded(e, &here) && keeps_rule(r, RULE_ORDER))
         return false;
-    if (item->version > known)
+
+    if (item->version > here.known)
         flights_outdate(r->config.flights, item->key, 0, item->version);
-    /* A set or delete keeps the key's receipts, also if a new owner has run it before it had them. */
-    if (e->receipts.bytes ? item->version > known || e->has_value || !holds : item->version > known && item->updated)
+    if (replaces_receipts(e, &here))
         receipts_keep(r, item->key, e->receipts, origin == FROM_WRITE && item->updated);
-    bool outdates = holds && (held.version < item->version || (e->has_value && !held.is_set));
-    /* A recent write may have left its owner before its record was in a file. */
-    bool is_recent = (item->version > known || (e->has_value && !holds)) && item->stored_ms + r->config.patience_ms > r->now_ms;
-    if (origin == FROM_PEER && (is_recent || (outdates && held.is_set)) && (item->is_set || !e->has_value))
+    if (origin == FROM_PEER && is_write && may_lack_record(r, e, &here))
         wal_record_state(r, e);
-    if (outdates && origin != FROM_WRITE && (item->is_set || !e->has_value))
-        note_repair(r, key_has_copies(item->key) && !(held.updated && item->updated && !r->view->doubts));
-    if (!e->has_value || item->stale_until_ms <= r->now_ms ||
-        definitions_refuse(store_definitions(r->store), item->key, &item->tags)) {
+    if (origin != FROM_WRITE && is_write && outdates_held(e, &here))
+        note_repair(r, may_have_copies(r, e, &here));
+
+    if (!has_usable_value(r, e)) {
         bury(r, e, false, !item->is_copy);
         return true;
     }
-    if (!holds || held.version != item->version || wins_tie(item, &held))
+    bool is_tie = here.holds && here.held.version == item->version;
+    if (!is_tie || wins_tie(item, &here.held))
         put_value(r, e, origin);
-    /* Those who were told of the write accept no load that has forgotten it. */
+    /* Remember the write's version. The nodes that were told of it accept no load with an older one. */
     if (origin == FROM_WRITE && key_has_copies(item->key) && r->view->list)
         bury(r, e, false, false);
     return true;

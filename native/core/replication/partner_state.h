@@ -9,7 +9,7 @@
  *
  * Entries move only between nodes that have met: they have compared their sides (side_state.h), so
  * neither has entries from beyond the other's horizon. The view is settled when no partner is a STRANGER
- * or OWING, and this node has paid its own debts. A node of protocol 1 has no side, and counts as met.
+ * or OWING, and this node has paid its own hints. A node of protocol 1 has no side, and counts as met.
  *
  * Whether a partner answers is independent of all this, and is in `standing.unreachable`.
  * invariants.c says what holds between two calls from outside.
@@ -41,20 +41,20 @@ enum partner_event {
 };
 
 /* Reasons for a SYNC that don't follow from the state. */
-enum partner_errand {
-    ERRAND_FETCH_MARKS = 1,
-    ERRAND_TELL_NEWS = 2,       /* who has missed writes, and how this node and its side stand */
+enum sync_task {
+    TASK_FETCH_MARKS = 1,
+    TASK_TELL_NEWS = 2,         /* who has missed writes, and how this node and its side stand */
 };
 
 /* What a partner may lack. */
-struct debt {
+struct hint {
     bool moved;                 /* keys whose replicas have changed, or that this node should not hold */
     uint64_t since_ms;          /* all that was written since then; NEVER_MS: nothing */
 };
 
-#define NO_DEBT ((struct debt){false, NEVER_MS})
+#define NO_HINT ((struct hint){false, NEVER_MS})
 
-static inline bool debt_is_open(struct debt d) { return d.moved || d.since_ms != NEVER_MS; }
+static inline bool hint_is_pending(struct hint d) { return d.moved || d.since_ms != NEVER_MS; }
 
 struct partner {
     struct map_link link;       /* by its node id */
@@ -74,7 +74,7 @@ struct partner {
     } missed;
     struct {                    /* sync.c */
         const struct request_sent *awaited;     /* in `requests`. NULL: none is under way */
-        unsigned errands;
+        unsigned tasks;
         uint64_t round;         /* in which the last one was sent */
         uint64_t due_ms;        /* the next one not before */
         uint64_t alive_ms;      /* the last one that it has answered was sent then */
@@ -83,8 +83,8 @@ struct partner {
         uint8_t times_emptied;
         bool knows_keep;        /* MESSAGE_KEEP, and MESSAGE_DELEGATE, which came with it */
     } sync;
-    /* handoff.c. A walk moves `owed` to `paying`, and a failure moves it back. */
-    struct debt owed, paying;
+    /* handoff.c. A walk moves `owed` to `sending`, and a failure moves it back. */
+    struct hint owed, sending;
     struct page page;
     uint64_t lacks;             /* set values */
     uint64_t handoff_ms;        /* not before */
@@ -101,9 +101,9 @@ static inline bool partner_is_done(const struct partner *p)
 {
     return p->state == PARTNER_DONE || p->state == PARTNER_LAPSED;
 }
-static inline bool partner_is_paid(const struct partner *p)
+static inline bool partner_is_owed_nothing(const struct partner *p)
 {
-    return !debt_is_open(p->owed) && !debt_is_open(p->paying);
+    return !hint_is_pending(p->owed) && !hint_is_pending(p->sending);
 }
 /* Does it know of all the writes that it has missed? */
 static inline bool partner_is_warned(const struct partner *p) { return p->missed.times == p->missed.told; }

@@ -113,10 +113,10 @@ struct blob *receipts_with(const struct replication *r, struct span receipts, co
     put_u8(&w, result->said);
     put_u64(&w, (uint64_t)result->sum);
     for (size_t at = 0; receipts.at && at + RECEIPT_BYTES <= receipts.bytes; at += RECEIPT_BYTES) {
-        struct span one = span_of(receipts.at + at, RECEIPT_BYTES);
-        struct write_command other = receipts_latest(one);
+        struct span receipt = span_of(receipts.at + at, RECEIPT_BYTES);
+        struct write_command other = receipts_latest(receipt);
         if (other.caller != c->caller || other.number > c->number)
-            put_span(&w, one);
+            put_span(&w, receipt);
     }
     b->bytes = writer_bytes(&w);
     return b;

@@ -13,8 +13,7 @@
 
 static bool is_renewal(const struct run *w)
 {
-    return w->command.verb == WRITE_DELETE && w->command.amount < 0 && w->count == 1 && !w->items[0].it.is_mark &&
-           !w->items[0].it.of_channel;
+    return w->command.refresh_age_ms && w->count == 1 && !w->items[0].it.is_mark && !w->items[0].it.of_channel;
 }
 
 bool renewal_is_early(const struct replication *r, const struct run *w)
@@ -31,7 +30,7 @@ bool renewal_is_early(const struct replication *r, const struct run *w)
 /* The load may have gone to another node: while this one was silent, or while the key moved. */
 static bool holds_new_value(const struct replication *r, const struct run *w, const struct replica *here)
 {
-    uint64_t age_ms_max = 0 - (uint64_t)w->command.amount + r->config.timeout_ms;
+    uint64_t age_ms_max = w->command.refresh_age_ms + r->config.timeout_ms;
 
     return replica_exists(r, here) && here->item.stored_ms + age_ms_max >= w->begun_ms && !w->stands_in &&
            !w->sent_clock && here->item.version >= w->items[0].source_version &&
@@ -49,6 +48,7 @@ static uint64_t choose_version(struct replication *r, uint64_t held)
 
 bool renewal_apply(struct replication *r, struct run *w)
 {
+    assert(w->state == RUN_COLLECTING && !run_is_atomic(w));
     if (!is_renewal(w))
         return false;
     struct replica here = replica_here(r, &w->items[0].it);

@@ -4,6 +4,7 @@
 
 struct replication *replication_new(const struct replication_config *config, uint64_t now_ms)
 {
+    assert(config->store && config->view && config->flights && config->due_ms && config->has_tier && config->hash_key);
     struct replication *r = mem_zalloc(sizeof *r);
 
     if (!r)
@@ -54,12 +55,14 @@ void replication_free(struct replication *r)
 /* Threads read the clock before they get the lock, so now_ms may go back a little. */
 static void enter(struct replication *r, uint64_t now_ms, struct effects *fx)
 {
+    assert(!r->fx);             /* no entry point is called from within another */
     r->now_ms = max_u64(r->now_ms, now_ms);
     r->fx = fx;
 }
 
 static void leave(struct replication *r)
 {
+    assert(r->fx);
     requests_deliver(r);
     reads_plan(r);
     r->fx = NULL;
@@ -68,6 +71,9 @@ static void leave(struct replication *r)
 void replication_write(struct replication *r, const struct write *write, struct waiter *w, uint64_t now_ms,
                        struct effects *fx)
 {
+    assert(write->verb <= WRITE_REPLACE && write->items && write->count > 0);
+    assert(!write->refresh_age_ms || write->verb == WRITE_DELETE);
+    assert(!write->expected_digest || write->verb == WRITE_REPLACE);
     enter(r, now_ms, fx);
     if (verb_is_atomic(write->verb) && r->view->directory.access == ACCESS_APART) {
         w->remote = false;
@@ -136,6 +142,7 @@ bool replication_frame(struct replication *r, uint64_t conn_id, const struct mes
     struct asker asker = {conn_id, m->request_id};
     bool known = true;
 
+    assert(fx);
     enter(r, now_ms, fx);
     versions_hear_clock(r, m->clock);
     struct partner *sender = handler ? partners_find(r, m->sender_id) : NULL;
@@ -160,6 +167,7 @@ bool replication_frame(struct replication *r, uint64_t conn_id, const struct mes
 void replication_reply(struct replication *r, uint64_t call_id, const struct message *m, struct blob *value,
                        uint64_t now_ms, struct effects *fx)
 {
+    assert(fx && call_id & CALL_REPLICATION);
     enter(r, now_ms, fx);
     requests_end(r, call_id, m, value);
     leave(r);
@@ -167,6 +175,7 @@ void replication_reply(struct replication *r, uint64_t call_id, const struct mes
 
 void replication_members(struct replication *r, uint64_t now_ms)
 {
+    assert(!r->view->list || r->view->list->self < (int)r->view->list->count);
     enter(r, now_ms, NULL);
     r->has_left = !r->view->list || r->view->list->phase == PHASE_LEFT;
     partners_follow(r);
@@ -190,7 +199,7 @@ void replication_doubt(struct replication *r, bool stalled, uint64_t now_ms)
 }
 
 /* One step in each millisecond, so that other threads get the lock in between. */
-static void do_chores(struct replication *r)
+static void maintain_store(struct replication *r)
 {
     uint64_t forgotten_ms = store_tombstones(r->store, true)->forgotten_ms;
 
@@ -202,9 +211,10 @@ static void do_chores(struct replication *r)
 
 void replication_tick(struct replication *r, uint64_t now_ms, uint64_t wall_ms, struct effects *fx)
 {
+    assert(fx);
     enter(r, now_ms, fx);
     versions_follow_wall(r, wall_ms);
-    do_chores(r);
+    maintain_store(r);
     if (r->now_ms >= r->partners_ms) {
         r->partners_ms = NEVER_MS;
         if (r->lacks_partners)
@@ -252,7 +262,7 @@ bool replication_handed_off(const struct replication *r)
     FOREACH_PARTNER(r, p) {
         if (p->member->standing.unreachable)
             continue;
-        if (!partner_is_paid(p))
+        if (!partner_is_owed_nothing(p))
             return false;
         has_heir |= p->member->candidate;
     }

@@ -3,8 +3,8 @@
  *     caller -- WRITE --> owner -- REPLICATE --> backup     (and all members, if the key has copies)
  *            <- WRITTEN -       <---- DONE -----
  *
- * Whatever a replica may lack is a debt of the node that has it: keys that moved, writes that were not
- * acknowledged, entries that it kept as a stand-in. One handoff pays all debts, and SYNC tells when it
+ * Whatever a replica may lack is a hint of the node that has it: keys that moved, writes that were not
+ * acknowledged, entries that it kept as a stand-in. One handoff pays all hints, and SYNC tells when it
  * has. Until then an owner collects a key from its sources before it writes (ownership/view.h).
  *
  * docs/GUARANTEES.md has the promises, and durability.h the argument for them.
@@ -27,7 +27,7 @@ enum replication_rule {
     RULE_TOMBSTONES = 2,        /* tombstones are handed off */
     RULE_COLLECT = 4,           /* an owner asks the sources before it writes */
     RULE_RECEIPTS = 8,          /* a retry gets the first result */
-    RULE_REPAIR = 16,           /* a missed write is a debt */
+    RULE_REPAIR = 16,           /* a missed write is a hint */
     RULE_DROP_COPIES = 32,      /* a node that missed writes drops its copies */
     RULE_DEADLINE = 64,         /* a late request does nothing */
     RULE_FENCE = 128,           /* a superseded owner confirms no atomic write */
@@ -78,10 +78,12 @@ struct write_item {
 /* Only sets and deletes of keys may have several items. */
 struct write {
     enum write_verb verb;
-    int64_t amount;
+    int64_t amount;             /* what an INCR adds */
     const struct write_item *items;
     unsigned count;
     bool caller_blocks;         /* a thread does nothing but wait for it (delegation.h) */
+    int64_t expected_digest;    /* a REPLACE needs a value with this verb_digest; 0: any value will do */
+    uint64_t refresh_age_ms;    /* a DELETE ends a refresh that began so long ago; 0: it is a plain delete */
 };
 
 /* Copies the write. `waiter` (the caller's memory; set its client first) completes with OUTCOME_VALUE

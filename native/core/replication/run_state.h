@@ -117,6 +117,9 @@ struct run {
     } items[];
 };
 
+/* Return whether the run is an atomic write, such as an add or an incr. */
+static inline bool run_is_atomic(const struct run *w) { return verb_is_atomic(w->command.verb); }
+
 static inline bool run_awaits_caller(const struct run *w)
 {
     return w->state == RUN_DELEGATED || w->state == RUN_UNCLAIMED;

@@ -178,8 +178,8 @@ void sides_watch_horizon(struct replication *r)
 
     for (unsigned i = 0; horizon_ms < r->config.horizon_ms && i < r->side.loss_count; i++) {
         if (!r->side.losses[i].beyond && age_ms(r, r->side.losses[i].at_ms) >= horizon_ms) {
-            r->hearsay_ms = 0;
-            r->has_hearsay = true;
+            r->relay_ms = 0;
+            r->must_relay = true;
             partners_due(r, r->now_ms);
         }
     }

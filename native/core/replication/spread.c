@@ -17,6 +17,9 @@
 
 enum share { SHARE_NONE, SHARE_NOTICE, SHARE_FORMER, SHARE_REPLICA, SHARE_STAND_IN };
 
+/* Return whether a member with this share counts as a second replica of the write. */
+static bool is_backup(enum share share) { return share == SHARE_REPLICA || share == SHARE_STAND_IN; }
+
 static bool can_stand_in(const struct listed_member *m)
 {
     return m->candidate && !m->self && !m->standing.unreachable;
@@ -41,25 +44,25 @@ static struct keepers keepers_of(const struct replication *r, uint64_t channel_h
 
 static void find_keepers(const struct replication *r, struct run *w)
 {
-    for (struct run_item *one = w->items; one < w->items + w->count; one++)
-        one->keepers = keepers_of(r, one->it.item.channel_hash);
+    for (struct run_item *item = w->items; item < w->items + w->count; item++)
+        item->keepers = keepers_of(r, item->it.item.channel_hash);
 }
 
-static enum share share_of(const struct replication *r, const struct run *w, const struct run_item *one,
+static enum share share_of(const struct replication *r, const struct run *w, const struct run_item *item,
                            const struct listed_member *m)
 {
     const struct view *v = r->view;
-    uint64_t hash = one->it.item.channel_hash;
+    uint64_t hash = item->it.item.channel_hash;
 
-    if (one->it.is_mark)
+    if (item->it.is_mark)
         return SHARE_NOTICE;
-    if (m == one->keepers.replicas[0] || m == one->keepers.replicas[1])
+    if (m == item->keepers.replicas[0] || m == item->keepers.replicas[1])
         return SHARE_REPLICA;
-    if (m == one->keepers.stand_in)
+    if (m == item->keepers.stand_in)
         return SHARE_STAND_IN;
     if (is_legacy(m))
         return SHARE_NOTICE;
-    if (!one->keepers.is_calm && view_is_source(v, hash, m))
+    if (!item->keepers.is_calm && view_is_source(v, hash, m))
         return m->draining || m->guest || view_times_kept(v, hash, m->node_id) ? SHARE_FORMER : SHARE_NOTICE;
     return w->spread.broadcasts ? SHARE_NOTICE : SHARE_NONE;
 }
@@ -70,7 +73,7 @@ static struct replica with_receipts(const struct replication *r, const struct ru
 {
     struct replica whole = *e;
 
-    if (!w->receipts && !w->delegation.id)
+    if (!run_is_atomic(w) && !w->delegation.id)
         whole.receipts = receipts_of(r, e->item.key);
     if (whole.receipts.bytes + e->item.bytes.bytes > VALUE_BYTES_MAX / w->count)
         whole.receipts = span_of(whole.receipts.at, min_size(whole.receipts.bytes, RECEIPT_BYTES));
@@ -94,11 +97,12 @@ static bool follows_first(const struct replication *r, const struct run *w)
 
 void spread_confirm(struct replication *r, struct run *w)
 {
-    if (w->receipts && follows_first(r, w)) {
+    assert(w->state == RUN_SPREADING || w->state == RUN_BEHIND_FIRST);
+    if (run_is_atomic(w) && follows_first(r, w)) {
         write_enter(w, RUN_BEHIND_FIRST);
         return;
     }
-    for (unsigned i = 0; !w->receipts && i < w->count; i++)
+    for (unsigned i = 0; !run_is_atomic(w) && i < w->count; i++)
         w->report.sum += w->items[i].existed;
     if (!delegation_keeps_result(r, w))
         write_end(r, w, MESSAGE_WRITTEN);
@@ -115,44 +119,87 @@ static void leave_to_repair(struct replication *r, struct run *w)
 /* This node has stalled for so long that later deletes may be forgotten. So the write must not be stored again. */
 static bool has_overslept(const struct replication *r, const struct run *w)
 {
-    return !w->receipts && w->spread.doubts != r->doubts && r->now_ms >= w->begun_ms + WAL_FRESH_MS;
+    return !run_is_atomic(w) && w->spread.doubts != r->doubts && r->now_ms >= w->begun_ms + WAL_FRESH_MS;
 }
 
+/* Return whether another node may own the key of this atomic write by now, so that it must not be confirmed. */
+static bool is_superseded(const struct replication *r, const struct run *w)
+{
+    bool may_have_lost_key = w->answers == ANSWERS_REFUSED || w->spread.doubts != r->doubts;
+
+    return run_is_atomic(w) && may_have_lost_key && keeps_rule(r, RULE_FENCE);
+}
+
+/* Return whether the write must be sent again, because a node has failed to answer or the members have changed. */
+static bool needs_another_round(const struct replication *r, const struct run *w)
+{
+    return (w->answers == ANSWERS_MISSING || w->changes != r->changes) && w->spread.rounds < ROUNDS_MAX;
+}
+
+/* Return whether the notices that have waited for the replicas must go out now. They must also after a change of
+ * members if the backup has taken the write: it stays there, and the later writes of its series notify nobody. */
+static bool notices_are_due(const struct replication *r, const struct run *w)
+{
+    bool is_kept_by_backup = w->spread.backed_up && w->answers != ANSWERS_REFUSED;
+
+    return w->spread.stage == TELL_KEEPERS && (w->changes == r->changes || is_kept_by_backup);
+}
+
+/* Return whether this is an atomic write that needs a second replica, and has not reached one. */
+static bool lacks_backup(const struct replication *r, const struct run *w)
+{
+    bool has_other_candidates = r->view->list && r->view->list->candidates > 1;
+
+    return run_is_atomic(w) && has_other_candidates && !w->spread.delegates && !w->spread.backed_up;
+}
+
+/* Let the atomic writes go on that wait behind this one, if it is the first of its series. */
+static void release_series(struct replication *r, struct run *w)
+{
+    bool has_other_runs = r->runs.next != r->runs.prev;
+
+    if (!list_empty(&w->of_first) && has_other_runs)
+        tick_by(r, r->now_ms);
+    list_remove(&w->of_first);
+}
+
+/* Run an unconfirmed atomic write again. If it is part of the state that wins, the next try finds its receipt. */
+static void retry_atomic(struct replication *r, struct run *w)
+{
+    assert(run_is_atomic(w) && w->count == 1);
+    if (w->answers == ANSWERS_REFUSED)
+        w->collect.asks_all = true;
+    else
+        backup_echo(r, &w->items[0].it);
+    write_again(r, w);
+}
+
+/* Decide how a write goes on once its last REPLICATE is answered. The run may be freed afterwards. */
 static void end_round(struct replication *r, struct run *w)
 {
-    assert(w->state == RUN_SPREADING);
+    assert(w->state == RUN_SPREADING && w->spread.rounds > 0);
     if (!list_empty(&w->requests))
         return;
     if (has_overslept(r, w)) {
         leave_to_repair(r, w);
         return;
     }
-    bool refused = w->answers == ANSWERS_REFUSED;
-    bool superseded = w->receipts && (refused || w->spread.doubts != r->doubts) && keeps_rule(r, RULE_FENCE);
-    if (!superseded && (w->answers == ANSWERS_MISSING || w->changes != r->changes) && w->spread.rounds < ROUNDS_MAX) {
+    if (!is_superseded(r, w) && needs_another_round(r, w)) {
         begin_round(r, w);
         return;
     }
-    /* What the backup has taken stays, also if no retry follows. The rest of its series tells nobody. */
-    if (w->spread.stage == TELL_KEEPERS && (w->changes == r->changes || (w->spread.backed_up && !refused))) {
+    if (notices_are_due(r, w)) {
         w->spread.stage = TELL_OTHERS;
         tell_members(r, w);
         return;
     }
-    if (!list_empty(&w->of_first) && r->runs.next != r->runs.prev)
-        tick_by(r, r->now_ms);
-    list_remove(&w->of_first);
-    bool needs_backup = w->receipts && r->view->list && r->view->list->candidates > 1 && !w->spread.delegates;
-    if (superseded || (needs_backup && !w->spread.backed_up)) {
-        /* If the write is part of the state that wins, the next try finds its receipt. */
-        w->collect.asks_all |= refused;
-        if (!refused)
-            backup_echo(r, &w->items[0].it);
-        write_again(r, w);
+    release_series(r, w);
+    if (is_superseded(r, w) || lacks_backup(r, w)) {
+        retry_atomic(r, w);
     } else if (w->spread.delegates) {
         delegation_offer(r, w);
     } else {
-        if (w->receipts && *r->config.has_tier && w->tier.stage != RUN_TIER_WRITTEN)
+        if (run_is_atomic(w) && *r->config.has_tier && w->tier.stage != RUN_TIER_WRITTEN)
             tell_tier(r, w, 0);
         spread_confirm(r, w);
     }
@@ -162,9 +209,9 @@ static void note_missed(struct replication *r, struct run *w, struct partner *p,
 {
     unsigned lacks = 0;
 
-    for (const struct run_item *one = w->items; one < w->items + w->count; one++) {
-        lacks += one->it.has_value && !one->it.is_mark &&
-                 member_list_is_replica(r->view->list, one->it.item.channel_hash, p->member->node_id);
+    for (const struct run_item *item = w->items; item < w->items + w->count; item++) {
+        lacks += item->it.has_value && !item->it.is_mark &&
+                 member_list_is_replica(r->view->list, item->it.item.channel_hash, p->member->node_id);
     }
     r->stats.writes_unconfirmed += share == SHARE_REPLICA;
     partners_missed(r, p, w->begun_ms, lacks);
@@ -200,17 +247,17 @@ static void member_answered(struct replication *r, const struct request_sent *q,
     (void)value;
     if (!p && request_timed_out(r, q, m))
         report_note(&w->report, &q->addr, false);
-    if (m && m->kind == MESSAGE_LOST && w->receipts && share == SHARE_REPLICA) {
+    if (m && m->kind == MESSAGE_LOST && run_is_atomic(w) && share == SHARE_REPLICA) {
         retract(r, w);
     } else if (m && (m->kind == MESSAGE_DONE || m->kind == MESSAGE_NOT_ME)) {
         versions_hear(r, m->delete_id);
         report_note(&w->report, &q->addr, true);
-        w->spread.backed_up |= share >= SHARE_REPLICA;
-        if (w->receipts && share >= SHARE_REPLICA && m->kind == MESSAGE_NOT_ME)
+        w->spread.backed_up |= is_backup(share);
+        if (run_is_atomic(w) && is_backup(share) && m->kind == MESSAGE_NOT_ME)
             run_note_answer(w, ANSWERS_REFUSED);
         /* Protocol 1 is not collected from, and says here that it had a value. */
         w->items[0].existed |= w->count == 1 && m->flags & MESSAGE_SET && !w->items[0].was_buried;
-    } else if (w->spread.rounds < ROUNDS_MAX && (m || share >= SHARE_REPLICA)) {
+    } else if (w->spread.rounds < ROUNDS_MAX && (m || is_backup(share))) {
         run_note_answer(w, ANSWERS_MISSING);
         if (p && !m)
             partners_missed(r, p, w->begun_ms, 0);
@@ -253,21 +300,21 @@ static void tell_member(struct replication *r, struct run *w, const struct liste
     if (!p || p->told == round || (w->spread.delegates && to->candidate))
         return;
     p->told = round;
-    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
-        enum share share = share_of(r, w, one, to);
+    for (struct run_item *item = w->items; item < w->items + w->count; item++) {
+        enum share share = share_of(r, w, item, to);
         if (w->spread.stage == (share == SHARE_NOTICE ? TELL_KEEPERS : TELL_OTHERS))
             continue;
         most = share > most ? share : most;
         if (share == SHARE_NONE || to->standing.unreachable)
             continue;
-        struct replica e = share == SHARE_NOTICE ? replica_notice(&one->it) : with_receipts(r, w, &one->it);
+        struct replica e = share == SHARE_NOTICE ? replica_notice(&item->it) : with_receipts(r, w, &item->it);
         if (!is_legacy(to))
             page_put_replica(&page, &e, r->now_ms);
-        else if (one->is_latest && (q = open_request(r, w, p, share)))
+        else if (item->is_latest && (q = open_request(r, w, p, share)))
             legacy_replicate(r, q, to, &e);
     }
     struct message m = {.kind = MESSAGE_REPLICATE,
-                        .flags = (w->receipts && most >= SHARE_REPLICA ? MESSAGE_ATOMIC : 0) |
+                        .flags = (run_is_atomic(w) && is_backup(most) ? MESSAGE_ATOMIC : 0) |
                                  (most == SHARE_STAND_IN ? MESSAGE_STAND_IN : 0)};
     if (most && to->standing.unreachable)
         note_missed(r, w, p, most);
@@ -278,11 +325,11 @@ static void tell_member(struct replication *r, struct run *w, const struct liste
 
 static void store_items(struct replication *r, struct run *w)
 {
-    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
-        struct replica e = with_receipts(r, w, &one->it);
+    for (struct run_item *item = w->items; item < w->items + w->count; item++) {
+        struct replica e = with_receipts(r, w, &item->it);
         uint64_t unstored = r->stats.sets_unstored;
-        one->is_latest = replica_merge(r, &e, FROM_WRITE);
-        one->is_unstored = r->stats.sets_unstored != unstored;
+        item->is_latest = replica_merge(r, &e, FROM_WRITE);
+        item->is_unstored = r->stats.sets_unstored != unstored;
     }
 }
 
@@ -291,10 +338,10 @@ static void tell_members(struct replication *r, struct run *w)
     uint64_t round = ++r->last_id;
 
     find_keepers(r, w);
-    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
-        tell_member(r, w, one->keepers.replicas[0], round);
-        tell_member(r, w, one->keepers.replicas[1], round);
-        tell_member(r, w, one->keepers.stand_in, round);
+    for (struct run_item *item = w->items; item < w->items + w->count; item++) {
+        tell_member(r, w, item->keepers.replicas[0], round);
+        tell_member(r, w, item->keepers.replicas[1], round);
+        tell_member(r, w, item->keepers.stand_in, round);
     }
     if (w->spread.broadcasts || !r->view->settled) {
         FOREACH_PARTNER(r, p)
@@ -313,9 +360,9 @@ static void begin_round(struct replication *r, struct run *w)
         store_items(r, w);      /* this leaves a floor, if the value has expired meanwhile */
     w->answers = ANSWERS_GOOD;
     w->changes = r->changes;
-    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
-        if (!one->it.is_mark && !view_keeps(r->view, one->it.item.channel_hash, true))
-            partners_owe_replicas(r, one->it.item.channel_hash);
+    for (struct run_item *item = w->items; item < w->items + w->count; item++) {
+        if (!item->it.is_mark && !view_keeps(r->view, item->it.item.channel_hash, true))
+            partners_owe_replicas(r, item->it.item.channel_hash);
     }
     tell_members(r, w);
 }
@@ -326,13 +373,13 @@ static void tier_answered(struct replication *r, const struct request_sent *q, c
                           struct blob *value)
 {
     struct run *w = q->owner;
-    struct run_item *one = &w->items[q->tag];
+    struct run_item *item = &w->items[q->tag];
 
     (void)value;
-    if (m && (!r->view->list || view_defers_to_tier(r->view, one->found_ms)))
-        one->existed = m->flags & MESSAGE_SET;      /* other processes may have deleted it */
-    else if (m && !one->was_buried)
-        one->existed |= (m->flags & MESSAGE_SET) != 0;
+    if (m && (!r->view->list || view_defers_to_tier(r->view, item->found_ms)))
+        item->existed = m->flags & MESSAGE_SET;     /* other processes may have deleted it */
+    else if (m && !item->was_buried)
+        item->existed |= (m->flags & MESSAGE_SET) != 0;
     report_note(&w->report, &q->addr, m);
     end_round(r, w);
 }
@@ -353,7 +400,7 @@ static void tell_tier(struct replication *r, struct run *w, unsigned index)
 {
     const struct replica *e = &w->items[index].it;
     struct request_sent how = {.done = tier_answered, .owner = w, .tag = index};
-    struct request_sent *q = w->receipts ? NULL : requests_open(r, &how, &w->requests);
+    struct request_sent *q = run_is_atomic(w) ? NULL : requests_open(r, &how, &w->requests);
     struct effect effect = spread_tier_effect(r, e);
 
     effect.call_id = q ? request_call_id(q) : 0;
@@ -369,10 +416,10 @@ static void tell_tier(struct replication *r, struct run *w, unsigned index)
 
 static void record_and_tell(struct replication *r, struct run *w)
 {
-    for (const struct run_item *one = w->items; r->wal.mode && one < w->items + w->count; one++) {
-        struct replica e = with_receipts(r, w, &one->it);
-        e.has_value &= !one->is_unstored;
-        if (one->is_latest)
+    for (const struct run_item *item = w->items; r->wal.mode && item < w->items + w->count; item++) {
+        struct replica e = with_receipts(r, w, &item->it);
+        e.has_value &= !item->is_unstored;
+        if (item->is_latest)
             wal_record(r, &e);
     }
     /* If a later write has overtaken it, there may be no record to wait for. */
@@ -401,6 +448,7 @@ static void enter_spreading(struct replication *r, struct run *w)
 
 void spread_begin(struct replication *r, struct run *w)
 {
+    assert(list_empty(&w->requests) && run_is_atomic(w) == (w->receipts != NULL));
     w->spread.doubts = r->doubts;
     store_items(r, w);
     /* Guests and the second tier must not hear of a write that no file has. */
@@ -432,13 +480,13 @@ void spread_tell(struct replication *r, struct run *w)
     }
     enter_spreading(r, w);
     /* After a stall, this node may have started again from files that did not have the record yet. */
-    if (w->spread.doubts != r->doubts && !w->receipts)
+    if (w->spread.doubts != r->doubts && !run_is_atomic(w))
         store_items(r, w);
     w->spread.delegates = delegation_is_possible(r, w);
     w->spread.broadcasts |= has_legacy(r);
-    if (w->receipts && w->spread.broadcasts && !has_legacy(r))
+    if (run_is_atomic(w) && w->spread.broadcasts && !has_legacy(r))
         list_add_tail(&r->first_updates, &w->of_first);
-    bool may_be_refused = w->receipts && keeps_rule(r, RULE_TIER_CONFIRMED);
+    bool may_be_refused = run_is_atomic(w) && keeps_rule(r, RULE_TIER_CONFIRMED);
     for (unsigned i = 0; *r->config.has_tier && !may_be_refused && i < w->count; i++)
         tell_tier(r, w, i);
     begin_round(r, w);
@@ -447,6 +495,7 @@ void spread_tell(struct replication *r, struct run *w)
 /* After a long stall, the tombstones of later deletes may be gone. Repair knows what to do then. */
 void spread_take_over(struct replication *r, struct run *w, uint64_t age_ms_max)
 {
+    assert(w->state == RUN_DELEGATED);
     if (r->now_ms >= w->begun_ms + age_ms_max || has_overslept(r, w))
         leave_to_repair(r, w);
     else if (w->delegation.caller_appends)

@@ -86,6 +86,7 @@ static void keep_answer(struct run *w, const struct message *m, struct blob *val
                               .channel = w->given.channel, .has_value = item.blob};
     found->item.alone = w->given.item.alone;
     found->item.version = m->delete_id < VERSION_MAX / 2 ? m->delete_id : 0;
+    /* The tier's answer has no fields of its own for these two. */
     w->tier.read_id = m->request_id;
     w->tier.mark_id = m->clock;
 }

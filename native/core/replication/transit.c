@@ -38,7 +38,7 @@ uint32_t replication_transit_ms(struct replication *r, const struct message *m, 
     uint64_t transit_ms = p ? transit_hear(r, p, m->clock) : 0;
     /* The sender's clock may have been paused, as in a virtual machine. A SYNC corrects it. */
     if (transit_ms > r->config.timeout_ms) {
-        p->sync.errands |= ERRAND_TELL_NEWS;
+        p->sync.tasks |= TASK_TELL_NEWS;
         sync_soon(r, p);
     }
     return transit_ms < NOISE_MS ? 0 : (uint32_t)min_u64(transit_ms, UINT32_MAX);

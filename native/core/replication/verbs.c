@@ -4,6 +4,14 @@
 #include "core/base/siphash.h"
 #include "core/store/manifests.h"
 
+/* Return the command's one operand on the wire. It is an amount, a digest, or the negated age of a refresh. */
+static uint64_t wire_operand(const struct write_command *c)
+{
+    if (c->verb == WRITE_DELETE && c->refresh_age_ms)
+        return 0 - c->refresh_age_ms;
+    return (uint64_t)(c->verb == WRITE_REPLACE ? c->expected_digest : c->amount);
+}
+
 void command_put(struct page *p, const struct write_command *c)
 {
     uint8_t bytes[COMMAND_BYTES];
@@ -12,16 +20,22 @@ void command_put(struct page *p, const struct write_command *c)
     put_u64(&w, c->caller);
     put_u64(&w, c->number);
     put_u8(&w, (uint8_t)c->verb);
-    put_u64(&w, (uint64_t)c->amount);
+    put_u64(&w, wire_operand(c));
     page_put(p, span_of(bytes, sizeof bytes));
 }
 
 bool command_take(struct reader *r, struct write_command *out)
 {
-    out->caller = take_u64(r);
+    *out = (struct write_command){.caller = take_u64(r)};
     out->number = take_u64(r);
     out->verb = take_u8(r);
-    out->amount = (int64_t)take_u64(r);
+    int64_t operand = (int64_t)take_u64(r);
+    if (out->verb == WRITE_REPLACE)
+        out->expected_digest = operand;
+    else if (out->verb == WRITE_DELETE && operand < 0)
+        out->refresh_age_ms = 0 - (uint64_t)operand;
+    else
+        out->amount = operand;
     return !r->failed && out->verb <= WRITE_REPLACE;
 }
 
@@ -74,7 +88,7 @@ static uint8_t derive(const struct write_command *c, const struct replica *given
             return WRITE_NO_NUMBER;
         item->bytes = write_sum(out);
     } else {
-        if (!given->has_value || c->amount != verb_digest(item->bytes))
+        if (!given->has_value || c->expected_digest != verb_digest(item->bytes))
             return WRITE_NO;
         item->bytes = given->item.bytes;
         item->value_type = given->item.value_type;
@@ -88,9 +102,10 @@ void verb_apply(const struct write_command *c, const struct replica *given, stru
                 uint64_t now_ms, struct verb_result *out)
 {
     bool replaces = c->verb == WRITE_REPLACE;
-    bool stores = state->has_value ? replaces && !c->amount
+    bool stores = state->has_value ? replaces && !c->expected_digest
                                    : c->verb == WRITE_ADD || c->verb == WRITE_INCR;
 
+    assert(verb_is_atomic(c->verb));
     *out = (struct verb_result){.said = WRITE_NO, .derived = state->has_value};
     if (stores && given->has_value) {
         *state = *given;

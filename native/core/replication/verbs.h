@@ -13,11 +13,10 @@ enum write_verb {
     WRITE_INCR,                 /* add `amount` to the number; without one, store the item, if any */
     WRITE_TOUCH,                /* give the value the item's ttl and stale time */
     WRITE_SET,
-    WRITE_DELETE,               /* with a negative `amount`, it ends a refresh that began so many ms
-                                   from now (renewal.c) */
+    WRITE_DELETE,               /* with `refresh_age_ms`, it ends a refresh instead (renewal.c) */
     WRITE_DELETE_CHANNEL,       /* of MARKS_CHANNEL: make a mark */
-    WRITE_REPLACE,              /* store the item if there is a value. With an `amount`, only if that
-                                   is the value's verb_digest; its expiry and tags then stay */
+    WRITE_REPLACE,              /* store the item if there is a value. With an `expected_digest`, only if
+                                   the value has that digest; its expiry and tags then stay */
 };
 
 static inline bool verb_is_atomic(enum write_verb verb)
@@ -29,7 +28,9 @@ static inline bool verb_is_atomic(enum write_verb verb)
 struct write_command {
     uint64_t caller, number;
     enum write_verb verb;
-    int64_t amount;
+    int64_t amount;             /* what an INCR adds */
+    int64_t expected_digest;    /* a REPLACE needs a value with this verb_digest; 0: any value will do */
+    uint64_t refresh_age_ms;    /* a DELETE ends a refresh that began so long ago; 0: it is a plain delete */
 };
 
 #define COMMAND_BYTES 25u

@@ -86,7 +86,7 @@ bool wal_probe(struct replication *r, uint64_t node_id, uint64_t since_ms, uint6
     if (is_legacy(p->member) || p->sync.alive_ms >= since_ms)
         return true;
     r->now_ms = max_u64(r->now_ms, now_ms);
-    p->sync.errands |= ERRAND_TELL_NEWS;
+    p->sync.tasks |= TASK_TELL_NEWS;
     sync_soon(r, p);
     return false;
 }
@@ -205,6 +205,7 @@ bool wal_is_awaited(const struct replication *r) { return r->wal.mode == WAL_ON;
 
 void wal_await(struct replication *r, struct run *w)
 {
+    assert(wal_is_awaited(r) && list_empty(&w->wal.of));
     write_enter(w, RUN_LOGGING);
     w->wal.ticket = r->wal.status.ticket;
     w->wal.since_ms = r->now_ms;
@@ -216,6 +217,7 @@ void wal_await(struct replication *r, struct run *w)
 
 void wal_await_for_call(struct replication *r, struct wal_waiter *call)
 {
+    assert(wal_is_awaited(r) && list_empty(&call->of));
     call->ticket = r->wal.status.ticket;
     call->since_ms = r->now_ms;
     list_add_tail(&r->wal.calls, &call->of);
@@ -224,6 +226,7 @@ void wal_await_for_call(struct replication *r, struct wal_waiter *call)
 
 void wal_answer_in_time(struct replication *r, struct run *w)
 {
+    assert(w->state == RUN_LOGGING);
     w->wal.answer_ms = r->now_ms + answer_within_ms(r);
     tick_by(r, w->wal.answer_ms);
 }
@@ -248,6 +251,7 @@ static void release(struct replication *r, uint64_t ticket, bool counts)
 
 void wal_done(struct replication *r, uint64_t ticket, bool counts, uint64_t now_ms, struct effects *fx)
 {
+    assert(fx && !r->fx && ticket <= r->wal.status.ticket);
     r->now_ms = max_u64(r->now_ms, now_ms);
     r->fx = fx;
     r->wal.appended_ms = r->now_ms;

@@ -29,6 +29,9 @@ enum wal_trouble {
     WAL_HANGS,                  /* writes went on without their records, and the mode is WAL_OFF */
 };
 
+/* Return whether writes have been confirmed without their records, so that the files must be voided. */
+static inline bool wal_is_bypassed(enum wal_trouble trouble) { return trouble == WAL_NO_MEMORY || trouble == WAL_HANGS; }
+
 struct wal_page {
     struct list of;
     struct page page;           /* as replication_export makes it */

@@ -67,6 +67,7 @@ void wal_recover(struct replication *r, const struct wal_winners *winners, uint6
     bool may_be_untold = false;     /* the owner of a recent write may have died before it told those with copies */
     struct replica e;
 
+    assert(fx && !r->fx);
     r->now_ms = max_u64(r->now_ms, now_ms);
     r->fx = fx;
     if (kind == PAGE_OF_MARKS)

@@ -53,7 +53,7 @@ static void outrank(struct replication *r, const struct retracted *write)
         r->wal.status.is_awaited |= wal_is_awaited(r);
         FOREACH_PARTNER(r, p) {
             if (member_list_is_replica(r->view->list, write->channel_hash, p->member->node_id))
-                partners_owe(r, p, (struct debt){false, r->now_ms});
+                partners_owe(r, p, (struct hint){false, r->now_ms});
         }
     }
     blob_unref(bytes);

@@ -7,8 +7,6 @@
  */
 #include "core/replication/delegation.h"
 
-static bool is_atomic(const struct run *w) { return verb_is_atomic(w->command.verb); }
-
 struct run *write_new(struct replication *r, const struct write_command *c, struct asker asker, unsigned room,
                       struct blob *text)
 {
@@ -30,6 +28,7 @@ struct run *write_new(struct replication *r, const struct write_command *c, stru
 
 void write_add(struct run *w, const struct replica *e)
 {
+    assert(w->state == RUN_COLLECTING && !w->version);
     w->items[w->count++] = (struct run_item){.it = *e};
     blob_ref(e->item.blob);
 }
@@ -72,7 +71,7 @@ static void free_run(struct replication *r, struct run *w)
 
 void write_end(struct replication *r, struct run *w, uint8_t kind)
 {
-    if (is_atomic(w))
+    if (run_is_atomic(w))
         w->report.count = 0;
     if (kind == MESSAGE_WRITTEN && w->for_legacy)
         legacy_answer(r, w);
@@ -89,13 +88,13 @@ static void apply_sets(struct replication *r, struct run *w)
     uint64_t last_mark = store_marks(r->store)->last_id;
     uint64_t known = w->items[0].it.is_mark ? last_mark : 0;
 
-    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
-        struct replica here = replica_here(r, &one->it);
-        if (here.item.version >= one->source_version)
-            one->existed = replica_exists(r, &here) || (one->existed && here.item.version == one->source_version);
-        one->found_ms = here.item.stored_ms;
-        one->was_buried = !one->existed && (here.item.version || one->source_version) && !r->tier.swaps;
-        known = max_u64(known, max_u64(here.item.version, one->source_version));
+    for (struct run_item *item = w->items; item < w->items + w->count; item++) {
+        struct replica here = replica_here(r, &item->it);
+        if (here.item.version >= item->source_version)
+            item->existed = replica_exists(r, &here) || (item->existed && here.item.version == item->source_version);
+        item->found_ms = here.item.stored_ms;
+        item->was_buried = !item->existed && (here.item.version || item->source_version) && !r->tier.swaps;
+        known = max_u64(known, max_u64(here.item.version, item->source_version));
     }
     /* The caller of a delayed write may have declared this node dead, and gone on elsewhere. So it counts
      * from when it was sent. If the caller still waits, it sends it again after LATE. */
@@ -105,8 +104,8 @@ static void apply_sets(struct replication *r, struct run *w)
         return;
     }
     w->version = is_delayed ? versions_successor(r, w->sent_clock, 0) : versions_next(r, known);
-    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
-        struct replica *e = &one->it;
+    for (struct run_item *item = w->items; item < w->items + w->count; item++) {
+        struct replica *e = &item->it;
         e->item.version = w->version;
         e->item.stored_ms = r->now_ms;
         if (r->tier.swaps)
@@ -131,6 +130,16 @@ static bool hold_state(struct replication *r, struct run *w, struct replica *sta
     w->items[0].it = *state;
     w->version = state->item.version;
     return w->receipts && state->item.blob;
+}
+
+/* Return whether an atomic write follows closely on the one that has left the state `found`. Readers keep no copy
+ * for UPDATED_MS, so only the first write of such a series is told to all. A stall or a change of members may have
+ * cut that first write short, so a new series begins then. */
+static bool continues_series(const struct replication *r, const struct replica *found)
+{
+    return found->has_value && found->item.updated &&
+           found->item.stored_ms >= max_u64(r->side_notes.woke_ms, r->view->moved_ms) &&
+           r->now_ms < found->item.stored_ms + UPDATED_MS / 2;
 }
 
 static void apply_atomic(struct replication *r, struct run *w)
@@ -164,12 +173,7 @@ static void apply_atomic(struct replication *r, struct run *w)
     }
     if (!found.has_value && store_last_write(r->store, found.item.key, found.item.channel_hash, r->now_ms).buried)
         w->deleted = found.item.version;
-    /* Readers keep no copy for UPDATED_MS, so only the first of a series is told to all.
-     * A stall or a change of members may have cut that one short, so a new series begins then. */
-    bool in_series = found.has_value && found.item.updated && !repeated &&
-                     found.item.stored_ms >= max_u64(r->side_notes.woke_ms, r->view->moved_ms) &&
-                     r->now_ms < found.item.stored_ms + UPDATED_MS / 2;
-    w->spread.broadcasts = key_has_copies(state.item.key) && !in_series;
+    w->spread.broadcasts = key_has_copies(state.item.key) && (repeated || !continues_series(r, &found));
     w->delegation.caller_appends &= delegation_is_recorded(r, found.item.version);
     if (!hold_state(r, w, &state, found.receipts))
         write_end(r, w, MESSAGE_BUSY);
@@ -209,12 +213,12 @@ void write_collected(struct replication *r, struct run *w)
     assert(w->state == RUN_COLLECTING);
     if (!list_empty(&w->requests) || !may_run(r, w))
         return;
-    bool insists = is_atomic(w) || w->answers == ANSWERS_NOT_YET || r->now_ms < w->begun_ms + r->config.timeout_ms;
+    bool insists = run_is_atomic(w) || w->answers == ANSWERS_NOT_YET || r->now_ms < w->begun_ms + r->config.timeout_ms;
     bool is_complete = w->answers == ANSWERS_GOOD && w->changes == r->changes && !renewal_is_early(r, w) &&
                        (!r->tier.swaps || tier_decides(r));
-    if (view_holds_write(r->view, is_atomic(w), r->now_ms) || (insists && !is_complete))
+    if (view_holds_write(r->view, run_is_atomic(w), r->now_ms) || (insists && !is_complete))
         write_again(r, w);
-    else if (is_atomic(w))
+    else if (run_is_atomic(w))
         apply_atomic(r, w);
     else if (!renewal_apply(r, w))
         apply_sets(r, w);
@@ -222,14 +226,14 @@ void write_collected(struct replication *r, struct run *w)
 
 static void take_versions(struct run *w, struct reader *in)
 {
-    for (struct run_item *one = w->items; one < w->items + w->count; one++) {
+    for (struct run_item *item = w->items; item < w->items + w->count; item++) {
         uint64_t version = take_u64(in);
         unsigned state = take_u8(in);
-        one->it.of_channel |= (state & COLLECTED_BUNDLED) != 0;
-        if (version < one->source_version || version >= VERSION_MAX)
+        item->it.of_channel |= (state & COLLECTED_BUNDLED) != 0;
+        if (version < item->source_version || version >= VERSION_MAX)
             continue;
-        one->existed = state & COLLECTED_EXISTS || (one->existed && version == one->source_version);
-        one->source_version = version;
+        item->existed = state & COLLECTED_EXISTS || (item->existed && version == item->source_version);
+        item->source_version = version;
     }
 }
 
@@ -244,8 +248,8 @@ static void source_answered(struct replication *r, const struct request_sent *q,
     if (m && m->kind == MESSAGE_NOT_ME && m->flags & MESSAGE_NOT_YET)
         run_note_answer(w, ANSWERS_NOT_YET);
     else if (!m || m->kind != MESSAGE_COLLECT || !p || !partner_is_met(p))
-        run_note_answer(w, m || is_atomic(w) ? ANSWERS_REFUSED : ANSWERS_GOOD);
-    else if (!is_atomic(w))
+        run_note_answer(w, m || run_is_atomic(w) ? ANSWERS_REFUSED : ANSWERS_GOOD);
+    else if (!run_is_atomic(w))
         take_versions(w, &in);
     else if (replica_decode(&in, r->now_ms, r->now_ms - q->sent_ms, &e))
         replica_merge(r, &e, FROM_PEER);
@@ -259,7 +263,7 @@ static void ask_source(struct replication *r, struct run *w, const struct listed
     struct request_sent how = {.done = source_answered, .owner = w};
     struct request_sent *q = requests_open(r, &how, &w->requests);
     struct message m = {.kind = MESSAGE_COLLECT,
-                        .flags = (is_atomic(w) ? MESSAGE_ATOMIC : 0) | (w->stands_in ? MESSAGE_STAND_IN : 0)};
+                        .flags = (run_is_atomic(w) ? MESSAGE_ATOMIC : 0) | (w->stands_in ? MESSAGE_STAND_IN : 0)};
     struct page page = {.blob = NULL};
 
     if (!q) {
@@ -297,10 +301,10 @@ static void collect(struct replication *r, struct run *w)
         if (!is_source(r, w, m))
             continue;
         if (m->standing.unreachable)
-            run_note_answer(w, is_atomic(w) && (m->candidate || !m->guest) ? ANSWERS_REFUSED : ANSWERS_GOOD);
+            run_note_answer(w, run_is_atomic(w) && (m->candidate || !m->guest) ? ANSWERS_REFUSED : ANSWERS_GOOD);
         else if (!is_legacy(m))
             ask_source(r, w, m);
-        else if (is_atomic(w))
+        else if (run_is_atomic(w))
             legacy_collect(r, w, m);
     }
     write_collected(r, w);
@@ -314,7 +318,8 @@ void write_collect(struct replication *r, struct run *w)
 
 void write_begin(struct replication *r, struct run *w)
 {
-    if (is_atomic(w)) {
+    assert(w->state == RUN_COLLECTING && w->count > 0 && (w->count == 1 || !run_is_atomic(w)));
+    if (run_is_atomic(w)) {
         w->given = w->items[0].it;
         blob_ref(w->given.item.blob);
     }
@@ -344,7 +349,7 @@ void write_frame(struct replication *r, struct asker asker, const struct message
     if (!w)
         return;
     w->sender_id = m->sender_id;
-    w->stands_in = m->flags & MESSAGE_STAND_IN && !is_atomic(w);
+    w->stands_in = m->flags & MESSAGE_STAND_IN && !run_is_atomic(w);
     w->delegation.is_offered = m->flags & MESSAGE_DELEGATE && m->placement == r->placement && !w->stands_in;
     w->delegation.caller_node_id = m->sender_id;
     w->delegation.caller_appends = m->flags & MESSAGE_APPEND;

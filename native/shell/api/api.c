@@ -18,7 +18,7 @@
 #include "shell/journal/keeper.h"
 #include "shell/loop/loop.h"
 #include "shell/redis/redis.h"
-#include "shell/roster/clerk.h"
+#include "shell/roster/roster_thread.h"
 #include "shell/runtime/inbox.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/relays.h"
@@ -215,7 +215,7 @@ int peerage_start_quietly(peerage *p, char line[PEERAGE_LINE_MAX])
     else if (!p->loop)
         rc = loop_start(p, line);
     if (rc == 0)
-        clerk_announce(p);
+        roster_thread_announce(p);
     if (rc < 0 && !line[0])
         snprintf(line, PEERAGE_LINE_MAX, "The peer layer can't start: %s", err_text(rc));
     pthread_mutex_unlock(&p->life);
@@ -281,7 +281,7 @@ int peerage_open_roster(peerage *p, const char *folder)
     if (shell_is_foreign(p))
         return ERR_FORKED;
     pthread_mutex_lock(&p->life);
-    int rc = clerk_open(p, folder);
+    int rc = roster_thread_open(p, folder);
     pthread_mutex_unlock(&p->life);
     return rc;
 }
@@ -331,7 +331,7 @@ void peerage_close(peerage *p, uint32_t drain_ms)
         end_questions(p);
         loop_stop(p);
         keeper_close(p);
-        clerk_close(p);
+        roster_thread_close(p);
         end_subscriptions(p);
         relays_sweep(p, NEVER_MS);
         atomic_store(&p->state, PEERAGE_CLOSED);

@@ -91,7 +91,9 @@ static int begin(struct client *c, const struct peerage_changes *all, struct wri
 static struct write write_of(const struct peerage_change *change)
 {
     if (change->verb == PEERAGE_RENEW)
-        return (struct write){.verb = WRITE_DELETE, .amount = change->amount > 0 ? -change->amount : -1};
+        return (struct write){.verb = WRITE_DELETE, .refresh_age_ms = change->amount > 0 ? (uint64_t)change->amount : 1};
+    if (change->verb == PEERAGE_REPLACE)
+        return (struct write){.verb = WRITE_REPLACE, .expected_digest = change->amount};
     return (struct write){.verb = (enum write_verb)change->verb,
                           .amount = change->verb == PEERAGE_DELETE ? 0 : change->amount};
 }

@@ -42,14 +42,14 @@ static void *run_watch(void *argument)
     return NULL;
 }
 
-static void *run_chores(void *argument)
+static void *run_maintenance(void *argument)
 {
     struct peerage *p = argument;
     struct file_port port;
 
     files_port_init(&port, p);
-    while (await_work(p, LANE_CHORES, &p->journaling.chores_due, clock_now_ms() + JOURNAL_CHORES_MS))
-        journal_chores(p->journaling.core, &port.port);
+    while (await_work(p, LANE_MAINTENANCE, &p->journaling.maintenance_due, clock_now_ms() + JOURNAL_MAINTENANCE_MS))
+        journal_maintain(p->journaling.core, &port.port);
     return NULL;
 }
 
@@ -106,7 +106,7 @@ static void stop_lanes(struct peerage *p)
         journal_interrupt(j->core);
     j->ends = true;
     pthread_cond_signal(&j->watch_due);
-    pthread_cond_signal(&j->chores_due);
+    pthread_cond_signal(&j->maintenance_due);
     pthread_mutex_unlock(&p->lock);
     while (j->thread_count)
         pthread_join(j->threads[--j->thread_count], NULL);
@@ -141,7 +141,7 @@ int keeper_open(struct peerage *p, const struct peerage_journal_options *o)
     files_port_init(&port, p);
     journal_watch(j->core, &port.port);
     j->awaits_recovery = journal_has_stopped_holders(j->core);
-    void *(*const lanes[])(void *) = {run_watch, run_chores};
+    void *(*const lanes[])(void *) = {run_watch, run_maintenance};
     int rc = 0;
     while (rc == 0 && j->thread_count < ARRAY_COUNT(lanes)) {
         rc = thread_start(&j->threads[j->thread_count], lanes[j->thread_count], p);

@@ -45,17 +45,17 @@ static bool give_to_owner(int fd, int folder)
 /* Returns its descriptor, or -1. */
 static int create(const struct card_files *f, int folder, const char line[CARD_BYTES])
 {
-    struct card_name draft = name_of(f->node_id, f->boot_id, ".new");
+    struct card_name temporary = name_of(f->node_id, f->boot_id, ".new");
 
     fork_hold();
-    int fd = fork_keep(openat(folder, draft.text, O_RDWR | O_CREAT | O_EXCL | OPEN_FLAGS, 0600));
+    int fd = fork_keep(openat(folder, temporary.text, O_RDWR | O_CREAT | O_EXCL | OPEN_FLAGS, 0600));
     fork_release();
     if (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0 && give_to_owner(fd, folder) &&
         pwrite(fd, line, CARD_BYTES, 0) == CARD_BYTES &&
-        renameat(folder, draft.text, folder, name_of(f->node_id, f->boot_id, "").text) == 0)
+        renameat(folder, temporary.text, folder, name_of(f->node_id, f->boot_id, "").text) == 0)
         return fd;
     int why = errno;
-    unlinkat(folder, draft.text, 0);
+    unlinkat(folder, temporary.text, 0);
     fork_close(fd);
     errno = why;
     return -1;

@@ -10,7 +10,7 @@
 void journaling_init(struct journaling *j)
 {
     wait_init(&j->watch_due);
-    wait_init(&j->chores_due);
+    wait_init(&j->maintenance_due);
     j->stalls_ms = NEVER_MS;
 }
 
@@ -18,7 +18,7 @@ void journaling_deinit(struct journaling *j)
 {
     borrowed_files_deinit(&j->borrowed);
     pthread_cond_destroy(&j->watch_due);
-    pthread_cond_destroy(&j->chores_due);
+    pthread_cond_destroy(&j->maintenance_due);
 }
 
 void journaling_begin(struct journaling *j, uint64_t now_ms)
@@ -36,8 +36,8 @@ bool journaling_end(struct journaling *j)
 
     if (lanes & ~j->lanes_due & LANE_WATCH)
         pthread_cond_signal(&j->watch_due);
-    if (lanes & ~j->lanes_due & LANE_CHORES)
-        pthread_cond_signal(&j->chores_due);
+    if (lanes & ~j->lanes_due & LANE_MAINTENANCE)
+        pthread_cond_signal(&j->maintenance_due);
     j->lanes_due |= lanes;
     return lanes & LANE_APPEND;
 }

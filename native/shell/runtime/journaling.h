@@ -14,7 +14,7 @@ struct journaling {
     struct journal_place *place;
     struct borrowed_files borrowed;
     unsigned lanes_due;
-    pthread_cond_t watch_due, chores_due;
+    pthread_cond_t watch_due, maintenance_due;
     bool ends;
     uint64_t awake_ms, stalls_ms;   /* the loop thread ran then; if the second passes, the process has stalled */
     atomic_bool append_due;         /* for the loop thread */

@@ -64,7 +64,7 @@ static void test_a_delayed_set_loses_against_later_ones_also_before_its_deadline
         struct effects sent, fx;
         effects_init(&sent);
         effects_init(&fx);
-        replication_write(node_replication(fleet_node(f, caller)), &(struct write){WRITE_SET, 0, &item, 1, false},
+        replication_write(node_replication(fleet_node(f, caller)), &(struct write){WRITE_SET, .items = &item, .count = 1},
                           &waiter, fleet_now_ms(f), &sent);
         node_change_leave(fleet_node(f, caller), &waiter, fleet_now_ms(f), &fx);
         struct message newer = {.kind = MESSAGE_DROP, .key = item.key, .flags = MESSAGE_SET, .ttl_ms = TTL,

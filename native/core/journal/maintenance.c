@@ -27,15 +27,15 @@ static bool is_kept(const struct listing *l, const struct file *log)
     return false;
 }
 
-static bool is_to_sync(const struct journal *j, const struct sight *s, const struct file *f)
+static bool is_to_sync(const struct journal *j, const struct scan *s, const struct file *f)
 {
     return f->kind == FILE_LOG && f->bytes >= FILE_HEAD_BYTES + CHUNK_HEAD_BYTES + XCHACHA_TAG_BYTES &&
-           (f->id == j->config.node_id || (!sight_peer(s, f->id) && s->access == ACCESS_GRANTED));
+           (f->id == j->config.node_id || (!scan_peer(s, f->id) && s->access == ACCESS_GRANTED));
 }
 
-void chores_sync(struct journal *j, struct port *port)
+void maintenance_sync(struct journal *j, struct port *port)
 {
-    struct sight s = {.peers = NULL};
+    struct scan s = {.peers = NULL};
     int rc = 0;
 
     lock(port);
@@ -43,7 +43,7 @@ void chores_sync(struct journal *j, struct port *port)
     j->grown_log.generation = 0;
     j->synced_ms = port->now_ms;
     unlock(port);
-    bool is_listed = sight_take(j, port, &s), is_again = !is_listed;
+    bool is_listed = scan_take(j, port, &s), is_again = !is_listed;
     FOREACH_FILE(&s.files, f) {
         if (is_listed && rc != PORT_FAILED && is_to_sync(j, &s, f))
             is_again |= (rc = sync_log(j, port, f)) == PORT_RACED || rc == PORT_SCARCE;
@@ -55,7 +55,7 @@ void chores_sync(struct journal *j, struct port *port)
             !is_kept(&s.files, f))
             lineage_touch(port, &(struct file){FILE_KEPT, f->id, 0, f->place, f->generation, 0});
     }
-    sight_deinit(&s);
+    scan_deinit(&s);
     if (!is_listed)
         append_sync(j, port);
     if (rc == PORT_FAILED)
@@ -67,7 +67,7 @@ void chores_sync(struct journal *j, struct port *port)
 }
 
 /* Mostly only this node's log has grown. That takes one fsync, and no listing. */
-void chores_sync_if_due(struct journal *j, struct port *port)
+void maintenance_sync_if_due(struct journal *j, struct port *port)
 {
     lock(port);
     struct file log = j->grown_log;
@@ -82,58 +82,58 @@ void chores_sync_if_due(struct journal *j, struct port *port)
     if (rc == PORT_FAILED)
         lineage_fail(j, port, NEWS_FAILED);
     else if (is_due && (!is_only_log || rc < 0))
-        chores_sync(j, port);
+        maintenance_sync(j, port);
 }
 
-static bool is_litter(const struct journal *j, const struct sight *s, const struct file *f)
+static bool is_garbage(const struct journal *j, const struct scan *s, const struct file *f)
 {
-    bool is_stranger = f->id != j->config.node_id && !sight_peer(s, f->id);
+    bool is_stranger = f->id != j->config.node_id && !scan_peer(s, f->id);
 
     switch (f->kind) {
     case FILE_TRASH:
         return true;
     case FILE_RECOVERED:
-        return !sight_has_dead(j, s) && !names_find(&s->files, FILE_HOLDER, GUESTS_ORPHAN);
+        return !scan_has_dead(j, s) && !names_find(&s->files, FILE_HOLDER, GUESTS_ORPHAN);
     case FILE_SEEDED:
         return s->files.is_whole || !s->files.has_live;
     case FILE_PARTIAL:
         return is_stranger;
     case FILE_MEMBER:
     case FILE_NEW:
-        return is_stranger && s->now_ms >= j->chores.strangers_ms + STRANGER_MS && ids_has(&j->chores.strangers, f->id);
+        return is_stranger && s->now_ms >= j->maintenance.strangers_ms + STRANGER_MS && ids_has(&j->maintenance.strangers, f->id);
     default:
         return false;
     }
 }
 
-static void remove_litter(struct journal *j, struct port *port, const struct sight *s)
+static void remove_garbage(struct journal *j, struct port *port, const struct scan *s)
 {
     FOREACH_FILE(&s->files, f) {
-        if (is_litter(j, s, f) && (f->kind == FILE_TRASH || sight_leads(s)))
+        if (is_garbage(j, s, f) && (f->kind == FILE_TRASH || scan_leads(s)))
             lineage_remove(port, f);
     }
-    if (j->chores.strangers.count && s->now_ms < j->chores.strangers_ms + STRANGER_MS)
+    if (j->maintenance.strangers.count && s->now_ms < j->maintenance.strangers_ms + STRANGER_MS)
         return;
-    j->chores.strangers.count = 0;
-    j->chores.strangers_ms = s->now_ms;
+    j->maintenance.strangers.count = 0;
+    j->maintenance.strangers_ms = s->now_ms;
     FOREACH_FILE(&s->files, f) {
-        if ((f->kind == FILE_MEMBER || f->kind == FILE_NEW) && !sight_peer(s, f->id))
-            ids_add(&j->chores.strangers, f->id);
+        if ((f->kind == FILE_MEMBER || f->kind == FILE_NEW) && !scan_peer(s, f->id))
+            ids_add(&j->maintenance.strangers, f->id);
     }
 }
 
-void journal_chores(struct journal *j, struct port *port)
+void journal_maintain(struct journal *j, struct port *port)
 {
-    struct sight *s = &j->chores.sight;
+    struct scan *s = &j->maintenance.scan;
 
-    chores_sync_if_due(j, port);
+    maintenance_sync_if_due(j, port);
     lock(port);
-    bool has_chores = j->has_chores;
-    j->has_chores = false;
+    bool has_maintenance = j->has_maintenance;
+    j->has_maintenance = false;
     unlock(port);
-    if (!has_chores || !sight_take(j, port, s) || !s->is_listed || s->access != ACCESS_GRANTED)
+    if (!has_maintenance || !scan_take(j, port, s) || !s->is_listed || s->access != ACCESS_GRANTED)
         return;
-    remove_litter(j, port, s);
+    remove_garbage(j, port, s);
     compact_if_due(j, port, s);
     seed_unfiled(j, port, s);
     seed_round(j, port, s);

@@ -9,7 +9,7 @@ static void leave_orphan(struct journal *j, struct port *port)
 }
 
 /* The other side may have recovered before this node's last append. */
-static void part(struct journal *j, struct port *port, const struct sight *s)
+static void part(struct journal *j, struct port *port, const struct scan *s)
 {
     append_all(j, port);
     if (j->log.opened_ms && s->files.has_live)
@@ -21,7 +21,7 @@ static void part(struct journal *j, struct port *port, const struct sight *s)
     unlock(port);
 }
 
-static void resume(struct journal *j, struct port *port, const struct sight *s)
+static void resume(struct journal *j, struct port *port, const struct scan *s)
 {
     if (s->files.has_live)
         leave_orphan(j, port);
@@ -33,7 +33,7 @@ static void resume(struct journal *j, struct port *port, const struct sight *s)
     unlock(port);
 }
 
-void aside_record(struct journal *j, struct port *port)
+void suspension_record_writes(struct journal *j, struct port *port)
 {
     struct export_cursor cursor = {0};
 
@@ -46,7 +46,7 @@ void aside_record(struct journal *j, struct port *port)
     j->watch.has_returned = false;
 }
 
-bool aside_stands(struct journal *j, struct port *port, const struct sight *s)
+bool suspension_follow(struct journal *j, struct port *port, const struct scan *s)
 {
     if (s->access == ACCESS_GRANTED && j->apart_ms == NEVER_MS)
         return false;

@@ -23,7 +23,7 @@ void ids_add(struct ids *ids, uint64_t id)
     }
 }
 
-static bool copy_members(const struct journal *j, struct sight *s)
+static bool copy_members(const struct journal *j, struct scan *s)
 {
     const struct member_list *list = j->view->list;
     const struct listed_member *self = list && list->self >= 0 ? &list->members[list->self] : NULL;
@@ -52,7 +52,7 @@ static bool copy_members(const struct journal *j, struct sight *s)
     return true;
 }
 
-static bool has_marker(struct port *port, const struct sight *s, uint64_t node_id, uint64_t boot_id)
+static bool has_marker(struct port *port, const struct scan *s, uint64_t node_id, uint64_t boot_id)
 {
     if (s->files.error)
         return port->call->exists(port, names_path(&(struct file){FILE_MEMBER, node_id, .detail = boot_id}).text);
@@ -62,7 +62,7 @@ static bool has_marker(struct port *port, const struct sight *s, uint64_t node_i
 
 /* A node makes its first marker before it joins, and its second afterwards. So the list must not change
  * while the folder is read. */
-bool sight_take(struct journal *j, struct port *port, struct sight *s)
+bool scan_take(struct journal *j, struct port *port, struct scan *s)
 {
     for (unsigned tries = 0;; tries++) {
         lock(port);
@@ -84,13 +84,13 @@ bool sight_take(struct journal *j, struct port *port, struct sight *s)
     return !s->files.error;
 }
 
-void sight_deinit(struct sight *s)
+void scan_deinit(struct scan *s)
 {
     names_deinit(&s->files);
     mem_free(s->peers);
 }
 
-const struct peer *sight_peer(const struct sight *s, uint64_t node_id)
+const struct peer *scan_peer(const struct scan *s, uint64_t node_id)
 {
     FOREACH_PEER(s, p) {
         if (p->node_id == node_id)
@@ -99,15 +99,15 @@ const struct peer *sight_peer(const struct sight *s, uint64_t node_id)
     return NULL;
 }
 
-bool sight_is_orphan(const struct journal *j, const struct sight *s, const struct file *f)
+bool scan_is_orphan(const struct journal *j, const struct scan *s, const struct file *f)
 {
-    return f->kind == FILE_HOLDER && f->id != j->config.node_id && !sight_peer(s, f->id);
+    return f->kind == FILE_HOLDER && f->id != j->config.node_id && !scan_peer(s, f->id);
 }
 
-bool sight_has_dead(const struct journal *j, const struct sight *s)
+bool scan_has_dead(const struct journal *j, const struct scan *s)
 {
     FOREACH_FILE(&s->files, f) {
-        if (sight_is_orphan(j, s, f) && f->id != GUESTS_ORPHAN)
+        if (scan_is_orphan(j, s, f) && f->id != GUESTS_ORPHAN)
             return true;
     }
     return false;
@@ -115,7 +115,7 @@ bool sight_has_dead(const struct journal *j, const struct sight *s)
 
 /* A guest without the files may own keys while there is no worker. Its writes are recorded by whoever
  * gets them next (replication/wal.h). */
-enum journal_state sight_outsiders(const struct sight *s)
+enum journal_state scan_outsiders(const struct scan *s)
 {
     enum journal_state found = JOURNAL_OFF;
 
@@ -126,7 +126,7 @@ enum journal_state sight_outsiders(const struct sight *s)
     return found;
 }
 
-bool sight_leads(const struct sight *s)
+bool scan_leads(const struct scan *s)
 {
     FOREACH_PEER(s, p) {
         if (p->is_candidate && p->is_insider)

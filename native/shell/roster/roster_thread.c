@@ -1,5 +1,5 @@
-/* See clerk.h. */
-#include "shell/roster/clerk.h"
+/* See roster_thread.h. */
+#include "shell/roster/roster_thread.h"
 
 #include <errno.h>
 #include <sodium.h>
@@ -18,7 +18,7 @@
 #define RETRY_MS 250u
 #define TELL_AFTER_MS (ROSTER_GRACE_MS - 200)      /* a command may end as soon as it is apart */
 
-struct clerk {
+struct roster_thread {
     struct rostering shared;
     struct peerage *peerage;
     struct card_files files;
@@ -75,7 +75,7 @@ static void mail_cards(struct peerage *p, const struct card_list *living, struct
 
 /* The log. These run under the node's lock. */
 
-static void follow_access(struct clerk *c, struct view *v, uint64_t now_ms)
+static void follow_access(struct roster_thread *c, struct view *v, uint64_t now_ms)
 {
     struct peerage *p = c->peerage;
     char rival[ADDR_TEXT_MAX], own[ADDR_TEXT_MAX];
@@ -99,7 +99,7 @@ static void follow_access(struct clerk *c, struct view *v, uint64_t now_ms)
     }
 }
 
-static void tell_of_parted(struct clerk *c, const struct view *v)
+static void tell_of_parted(struct roster_thread *c, const struct view *v)
 {
     const struct roster *r = &c->shared.core;
     const struct card *newest = NULL;
@@ -120,7 +120,7 @@ static void tell_of_parted(struct clerk *c, const struct view *v)
 /* Looking. */
 
 /* Returns when to look again. If the card can't be written, neither can the journal, which says so. */
-static uint64_t look(struct clerk *c)
+static uint64_t look(struct roster_thread *c)
 {
     struct card_list living = {.at = NULL}, ended = {.at = NULL};
     struct peerage *p = c->peerage;
@@ -152,7 +152,7 @@ static uint64_t look(struct clerk *c)
 }
 
 /* False: the thread ends. */
-static bool await_look(struct clerk *c, uint64_t until_ms)
+static bool await_look(struct roster_thread *c, uint64_t until_ms)
 {
     pthread_mutex_lock(&c->peerage->lock);
     while (!c->ends && !c->shared.is_due && wait_until(&c->shared.due, &c->peerage->lock, until_ms))
@@ -163,10 +163,10 @@ static bool await_look(struct clerk *c, uint64_t until_ms)
     return goes_on;
 }
 
-static void *run(void *clerk)
+static void *run(void *thread)
 {
-    for (uint64_t due_ms = 0; await_look(clerk, due_ms);)
-        due_ms = look(clerk);
+    for (uint64_t due_ms = 0; await_look(thread, due_ms);)
+        due_ms = look(thread);
     return NULL;
 }
 
@@ -200,7 +200,7 @@ static uint64_t find_place(const struct peerage *p)
     return take_u64(&first);
 }
 
-static void free_clerk(struct clerk *c)
+static void free_thread(struct roster_thread *c)
 {
     pthread_mutex_lock(&c->peerage->lock);
     c->peerage->rostering = NULL;
@@ -211,7 +211,7 @@ static void free_clerk(struct clerk *c)
     mem_free(c);
 }
 
-int clerk_open(struct peerage *p, const char *folder)
+int roster_thread_open(struct peerage *p, const char *folder)
 {
     if (p->rostering)           /* a start has failed */
         return 0;
@@ -219,7 +219,7 @@ int clerk_open(struct peerage *p, const char *folder)
         return ERR_SETTING;
     struct card own = {.node_id = p->node_id, .place = find_place(p), .since_ms = clock_now_ms(),
                        .is_guest = p->settings.guest};
-    struct clerk *c = mem_zalloc(sizeof *c + strlen(folder) + 1);
+    struct roster_thread *c = mem_zalloc(sizeof *c + strlen(folder) + 1);
     if (!c)
         return ERR_NOMEM;
     memcpy(c->folder, folder, strlen(folder) + 1);
@@ -236,12 +236,12 @@ int clerk_open(struct peerage *p, const char *folder)
     int rc = thread_start(&c->thread, run, c);
     if (rc == 0)
         return 0;
-    free_clerk(c);
+    free_thread(c);
     errno = rc;
     return ERR_SYSTEM;
 }
 
-void clerk_announce(struct peerage *p)
+void roster_thread_announce(struct peerage *p)
 {
     if (!p->rostering)
         return;
@@ -251,15 +251,15 @@ void clerk_announce(struct peerage *p)
     pthread_mutex_unlock(&p->lock);
 }
 
-void clerk_close(struct peerage *p)
+void roster_thread_close(struct peerage *p)
 {
     if (!p->rostering)
         return;
-    struct clerk *c = CONTAINER_OF(p->rostering, struct clerk, shared);
+    struct roster_thread *c = CONTAINER_OF(p->rostering, struct roster_thread, shared);
     pthread_mutex_lock(&p->lock);
     c->ends = true;
     rostering_wake(p->rostering);
     pthread_mutex_unlock(&p->lock);
     pthread_join(c->thread, NULL);
-    free_clerk(c);
+    free_thread(c);
 }

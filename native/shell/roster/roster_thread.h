@@ -2,16 +2,16 @@
  * It is none of the journal's lanes, because it also runs without a journal, and during a long recovery.
  * Call these functions under peerage.life.
  */
-#ifndef PEERAGE_SHELL_ROSTER_CLERK_H
-#define PEERAGE_SHELL_ROSTER_CLERK_H
+#ifndef PEERAGE_SHELL_ROSTER_ROSTER_THREAD_H
+#define PEERAGE_SHELL_ROSTER_ROSTER_THREAD_H
 
 struct peerage;
 
 /* As peerage_open_roster. */
-int clerk_open(struct peerage *, const char *folder);
+int roster_thread_open(struct peerage *, const char *folder);
 /* The loop thread has started. */
-void clerk_announce(struct peerage *);
+void roster_thread_announce(struct peerage *);
 /* The node has left, and closed its journal. */
-void clerk_close(struct peerage *);
+void roster_thread_close(struct peerage *);
 
 #endif
