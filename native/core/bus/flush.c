@@ -1,4 +1,4 @@
-/* Tells a sender that its messages have arrived. It sends CONFIRM behind them, and waits for CONFIRMED.
+/* Flushing: a sender learns that its messages have arrived. It sends CONFIRM behind them, and waits for CONFIRMED.
  *
  * A guest, which may end without BYE at any time, waits until each link has answered or broken
  * (bus_flush). Writing to the socket is not enough: if the process ends with unread input, TCP resets the
@@ -9,8 +9,10 @@
  */
 #include "core/bus/bus_state.h"
 
+/* A ticket waits at most so long for a link's next answer. */
 #define ANSWER_MS_MAX 100u
 
+/* Return whether a working link has yet to confirm the last CONFIRM that a flush has sent on it. */
 static bool is_behind(const struct link *k)
 {
     return k->connection && !k->left && !k->broken && k->confirmed < k->flush_ask;
@@ -39,8 +41,8 @@ bool bus_flush(struct bus *b)
     return done || b->closed;
 }
 
-/* A guest waits for this node until their link breaks. So if the link was never interrupted, every
- * message whose call returned there has arrived here. */
+/* A guest waits for this node until their link breaks. So if the link was never interrupted, every message whose call
+ * has returned at the guest has arrived here. */
 bool link_has_delivered_all(const struct link *k, uint64_t now_ms)
 {
     return k->to.guest && !k->timed_out &&
@@ -66,7 +68,7 @@ uint64_t bus_ticket(struct bus *b, uint64_t now_ms)
             ask_for_answer(b, k);
         }
         if (is_awaited(k, now_ms) && !b->closed) {
-            b->arrived = min_u64(b->arrived, k->confirmed);     /* it may have been left out so far */
+            b->arrived = min_u64(b->arrived, k->confirmed);     /* this link may have been left out so far */
             ticket = max_u64(ticket, k->flush_ask);
             bus_tick_by(b, k->answer_by_ms);
         }

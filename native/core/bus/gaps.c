@@ -1,11 +1,11 @@
-/* Gaps: this node was cut off, so messages may have passed it by.
+/* Gaps: telling subscribers that they may have missed messages, because this node was cut off.
  *
  * After a stall or a partition, the links come back one by one, and each names the topics that it has
  * missed. A subscriber that reloads its state at the first LOST would have to do so again for each
  * link. So the first gap begins a hold: subscribers get nothing until every link has answered, or for
  * HOLD_MS_MAX. Meanwhile one LOST stands for all links that have delivered nothing since.
  *
- * A node that has ended can't name its topics. Two rules speak for it:
+ * A node that has ended can't name its topics. Two rules make up for that:
  *
  * - A node that wakes from a stall tells all its subscribers. A guest may have come and gone unseen.
  * - A node that sees another one end counts that as a message of its own to every topic. Those with a
@@ -34,6 +34,7 @@ static void begin_hold(struct bus *b, uint64_t now_ms)
     }
 }
 
+/* Give a subscriber a LOST, unless it has already got the one that stands for the present gap. */
 static void tell_once(struct bus *b, struct subscription *s)
 {
     if (s->lost_arrival == b->hold.lost_arrival)
@@ -56,7 +57,8 @@ void gaps_miss(struct bus *b, const struct link *k, struct topic *t, uint64_t no
     }
 }
 
-/* How long a guest waits for this node: longer if another worker tells it that there is one. */
+/* Return how long a guest waits for this node. That is longer if there is another worker, which tells the guest of
+ * it. */
 static uint64_t patience_of_guests_ms(const struct bus *b)
 {
     LIST_FOREACH(&b->links.all, l) {
@@ -69,7 +71,7 @@ static uint64_t patience_of_guests_ms(const struct bus *b)
 
 void bus_woke(struct bus *b, uint64_t absent_ms, uint64_t now_ms)
 {
-    /* An unused bus lets the loop sleep. */
+    /* A long absence means nothing while the bus is unused, because the loop may sleep then. */
     if (!b->begun || min_u64(absent_ms, now_ms - b->begun_ms) < patience_of_guests_ms(b))
         return;
     begin_hold(b, now_ms);
@@ -96,7 +98,7 @@ void gaps_end_hold(struct bus *b)
             continue;
         if (b->hold.tells_all)
             tell_once(b, s);
-        list_remove(&s->of_ready);      /* its place depends on lost_arrival */
+        list_remove(&s->of_ready);      /* its place in the list depends on lost_arrival */
         if (s->queue.count || s->says_ready)
             subscription_wake(b, s);
     }

@@ -11,7 +11,7 @@
 #define SCARCE_PAUSES_MAX 400u
 
 enum appended {
-    APPENDED,                   /* or there are no files that would need it */
+    APPENDED,                   /* the records are in a file, or there are no files that would need them */
     APPEND_RACED,
     APPEND_SCARCE,
     APPEND_TOO_LATE,
@@ -24,6 +24,8 @@ static void close_log(struct journal *j, struct port *port)
     j->log.file.generation = 0;
 }
 
+/* Create this node's log in the current generation. `closed` is the generation in which its last log has vanished, or
+ * 0. */
 static enum appended open_log(struct journal *j, struct port *port, uint64_t closed)
 {
     struct listing *l = &j->log.files;
@@ -60,6 +62,7 @@ static int write_pages(struct journal *j, struct port *port, const struct wal_ba
     return rc;
 }
 
+/* Append a batch, and repeat that in the next generation if its own was closed meanwhile. */
 static enum appended write_batch(struct journal *j, struct port *port, const struct wal_batch *batch)
 {
     uint64_t since_ms = CONTAINER_OF(batch->pages.next, struct wal_page, of)->at_ms, closed = 0;
@@ -89,7 +92,8 @@ static enum appended write_batch(struct journal *j, struct port *port, const str
     return APPEND_FAILED;
 }
 
-/* A new log needs descriptors. The writes wait for them as for a slow disk, which is better than voiding the files. */
+/* Append a batch, and retry for a while if descriptors are short. The writes wait as for a slow disk, which is better
+ * than voiding the files. */
 static enum appended write_patiently(struct journal *j, struct port *port, const struct wal_batch *batch)
 {
     for (unsigned pauses = 0; pauses < SCARCE_PAUSES_MAX; pauses++) {
@@ -107,18 +111,20 @@ static int sync_open_log(struct journal *j, struct port *port)
                        j->config.is_durable && keeps_rule(j, JOURNAL_RULE_SYNC));
 }
 
-/* A guest may end right after its write, and leave no process that would sync the log. */
+/* Sync the log before a guest's write is confirmed. The guest may end right afterwards, and leave no process that
+ * would. */
 static enum appended sync_for_guest(struct journal *j, struct port *port)
 {
     if (!j->config.is_durable || !j->log.file.generation)
         return APPENDED;
     if (j->log.synced_generation != j->log.file.generation)
-        maintenance_sync(j, port);  /* the log's name too */
+        maintenance_sync(j, port);  /* this syncs the folders, and so the log's name */
     j->log.synced_generation = j->log.file.generation;
     return sync_open_log(j, port) == 0 ? APPENDED : APPEND_FAILED;
 }
 
-/* False: the records must wait for a compaction. */
+/* Check that `bytes` more fit into the files, and renew the log's allowance. Returns false if the records must wait
+ * for a compaction. */
 static bool make_room(struct journal *j, struct port *port, uint64_t bytes)
 {
     struct listing *l = &j->log.files;
@@ -142,7 +148,8 @@ static bool make_room(struct journal *j, struct port *port, uint64_t bytes)
     return room != ROOM_AFTER_COMPACTION;
 }
 
-/* False: there are none, or another thread is at it, or there is no room yet. */
+/* Claim the append lane, and take the records that wait. Returns false if there are none, another thread is
+ * appending, or there is no room yet. */
 static bool take_batch(struct journal *j, struct port *port, struct wal_batch *batch)
 {
     lock(port);
@@ -155,7 +162,7 @@ static bool take_batch(struct journal *j, struct port *port, struct wal_batch *b
         lock(port);
         j->is_appending = takes;
         j->room_retry_ms = takes ? 0 : port->now_ms + ROOM_PAUSE_MS;
-        j->lanes |= takes ? 0 : LANE_WATCH;     /* which tries again */
+        j->lanes |= takes ? 0 : LANE_WATCH;     /* the watch lane tries again */
     }
     if (takes) {
         j->log.allowance -= min_u64(wal_status(j->replication)->bytes + CHUNK_HEAD_BYTES + XCHACHA_TAG_BYTES,

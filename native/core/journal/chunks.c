@@ -1,11 +1,12 @@
-/* See chunks.h. */
+/* Writing and reading the encrypted chunks of a journal's file. chunks.h draws the format. */
 #include "core/journal/chunks.h"
 
 #include "core/base/memory.h"
 
 #define MAGIC "PGJ"
 #define RANDOM_AT 5u
-#define WINDOW_BYTES (256u << 10)   /* is read at once, and stays in the CPU's cache */
+#define WINDOW_BYTES (256u << 10)   /* so much is read at once, which stays in the CPU's cache */
+/* A writer frees its buffer after an append that has needed more than this. */
 #define BUFFER_BYTES_KEPT (1u << 20)
 
 static bool make_room(uint8_t **buffer, size_t *room, size_t bytes)
@@ -109,7 +110,7 @@ void chunks_deinit(struct chunk_reader *c)
     mem_free(c->page);
 }
 
-/* Borrow the next bytes. CHUNKS_ENDED: the file has fewer. */
+/* Point `out` at the file's next `bytes`, without moving on. Returns CHUNKS_ENDED if the file has fewer. */
 static enum chunk_verdict peek(struct chunk_reader *c, size_t bytes, const uint8_t **out)
 {
     if (c->offset + bytes > c->bytes)
@@ -129,7 +130,7 @@ static enum chunk_verdict peek(struct chunk_reader *c, size_t bytes, const uint8
     return CHUNKS_OK;
 }
 
-/* The bytes up to `end` are not what was written. */
+/* Return whether bad bytes before `end` are a torn tail (CHUNKS_ENDED) or damage. */
 static enum chunk_verdict judge(const struct chunk_reader *c, uint64_t end)
 {
     return c->is_of_other_boot && end > c->synced ? CHUNKS_ENDED : CHUNKS_DAMAGED;
@@ -168,7 +169,7 @@ enum chunk_verdict chunks_next(struct chunk_reader *c, struct chunk *out)
     return CHUNKS_OK;
 }
 
-/* Two secrets may have the same id, so the first chunk decides. */
+/* Find the secret that opens the file. Two secrets may have the same id, so each is tried on the first chunk. */
 static enum chunk_verdict find_key(struct chunk_reader *c, uint8_t key_id)
 {
     enum chunk_verdict verdict = CHUNKS_OTHER_SECRET;

@@ -16,24 +16,27 @@
 #include "core/snapshot/snapshot.h"
 
 #define CHUNKS_VERSION 2u
+/* The sizes of a file's head, first without `synced` and then whole, and of a chunk's head. */
 #define FILE_SEALED_BYTES 29u
 #define FILE_HEAD_BYTES 37u
 #define CHUNK_HEAD_BYTES 41u
 
 enum chunk_kind {
-    CHUNK_BEGIN = 1,            /* empty; it shows at once whether a secret opens the file */
-    CHUNK_ENTRIES,              /* a page as replication_export makes it */
-    CHUNK_COUNTS,               /* a page of counter_encode */
+    CHUNK_BEGIN = 1,            /* has no page; it shows at once whether a secret opens the file */
+    CHUNK_ENTRIES,              /* has a page of entries, as replication_export makes it */
+    CHUNK_COUNTS,               /* has a page of counters, as counter_encode makes it */
 };
 
+/* One chunk of a file, decrypted. */
 struct chunk {
     enum chunk_kind kind;
-    struct moment at;           /* the page's times count from here */
-    uint64_t clock;             /* of versions */
-    uint64_t away_ms;           /* so long before `at` did a fleet of workers last run on these files */
+    struct moment at;           /* the moment from which the page's times count */
+    uint64_t clock;             /* the writer's clock of versions */
+    uint64_t away_ms;           /* how long before `at` a fleet of workers last ran on these files */
     struct span page;
 };
 
+/* A file that is open for appends, with its ciphers. It must not be moved. */
 struct chunk_writer {
     struct snapshot_cipher cipher;
     struct xchacha short_cipher;
@@ -44,14 +47,17 @@ struct chunk_writer {
     size_t room;
 };
 
-/* These return 0, or the port's error. The writer must not be moved, and needs chunks_close after 0. */
+/* Create a file, and write its head and its first chunk. Returns 0, after which the writer needs chunks_close, or the
+ * port's error. */
 int chunks_create(struct chunk_writer *, struct port *, const char *path, const struct seal *, uint64_t boot_id);
+/* Encrypt a chunk, and write it at the end of the file. Returns 0 or the port's error. */
 int chunks_append(struct chunk_writer *, struct port *, const struct chunk *);
 void chunks_close(struct chunk_writer *, struct port *);
-/* Note in any file that it has `bytes`, after an fsync if it `is_durable`. One from another boot stays as it
- * is: its torn tail must not pass for synced. */
+/* Write `bytes` into the `synced` field of a file's head, after an fsync if the file `is_durable`. A file from
+ * another boot stays as it is, because its torn tail must not pass for synced. */
 int chunks_sync(struct port *, int handle, uint64_t bytes, uint64_t boot_id, bool is_durable);
 
+/* The result of reading a file's head or a chunk. */
 enum chunk_verdict {
     CHUNKS_OK,
     CHUNKS_ENDED,
@@ -62,29 +68,29 @@ enum chunk_verdict {
     CHUNKS_NO_MEMORY,
 };
 
-/* Reads one file after the other. It must not be moved. */
+/* A reader that verifies and decrypts the chunks of one file after the other. It must not be moved. */
 struct chunk_reader {
     struct snapshot_cipher cipher;
     struct port *port;
     uint64_t boot_id;
-    /* The file. */
+    /* The file that is being read. */
     uint8_t head[FILE_HEAD_BYTES];
     const uint8_t *key;
     int handle;
     uint64_t bytes, synced, offset;
     bool is_of_other_boot;
-    /* Its bytes from window_offset on, and the last page. */
+    /* A buffer with the file's bytes from window_offset on, and one with the last decrypted page. */
     uint8_t *window, *page;
     uint64_t window_offset;
     size_t window_bytes, window_room, page_room;
 };
 
-/* False: out of memory. It needs chunks_deinit either way. */
+/* Prepare a reader. Returns false if memory is short. The reader needs chunks_deinit either way. */
 bool chunks_init(struct chunk_reader *, struct port *, const struct seal *, uint64_t boot_id);
 void chunks_deinit(struct chunk_reader *);
-/* Begin to read a file, up to `bytes`. */
+/* Begin to read the first `bytes` of a file: check its head, and find its secret. */
 enum chunk_verdict chunks_begin(struct chunk_reader *, int handle, uint64_t bytes);
-/* The next chunk, borrowed. `out` NULL: skip it. */
+/* Read the next chunk into `out`, whose page is valid until the next call. If `out` is NULL, skip the chunk. */
 enum chunk_verdict chunks_next(struct chunk_reader *, struct chunk *out);
 
 #endif

@@ -9,18 +9,19 @@
 #include "core/journal/journal_state.h"
 #include "core/replication/outside_clock.h"
 
-#define TOMBSTONES_PART 16u         /* of the cap */
-#define SYNC_BYTES (8u << 20)       /* so that the base's last fsync does not hold up that of the logs */
+#define TOMBSTONES_PART 16u         /* old tombstones may take one such part of the cap */
+#define SYNC_BYTES (8u << 20)       /* a base is synced in such steps, so that its last fsync does not hold up the logs' */
 #define REKEY_EVERY_MS 10000u
 #define FAILURE_PAUSE_MS 2000u
 
+/* The state of one compaction. */
 struct compaction {
     struct file_merge merge;
     struct journal *journal;
     struct port *port;
     struct chunk_writer base;
     struct page page;
-    uint64_t room_bytes, tombstone_bytes;       /* that are left */
+    uint64_t room_bytes, tombstone_bytes;       /* the room for the base, and what is left of it for old tombstones */
     uint64_t synced_bytes;
     int failure;
 };
@@ -57,7 +58,8 @@ static bool write_page(struct compaction *c)
     return c->failure == 0 && c->room_bytes;
 }
 
-/* Its age counts when the generation was closed: a delayed append may lie in the next one. */
+/* Return whether the base keeps this tombstone, and charge it to their share of the room. Its age counts as of the
+ * generation's last append, because a delayed append may lie in the next generation. */
 static bool keeps_tombstone(struct compaction *c, const struct replica *e)
 {
     uint64_t age_ms = MERGE_NOW_MS - e->item.stored_ms, bytes = replica_bytes(e);
@@ -89,7 +91,7 @@ static bool take(struct file_merge *m, struct replica *e, bool is_of_other_boot)
 
 static const struct merge_calls calls = {goes_on, take, NULL};
 
-/* The entries that older marks concern have just been dropped. */
+/* Write the marks within the horizon into the base. Older ones can go, because their entries have just been dropped. */
 static bool write_marks(struct compaction *c)
 {
     struct file_merge *m = &c->merge;
@@ -106,7 +108,7 @@ static bool write_marks(struct compaction *c)
     return write_page(c);
 }
 
-/* True: the base is complete. */
+/* Merge the older generation into the base file. Returns true if the base is complete. */
 static bool write_base(struct compaction *c, const struct scan *s)
 {
     struct journal *j = c->journal;
@@ -125,7 +127,8 @@ static bool write_base(struct compaction *c, const struct scan *s)
     return c->failure == 0;
 }
 
-/* The sources go only when the base would outlive a power loss. */
+/* Give the base its final name, and remove the older generation. That goes only once the base would outlive a power
+ * loss. */
 static int replace_older(struct journal *j, struct port *port, const struct listing *l, const struct file *partial)
 {
     struct file base = *partial, older = {FILE_GENERATION, l->older, .place = PLACE_OLDER};
@@ -169,8 +172,8 @@ static void compact(struct journal *j, struct port *port, const struct scan *s, 
             unlock(port);
         }
     }
-    /* After a failure the sources are still there. They must go only if appends need their room, and a guest may
-     * never make one. */
+    /* After a failure the older generation is still there. The files are voided only if appends need their room, and
+     * a guest may never append. */
     lock(port);
     bool may_append = !s->is_guest || j->room_retry_ms;
     unlock(port);
@@ -182,7 +185,8 @@ static void compact(struct journal *j, struct port *port, const struct scan *s, 
     lineage_remove(port, &partial);
 }
 
-/* During a rotation, files must be written anew before the old secret is dropped. */
+/* Return whether a base, or the log of a dead node, is encrypted with an older secret. During a rotation, such files
+ * must be rewritten before that secret is dropped. */
 static bool has_other_key(const struct journal *j, const struct scan *s)
 {
     FOREACH_FILE(&s->files, f) {
@@ -203,7 +207,8 @@ static bool is_being_merged(const struct scan *s)
     return false;
 }
 
-/* overlayfs can't rename a folder that came with the image. */
+/* Rename the current generation to `older`, and return whether that has worked. It fails on overlayfs for a folder
+ * that came with the image. */
 static bool close_generation(struct journal *j, struct port *port)
 {
     int rc = port->call->rename(port, PATH_CURRENT, PATH_OLDER);

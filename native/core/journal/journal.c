@@ -45,7 +45,7 @@ void journal_free(struct journal *j)
     mem_free(j->watch.orphans.at);
     mem_free(j->watch.readers.at);
     mem_free(j->watch.results.at);
-    mem_free(j->maintenance.strangers.at);
+    mem_free(j->maintenance.unclaimed.at);
     mem_free(j);
 }
 
@@ -61,14 +61,16 @@ bool journal_is_guest(const struct journal *j)
     return is_candidate(list) && list->members[list->self].guest;
 }
 
-/* A node beside owners leaves all to them. */
+/* Return whether this node answers requests for keys itself. A node that is no candidate does so only while there is
+ * none. */
 static bool answers_for_keys(const struct member_list *list)
 {
     return list && (is_candidate(list) || !list->candidates);
 }
 
-/* If one of two settled replicas ends, the other has all but the writes that it has missed. That is good
- * enough for reads, but not to spend a code. */
+/* Return which requests must wait for a look at the files, given the members that are missing from `next`. If one of
+ * two settled replicas ends, the other has all but the writes that it has missed. That is good enough for reads, but
+ * not to spend a one-time code. */
 static enum view_waits waits_for_departures(const struct view *v, const struct member_list *next)
 {
     enum view_waits waits = VIEW_NONE_WAIT;
@@ -86,6 +88,7 @@ static enum view_waits waits_for_departures(const struct view *v, const struct m
     return waits;
 }
 
+/* Note that there may be a new orphan: wake the watch lane, and make requests wait for its look. */
 static void raise_alarm(struct journal *j, enum view_waits waits, const struct member_list *list, uint64_t now_ms)
 {
     j->alarms++;
@@ -121,7 +124,7 @@ void journal_woke(struct journal *j, uint64_t since_ms, uint64_t now_ms)
     j->woke_ms = now_ms;
     wal_woke(j->replication, now_ms);
     if (j->view->waits == VIEW_ALL_WAIT)
-        journal_set_waits(j, VIEW_SOME_WAIT, now_ms);     /* so that the time begins anew */
+        journal_set_waits(j, VIEW_SOME_WAIT, now_ms);     /* this restarts the time limit of the wait below */
     raise_alarm(j, VIEW_ALL_WAIT, j->view->list, now_ms);
 }
 

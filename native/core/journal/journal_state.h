@@ -1,4 +1,4 @@
-/* Shared by the files of this folder, and included by them alone. */
+/* The journal's state, and the functions that the files of this folder share. No other folder includes this. */
 #ifndef PEERAGE_JOURNAL_JOURNAL_STATE_H
 #define PEERAGE_JOURNAL_JOURNAL_STATE_H
 
@@ -9,100 +9,104 @@
 #include "core/journal/merge_files.h"
 #include "core/replication/wal.h"
 
+/* A page of records is written or stored once it has this size. */
 #define JOURNAL_PAGE_BYTES (128u << 10)
-#define GUESTS_ORPHAN 0u            /* a holder marker that only workers remove, because a guest may evict */
+/* The id of the holder marker that guests leave. Only workers remove it, because a guest may have evicted entries. */
+#define GUESTS_ORPHAN 0u
 
-/* Numbers in no order. All zero is an empty set. */
+/* A set of ids, in no order. All zero is an empty set. */
 struct ids {
     uint64_t *at;
     uint32_t count, room;
 };
 
-/* The members and the files at one moment. */
+/* A scan: the member list and the listing of the files, taken at the same moment. */
 struct scan {
     struct listing files;
     struct peer {
         uint64_t node_id, hash;
         bool is_self, is_candidate, is_guest, is_near;
-        bool is_insider;            /* it shares the files */
+        bool is_insider;            /* the member shares the journal's files */
     } *peers;                       /* the live members but observers, by address */
     uint32_t count, room;
-    uint64_t alarms;                /* journal.alarms then */
+    uint64_t alarms;                /* the value of journal.alarms at the time of the scan */
     uint64_t now_ms;
     struct wal_status wal;
     enum access access;
     bool has_zones;                 /* as containers have: the backup is not the next by rank */
-    bool is_listed, is_candidate, is_guest, is_draining, is_settled, has_candidates;    /* this node */
+    /* All but `has_candidates` describe this node. */
+    bool is_listed, is_candidate, is_guest, is_draining, is_settled, has_candidates;
 };
 
 #define FOREACH_PEER(scan, p) \
     for (struct peer *p = (scan)->peers; p && p < (scan)->peers + (scan)->count; p++)
 
+/* The journal of one node. */
 struct journal {
     struct journal_config config;
     struct replication *replication;
     struct view *view;
     const struct rendezvous *rendezvous;
-    /* Under the node's lock. */
+    /* The fields from here to `stats` are guarded by the node's lock. */
     struct prng prng;
-    unsigned lanes;                 /* that have work */
-    uint64_t alarms;                /* rises with each event after which there may be an orphan */
-    uint64_t alarms_seen;           /* by the last look that found none to wait for */
+    unsigned lanes;                 /* the lanes that have got work, as bits */
+    uint64_t alarms;                /* counts the events after which there may be an orphan */
+    uint64_t alarms_seen;           /* `alarms` at the last look that found no orphan to wait for */
     uint64_t slept_ms;              /* the longest stall since the last look */
-    uint64_t woke_ms;               /* when the last one ended */
-    bool has_live, has_orphans;     /* at the last look */
+    uint64_t woke_ms;               /* when the last stall ended */
+    bool has_live, has_orphans;     /* whether the last look found the folder `live`, and orphans */
     bool is_appending;              /* some thread is in the append lane */
     uint64_t started_ms;
-    uint64_t apart_ms;              /* it has recorded no write since then (suspension.c); or NEVER_MS */
+    uint64_t apart_ms;              /* since when the journal is suspended (suspension.c), or NEVER_MS */
     bool is_interrupted;
-    bool was_passed_by;             /* records were dropped for their age */
+    bool was_passed_by;             /* records were dropped because they had waited too long */
     bool has_unsynced;              /* any file or folder may need an fsync */
-    struct file grown_log;          /* this node's, if it has grown since the last one; else generation 0 */
+    struct file grown_log;          /* this node's log, if it has grown since the last fsync; else generation 0 */
     uint64_t synced_ms;
-    enum wal_trouble trouble_told;  /* the watch lane has been woken for these two */
+    enum wal_trouble trouble_told;  /* with holds_told: the log's status for which the watch lane was last woken */
     bool holds_told;
     enum journal_state fault;       /* JOURNAL_FAILING or JOURNAL_FULL until retry_ms; else JOURNAL_OFF */
-    enum journal_state last_fault;  /* the log has heard of it, and not of its end */
-    bool must_void;                 /* the last attempt has failed */
-    uint64_t retry_ms;              /* no new lineage before */
-    uint32_t pause_ms;              /* after the last fault */
-    bool is_excluded;               /* a guest that can't read the files. It leaves them alone */
-    bool has_maintenance;           /* besides the fsync. Most members have none, and need not list the files */
+    enum journal_state last_fault;  /* the last fault that was logged, until its end is logged too */
+    bool must_void;                 /* the files must be voided, but the last attempt to do so has failed */
+    uint64_t retry_ms;              /* no new lineage begins before this time */
+    uint32_t pause_ms;              /* how long the journal rests after the last fault */
+    bool is_excluded;               /* this node is a guest that can't read the files, and leaves them alone */
+    bool has_maintenance;           /* maintenance has more to do than an fsync, and must list the files */
     bool must_compact;
     uint64_t room_retry_ms;         /* appends wait for a compaction until then */
     struct journal_stats stats;
-    struct {                        /* the append lane */
+    struct {                        /* the state of the append lane */
         struct chunk_writer writer;
-        struct file file;           /* generation 0: none is open */
+        struct file file;           /* the open log; generation 0: none is open */
         struct path path;
-        uint64_t allowance;         /* bytes until it looks at the files' size again */
+        uint64_t allowance;         /* how many bytes it may append before it checks the files' size again */
         uint64_t opened_ms;
-        bool must_sync;             /* before the batch is confirmed */
-        uint64_t synced_generation; /* of the last log for which it did so */
+        bool must_sync;             /* the log must be synced before the batch is confirmed */
+        uint64_t synced_generation; /* the generation of the last log whose folders were synced for that */
         struct listing files;
     } log;
-    struct {                        /* the watch lane */
+    struct {                        /* the state of the watch lane */
         struct scan scan;
-        uint64_t lineage, current;  /* at the last look */
+        uint64_t lineage, current;  /* the lineage and the open generation at the last look */
         bool had_older, had_outsiders;
-        bool has_returned;          /* it was apart, and has not recovered since */
+        bool has_returned;          /* the node was suspended, and has not recovered since */
         uint64_t ended_round;
-        uint64_t seen_orphans, seen_ms;     /* their digest, and since when it is the same */
-        struct ids orphans, readers;    /* it has recovered these, its share among those candidates */
+        uint64_t seen_orphans, seen_ms;     /* a digest of the orphans, and since when it is the same */
+        struct ids orphans, readers;    /* the orphans that it has recovered, and the nodes that shared that work */
         struct ids results;         /* the files of results that it has read */
     } watch;
-    struct {                        /* the watch lane too */
-        uint64_t since_ms;          /* 0: every worker shares the files */
-        uint64_t digest, same_ms;   /* of those that don't, and since when it is the same */
-        bool are_in_doubt;
+    struct {                        /* what the watch lane knows of workers without a marker */
+        uint64_t since_ms;          /* since when there are any; 0: every worker shares the files */
+        uint64_t digest, same_ms;   /* a digest of their ids, and since when it is the same */
+        bool are_in_doubt;          /* they may yet turn out to share the files, or to have left */
     } outsiders;
-    struct {                        /* the lane of chores */
+    struct {                        /* the state of the maintenance lane */
         struct scan scan;
-        uint64_t rekeyed_ms, strangers_ms;
-        bool cannot_compact;        /* the log has heard of it */
-        uint64_t compact_ms;        /* a compaction has failed: no other before */
-        struct ids strangers;       /* markers without a member, at strangers_ms */
-        uint64_t seeded;            /* the digest of the last round that it has seeded */
+        uint64_t rekeyed_ms, unclaimed_ms;
+        bool cannot_compact;        /* a generation could not be closed, and that was logged */
+        uint64_t compact_ms;        /* a compaction has failed, and no other begins before this time */
+        struct ids unclaimed;       /* the ids of the markers that had no member at unclaimed_ms */
+        uint64_t seeded;            /* the digest of the last round that this node has seeded */
     } maintenance;
 };
 
@@ -111,10 +115,12 @@ static inline bool keeps_rule(const struct journal *j, enum journal_rule rule)
     return !(j->config.broken_rules & rule);
 }
 
-/* A guest has no other way to keep its writes between a stop and a start, since it may end without a snapshot. */
+/* Return whether this node should have a journal. A guest always should: it may end without a snapshot, so it has no
+ * other way to keep its writes. */
 static inline bool wants_files(const struct journal *j, const struct scan *s) { return j->config.is_wanted || s->is_guest; }
 
-/* In PEER_STATE_DIR it names the boot, by which the containers of one machine know each other. */
+/* Return the marker that says that this node shares the files. In PEER_STATE_DIR it names the boot, by which the
+ * containers of one machine know each other. */
 static inline struct file member_marker(const struct journal *j)
 {
     return (struct file){FILE_MEMBER, j->config.node_id, .detail = j->config.is_durable ? j->config.boot_id : 0};
@@ -136,81 +142,99 @@ static inline void lock(struct port *port) { port->call->lock(port, false); }
 static inline void unlock(struct port *port) { port->call->unlock(port); }
 
 /* journal.c */
-uint64_t journal_random(struct journal *, struct port *);       /* not 0; takes the lock */
+/* Return a random number that is not 0. Takes the lock. */
+uint64_t journal_random(struct journal *, struct port *);
 struct siphash_key journal_hash_key(struct journal *, struct port *);
-bool journal_goes_on(struct journal *, struct port *);          /* takes the lock */
+/* Return false once journal_interrupt has been called. Takes the lock. */
+bool journal_goes_on(struct journal *, struct port *);
 void journal_set_waits(struct journal *, enum view_waits, uint64_t now_ms);
-/* Tell the log why files can't be used. */
+/* Write a log line that says why the files can't be used. */
 void journal_tell_verdict(struct port *, enum chunk_verdict);
 
 /* scan.c */
 bool ids_has(const struct ids *, uint64_t id);
 void ids_add(struct ids *, uint64_t id);
-/* False: the files can't be listed, or memory is short. It then has only the members. */
+/* Copy the member list and list the files. Returns false if the files can't be listed, or memory is short. The scan
+ * then has only the members. */
 bool scan_take(struct journal *, struct port *, struct scan *);
 void scan_deinit(struct scan *);
-const struct peer *scan_peer(const struct scan *, uint64_t node_id);        /* NULL: no member */
+/* Return the member with this id, or NULL. */
+const struct peer *scan_peer(const struct scan *, uint64_t node_id);
+/* Return whether the file is the holder marker of a node that is no member any more. */
 bool scan_is_orphan(const struct journal *, const struct scan *, const struct file *);
-/* Are there any, leaving out GUESTS_ORPHAN? */
+/* Return whether there is an orphan other than GUESTS_ORPHAN, so that a node has ended without a handoff. */
 bool scan_has_dead(const struct journal *, const struct scan *);
-/* JOURNAL_OTHER_HOSTS or JOURNAL_OUTSIDER if a worker does not share the files, else JOURNAL_OFF. */
+/* Return JOURNAL_OTHER_HOSTS or JOURNAL_OUTSIDER if a worker does not share the files, else JOURNAL_OFF. */
 enum journal_state scan_outsiders(const struct scan *);
-/* Is this node the first of the candidates that share the files? */
+/* Return whether this node is the first of the candidates that share the files. That node does the shared work. */
 bool scan_leads(const struct scan *);
 
 /* outsiders.c */
-/* As scan_outsiders, and sets outsiders.are_in_doubt. */
+/* Track the workers that don't share the files. Returns what scan_outsiders does, and sets outsiders.are_in_doubt. */
 enum journal_state outsiders_follow(struct journal *, struct port *, const struct scan *);
 
 /* watch.c */
-/* Act on files that can't be trusted. True: they are void now, or have changed. */
+/* Void or repair the files if they can't be trusted. Returns true if the scan is out of date afterwards. */
 bool watch_void_if_spoiled(struct journal *, struct port *, struct scan *);
 
 /* lineage.c. The functions return 0 or the port's error. */
+/* Create an empty file, such as a marker. */
 int lineage_touch(struct port *, const struct file *);
 int lineage_remove(struct port *, const struct file *);
 int lineage_sync_folders(struct journal *, struct port *, const struct listing *);
+/* Create the folder `live` with a new lineage, unless another node has. */
 int lineage_begin(struct journal *, struct port *);
+/* Create the generation that takes appends, unless another node has. */
 int lineage_open_generation(struct journal *, struct port *);
-/* The files no longer count. `keeps`: set them aside, in place of removing them. */
+/* Void the files, so that nobody recovers from them. With `keeps`, they move to `rejected` instead of being removed. */
 int lineage_void(struct journal *, struct port *, bool keeps);
-/* The same for a fault of this node, which then rests for a while. */
+/* Void the files because of a fault of this node, and log it. The node begins no new lineage for a while. */
 void lineage_fail(struct journal *, struct port *, enum journal_news);
-/* A round is a task that each candidate does for its own keys. Its digest covers the candidates. */
+/* Return the digest that identifies a round: a task that each candidate does for its own keys. The digest changes
+ * with the candidates. */
 uint64_t lineage_round(const struct scan *, uint64_t task);
-/* This node has done its part. True: all have, and the caller ends the round. */
+/* Mark this node's part of a round as done. Returns true if all parts are, and the caller then ends the round. */
 bool lineage_finish_round(struct journal *, struct port *, struct scan *, enum file_kind, uint64_t digest);
 
-/* suspension.c. True: the node must leave the files alone for now. */
+/* suspension.c */
+/* Suspend or resume the journal, as the node's access to the directory demands. Returns true if the node must
+ * leave the files alone for now. */
 bool suspension_follow(struct journal *, struct port *, const struct scan *);
-/* After a recovery, and before any read: append the writes from the time when the node was apart. */
+/* Append the writes from the time when the journal was suspended. Call it after a recovery, and before any read. */
 void suspension_record_writes(struct journal *, struct port *);
 
 /* room.c */
 enum room { ROOM_FREE, ROOM_AFTER_COMPACTION, ROOM_NONE };
+/* Return how many bytes all files together may take. */
 uint64_t room_cap(struct journal *, struct port *, const struct listing *);
+/* Return whether `bytes` more fit into the files now, after a compaction, or not at all. */
 enum room room_for(uint64_t cap_bytes, const struct listing *, uint64_t bytes);
+/* Return how much this node may append beyond `bytes` before it must list the files again. */
 uint64_t room_allowance(const struct journal *, uint64_t cap_bytes, const struct listing *, uint64_t bytes);
 bool room_wants_compaction(const struct journal *, uint64_t cap_bytes, const struct listing *);
 
 /* append.c */
-/* Wait until the records that exist now are in a file. False: that can't be yet. */
+/* Wait until the records that exist now are in a file. Returns false if the disk hangs or lacks room, or the journal
+ * is interrupted. */
 bool append_all(struct journal *, struct port *);
 /* Close the log if its generation is closed. An open file would keep its room on the disk. */
 void append_follow(struct journal *, struct port *, const struct listing *);
 
-/* Sync the open log, for which it needs no new descriptor. Appends wait meanwhile. */
+/* Sync the open log through its own descriptor, so that no new one is needed. Appends wait meanwhile. */
 void append_sync(struct journal *, struct port *);
 
 /* recover.c */
 enum recovery { RECOVERY_DONE, RECOVERY_AGAIN, RECOVERY_REFUSED };
+/* Read all files, and store the entries of which this node is a replica. */
 enum recovery recover_share(struct journal *, struct port *, const struct scan *);
 
 /* seed.c, compact.c, maintenance.c */
+/* Record the recent writes that no file may have. */
 void seed_unfiled(struct journal *, struct port *, struct scan *);
+/* Record all entries that this node owns, if the lineage is not whole yet. */
 void seed_round(struct journal *, struct port *, struct scan *);
 void compact_if_due(struct journal *, struct port *, struct scan *);
-/* Sync this node's logs, and those of the dead. */
+/* Sync this node's logs, and those of dead nodes. */
 void maintenance_sync(struct journal *, struct port *);
 void maintenance_sync_if_due(struct journal *, struct port *);
 

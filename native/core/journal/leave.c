@@ -7,6 +7,7 @@
 #define HEIR_POLLS 50u
 #define HEIR_POLL_MS 2u
 
+/* Return whether other candidates exist, and all of them that share the files have their holder markers. */
 static bool has_heirs(const struct scan *s)
 {
     FOREACH_PEER(s, p) {
@@ -53,7 +54,7 @@ static int save_counts(struct journal *j, struct port *port, struct chunk_writer
     return rc;
 }
 
-/* They can be loaded again, so a failure costs only them. */
+/* Write the node's function results and counts into a file. They can be computed again, so a failure is ignored. */
 static void save(struct journal *j, struct port *port, const struct scan *s)
 {
     const struct listing *l = &s->files;
@@ -80,7 +81,7 @@ static void save(struct journal *j, struct port *port, const struct scan *s)
         lineage_remove(port, &partial);
         return;
     }
-    /* A guest has restored the files that were there, and left them. */
+    /* Remove the earlier files of results that this guest has restored. Its own file has their contents now. */
     FOREACH_FILE(l, f) {
         if (f->kind == FILE_RESULTS && s->is_guest && s->count == 1 && ids_has(&j->watch.results, f->id))
             lineage_remove(port, f);
@@ -151,7 +152,8 @@ void journal_leave(struct journal *j, struct port *port)
     chunks_close(&j->log.writer, port);
     j->log.file.generation = 0;
     synced.detail = 0;
-    /* Not by a rename: a listing at that moment might miss both names. */
+    /* Replace the marker by one without the boot, which says that all is synced. A rename would not do: a listing at
+     * that moment might miss both names. */
     if (port->call->exists(port, names_path(&marker).text) && lineage_touch(port, &synced) == 0) {
         lineage_remove(port, &marker);
         lineage_sync_folders(j, port, &(struct listing){.files = NULL});

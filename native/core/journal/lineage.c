@@ -3,7 +3,7 @@
  */
 #include "core/journal/journal_state.h"
 
-#define REST_MS_MIN 10000u      /* after a fault; it doubles */
+#define REST_MS_MIN 10000u      /* the pause after a fault, which doubles with each further one */
 #define REST_MS_MAX 320000u
 
 int lineage_touch(struct port *port, const struct file *f)
@@ -17,7 +17,7 @@ int lineage_touch(struct port *port, const struct file *f)
 
 int lineage_remove(struct port *port, const struct file *f) { return port->call->remove(port, names_path(f).text); }
 
-/* One that is missing needs none. */
+/* Sync a folder, if the files are durable. A missing folder is no error. */
 static int sync_folder(struct journal *j, struct port *port, const char *path)
 {
     if (!j->config.is_durable || !keeps_rule(j, JOURNAL_RULE_SYNC))
@@ -43,7 +43,7 @@ int lineage_sync_folders(struct journal *j, struct port *port, const struct list
     return rc;
 }
 
-/* Make the folder `to` with one entry, unless it has one. */
+/* Create the folder `to` with `entry` in it, in one rename, unless `to` has an entry already. */
 static int make_whole(struct journal *j, struct port *port, const char *to, const struct file *entry)
 {
     struct file folder = {.kind = FILE_NEW, .id = j->config.node_id, .detail = entry->id};
@@ -140,7 +140,7 @@ static bool has_done(const struct listing *l, const struct file *marker)
     return false;
 }
 
-/* Each makes its marker before it reads those of the others, so the last one sees all. */
+/* Each node makes its marker before it reads those of the others, so the last one sees all. */
 bool lineage_finish_round(struct journal *j, struct port *port, struct scan *s, enum file_kind kind, uint64_t digest)
 {
     struct file marker = {kind, j->config.node_id, digest, .place = PLACE_TOP};

@@ -1,13 +1,14 @@
-/* The lane of chores: all that may take long, and that no request waits for. */
+/* The maintenance lane: fsync, cleanup, compaction and seeding. These may take long, and no request waits for them. */
 #include "core/journal/journal_state.h"
 
-#define STRANGER_MS 30000u      /* a process that has not joined so long after its marker has ended */
+#define UNCLAIMED_MS 30000u      /* a process that has not joined so long after it made its marker counts as ended */
 
 static int sync_log(struct journal *j, struct port *port, const struct file *log)
 {
     int handle = port->call->open(port, names_path(log).text, PORT_UPDATE);
 
-    /* Without write access, this node's log is still open, and those of the dead are no worse than before. */
+    /* The log can't be opened for writing. This node's own is still open, and those of dead nodes are no worse than
+     * before. */
     if (handle == PORT_FAILED && log->id == j->config.node_id)
         append_sync(j, port);
     if (handle < 0)
@@ -66,7 +67,8 @@ void maintenance_sync(struct journal *j, struct port *port)
     unlock(port);
 }
 
-/* Mostly only this node's log has grown. That takes one fsync, and no listing. */
+/* Sync what was written, if the last sync is long enough ago. Mostly only this node's log has grown, which takes one
+ * fsync and no listing. */
 void maintenance_sync_if_due(struct journal *j, struct port *port)
 {
     lock(port);
@@ -87,7 +89,7 @@ void maintenance_sync_if_due(struct journal *j, struct port *port)
 
 static bool is_garbage(const struct journal *j, const struct scan *s, const struct file *f)
 {
-    bool is_stranger = f->id != j->config.node_id && !scan_peer(s, f->id);
+    bool is_unclaimed = f->id != j->config.node_id && !scan_peer(s, f->id);
 
     switch (f->kind) {
     case FILE_TRASH:
@@ -97,10 +99,10 @@ static bool is_garbage(const struct journal *j, const struct scan *s, const stru
     case FILE_SEEDED:
         return s->files.is_whole || !s->files.has_live;
     case FILE_PARTIAL:
-        return is_stranger;
+        return is_unclaimed;
     case FILE_MEMBER:
     case FILE_NEW:
-        return is_stranger && s->now_ms >= j->maintenance.strangers_ms + STRANGER_MS && ids_has(&j->maintenance.strangers, f->id);
+        return is_unclaimed && s->now_ms >= j->maintenance.unclaimed_ms + UNCLAIMED_MS && ids_has(&j->maintenance.unclaimed, f->id);
     default:
         return false;
     }
@@ -112,13 +114,13 @@ static void remove_garbage(struct journal *j, struct port *port, const struct sc
         if (is_garbage(j, s, f) && (f->kind == FILE_TRASH || scan_leads(s)))
             lineage_remove(port, f);
     }
-    if (j->maintenance.strangers.count && s->now_ms < j->maintenance.strangers_ms + STRANGER_MS)
+    if (j->maintenance.unclaimed.count && s->now_ms < j->maintenance.unclaimed_ms + UNCLAIMED_MS)
         return;
-    j->maintenance.strangers.count = 0;
-    j->maintenance.strangers_ms = s->now_ms;
+    j->maintenance.unclaimed.count = 0;
+    j->maintenance.unclaimed_ms = s->now_ms;
     FOREACH_FILE(&s->files, f) {
         if ((f->kind == FILE_MEMBER || f->kind == FILE_NEW) && !scan_peer(s, f->id))
-            ids_add(&j->maintenance.strangers, f->id);
+            ids_add(&j->maintenance.unclaimed, f->id);
     }
 }
 

@@ -1,4 +1,4 @@
-/* See merge_files.h. */
+/* The two passes that merge a journal's files (see merge_files.h). */
 #include "core/journal/merge_files.h"
 
 #include "core/base/memory.h"
@@ -50,7 +50,7 @@ void merge_files_close(struct file_merge *m)
 
 static uint64_t hash_key(const struct file_merge *m, struct span key) { return siphash_span(&m->hash_key, key) | 1; }
 
-/* A key may have the same name. */
+/* Return the hash under which a tag's mark is indexed. It differs from that of a key with the same name. */
 static uint64_t hash_tag(const struct file_merge *m, struct span tag) { return hash_key(m, tag) ^ 2; }
 
 static uint64_t hash_channel(const struct file_merge *m, uint64_t channel_hash)
@@ -58,7 +58,8 @@ static uint64_t hash_channel(const struct file_merge *m, uint64_t channel_hash)
     return ~siphash_span(&m->hash_key, span_of(&channel_hash, sizeof channel_hash)) | 1;
 }
 
-/* Within one boot, the wall clock may have been corrected. */
+/* Return the age of a chunk. Within one boot this goes by the boot clock, because the wall clock may have been
+ * corrected. */
 static uint64_t elapsed_ms(const struct file_merge *m, const struct chunk *c)
 {
     if (!m->reader.is_of_other_boot && c->at.boot_ms <= m->at.boot_ms)
@@ -145,7 +146,8 @@ static enum chunk_verdict index_file(struct file_merge *m, struct source *s)
     return verdict == CHUNKS_ENDED ? CHUNKS_OK : verdict;
 }
 
-/* A file of results holds no delete, so its damage concerns no other file. A wrong secret is no damage. */
+/* Return whether the merge can go on without this unreadable file. A file of results holds no delete, so its damage
+ * concerns no other file. A wrong secret does, because it is no damage. */
 static bool costs_only_results(const struct seal *seal, const struct file *f, enum chunk_verdict verdict)
 {
     bool knows_secret = verdict != CHUNKS_OTHER_SECRET;
@@ -220,7 +222,8 @@ static void give_record(struct file_merge *m, struct replica e, uint32_t chunk, 
     give(m, &e);
 }
 
-/* A result has the version of the last write before its load. */
+/* Give out a function result, unless its key has a later write. A result has the version of the last write before its
+ * load. */
 static void give_result(struct file_merge *m, struct replica *e)
 {
     const struct winner *w = winners_find(&m->winners, hash_key(m, e->item.key));
@@ -259,7 +262,7 @@ static enum chunk_verdict give_file(struct file_merge *m, const struct source *s
         m->file_ended_ms = s->ended_ms;
         give_chunk(m, s, &c, i);
     }
-    return verdict == CHUNKS_ENDED ? CHUNKS_DAMAGED : verdict;      /* it has changed since the first pass */
+    return verdict == CHUNKS_ENDED ? CHUNKS_DAMAGED : verdict;      /* the file has shrunk since the first pass */
 }
 
 enum chunk_verdict merge_files_give(struct file_merge *m)

@@ -15,40 +15,42 @@
 #include "core/replication/replica.h"
 #include "core/replication/tier.h"
 
-#define MERGE_NOW_MS (UINT64_C(1) << 44)    /* the records' times count from here, so that no age is cut off */
+/* The time that stands for "now" in a merge. It is large, so that no record's age reaches back before zero. */
+#define MERGE_NOW_MS (UINT64_C(1) << 44)
 
 struct file_merge;
 
-/* Each returns false to end the merge. */
+/* The callbacks of a merge. Each returns false to cancel it. */
 struct merge_calls {
-    /* After each megabyte. */
+    /* Return whether the merge should go on. It is called after each megabyte. */
     bool (*goes_on)(struct file_merge *);
-    /* A winner or the recent record of a mark, borrowed. `is_of_other_boot`: it was written before the last boot. */
+    /* Receive a winning record, or the recent record of a mark. It is borrowed. `is_of_other_boot` says that it was
+     * written before the last boot. */
     bool (*take)(struct file_merge *, struct replica *, bool is_of_other_boot);
-    /* A page of counts. NULL: files of results are left out. */
+    /* Receive a page of counters. If this is NULL, files of results are left out. */
     bool (*take_counts)(struct file_merge *, struct span page);
 };
 
-/* It must not be moved. */
+/* The state of one merge of files. It must not be moved. */
 struct file_merge {
-    /* The caller sets these; the rest is zero. */
+    /* The caller sets these two fields, and zeroes the rest. */
     const struct merge_calls *call;
     struct siphash_key hash_key;
-    /* After merge_files_index. */
-    struct moment at;           /* what MERGE_NOW_MS stands for */
-    uint64_t clock;             /* the latest */
-    uint64_t idle_ms, away_ms;  /* since the last chunk; since a fleet of workers last ran */
+    /* merge_files_index sets the following fields. */
+    struct moment at;           /* the real moment for which MERGE_NOW_MS stands */
+    uint64_t clock;             /* the latest clock of versions in any chunk */
+    uint64_t idle_ms, away_ms;  /* the time since the last chunk, and since a fleet of workers last ran */
     struct marks marks;
     struct {                    /* the latest side record */
         struct blob *bytes;
         uint64_t version, age_ms;
     } side;
     bool is_cancelled;
-    bool lacks_results;         /* a file of results is of no use, or only its first part */
-    /* During `take`: it is of the last batch of a closed log, which a compaction may have read too early. */
+    bool lacks_results;         /* a file of results is unreadable, in whole or in part */
+    /* During `take`: the record is of the last batch of a closed log, which a compaction may have read too early. */
     bool may_be_late;
     uint64_t file_ended_ms;     /* during `take`: the time of the last chunk of its file */
-    /* Private. */
+    /* The remaining fields are private to merge_files.c. */
     struct chunk_reader reader;
     struct winners winners;
     struct source {
@@ -62,18 +64,19 @@ struct file_merge {
     uint64_t unreported_bytes;
 };
 
-/* During `take`: is it among the last writes of its file? */
+/* Return whether the record is among the last writes of its file. Call it during `take`. */
 static inline bool merge_files_is_recent(const struct file_merge *m, const struct replica *e)
 {
     return e->item.stored_ms + TIER_REPEAT_MS > m->file_ended_ms;
 }
 
-/* Open the files of the listing, of all places or only of the older generation. They can be read from then
- * on, also if they are removed. Returns 0 or the port's error, and needs merge_files_close either way. */
+/* Open the files of the listing, either all or only those of the older generation. They stay readable even if they
+ * are removed. Returns 0 or the port's error. The merge needs merge_files_close either way. */
 int merge_files_open(struct file_merge *, struct port *, const struct listing *, bool only_older);
-/* The first pass, and the second. */
+/* Run the first pass: verify every chunk, and find the winning record of each key. */
 enum chunk_verdict merge_files_index(struct file_merge *, const struct seal *, uint64_t boot_id,
                                      const struct rendezvous *);
+/* Run the second pass: give each winning record to `take`. */
 enum chunk_verdict merge_files_give(struct file_merge *);
 void merge_files_close(struct file_merge *);
 

@@ -1,4 +1,4 @@
-/* See names.h. */
+/* Making, parsing and listing the names of a journal's files (see names.h). */
 #include "core/journal/names.h"
 
 #include "core/base/memory.h"
@@ -85,7 +85,7 @@ static bool take_number(const char **at, uint64_t *out)
     return true;
 }
 
-/* False: it is none of ours. */
+/* Parse a path into `f`. Returns false if it is not the name of a journal's file. */
 static bool parse(const char *path, struct file *f)
 {
     const char *at = path;

@@ -26,15 +26,17 @@
 #define PATH_OLDER "live/older"
 #define PATH_REJECTED "rejected"
 
+/* The folder in which a file lies: the journal's own, `live`, `live/current` or `live/older`. */
 enum file_place { PLACE_TOP, PLACE_LIVE, PLACE_CURRENT, PLACE_OLDER };
 
 enum file_kind {
     FILE_MEMBER, FILE_HOLDER, FILE_RECOVERED, FILE_SEEDED, FILE_TRASH, FILE_NEW,
     FILE_LINEAGE, FILE_WHOLE, FILE_GENERATION,
-    FILE_LOG, FILE_BASE, FILE_RESULTS, FILE_PARTIAL, FILE_KEPT,     /* these lie in a generation */
+    FILE_LOG, FILE_BASE, FILE_RESULTS, FILE_PARTIAL, FILE_KEPT,     /* these five lie in the folder of a generation */
     FILE_KINDS
 };
 
+/* A file or folder of the journal, as its path describes it. */
 struct file {
     enum file_kind kind;
     uint64_t id, detail;
@@ -47,28 +49,30 @@ struct path {
     char text[112];
 };
 
+/* Return the file's path, relative to the journal's folder. */
 struct path names_path(const struct file *);
-/* `inner`'s name within the folder `outer`. */
+/* Return the path that `inner` would have within the folder `outer`. */
 struct path names_join(const struct file *outer, const struct file *inner);
 
+/* All files of the journal at one moment, with their totals. */
 struct listing {
     struct file *files;
     uint32_t count, room;
-    uint64_t lineage, current, older;       /* 0: there is none */
+    uint64_t lineage, current, older;       /* the ids of the lineage and of its two generations; 0: there is none */
     bool has_live, is_whole;
-    uint64_t log_bytes, base_bytes, bytes;  /* of the logs, the bases, and all files */
-    uint64_t digest;                        /* of the holders, and the names below `live` */
-    int error;                              /* the port's, if the listing has failed. It is empty then */
+    uint64_t log_bytes, base_bytes, bytes;  /* the sizes of the logs, of the bases, and of all files */
+    uint64_t digest;                        /* a digest of the holder markers, and of the names below `live` */
+    int error;                              /* the port's error if the listing has failed, and is empty; else 0 */
 };
 
 #define FOREACH_FILE(listing, f) \
     for (const struct file *f = (listing)->files; f && f < (listing)->files + (listing)->count; f++)
 
-/* `out` is all zero, or an earlier listing. A directory can't be read in one step, so this lists until
- * the names stay the same. They count as that at once if they have the digest `known`. False: it failed. */
+/* List the journal's files into `out`, which is all zero or an earlier listing. Returns false on failure. A directory
+ * can't be read in one step, so this repeats until two listings agree, or one has the digest `known`. */
 bool names_list(struct port *, uint64_t known, struct listing *out);
 void names_deinit(struct listing *);
-/* NULL: there is none. */
+/* Return the file of this kind and id, or NULL. */
 const struct file *names_find(const struct listing *, enum file_kind, uint64_t id);
 
 /* Return whether files of this kind lie in the folder of a generation. */
@@ -79,7 +83,7 @@ static inline bool file_has_records(const struct file *f)
     return f->kind == FILE_LOG || f->kind == FILE_BASE || f->kind == FILE_RESULTS;
 }
 
-/* A sum of these is a digest of a set. */
+/* Hash two numbers into one. The sum of such hashes is a digest of a set, whatever its order. */
 static inline uint64_t names_mix(uint64_t a, uint64_t b)
 {
     uint64_t x = (a ^ b * UINT64_C(0x9e3779b97f4a7c15)) * UINT64_C(0xd6e8feb86659fd93);

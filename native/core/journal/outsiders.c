@@ -21,7 +21,7 @@ enum journal_state outsiders_follow(struct journal *j, struct port *port, const 
     FOREACH_PEER(s, p)
         digest += lacks_marker(p) ? names_mix(p->node_id, 3) : 0;
     lock(port);
-    /* What it knew before a stall, or of other files, proves nothing. */
+    /* Begin to observe the outsiders anew after a stall, or without files. What was seen before proves nothing then. */
     bool begins = !j->outsiders.since_ms || j->outsiders.since_ms < j->woke_ms;
     if (begins)
         j->outsiders.since_ms = port->now_ms;

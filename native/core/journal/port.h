@@ -1,5 +1,5 @@
-/* All that the journal needs of the world. The shell implements it with real files, and the simulator
- * with a model. A port belongs to one thread.
+/* The port: the journal's only interface to disk, clock, log and lock. The shell implements it with real files, and
+ * the simulator with a model. A port belongs to one thread.
  *
  * Paths are relative to the journal's folder. Any call may block, so none is made under the node's lock.
  */
@@ -8,7 +8,7 @@
 
 #include "core/cache/effects.h"
 
-/* What a call returns in place of 0, a handle or a count. */
+/* The errors that a port's call returns in place of 0, a handle or a count. */
 enum {
     PORT_RACED = -1,            /* a name is missing, or taken: another process was faster */
     PORT_FAILED = -2,
@@ -17,18 +17,19 @@ enum {
 
 enum port_mode { PORT_READ, PORT_UPDATE, PORT_CREATE };
 
+/* One point in time, by the wall clock and by the clock since the boot. */
 struct moment {
-    uint64_t wall_ms, boot_ms;  /* the second is the node's now_ms */
+    uint64_t wall_ms, boot_ms;  /* boot_ms is the node's now_ms */
 };
 
-/* What the journal tells the log. */
+/* The events for which the journal writes a log line. */
 enum journal_news {
     NEWS_RECOVERED,
-    NEWS_KEEPS_AGAIN,           /* after NEWS_FAILED or NEWS_FULL */
-    NEWS_FAILED,                /* the port knows why its last call has */
+    NEWS_KEEPS_AGAIN,           /* the journal works again, after NEWS_FAILED or NEWS_FULL */
+    NEWS_FAILED,                /* the files can't be written; the port knows the cause */
     NEWS_HANGS,
     NEWS_FULL,
-    NEWS_UNCOMPACTED,           /* the port knows why */
+    NEWS_UNCOMPACTED,           /* a generation can't be closed; the port knows the cause */
     NEWS_OUTSIDER,              /* a worker of this host does not share the files */
     NEWS_ROLLED_BACK,
     NEWS_OUTDATED,
@@ -39,17 +40,19 @@ enum journal_news {
     NEWS_OTHER_VERSION,
     NEWS_UNREADABLE,
     NEWS_NO_MEMORY,
-    NEWS_SCARCE,                /* told at each failed attempt */
+    NEWS_SCARCE,                /* descriptors or memory are short; told at each failed attempt */
     NEWS_RESULTS_LOST,
     NEWS_KINDS
 };
 
 struct port;
 
+/* The callback that `list` calls for each file or folder. */
 typedef void port_found(void *argument, const char *path, uint64_t bytes);
 
 struct port_calls {
-    /* Sets now_ms and fx. `imports`: the store may exceed its bound for what comes in. */
+    /* Take the node's lock, and set the port's now_ms and fx. With `imports`, the store may exceed its bound for the
+     * entries that come in. */
     void (*lock)(struct port *, bool imports);
     void (*unlock)(struct port *);
     struct moment (*now)(struct port *);
@@ -57,32 +60,32 @@ struct port_calls {
     bool (*random)(struct port *, void *to, size_t bytes);
     void (*tell)(struct port *, enum journal_news);
 
-    /* The folder's entries, and all below `live`. A missing folder is empty. */
+    /* Report the entries of the journal's folder, and everything below `live`. A missing folder counts as empty. */
     int (*list)(struct port *, port_found *, void *argument);
     bool (*exists)(struct port *, const char *path);
     int (*open)(struct port *, const char *path, enum port_mode);
     void (*close)(struct port *, int handle);
-    /* Returns how many bytes: fewer only at the end of the file. */
+    /* Read from a file. Returns the number of bytes, which is smaller than `bytes` only at the end of the file. */
     int64_t (*read)(struct port *, int handle, uint64_t offset, uint8_t *to, size_t bytes);
     int (*write)(struct port *, int handle, uint64_t offset, struct span);
-    int (*sync)(struct port *, int handle);                 /* of a file or a folder */
+    int (*sync)(struct port *, int handle);                 /* fsync a file or a folder */
     int (*make_folder)(struct port *, const char *path);
-    int (*rename)(struct port *, const char *from, const char *to);     /* also over an empty folder */
-    int (*remove)(struct port *, const char *path);         /* a folder with all that is in it */
-    /* The free bytes of the file system. */
+    int (*rename)(struct port *, const char *from, const char *to);     /* rename, also over an empty folder */
+    int (*remove)(struct port *, const char *path);         /* remove a file, or a folder with its contents */
+    /* Return the free bytes of the file system, and say whether it is in memory. */
     uint64_t (*space)(struct port *, bool *is_memory);
 
-    /* A sentinel lies beside the folder, where release 0.2.0 takes it for one of its files and removes it.
-     * Without PEER_STATE_DIR it also goes when its server's master has ended. */
+    /* Return whether a sentinel vouches for the files. A sentinel is a file beside the folder, which release 0.2.0
+     * takes for one of its own and removes. Without PEER_STATE_DIR it also goes when its server's master has ended. */
     bool (*has_sentinel)(struct port *);
     int (*post_sentinel)(struct port *);
-    /* For files that must go, but can't be removed: no sentinel counts for them from now on. */
+    /* Make has_sentinel false for good. This voids files that must go, but can't be removed. */
     void (*revoke)(struct port *);
 };
 
 struct port {
     const struct port_calls *call;
-    uint64_t now_ms;            /* under the lock */
+    uint64_t now_ms;            /* the node's time, valid while the lock is held */
     struct effects *fx;
 };
 

@@ -10,21 +10,24 @@
 
 #define REPLICAS 2u
 
+/* The state of one recovery. */
 struct reading {
     struct file_merge merge;
     struct journal *journal;
     struct port *port;
-    uint64_t *hashes;           /* of the readers */
+    uint64_t *hashes;           /* the rendezvous hashes of the nodes that share this recovery */
     unsigned readers, self;
     bool has_zones;
     struct page winners, recent;
-    struct page codes, late;    /* these are recorded too: tombstones that the files lack, and what they may lose */
+    /* These two pages are also appended to the log: the tombstones of dropped codes, and records that a compaction
+     * may lose. */
+    struct page codes, late;
     bool has_lost_power, has_dropped_codes, has_late;
 };
 
 #define reading_of(m) CONTAINER_OF(m, struct reading, merge)
 
-/* False: it can't go on. */
+/* Move a page of recovered records into the store. Returns false if the recovery can't go on. */
 static bool store_page(struct reading *r, struct page *page)
 {
     struct journal *j = r->journal;
@@ -74,7 +77,7 @@ static bool take(struct file_merge *m, struct replica *e, bool is_of_other_boot)
 
     if (side_record_is(e) || !is_mine(r, e->item.channel_hash))
         return true;
-    /* The record that it was spent may be among the lost ones. */
+    /* Drop a one-time code after a power loss, because the record that it was spent may be among the lost ones. */
     bool drops = e->has_value && is_of_other_boot && r->has_lost_power && is_code(r->journal, e->item.key);
     struct page *page = drops ? &r->codes : m->may_be_late ? &r->late : merge_files_is_recent(m, e) ? &r->recent : &r->winners;
     r->has_late |= m->may_be_late;
@@ -123,7 +126,8 @@ static bool find_readers(struct reading *r, const struct scan *s)
     return r->hashes;
 }
 
-/* A holder that was synced and ended has a marker without its boot. */
+/* Return whether the machine went down while a holder had unsynced writes. Its marker then names an earlier boot,
+ * whereas a holder that has synced and ended leaves one without a boot. */
 static bool has_lost_power(const struct journal *j, const struct listing *l)
 {
     FOREACH_FILE(l, f) {
@@ -133,7 +137,8 @@ static bool has_lost_power(const struct journal *j, const struct listing *l)
     return false;
 }
 
-/* A guest may only have the wrong secret, so it leaves the files to the workers. */
+/* Give up files that can't be read, and log why. A guest may only have the wrong secret, so it leaves the files to
+ * the workers. */
 static enum recovery refuse(struct journal *j, struct port *port, const struct scan *s, enum chunk_verdict verdict)
 {
     if (s->is_guest) {
@@ -182,7 +187,7 @@ static enum recovery read_files(struct reading *r, const struct scan *s)
     if (has_outsiders)
         wal_share(j->replication, port->now_ms);
     j->stats.recoveries++;
-    j->has_unsynced = true;     /* the logs of the dead */
+    j->has_unsynced = true;     /* the logs of the dead nodes may be unsynced */
     unlock(port);
     return RECOVERY_DONE;
 }
@@ -209,7 +214,7 @@ enum recovery recover_share(struct journal *j, struct port *port, const struct s
     mem_free(r.hashes);
     if (result == RECOVERY_DONE && r.has_late)
         append_all(j, port);
-    /* The orphans are the only sign of the power loss. */
+    /* Sync the codes' tombstones before the orphans go, since those are the only sign of the power loss. */
     if (result == RECOVERY_DONE && r.has_dropped_codes) {
         append_all(j, port);
         maintenance_sync(j, port);

@@ -4,9 +4,9 @@
  */
 #include "core/journal/journal_state.h"
 
-#define CAP_CACHES 64u              /* times PEER_CACHE_BYTES: the set values of 40 full workers fit */
+#define CAP_CACHES 64u  /* the cap is at most so many times PEER_CACHE_BYTES: the set values of 40 full workers fit */
 #define LOG_BYTES_MAX (16u << 20)
-#define FILES_MAX 128u              /* a recovery opens them all */
+#define FILES_MAX 128u              /* more files are compacted, because a recovery opens them all */
 #define ALLOWANCE_BYTES_MAX (2u << 20)
 #define LOG_SHARES_MAX 8u
 
@@ -47,7 +47,7 @@ uint64_t room_allowance(const struct journal *j, uint64_t cap_bytes, const struc
     return min_u64(min_u64(left / 2 / holders, of_logs), ALLOWANCE_BYTES_MAX);
 }
 
-/* A base is written again once the logs are as large, so a byte is copied about once. */
+/* A base is rewritten once the logs are as large as it is, so each byte is copied about once. */
 bool room_wants_compaction(const struct journal *j, uint64_t cap_bytes, const struct listing *l)
 {
     unsigned files = 0, members = 0;

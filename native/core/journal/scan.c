@@ -1,4 +1,4 @@
-/* The members beside the files. Membership says who lives, and the markers say who shares the files. */
+/* A scan matches the member list with the files. Membership says who lives, and the markers say who shares the files. */
 #include "core/journal/journal_state.h"
 
 #define TRIES_MAX 4u
@@ -12,7 +12,7 @@ bool ids_has(const struct ids *ids, uint64_t id)
     return false;
 }
 
-/* Without memory the set stays smaller. */
+/* If memory is short, the id is not added. */
 void ids_add(struct ids *ids, uint64_t id)
 {
     uint64_t *at = ids_has(ids, id) ? NULL : mem_room(ids->at, ids->count, &ids->room, sizeof id);
@@ -60,8 +60,8 @@ static bool has_marker(struct port *port, const struct scan *s, uint64_t node_id
     return found && found->detail == boot_id;
 }
 
-/* A node makes its first marker before it joins, and its second afterwards. So the list must not change
- * while the folder is read. */
+/* A node makes its first marker before it joins, and its second afterwards. So the scan is repeated if the members
+ * change while the folder is read. */
 bool scan_take(struct journal *j, struct port *port, struct scan *s)
 {
     for (unsigned tries = 0;; tries++) {
@@ -113,8 +113,8 @@ bool scan_has_dead(const struct journal *j, const struct scan *s)
     return false;
 }
 
-/* A guest without the files may own keys while there is no worker. Its writes are recorded by whoever
- * gets them next (replication/wal.h). */
+/* A guest is no outsider, although it may own keys without the files while there is no worker. Its writes are
+ * recorded by whoever gets them next (replication/wal.h). */
 enum journal_state scan_outsiders(const struct scan *s)
 {
     enum journal_state found = JOURNAL_OFF;

@@ -7,7 +7,8 @@
  */
 #include "core/journal/journal_state.h"
 
-/* False: the members have changed, or there is no room yet. */
+/* Record the entries since `since_ms` that this node owns, and sync them. Returns false if the members have changed,
+ * or there is no room yet. */
 static bool seed(struct journal *j, struct port *port, struct scan *s, uint64_t since_ms)
 {
     struct export_cursor cursor = {0};

@@ -1,14 +1,15 @@
-/* A node without access to the directory (core/roster) stands aside. It neither reads nor removes a file, and
- * while it is apart it appends nothing. When it gets access, it recovers first, and records its own writes then.
- */
+/* Suspension: a node without access to the directory (core/roster) neither reads nor removes a file, and while it is
+ * apart it appends nothing. When it gets access again, it recovers first, and then records its own writes. */
 #include "core/journal/journal_state.h"
 
+/* Create a holder marker that belongs to no node, so that the candidates recover from the files. */
 static void leave_orphan(struct journal *j, struct port *port)
 {
     lineage_touch(port, &(struct file){FILE_HOLDER, .id = journal_random(j, port)});
 }
 
-/* The other side may have recovered before this node's last append. */
+/* Append the last records, and stop recording. An orphan makes the other side recover again, since it may have done
+ * so before this last append. */
 static void part(struct journal *j, struct port *port, const struct scan *s)
 {
     append_all(j, port);
@@ -50,7 +51,7 @@ bool suspension_follow(struct journal *j, struct port *port, const struct scan *
 {
     if (s->access == ACCESS_GRANTED && j->apart_ms == NEVER_MS)
         return false;
-    /* Without it, the others would void the files as soon as this node joins them. */
+    /* Keep the member marker. Without it, the others would void the files as soon as this node joins them. */
     if (j->config.is_wanted && !j->is_excluded && !names_find(&s->files, FILE_MEMBER, j->config.node_id)) {
         struct file marker = member_marker(j);
         lineage_touch(port, &marker);

@@ -1,4 +1,4 @@
-/* The watch lane. It looks at the files once a second, and after each change of the members:
+/* The watch lane. A *look* scans the files and acts on them, once a second and after each change of the members:
  *
  *     own markers -> are the files void? -> orphans: recover -> outsiders: void -> no files: begin
  *
@@ -8,12 +8,14 @@
 
 #define LOOK_EVERY_MS 1000u
 #define ROUND_POLL_MS 20u
-#define CALM_MS 2000u           /* no new lineage so soon after outsiders, which may be back at once */
+#define CALM_MS 2000u           /* no new lineage begins so soon after outsiders, which may be back at once */
 
 static_assert(2 * LOOK_EVERY_MS <= CALM_MS, "all record their writes again before a lineage begins");
 
+/* When the next look is due: after LOOK_EVERY_MS, after ROUND_POLL_MS, or at once. */
 enum look { LOOK_DONE, LOOK_SOON, LOOK_AGAIN };
 
+/* Create the marker if it `is_wanted`, and remove it otherwise. */
 static void keep_marker(struct journal *j, struct port *port, const struct file *marker, bool is_wanted)
 {
     const struct file *found = names_find(&j->watch.scan.files, marker->kind, marker->id);
@@ -27,7 +29,7 @@ static void keep_marker(struct journal *j, struct port *port, const struct file 
         rc = port->call->exists(port, ".") ? 0 : PORT_FAILED;
     lock(port);
     j->has_unsynced = true;
-    /* Files that are there are recovered all the same, and the first append voids them. */
+    /* Existing files are recovered even if the marker can't be made. The first append then voids them. */
     bool fails = rc == PORT_FAILED && !j->fault && !j->watch.scan.files.has_live;
     unlock(port);
     if (fails)
@@ -54,6 +56,7 @@ static void keep_markers(struct journal *j, struct port *port, const struct scan
 
 /* Files that can't be trusted. */
 
+/* Return whether the lineage's own file is missing, or a log or base that a `kept` file demands. */
 static bool lacks_file(const struct listing *l)
 {
     FOREACH_FILE(l, kept) {
@@ -66,7 +69,7 @@ static bool lacks_file(const struct listing *l)
     return !l->lineage;
 }
 
-/* By an orphan that was never a node. */
+/* Make all candidates recover, by creating an orphan that was never a node. Returns whether that has worked. */
 static bool demand_recovery(struct journal *j, struct port *port)
 {
     j->watch.orphans.count = 0;
@@ -94,7 +97,7 @@ bool watch_void_if_spoiled(struct journal *j, struct port *port, struct scan *s)
             port->call->tell(port, NEWS_FILE_MISSING);
     } else if (has_live && trouble == WAL_EMPTIED) {    /* the files have the writes of both sides */
         demand_recovery(j, port);
-    } else if (has_live && trouble == WAL_LACKS_ENTRIES) {      /* under a new name it is not whole */
+    } else if (has_live && trouble == WAL_LACKS_ENTRIES) {      /* a renamed lineage is not whole, so it is seeded again */
         struct file from = {FILE_LINEAGE, s->files.lineage, .place = PLACE_LIVE}, to = from;
         to.id = journal_random(j, port);
         if (port->call->rename(port, names_path(&from).text, names_path(&to).text) == PORT_FAILED)
@@ -111,8 +114,9 @@ bool watch_void_if_spoiled(struct journal *j, struct port *port, struct scan *s)
     return true;
 }
 
-/* A compaction keeps a tombstone only for so long. A node that has slept for longer may hold a value whose
- * delete the files have forgotten. They have all of its writes, so it starts again from them. */
+/* Drop this node's entries and recover them, if it has stalled through a compaction. Returns true if the scan is out
+ * of date afterwards. A compaction keeps a tombstone only for so long, so such a node may hold a value whose delete
+ * the files have forgotten. The files have all of its writes. */
 static bool forget_if_passed_by(struct journal *j, struct port *port, const struct scan *s)
 {
     const struct listing *l = &s->files;
@@ -145,7 +149,7 @@ static bool forget_if_passed_by(struct journal *j, struct port *port, const stru
 
 /* Orphans. */
 
-/* Has it read its share of all that the orphans held? The share grows if another reader goes. */
+/* Return whether this node has read its share of all that the orphans held. The share grows if another reader goes. */
 static bool has_recovered(struct journal *j, const struct scan *s)
 {
     FOREACH_FILE(&s->files, f) {
@@ -178,7 +182,8 @@ static void note_orphans(struct journal *j, const struct scan *s)
     }
 }
 
-/* May a caller still append a write that only the dead have, and confirm it? */
+/* Return whether a recovery must wait, because a caller may still append and confirm a write that only dead nodes
+ * have. */
 static bool awaits_callers(struct journal *j, struct port *port, const struct scan *s)
 {
     uint64_t digest = digest_orphans(j, s);
@@ -190,7 +195,8 @@ static bool awaits_callers(struct journal *j, struct port *port, const struct sc
     return scan_has_dead(j, s) && s->now_ms < j->watch.seen_ms + WAL_PROMPT_MS && keeps_rule(j, JOURNAL_RULE_CALLERS);
 }
 
-/* Results may be restored only once: a later crash must not undo a refresh. */
+/* Remove the orphans and the files of results after a recovery. Results may be restored only once, or a later crash
+ * would undo a refresh. */
 static void end_orphans(struct journal *j, struct port *port, const struct scan *s)
 {
     FOREACH_FILE(&s->files, f) {
@@ -208,6 +214,7 @@ static bool has_orphans(const struct journal *j, const struct scan *s)
     return s->files.has_live && (scan_has_dead(j, s) || names_find(&s->files, FILE_HOLDER, GUESTS_ORPHAN));
 }
 
+/* Hold requests back while this node `lacks_entries` that the files have, and release them otherwise. */
 static void set_waits(struct journal *j, struct port *port, const struct scan *s, bool lacks_entries)
 {
     bool will_recover = has_orphans(j, s) && !s->is_guest && !s->is_draining && !j->is_excluded;
@@ -226,6 +233,7 @@ static void set_waits(struct journal *j, struct port *port, const struct scan *s
     unlock(port);
 }
 
+/* Recover this node's share if there are orphans, and remove them once all candidates have. */
 static enum look follow_orphans(struct journal *j, struct port *port, struct scan *s)
 {
     if (!has_orphans(j, s) || !s->is_candidate) {
@@ -276,7 +284,7 @@ static bool has_far_peer(const struct scan *s)
     return false;
 }
 
-/* Why there can be no journal now; JOURNAL_OFF: there can be one. */
+/* Return why there can be no journal now, or JOURNAL_OFF if there can be one. */
 static enum journal_state find_obstacle(struct journal *j, struct port *port, const struct scan *s)
 {
     enum journal_state outsiders = outsiders_follow(j, port, s);
@@ -284,7 +292,8 @@ static enum journal_state find_obstacle(struct journal *j, struct port *port, co
     lock(port);
     if (j->fault && port->now_ms >= j->retry_ms && !j->is_appending) {
         j->fault = JOURNAL_OFF;
-        /* Without its marker it was another host to other containers, and they record nothing until their next look. */
+        /* Without its marker, this node looked like another host to other containers. They record nothing until their
+         * next look, so the next lineage waits for that. */
         j->retry_ms = has_far_peer(s) ? port->now_ms + CALM_MS : j->retry_ms;
     }
     if (outsiders && j->watch.had_outsiders)
@@ -426,7 +435,7 @@ static enum look look(struct journal *j, struct port *port, struct scan *s)
     return j->outsiders.are_in_doubt || is_filling ? LOOK_SOON : next;
 }
 
-/* Files that are void and can't be removed have nothing to wait for. */
+/* Return whether there are void files that can't be removed. Requests must not wait for a recovery from them. */
 static bool is_stuck(struct journal *j, struct port *port, const struct scan *s)
 {
     lock(port);
@@ -445,8 +454,9 @@ static void stop_waiting(struct journal *j, struct port *port)
     unlock(port);
 }
 
-/* The files can't be listed. That says nothing about them, so they stay unless writes bypass them. A shortage of
- * descriptors passes, and whoever waits for a recovery waits on. A broken disk must not hold up requests. */
+/* Do a look's work when the files can't be listed. That says nothing about them, so they stay unless writes bypass
+ * them. A shortage of descriptors passes, so requests keep waiting for a recovery. A broken disk must not hold them
+ * up. */
 static enum look look_blindly(struct journal *j, struct port *port, const struct scan *s)
 {
     bool has_outsiders = outsiders_follow(j, port, s) && !j->outsiders.are_in_doubt && s->is_candidate;
@@ -493,7 +503,7 @@ uint64_t journal_watch(struct journal *j, struct port *port)
             next = LOOK_DONE;
         }
     }
-    journal_append(j, port);        /* the records that nothing waits for */
+    journal_append(j, port);        /* this appends the records that no write waits for */
     lock(port);
     uint64_t due_ms = port->now_ms + (next == LOOK_DONE && !j->room_retry_ms ? LOOK_EVERY_MS : ROUND_POLL_MS);
     unlock(port);

@@ -1,4 +1,4 @@
-/* Open addressing with linear probing (see winners.h). */
+/* The table of winners (see winners.h), with open addressing and linear probing. */
 #include "core/journal/winners.h"
 
 #include "core/base/memory.h"

@@ -4,18 +4,19 @@
 
 #include "core/base/base.h"
 
-/* Of equal versions the greatest wins. */
+/* The kinds of record. Between records of equal version, the kind that comes last here wins. */
 enum winner_kind {
     WINNER_NOTICE,              /* a tombstone that may only stand for the value of its version */
     WINNER_VALUE,
-    WINNER_TOMBSTONE,           /* this is how an eviction is noted */
+    WINNER_TOMBSTONE,           /* a real tombstone; an eviction is recorded as one with the value's version */
 };
 
+/* The best record so far for one key, and where it is. */
 struct winner {
-    uint64_t hash;              /* keyed, and not 0. It stands for the name, as in store/tombstones.h */
+    uint64_t hash;              /* a keyed hash that stands for the key, as in store/tombstones.h; not 0 */
     uint64_t version;
-    uint32_t chunk;             /* counted through all files */
-    uint32_t record : 30;       /* within the chunk */
+    uint32_t chunk;             /* the number of its chunk, counted through all files */
+    uint32_t record : 30;       /* its number within the chunk */
     uint32_t kind : 2;
 };
 
@@ -26,17 +27,17 @@ struct winners_part {
     size_t count, room;
 };
 
-/* All zero is an empty one. Each part grows alone, by a quarter. So a large index never takes more
- * than 40 bytes for a key. */
+/* A hash table of winners. All zero is an empty one. It has parts that grow separately, each by a quarter, so a large
+ * table never takes more than 40 bytes for a key. */
 struct winners {
     struct winners_part parts[WINNERS_PARTS];
 };
 
-/* Of equal versions and kinds the later record wins. False: out of memory. */
+/* Keep the record if it beats the key's winner so far, or equals it. Returns false if memory is short. */
 bool winners_offer(struct winners *, const struct winner *);
-/* NULL: none. */
+/* Return the winner for this hash, or NULL. */
 const struct winner *winners_find(const struct winners *, uint64_t hash);
-/* Sets has_winner[chunk] for each winner. */
+/* Set has_winner[chunk] for each chunk that holds a winner. */
 void winners_mark_chunks(const struct winners *, bool *has_winner);
 void winners_deinit(struct winners *);
 

@@ -1,4 +1,4 @@
-/* Missing hosts: the entries of PEERS without a worker, less the workers' hosts that no entry names.
+/* Missing hosts: the number of entries of PEERS that have no worker, less the hosts with workers that no entry names.
  *
  * Each side of a partition looks whole from within, so only PEERS can tell that it is not. A host may
  * advertise another address than its entry has, which is why an unnamed host makes up for one entry. An entry
@@ -10,7 +10,7 @@
 
 #define COUNT_EVERY_MS 500u
 
-/* The live members, and last this node. NULL: that one is no worker. */
+/* Return the k-th live member, where this node comes last, or NULL if that member is no worker. */
 static const struct member *worker_at(const struct swim *s, uint32_t k)
 {
     const struct member *m = k < s->members.order_count ? members_at(&s->members, s->members.order[k]) : self_of(s);
@@ -28,6 +28,7 @@ bool swim_seed_lacks_worker(const struct swim *s, size_t index)
     return s->seeds[index].is_elsewhere;
 }
 
+/* Return whether one of the first `entry_count` entries of PEERS names this host. */
 static bool is_named(const struct swim *s, size_t entry_count, const struct addr *host)
 {
     for (size_t entry = 1; entry <= entry_count; entry++) {
@@ -37,7 +38,7 @@ static bool is_named(const struct swim *s, size_t entry_count, const struct addr
     return false;
 }
 
-/* Several entries may name one host, each with a port. */
+/* Return how many entries of PEERS have no worker. Several entries for one host, each with a port, count once. */
 static unsigned count_entries_without_worker(const struct swim *s)
 {
     unsigned count = 0;
@@ -80,7 +81,7 @@ unsigned swim_hosts_missing(const struct swim *s) { return s->missing.count; }
 
 static void log_change(struct swim *s)
 {
-    if (s->missing.count <= s->missing.logged || swim_host_is_alone(s))     /* that has a warning of its own */
+    if (s->missing.count <= s->missing.logged || swim_host_is_alone(s))     /* a lone host has a warning of its own */
         s->missing.since_ms = s->now_ms;
     bool are_back = s->missing.logged && !s->missing.count;
     if (!are_back && s->now_ms < s->missing.since_ms + ALONE_WARNING_MS)

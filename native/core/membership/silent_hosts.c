@@ -1,7 +1,7 @@
-/* The workers of one host die together.
+/* Silent hosts: declaring all workers of a lost host dead at once.
  *
  * SWIM accuses one member in each period, and Lifeguard slows a node down whose probes keep failing. A
- * worker that has lost a large host would take most of a minute to bury it. So a failed probe also
+ * worker that has lost a large host would take most of a minute to declare it dead. So a failed probe also
  * starts a check of the member's host. In each period, this node pings all members there, and asks a
  * witness to ping one of them: a member of a third host, or else a sibling.
  *
@@ -18,9 +18,9 @@
  */
 #include "core/membership/swim_state.h"
 
-#define QUIET_PERIODS 2u        /* before the first round: most checks end by themselves */
-#define ROUNDS_MIN 5u           /* however long the probe took */
-#define ANSWERS_MIN 3u          /* the first ones may come just as this node's own network returns */
+#define QUIET_PERIODS 2u        /* a check waits so many periods for its first round, since most end by themselves */
+#define ROUNDS_MIN 5u           /* a check has at least so many rounds, however long the probe took */
+#define ANSWERS_MIN 3u          /* a witness counts after so many answers; the first may come just as the network returns */
 
 static struct silent_host *find(struct swim *s, const struct addr *host)
 {
@@ -68,7 +68,8 @@ void swim_witness_heard(struct swim *s, const struct swim_message *m)
     }
 }
 
-/* One member of each kind, drawn at random. NULL: there is none. */
+/* The members that take part in a round, each drawn at random: one on the silent host, one on a third host, and one
+ * on this host. Each is NULL if there is none. */
 struct parties {
     const struct member *accused, *third, *sibling;
 };
@@ -88,6 +89,7 @@ static struct parties draw_parties(struct swim *s, const struct silent_host *h)
     return p;
 }
 
+/* Return whether the host has been silent for long enough to be declared dead. */
 static bool is_lost(const struct swim *s, const struct silent_host *h, const struct parties *p)
 {
     uint64_t silent_ms = s->now_ms - h->since_ms;
@@ -99,7 +101,8 @@ static bool is_lost(const struct swim *s, const struct silent_host *h, const str
     return silent_ms >= s->p.cut_off_ms + (h->echoes >= ANSWERS_MIN ? 0 : longest_ms);
 }
 
-/* These pings carry no news, which would count as sent. */
+/* Send one round of pings to the silent host, and ask a witness. These pings carry no gossip, which would count as
+ * sent. */
 static void ask(struct swim *s, struct silent_host *h, const struct parties *p)
 {
     const struct members *t = &s->members;
@@ -116,7 +119,7 @@ static void ask(struct swim *s, struct silent_host *h, const struct parties *p)
                                    .target_id = p->accused->node_id, .target = p->accused->addr};
     if (witness)
         swim_send(s, &witness->addr, witness->node_id, &request, MEMBER_NONE, WITH_NOTHING);
-    if (p->third && h->rounds > ANSWERS_MIN && !h->nacks)       /* its probes are too slow by now to find out */
+    if (p->third && h->rounds > ANSWERS_MIN && !h->nacks)  /* check the witness's host too; probes are too slow by now */
         swim_host_silent(s, &p->third->addr, s->now_ms);
 }
 
@@ -129,7 +132,8 @@ static void tell_siblings(struct swim *s, uint32_t about)
     }
 }
 
-static void bury(struct swim *s, const struct addr *host, bool is_confirmed)
+/* Declare all members of a host dead. Unless a third host has confirmed that, only this node's siblings are told. */
+static void declare_host_dead(struct swim *s, const struct addr *host, bool is_confirmed)
 {
     const struct members *t = &s->members;
     for (uint32_t i = members_from(t, 1); i != MEMBER_NONE; i = members_from(t, i + 1)) {
@@ -141,7 +145,7 @@ static void bury(struct swim *s, const struct addr *host, bool is_confirmed)
             tell_siblings(s, i);
         }
     }
-    s->health = 0;      /* the failed probes are explained */
+    s->health = 0;      /* the failed probes were not this node's fault */
 }
 
 void swim_silent_hosts_tick(struct swim *s)
@@ -156,7 +160,7 @@ void swim_silent_hosts_tick(struct swim *s)
             continue;
         }
         if (p.accused)
-            bury(s, &h->host, h->nacks >= ANSWERS_MIN && p.third);
+            declare_host_dead(s, &h->host, h->nacks >= ANSWERS_MIN && p.third);
         end_check(s, h);
     }
 }

@@ -1,4 +1,4 @@
-/* See listing.h. */
+/* Decoding a request for keys, and filling its page (see listing.h). */
 #include "core/node/listing.h"
 
 enum { OWNED_ONLY = 1, ANY_CHANNEL = 2, WHEN_SETTLED = 4 };

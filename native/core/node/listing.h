@@ -9,22 +9,24 @@
 
 #define STATS_KEYS "keys"
 
+/* A request for one page of keys. */
 struct listing {
-    uint64_t cursor;            /* 0: the first page */
-    bool owned_only;            /* false: also backups, copies, stale values and cached errors */
-    struct span channel;        /* empty: keys that are their own channel */
+    uint64_t cursor;            /* where the page begins; 0: the first page */
+    bool owned_only;            /* false: also list backups, copies, stale values and cached errors */
+    struct span channel;        /* list only this channel; empty: the keys that are their own channel */
     bool any_channel;
-    bool when_settled;          /* no page while keys are still on their way to this node */
+    bool when_settled;          /* give no page while keys are still on their way to this node */
     struct span prefix;
 };
 
-/* Borrows from the request. False: malformed. */
+/* Decode a request into a listing, which borrows from it. Returns false if it is malformed. */
 bool listing_read(struct listing *, struct span request);
 void listing_put_key(struct writer *page, struct span key);
 
-/* Call these two under the node's lock. */
+/* Return whether the request must wait until this node has all of its keys. Call it under the node's lock. */
 bool listing_must_wait(struct node *, const struct listing *);
-/* Append the next entry's key if it is listed, and move the cursor. False: the end. */
+/* Move the cursor to the next entry, and append its key to the page if the request asks for it. Returns false at the
+ * end of the store. Call it under the node's lock. */
 bool listing_step(struct node *, struct listing *, uint64_t now_ms, struct writer *page);
 
 #endif

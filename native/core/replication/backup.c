@@ -1,4 +1,4 @@
-/* The receiving end: of a write's owner, of a handoff, and of a loaded value. */
+/* Handlers for what other nodes send to a replica: writes, questions for a key's state, handoffs and loaded values. */
 #include "core/replication/replication_state.h"
 
 #include "core/store/reads.h"
@@ -12,7 +12,7 @@ bool backup_agrees(const struct replication *r, uint64_t channel_hash, uint64_t 
                               (r->view->list && r->view->list->phase <= PHASE_JOINING));
 }
 
-/* Is the write part of this node's state, and its sender still the owner? */
+/* Return whether an atomic write is part of this node's state, and its sender still the owner. */
 static bool confirms(struct replication *r, const struct replica *e, uint64_t sender_id)
 {
     struct write_command latest = receipts_latest(e->receipts);
@@ -31,15 +31,16 @@ void backup_echo(struct replication *r, const struct replica *e)
     effects_add(r->fx, &echo);
 }
 
-/* Its sender was declared dead, and does not know. Merged, the write could replace those that the new
- * owner has confirmed. */
+/* Return whether an atomic write must be refused, because its sender was declared dead and does not know. If it were
+ * merged, it could replace writes that the new owner has confirmed. */
 static bool is_fenced(const struct replication *r, const struct replica *e, uint64_t sender_id)
 {
     return e->item.updated && !partners_find(r, sender_id) && r->view->list->phase == PHASE_READY &&
            (!e->item.is_copy || view_keeps(r->view, e->item.channel_hash, true)) && keeps_rule(r, RULE_FENCE);
 }
 
-/* The value stems from its owner's entries, and that side may be about to empty itself (sides.c). */
+/* Return whether an atomic write comes from an owner that this node has not met yet. Its value stems from that
+ * owner's entries, whose side may be about to empty itself (sides.c). */
 static bool comes_too_early(const struct replication *r, const struct replica *e, uint64_t owner_id)
 {
     const struct partner *p = e->item.updated && e->has_value ? partners_find(r, owner_id) : NULL;
@@ -47,7 +48,7 @@ static bool comes_too_early(const struct replication *r, const struct replica *e
     return p && p->state == PARTNER_STRANGER && r->holds && r->view->list->phase == PHASE_READY;
 }
 
-/* A guest may own keys without sharing the journal. */
+/* Record a write in the journal if a guest has sent it, since a guest may own keys without sharing the journal. */
 static void record_if_of_guest(struct replication *r, const struct replica *e, uint64_t sender_id)
 {
     const struct partner *p = r->wal.mode ? partners_find(r, sender_id) : NULL;

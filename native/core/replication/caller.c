@@ -35,7 +35,8 @@ static uint64_t deadline_ms(const struct replication *r, const struct write_call
     return c->begun_ms + caller_patience_ms(r, c->command.verb);
 }
 
-/* The second tier gets one write of a key at a time: more would get in each other's way. */
+/* Take a lane for an atomic write, and return whether one was free. If the second tier decides, there is only one,
+ * because more writes of a key would get in each other's way. */
 static bool take_lane(struct replication *r, struct write_call *c)
 {
     if (!lanes_take(&c->lane, tier_decides(r) ? 1 : LANES))
@@ -76,8 +77,8 @@ static void end_call(struct replication *r, struct write_call *c, enum outcome o
     free_call(r, c);
 }
 
-/* The caller reads what it wrote, also as a guest, for which no owner waits. It keeps the value of a
- * set as a copy, unless a later write may have missed it. */
+/* Update the caller's own copy of a key that it has written, so that it reads its write. That also holds for a guest,
+ * for which no owner waits. It keeps the value of a set, unless a later write may have missed it. */
 static void learn_own_write(struct replication *r, const struct write_call *c, const struct replica *e,
                             uint64_t version)
 {
@@ -107,6 +108,7 @@ static bool read_report(struct write_call *c, const struct message *m, struct bl
                : legacy_read_report(m, blob_span(value), &c->report);
 }
 
+/* Handle an owner's answer to a WRITE or HANDBACK. */
 static void answered(struct replication *r, const struct request_sent *q, const struct message *m,
                      struct blob *value)
 {
@@ -135,7 +137,7 @@ static void answered(struct replication *r, const struct request_sent *q, const 
     if (!written || (delegates && m->placement != r->placement))
         delegation_stop(r, c);
     if (request_timed_out(r, q, m) && !partners_find(r, q->node_id) && !c->lane.number)
-        report_note(&c->report, &q->addr, false);       /* no stand-in will name it */
+        report_note(&c->report, &q->addr, false);       /* the node has gone, so no stand-in will report it */
     /* The second tier keeps no receipts, so what it may have decided is not tried again. */
     bool unsure = c->lane.number && tier_decides(r) && (!m || m->kind == MESSAGE_LOST);
     bool refused = m && m->kind == MESSAGE_UNSUPPORTED;
@@ -154,6 +156,7 @@ struct request_sent *caller_open_request(struct replication *r, struct write_cal
     return requests_open(r, &how, &c->requests);
 }
 
+/* Return the node that should run the call's writes of this channel: its owner, or a stand-in. */
 static struct runner find_runner(const struct replication *r, const struct write_call *c,
                                  uint64_t channel_hash)
 {
@@ -194,7 +197,7 @@ static struct assignment assign(struct write_call *c, struct call_item *first, c
             continue;
         size_t bytes = a.bytes + replica_bytes(&item->it);
         if (a.count && (a.count == most || bytes > REQUEST_BYTES_MAX)) {
-            item->runner.exists = false;    /* it follows when this request is answered */
+            item->runner.exists = false;    /* the item follows when this request is answered */
             most = a.count;
             continue;
         }
@@ -206,7 +209,7 @@ static struct assignment assign(struct write_call *c, struct call_item *first, c
     return a;
 }
 
-/* The run of a batch appends by itself, while the other owners work. */
+/* Run the assigned items on this node. The run of a batch appends by itself, while the other owners work. */
 static void run_here(struct replication *r, struct write_call *c, struct assignment a, const struct request_sent *q)
 {
     struct asker asker = {.request_id = request_call_id(q)};
@@ -238,7 +241,7 @@ static void run_there(struct replication *r, struct write_call *c, struct assign
     requests_send(r, q, to.member, &m, page_take(&page));
 }
 
-/* Send the item's runner all that is unsent for it. */
+/* Send one request with `first` and the other unsent items that have the same runner. */
 static void send_request(struct replication *r, struct write_call *c, struct call_item *first)
 {
     const struct listed_member *to = first->runner.member;
@@ -264,7 +267,7 @@ static void send_items(struct replication *r, struct write_call *c)
 
     if (verb_is_atomic(c->command.verb) && !c->lane.number && !take_lane(r, c)) {
         delegation_stop(r, c);
-        return;                 /* free_call makes it due */
+        return;                 /* free_call wakes the call when a lane is free */
     }
     for (struct call_item *item = c->items; item < c->items + c->count; item++) {
         if (item->state == ITEM_UNSENT) {
@@ -286,7 +289,7 @@ void caller_go_on(struct replication *r, struct write_call *c)
         delegation_go_on(r, c);
     if (!c->open)
         end_call(r, c, OUTCOME_VALUE);
-    else if (r->now_ms >= deadline_ms(r, c))        /* sent now, it could overtake the caller's next write */
+    else if (r->now_ms >= deadline_ms(r, c))        /* a write that is sent now could overtake the caller's next */
         end_call(r, c, OUTCOME_UNSURE);
     else if (c->delegation.state == DELEGATION_OFF)
         send_items(r, c);
@@ -359,7 +362,7 @@ void caller_leave(struct replication *r, const struct waiter *w)
         free_call(r, CONTAINER_OF(l, struct write_call, of_waiter));
 }
 
-/* The calls are in the order of their start, and none ends before patience_ms. */
+/* End the calls whose time is up. The calls are in the order of their start, and none ends before patience_ms. */
 static void end_late_calls(struct replication *r)
 {
     LIST_FOREACH_SAFE(&r->calls.all, l) {

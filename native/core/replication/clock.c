@@ -12,8 +12,8 @@
  */
 #include "core/replication/replication_state.h"
 
-#define STEP_MAX 512u
-#define LAG_MS 2u               /* without it, rounding would let two clocks drive each other on */
+#define STEP_MAX 512u           /* a version exceeds the last by a random number of steps below this */
+#define LAG_MS 2u  /* a clock stays so far behind a faster one, or rounding would let them drive each other on */
 
 static uint64_t beyond(uint64_t version, uint64_t steps)
 {
@@ -27,7 +27,7 @@ uint64_t versions_now(const struct replication *r)
 
 const uint64_t *replication_clock_ahead_ms(const struct replication *r) { return &r->ahead_ms; }
 
-/* Marks also reach the store in bulk, past replica_merge. */
+/* Advance the clock beyond the last mark. Marks also reach the store in bulk, without replica_merge. */
 static void hear_marks(struct replication *r) { versions_hear(r, store_marks(r->store)->last_id); }
 
 uint64_t versions_next(struct replication *r, uint64_t known)
@@ -53,6 +53,7 @@ uint64_t versions_successor(struct replication *r, uint64_t found, uint64_t age_
     return beyond(found, age_ms);
 }
 
+/* Move the clock forward to just behind `time_ms`, if it is slower. */
 static void catch_up(struct replication *r, uint64_t time_ms)
 {
     struct lifetime *life = &r->side.lifetime;

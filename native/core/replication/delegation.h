@@ -24,28 +24,38 @@
 #include "core/replication/replication_state.h"
 
 /* delegation_owner.c */
+/* Return whether the owner can leave the other nodes to the caller of this run. */
 bool delegation_is_possible(const struct replication *, const struct run *);
-/* Is the write surely in a file? Only then may a caller append an atomic write that builds on it. Otherwise the base
- * could die with the replicas, and the caller's late record would outrank what their successors have confirmed. */
+/* Return whether the write with this version is surely in a file. Only then may a caller append an atomic write that
+ * builds on it. Otherwise the base could die with the replicas, and the caller's late record would outrank what their
+ * successors have confirmed. */
 bool delegation_is_recorded(const struct replication *, uint64_t version);
-void delegation_offer(struct replication *, struct run *);      /* in place of spread_confirm */
-/* The run has been taken over, and is done. False: somebody waits for that. */
+/* Answer the caller that it must tell the backups, and wait for it. This takes the place of spread_confirm. */
+void delegation_offer(struct replication *, struct run *);
+/* Keep the result of a run that the owner has taken over and finished, until its caller asks. Returns false if the
+ * run was never delegated, or the caller is waiting already. */
 bool delegation_keeps_result(struct replication *, struct run *);
 bool delegation_has_lost_caller(const struct replication *, const struct run *);
+/* Take a delegated run over, or end an unclaimed one, if its time is up or its caller has gone. */
 void delegation_tick_run(struct replication *, struct run *);
+/* End a delegated run that its caller has finished. */
 void delegation_release(struct replication *, uint64_t run_id);
+/* Handle a HANDBACK. */
 void delegation_frame(struct replication *, struct asker, const struct message *, struct blob *);
 
 /* delegation_caller.c */
 struct write_call;
-void delegation_begin(struct replication *, struct write_call *, bool caller_blocks);   /* if it pays */
-/* Read the value of a WRITTEN with DELEGATE. False: malformed. */
+/* Let the call offer delegation to the owners, if that is possible and saves time. */
+void delegation_begin(struct replication *, struct write_call *, bool caller_blocks);
+/* Read the value of a WRITTEN that has the flag DELEGATE. Returns false if it is malformed. */
 bool delegation_accept(struct write_call *, struct blob *, uint64_t *run_id, int64_t *existed);
-/* `counts` false: the owners must append after all. */
+/* Go on with a call whose append has ended. If the append does not count, the owners must append after all. */
 void delegation_recorded(struct replication *, struct wal_waiter *, bool counts);
+/* Give up the call's delegation. Its delegated items go back to their owners at the next delegation_go_on. */
 void delegation_stop(struct replication *, struct write_call *);
 /* Tell the other nodes once all owners have answered, or hand the delegated items back. */
 void delegation_go_on(struct replication *, struct write_call *);
+/* Tell the owners which of their runs are finished, if that is due. */
 void delegation_tick(struct replication *);
 
 #endif

@@ -3,9 +3,9 @@
 
 #include "core/replication/call_state.h"
 
-/* Owners keep finished writes until they are told. That happens after PEER_TIMEOUT, or sooner: */
-#define FINISHED_RUNS_MAX 64u                   /* of one owner */
-#define FINISHED_BYTES_MAX REQUEST_BYTES_MAX    /* of all */
+/* Owners keep finished writes until they are told. That happens after PEER_TIMEOUT, or when one of these is reached. */
+#define FINISHED_RUNS_MAX 64u                   /* finished runs of one owner */
+#define FINISHED_BYTES_MAX REQUEST_BYTES_MAX    /* bytes of the finished runs of all owners */
 
 #define FOREACH_ITEM(c, item) for (struct call_item *item = (c)->items; item < (c)->items + (c)->count; item++)
 
@@ -27,7 +27,8 @@ static void enter_state(struct write_call *c, enum delegation_state state)
 
 /* Whether to delegate. */
 
-/* A guest may own keys without sharing the journal, and its backup must then know who has written. */
+/* Return whether a member may be part of a delegated write. A guest may not: it may own keys without sharing the
+ * journal, and its backup must then know who has written. */
 static bool takes_part(const struct listed_member *m) { return !m->guest && !m->standing.unreachable; }
 
 static bool all_take_part(const struct member_list *list)
@@ -68,7 +69,7 @@ void delegation_begin(struct replication *r, struct write_call *c, bool caller_b
         if (!replicas_take_part(r, c, item->it.item.channel_hash))
             return;
     }
-    /* An event loop would have to come round once more, so there it must save requests. */
+    /* A caller on an event loop would need one more iteration, so it delegates only if that saves requests. */
     bool pays = has_copies ? c->count > 1 && all_take_part(list) : caller_blocks || c->count > list->candidates;
     if (!pays || bytes > REQUEST_BYTES_MAX)
         return;
@@ -105,7 +106,7 @@ static void ignore_answer(struct replication *r, const struct request_sent *q, c
     (void)r, (void)q, (void)m, (void)value;
 }
 
-/* Its requests go on, so that this node learns who is unreachable. */
+/* The REPLICATEs go on without the call, so that this node learns who is unreachable. */
 void delegation_stop(struct replication *r, struct write_call *c)
 {
     enter_state(c, DELEGATION_OFF);
@@ -124,7 +125,8 @@ void delegation_stop(struct replication *r, struct write_call *c)
 
 /* Requests. */
 
-/* `to` NULL: this node. Takes the page. */
+/* Send a REPLICATE or HANDBACK with the page, which is empty afterwards. If `to` is NULL, this node handles it
+ * itself. */
 static void send_page(struct replication *r, struct request_sent *q, const struct listed_member *to,
                       struct message *m, struct page *page)
 {
@@ -192,7 +194,7 @@ static void put_sets(const struct replication *r, struct write_call *c, const st
     }
 }
 
-/* False: out of memory. */
+/* Send a member the values and notices that are meant for it. Returns false if memory is short. */
 static bool tell(struct replication *r, struct write_call *c, const struct listed_member *to)
 {
     struct request_sent how = {.done = told, .owner = c, .client = c->waiter->client};
@@ -221,7 +223,7 @@ static void find_backups(const struct member_list *list, struct write_call *c)
     }
 }
 
-/* The notices go with the values, or after them (spread.c). */
+/* Send the call's next round of REPLICATEs. The notices go with the values, or in a second round (spread.c). */
 static void tell_next(struct replication *r, struct write_call *c)
 {
     const struct member_list *list = r->view->list;
@@ -279,7 +281,7 @@ static bool shares_run(const struct call_item *item, struct owners_run run)
     return item->state == ITEM_DELEGATED && item->run.node_id == run.node_id && item->run.id == run.id;
 }
 
-/* If the owner has gone, the items are sent anew. */
+/* Ask the owner of a run to spread it after all. If the owner has gone, the items are sent anew. */
 static void hand_back(struct replication *r, struct write_call *c, struct owners_run run)
 {
     const struct partner *p = partners_find(r, run.node_id);
@@ -299,7 +301,7 @@ static void hand_back(struct replication *r, struct write_call *c, struct owners
     send_page(r, q, p ? p->member : NULL, &m, &page);
 }
 
-/* If this is lost, the owner repeats what the caller has done. */
+/* Tell an owner which of its runs this node has finished. If that message is lost, the owner only repeats the work. */
 static void send_finished(struct replication *r, struct partner *p)
 {
     struct request_sent how = {.done = ignore_answer};

@@ -1,7 +1,7 @@
 /* Delegation at the owner (see delegation.h). */
 #include "core/replication/delegation.h"
 
-#define STATE_BYTES_MAX (16u << 10)     /* of an atomic write, which travels to the backup through the caller */
+#define STATE_BYTES_MAX (16u << 10)     /* the largest state of an atomic write that may travel through the caller */
 
 static bool is_caller_gone(const struct replication *r, const struct run *w)
 {
@@ -12,7 +12,7 @@ bool delegation_is_possible(const struct replication *r, const struct run *w)
 {
     if (!w->delegation.is_offered || w->changes != r->changes || !r->view->settled || has_legacy(r) || is_caller_gone(r, w))
         return false;
-    if (run_is_atomic(w) && *r->config.has_tier)     /* which waits for the backup's answer (tier.h) */
+    if (run_is_atomic(w) && *r->config.has_tier)     /* the tier must wait for the backup (tier.h) */
         return false;
     if (run_is_atomic(w))
         return !w->spread.broadcasts && !w->items[0].is_unstored && replica_bytes(&w->items[0].it) <= STATE_BYTES_MAX;
@@ -32,7 +32,8 @@ bool delegation_is_recorded(const struct replication *r, uint64_t version)
     return !r->delegated.count || version < MAP_ELEMENT(r->delegated.all.next, struct run, delegation.link)->delegation.floor;
 }
 
-/* The id of the run, and its report. Only the owner knows the new state of an atomic write, so that follows. */
+/* Encode the answer that delegates a run: its id and its report. For an atomic write the new state follows, which
+ * only the owner knows. */
 static struct blob *encode_offer(const struct replication *r, struct run *w)
 {
     struct page page = {.blob = NULL};
@@ -101,7 +102,7 @@ static void take_over(struct replication *r, struct run *w)
     spread_take_over(r, w, w->delegation.caller_appends ? min_u64(patience_ms, WAL_FRESH_MS) : patience_ms);
 }
 
-/* A tick follows each change of members at once. */
+/* A tick follows each change of members at once, so a lost caller is noticed without delay. */
 void delegation_tick_run(struct replication *r, struct run *w)
 {
     assert(run_awaits_caller(w));
@@ -113,7 +114,7 @@ void delegation_tick_run(struct replication *r, struct run *w)
         write_end(r, w, MESSAGE_BUSY);
 }
 
-/* NULL: it has ended, or has its HANDBACK already. */
+/* Return the delegated run with this id, or NULL if it has ended or has got its HANDBACK already. */
 static struct run *find_run(struct replication *r, uint64_t id)
 {
     struct map_link *l = map_find(&r->delegated, id);
@@ -128,7 +129,8 @@ void delegation_release(struct replication *r, uint64_t id)
 
     if (!w || !run_awaits_caller(w))
         return;
-    /* Neither node has told those that came meanwhile. Handoff reaches new replicas, but not copies. */
+    /* Warn the members that have joined meanwhile, since neither node has told them. A handoff reaches new replicas,
+     * but not copies. */
     if (w->spread.broadcasts) {
         FOREACH_PARTNER(r, p) {
             if (p->first_listed > w->delegation.id)

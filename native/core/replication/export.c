@@ -1,9 +1,10 @@
-/* The store as pages, for a snapshot. A page is a byte for its kind, then marks or replicas. */
+/* Export and import of the store as pages, for a snapshot. A page is a byte for its kind, then marks or replicas. */
 #include "core/replication/replication_state.h"
 #include "core/replication/side_record.h"
 
-/* Each page of replicas begins with the notice of a delete of this key, whose version is the clock. So even
- * a file without entries tells the time. To release 0.2.0 it is a delete like any other. */
+/* The key of a pseudo entry that carries the clock. Each page of replicas begins with the notice of a delete of this
+ * key, whose version is the clock. So even a file without entries tells the time. To release 0.2.0 it is a delete
+ * like any other. */
 #define CLOCK_KEY span_of("\0clock", 6)
 
 static void put_kind(struct page *page, uint8_t kind) { page_put(page, span_of(&kind, 1)); }
@@ -19,7 +20,7 @@ static struct blob *export_marks(struct replication *r)
     return page_take(&page);
 }
 
-/* False: there was nothing left. */
+/* Add the next tombstone or entry to the page. Returns false if none was left. */
 static bool export_next(struct replication *r, struct export_cursor *cursor, struct page *page)
 {
     const struct tombstone *t = tombstones_next(store_tombstones(r->store, true), TOMBSTONES_EXPORT);
@@ -81,7 +82,8 @@ void export_share(struct replication *r)
     partners_doubt(r);
 }
 
-/* When its page was exported. Of a time before this clock's zero, as after a reboot, nobody knows. */
+/* Return whether a set or delete was made shortly before its page was exported. The answer is false if its time lies
+ * before this clock's zero, as after a reboot. */
 static bool is_recent_write(const struct replica *e, uint64_t elapsed_ms, uint64_t now_ms)
 {
     return (e->item.is_set || !e->has_value) && e->item.stored_ms && e->item.stored_ms + elapsed_ms + TIER_REPEAT_MS > now_ms;

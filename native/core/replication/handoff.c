@@ -1,4 +1,4 @@
-/* Handoff: one walk through tombstones and entries pays all hints (partners.c), in pages.
+/* Handoff: one walk through tombstones and entries sends each partner what its hints describe (partners.c), in pages.
  *
  * Once the view is settled, a second walk cleans up. It drops what this node should no longer hold,
  * since later writes would not reach it here. It also frees marks that can't concern any entry.
@@ -7,14 +7,15 @@
  */
 #include "core/replication/replication_state.h"
 
-#define WALK_STEPS 256u         /* under one lock */
-#define WINDOW_BYTES (2u << 20) /* sent and not acknowledged */
-#define PUSH_BYTES 16384u       /* a PUSH to protocol 1 counts as so many more */
+#define WALK_STEPS 256u         /* a walk visits so many entries under one lock */
+#define WINDOW_BYTES (2u << 20) /* so many bytes may be sent and not acknowledged */
+#define PUSH_BYTES 16384u       /* a PUSH to a node of protocol 1 counts as so many more bytes */
 #define AGREE_MS 100u           /* a walk waits so long for the others to see the same members */
 #define LEFT_MS_MIN 100u        /* loaded values whose stale time ends sooner stay behind */
 
 static bool leaves(const struct replication *r) { return r->view->list->phase == PHASE_DRAINING; }
 
+/* Give up the current delivery to a partner, and keep its hint for the next walk. */
 static void stop_sending(struct partner *p)
 {
     p->owed.moved |= p->sending.moved;
@@ -114,6 +115,7 @@ static void send_entry(struct replication *r, struct partner *p, const struct re
         send_page(r, p);
 }
 
+/* Return whether the hint that is being delivered to the partner covers this entry. */
 static bool is_owed(const struct replication *r, const struct partner *p, const struct replica *e)
 {
     const struct view *v = r->view;
@@ -128,7 +130,8 @@ static bool is_owed(const struct replication *r, const struct partner *p, const 
     return p->sending.moved && (!view_keeps(v, hash, true) || view_has_moved(v, hash));
 }
 
-/* A node that leaves can't wait for an unreachable replica, so the next in rank stands in. */
+/* Send an entry to those of its replicas that are owed it. A node that leaves can't wait for an unreachable replica,
+ * so the next in rank stands in. */
 static void send_to_replicas(struct replication *r, const struct replica *e)
 {
     unsigned at[RANKS_MAX], count = member_list_rank(r->view->list, e->item.channel_hash, RANKS_MAX, at);
@@ -145,7 +148,8 @@ static void send_to_replicas(struct replication *r, const struct replica *e)
     }
 }
 
-/* Have all nodes that kept the channel gone? Then a copy is better than nothing. */
+/* Return whether all nodes that kept the channel have gone. A copy is then handed off, since it is better than
+ * nothing. */
 static bool is_orphan(const struct replication *r, uint64_t channel_hash, bool is_set)
 {
     const struct view *v = r->view;
@@ -192,7 +196,8 @@ static void clean_entry(struct replication *r, struct span key, const struct sto
         store_set_copy(r->store, key, is_copy);
 }
 
-/* Tombstones come first, because a full table forgets them. False: the walk has ended. */
+/* Visit the next tombstone or entry, and return false if the walk has ended. Tombstones come first, because a full
+ * table forgets them. */
 static bool step(struct replication *r)
 {
     struct tombstones *all = store_tombstones(r->store, true);
@@ -295,7 +300,8 @@ void handoff_tick(struct replication *r)
         }
         walk->ended = !step(r);
     }
-    /* The times in a page count from its arrival, so it must not lie here for long. */
+    /* Send the pages that have begun to fill. Their times count from their arrival, so they must not lie here for
+     * long. */
     if (walk->ended || walk->bytes_out >= WINDOW_BYTES || r->now_ms >= walk->flushed_ms + LEFT_MS_MIN / 4) {
         walk->flushed_ms = r->now_ms;
         FOREACH_PARTNER(r, p)

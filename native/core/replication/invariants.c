@@ -1,4 +1,4 @@
-/* What holds between any two calls from outside. The simulator checks it after each step of a node. */
+/* The invariants that hold between any two calls from outside. The simulator checks them after each step of a node. */
 #include "core/replication/call_state.h"
 #include "core/replication/delegation.h"
 

@@ -1,4 +1,4 @@
-/* See lanes.h. */
+/* The lanes and the waiting line of each key's atomic writes (see lanes.h). */
 #include "core/replication/lanes.h"
 
 #include "core/base/memory.h"
@@ -6,8 +6,8 @@
 struct key_lanes {
     struct map_link link;
     struct list line;
-    size_t writes;              /* that have joined */
-    uint32_t used;              /* bit n: lane n. There is no lane 0 */
+    size_t writes;              /* how many writes have joined the key */
+    uint32_t used;              /* bit n is set if lane n is taken; bit 0 always is */
 };
 
 bool lanes_join(struct map *keys, struct lane *lane, uint64_t key_hash)

@@ -9,19 +9,19 @@
 
 #define LANES 16u
 
-/* Part of a write. All zero: it has joined no key. */
+/* The place of one atomic write among those of its key. All zero means that it has joined no key. */
 struct lane {
     struct key_lanes *key;
     struct list of_line;
-    unsigned number;            /* 1..LANES; 0: none yet */
-    bool is_first;              /* it has been called from the line, and keeps that place if it comes too late */
+    unsigned number;            /* the lane that it has, from 1 to LANES; 0: none yet */
+    bool is_first;              /* it was called from the line, and goes back to its front if no lane is free */
 };
 
-/* False: out of memory. */
+/* Add a write to those of its key, without a lane yet. Returns false if memory is short. */
 bool lanes_join(struct map *keys, struct lane *, uint64_t key_hash);
-/* Take a free lane among the first `most`. False: it waits in line. */
+/* Take a free lane among the first `most`. Returns false if there is none, and the write waits in line. */
 bool lanes_take(struct lane *, unsigned most);
-/* Returns the first in line, which should now try lanes_take, or NULL. */
+/* Remove a write from its key. Returns the first write in line, which should now try lanes_take, or NULL. */
 struct lane *lanes_leave(struct map *keys, struct lane *);
 
 #endif

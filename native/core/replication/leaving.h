@@ -4,8 +4,9 @@
 
 #include "core/replication/replication.h"
 
-/* Does another node wait for the result of a write that has taken effect here? It would send the write to the
- * next owner, where a delete finds its own tombstone and reports that there was no value. */
+/* Return whether another node waits for the result of a write that has taken effect here. If this node left now, the
+ * other would send the write to the next owner, where a delete finds its own tombstone and reports that there was no
+ * value. */
 bool replication_owes_result(const struct replication *);
 
 #endif

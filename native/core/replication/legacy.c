@@ -11,10 +11,11 @@
  */
 #include "core/replication/replication_state.h"
 
-#define QUIET_MS 1000u          /* without offers, after which a handoff has ended */
+#define QUIET_MS 1000u          /* a handoff of protocol 1 counts as ended after so long without an offer */
 
-/* Such a node remembers a version for a time that counts from the value's age. It must do so for longer
- * than those who only got a notice, or their version without a value would pass for a later delete. */
+/* Return the age to report for a set value: at most the time since its write can have ended. A node of protocol 1
+ * remembers a version for a time that counts from the value's age. It must do so for longer than those who only got a
+ * notice, or their version without a value would pass for a later delete. */
 static uint32_t age_of(const struct replication *r, uint64_t version, uint32_t age_ms)
 {
     uint64_t now_ms = versions_now(r) >> VERSION_TIME_SHIFT;
@@ -55,7 +56,7 @@ static struct replica replica_of(const struct replication *r, const struct messa
     return e;
 }
 
-/* The value of a COPY or TAKEN: ballot 8 | step 8 | count 2 | receipts | the key's value. */
+/* Encode the value of a COPY or TAKEN: ballot 8 | step 8 | count 2 | receipts | the key's value. */
 static struct blob *write_state(const struct replica *e)
 {
     size_t count = e->receipts.bytes / RECEIPT_BYTES;
@@ -86,7 +87,7 @@ static bool read_state(const struct replication *r, const struct message *m, str
     return !in.failed && out->receipts.bytes <= UINT16_MAX;
 }
 
-/* Requests to such a node. */
+/* Requests to a node of protocol 1. */
 
 void legacy_ask(struct replication *r, struct request_sent *q, const struct listed_member *to,
                 const struct write_command *c, const struct replica *e)
@@ -189,7 +190,7 @@ void legacy_sync(struct replication *r, struct partner *p)
     }
 }
 
-/* Requests of such a node. */
+/* Requests from a node of protocol 1. */
 
 void legacy_answer(struct replication *r, const struct run *w)
 {
@@ -234,7 +235,7 @@ static void run_write(struct replication *r, struct asker asker, const struct me
     blob_unref(text);
 }
 
-/* A DROP or COPY. The answer names a later version, and the sender then writes again beyond it. */
+/* Handle a DROP or COPY. If the answer names a later version, the sender writes again beyond it. */
 static void apply_write(struct replication *r, struct asker asker, const struct message *m, struct blob *value)
 {
     struct replica e = replica_of(r, m, value), here = replica_here(r, &e);
@@ -253,7 +254,8 @@ static void apply_write(struct replication *r, struct asker asker, const struct 
     requests_answer(r, asker, &done, NULL);
 }
 
-/* The writes that follow reach the backup alone. So any other node stops answering from its entry. */
+/* Handle a TAKE: give the key's state to its new owner. The writes that follow reach only the backup, so any other
+ * node forgets its entry. */
 static void give_key(struct replication *r, struct asker asker, const struct message *m)
 {
     struct replica name = replica_of(r, m, NULL), e = replica_here(r, &name);

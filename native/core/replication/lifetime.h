@@ -16,9 +16,10 @@
 
 #include "core/base/base.h"
 
+/* The two times that describe the history of a side's entries. */
 struct lifetime {
-    uint64_t saved_ms;          /* its oldest restored entries were current then; else started_ms */
-    uint64_t started_ms;        /* it has run since */
+    uint64_t saved_ms;          /* when its oldest restored entries were current; without any, started_ms */
+    uint64_t started_ms;        /* since when it has been running */
 };
 
 static inline uint64_t lifetime_down_ms(struct lifetime t) { return t.started_ms - t.saved_ms; }
@@ -28,23 +29,24 @@ static inline struct lifetime lifetime_merge(struct lifetime a, struct lifetime 
     return (struct lifetime){min_u64(a.saved_ms, b.saved_ms), min_u64(a.started_ms, b.started_ms)};
 }
 
-/* The newcomer may have started on a clock that had been set back. Its start must not make some nodes of
- * the side look as if they had run before the others were restored. */
+/* Return the lifetime of a side after a newcomer has joined it. The newcomer's start does not count, because its
+ * clock may have been set back. Some nodes of the side would then look as if they had run before the others were
+ * restored. */
 static inline struct lifetime lifetime_admit(struct lifetime side, struct lifetime newcomer)
 {
     side.saved_ms = lifetime_down_ms(newcomer) ? min_u64(side.saved_ms, newcomer.saved_ms) : side.saved_ms;
     return side;
 }
 
-/* Were both restored, `a` from a file that is a horizon younger, and written while `b` was down? That
- * does not count against a `b` that had been running again for a horizon when `a` started. */
+/* Return whether both sides were restored, and `a` from a file that is a horizon younger and was written while `b`
+ * was down. That does not count against a `b` that had been running again for a horizon when `a` started. */
 static inline bool lifetime_is_younger(struct lifetime a, struct lifetime b, uint32_t horizon_ms)
 {
     return lifetime_down_ms(a) && a.saved_ms > b.saved_ms + horizon_ms && a.saved_ms < b.started_ms &&
            a.started_ms <= b.started_ms + horizon_ms;
 }
 
-/* For how long has `a` run without `b`, if it was running when `b` was restored? Else 0. */
+/* Return how long `a` has run without `b`, if `a` was running when `b` was restored. Otherwise return 0. */
 static inline uint64_t lifetime_run_without_ms(struct lifetime a, struct lifetime b, uint64_t clock_ms)
 {
     uint64_t since_ms = max_u64(a.started_ms, b.saved_ms);

@@ -7,6 +7,8 @@
  */
 #include "core/replication/replication_state.h"
 
+/* Put a tombstone for the replica's key or channel into the store, and return whether that has removed an entry. A
+ * `lasting` tombstone is kept for the horizon, and any other only while loads may be under way. */
 static bool bury(struct replication *r, const struct replica *e, bool of_channel, bool lasting)
 {
     struct tombstone t = {.name = of_channel ? replica_channel(e) : e->item.key,
@@ -19,11 +21,12 @@ static bool bury(struct replication *r, const struct replica *e, bool of_channel
     return removed;
 }
 
+/* Return whether a value replaces the held entry of the same version. */
 static bool wins_tie(const struct store_item *item, const struct store_hit *held)
 {
     if (item->is_set && span_equal(item->bytes, held->bytes))
         return !item->is_copy && (held->is_copy || !held->is_set);
-    if (item->is_set && held->is_set && item->version)      /* any order that all nodes share */
+    if (item->is_set && held->is_set && item->version)      /* any order will do that all nodes share */
         return verb_digest(item->bytes) > verb_digest(held->bytes);
     if (item->is_set != held->is_set && item->version)
         return item->is_set || held->stale;
@@ -46,7 +49,7 @@ static void put_value(struct replication *r, const struct replica *e, enum merge
     bury(r, e, false, !e->item.is_copy);
 }
 
-/* This node has served an old value, so others may have copies of it. */
+/* Count a repair. This node has served an old value, so it warns the others if they may have copies of it. */
 static void note_repair(struct replication *r, bool has_copies)
 {
     r->stats.entries_repaired++;
@@ -56,7 +59,8 @@ static void note_repair(struct replication *r, bool has_copies)
     }
 }
 
-/* The losing side may have written to the second tier after that had forgotten the winning delete. */
+/* Remove the loser of a conflict from the second tier. The losing side may have written it there after the tier had
+ * forgotten the winning delete. */
 static void note_conflict(struct replication *r, const struct replica *e, uint64_t winner)
 {
     struct replica won = {.item = {.key = e->item.key, .version = winner}, .channel = e->channel};

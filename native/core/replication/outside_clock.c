@@ -1,4 +1,4 @@
-/* See outside_clock.h. */
+/* Access to the clock of versions from outside this folder (see outside_clock.h). */
 #include "core/replication/outside_clock.h"
 
 #include "core/replication/replication_state.h"

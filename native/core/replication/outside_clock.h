@@ -5,16 +5,16 @@
 
 #include "core/replication/replication.h"
 
-/* Later writes get greater versions than this one. */
+/* Advance the clock, so that later writes get greater versions than `version`. */
 void replication_hear_clock(struct replication *, uint64_t version, uint64_t now_ms);
-/* The same for a clock that was read age_ms ago, and would have run on. */
+/* Advance the clock to where `clock` would be now, if it was read `age_ms` ago and had run on. */
 void replication_resume_clock(struct replication *, uint64_t clock, uint64_t age_ms, uint64_t now_ms);
-/* The time in a version. */
+/* Return the time at which a version was made. */
 uint64_t replication_version_ms(uint64_t version);
-/* The first version of a time. */
+/* Return the lowest version that is made at `time_ms`. */
 uint64_t replication_version_at(uint64_t time_ms);
 
-/* How far the time in this node's versions is ahead of now_ms. */
+/* Return how far the time in this node's versions is ahead of now_ms. */
 uint64_t replication_ahead_ms(const struct replication *);
 
 #endif

@@ -9,7 +9,7 @@
  *
  * Entries move only between nodes that have met: they have compared their sides (side_state.h), so
  * neither has entries from beyond the other's horizon. The view is settled when no partner is a STRANGER
- * or OWING, and this node has paid its own hints. A node of protocol 1 has no side, and counts as met.
+ * or OWING, and this node owes no partner anything. A node of protocol 1 has no side, and counts as met.
  *
  * Whether a partner answers is independent of all this, and is in `standing.unreachable`.
  * invariants.c says what holds between two calls from outside.
@@ -29,6 +29,7 @@ enum partner_state {
     PARTNER_STATES
 };
 
+/* The events that change a partner's state. */
 enum partner_event {
     PARTNER_HOLDS,              /* it is a worker or owns keys, or its SYNC says that it holds entries */
     PARTNER_LETS_GO,            /* a guest says that it holds none any more */
@@ -40,13 +41,13 @@ enum partner_event {
     PARTNER_EVENTS
 };
 
-/* Reasons for a SYNC that don't follow from the state. */
+/* The reasons to send a partner a SYNC that don't follow from its state, as bits. */
 enum sync_task {
-    TASK_FETCH_MARKS = 1,
-    TASK_TELL_NEWS = 2,         /* who has missed writes, and how this node and its side stand */
+    TASK_FETCH_MARKS = 1,       /* get the partner's marks */
+    TASK_TELL_NEWS = 2,         /* tell it who has missed writes, and how this node and its side stand */
 };
 
-/* What a partner may lack. */
+/* A hint, as in hinted handoff: the entries that a partner may lack. It describes them, and does not list them. */
 struct hint {
     bool moved;                 /* keys whose replicas have changed, or that this node should not hold */
     uint64_t since_ms;          /* all that was written since then; NEVER_MS: nothing */
@@ -56,40 +57,41 @@ struct hint {
 
 static inline bool hint_is_pending(struct hint d) { return d.moved || d.since_ms != NEVER_MS; }
 
+/* What this node knows of another live member. */
 struct partner {
-    struct map_link link;       /* by its node id */
+    struct map_link link;       /* in replication.partners, by the node id */
     enum partner_state state;   /* only partners_step changes it, and tells the view */
     struct listed_member *member;
-    struct listed_member last;  /* as the last list had it; this outlives its membership */
-    struct list requests;       /* for which no write waits */
-    uint64_t listed, told;      /* the last list that had it, and the last round of a write that it was in */
-    uint64_t first_listed;      /* all three are values of replication.last_id */
-    uint64_t wrote_ms;          /* its last WRITE or REPLICATE came then; 0: none has */
-    struct {                    /* transit.c: of its fastest recent frame */
-        uint64_t time_ms, heard_ms;     /* on its clock, 0: none has come; and on this node's */
+    struct listed_member last;  /* the member as the last list had it; this outlives its membership */
+    struct list requests;       /* the requests to it for which no write waits */
+    uint64_t listed, told;      /* the last member list that had it, and the last round of a write that reached it */
+    uint64_t first_listed;      /* the first list that had it; all three are values of replication.last_id */
+    uint64_t wrote_ms;          /* when its last WRITE or REPLICATE came; 0: none has */
+    struct {                    /* the times of its fastest recent frame (transit.c) */
+        uint64_t time_ms, heard_ms;     /* when it was sent, by the partner's clock (0: none), and when it came */
     } clock;
     struct {                    /* writes that did not reach it */
-        uint64_t times, told;   /* how often that happened, and how often it knows of */
-        uint64_t since_ms;      /* the first of this node's that it was not told of; or NEVER_MS */
+        uint64_t times, told;   /* how often that happened, and how often the partner was told so */
+        uint64_t since_ms;      /* when the first of them was made that it was not told of; or NEVER_MS */
     } missed;
-    struct {                    /* sync.c */
-        const struct request_sent *awaited;     /* in `requests`. NULL: none is under way */
+    struct {                    /* the exchange of SYNCs with it (sync.c) */
+        const struct request_sent *awaited;     /* the SYNC that is under way, or NULL */
         unsigned tasks;
-        uint64_t round;         /* in which the last one was sent */
-        uint64_t due_ms;        /* the next one not before */
-        uint64_t alive_ms;      /* the last one that it has answered was sent then */
+        uint64_t round;         /* the round in which the last SYNC was sent */
+        uint64_t due_ms;        /* the next SYNC is not sent before this time */
+        uint64_t alive_ms;      /* when the last SYNC that it has answered was sent */
         uint32_t pause_ms;
-        uint64_t placement;     /* these three as it last said */
+        uint64_t placement;     /* this field and the next two are as the partner last reported them */
         uint8_t times_emptied;
-        bool knows_keep;        /* MESSAGE_KEEP, and MESSAGE_DELEGATE, which came with it */
+        bool knows_keep;        /* it understands MESSAGE_KEEP, and MESSAGE_DELEGATE, which came with it */
     } sync;
-    /* handoff.c. A walk moves `owed` to `sending`, and a failure moves it back. */
+    /* The hints for the partner (handoff.c). A walk moves `owed` to `sending`, and a failure moves it back. */
     struct hint owed, sending;
     struct page page;
-    uint64_t lacks;             /* set values */
-    uint64_t handoff_ms;        /* not before */
-    struct page finished;       /* delegation.h: the ids of its runs that this node has finished */
-    struct page reads;          /* reads.c fills and sends it in one step */
+    uint64_t lacks;             /* how many set values it lacks, for the statistics */
+    uint64_t handoff_ms;        /* no handoff to it begins before this time */
+    struct page finished;       /* the ids of its delegated runs that this node has finished (delegation.h) */
+    struct page reads;          /* the keys whose reads it is about to be told of (reads.c) */
 };
 
 static inline bool partner_holds(const struct partner *p) { return p->state != PARTNER_BYSTANDER; }
@@ -105,7 +107,7 @@ static inline bool partner_is_owed_nothing(const struct partner *p)
 {
     return !hint_is_pending(p->owed) && !hint_is_pending(p->sending);
 }
-/* Does it know of all the writes that it has missed? */
+/* Return whether the partner has been told of all the writes that it has missed. */
 static inline bool partner_is_warned(const struct partner *p) { return p->missed.times == p->missed.told; }
 
 #endif

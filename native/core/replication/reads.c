@@ -18,12 +18,12 @@
 
 #include "core/replication/replication_state.h"
 
-#define TURNOVER_PARTS 32u
-#define STEP_ENTRIES 1024u      /* under one lock. The next step waits for the answers */
-#define PAUSE_MS 1000u          /* between passes that go by time, and longer after a large one: */
-#define KEYS_PER_MS 10u
-#define MS_PER_REQUEST 200u
-#define RESENT_BYTES_MAX (8u * PAGE_BYTES)      /* for one answer. Other keys follow their next read */
+#define TURNOVER_PARTS 32u      /* a pass begins each time that writes have replaced one such part of the memory */
+#define STEP_ENTRIES 1024u      /* a step visits so many entries under one lock; the next waits for the answers */
+#define PAUSE_MS 1000u          /* the least pause between passes that go by time */
+#define KEYS_PER_MS 10u         /* that pause grows by 1 ms for so many keys */
+#define MS_PER_REQUEST 200u     /* and by so many ms for each request */
+#define RESENT_BYTES_MAX (8u * PAGE_BYTES)  /* the most that is resent for one answer; other keys follow their next read */
 
 static void ended(struct replication *r, const struct request_sent *q, const struct message *m,
                   struct blob *value)
@@ -31,7 +31,7 @@ static void ended(struct replication *r, const struct request_sent *q, const str
     (void)r, (void)q, (void)m, (void)value;
 }
 
-/* Takes the page. Its request keeps a reference to it. */
+/* Send a request with the page, which is empty afterwards. The request keeps a reference to its bytes for `done`. */
 static void send_page(struct replication *r, const struct partner *p, struct message m, struct page *page,
                       request_done *done)
 {
@@ -46,6 +46,7 @@ static void send_page(struct replication *r, const struct partner *p, struct mes
     }
 }
 
+/* Handle the other replica's versions of the keys that were read, and resend the set values that it lacks. */
 static void answered(struct replication *r, const struct request_sent *q, const struct message *m,
                      struct blob *value)
 {
@@ -70,7 +71,8 @@ static void answered(struct replication *r, const struct request_sent *q, const 
     send_page(r, p, (struct message){.kind = MESSAGE_HANDOFF}, &lacking, ended);
 }
 
-/* Release 0.2.0 ignores KEEP. For it, only a real read counts as a use (docs/dev/PROTOCOL.md, "Many keys"). */
+/* Read the keys from a partner of release 0.2.0, which ignores KEEP. Only a real read counts as a use there
+ * (docs/dev/PROTOCOL.md, "Many keys"). */
 static void fetch(struct replication *r, const struct partner *p, struct span page_of_names)
 {
     struct reader names = reader_of(page_of_names);
@@ -146,7 +148,7 @@ static void step(struct replication *r, bool names_copies)
 
 static bool tells_of_sets(const struct replication *r) { return r->has_writes && r->holds && r->view->settled; }
 
-/* When the next step is due. An answer or the view's settling is followed by reads_plan. */
+/* Return when the next step is due. An answer or the view's settling can change that, and reads_plan follows both. */
 static uint64_t due_ms(const struct replication *r)
 {
     const struct read_pass *pass = &r->reads;
@@ -174,7 +176,8 @@ void reads_tick(struct replication *r)
     bool begins_pass = !pass->entries_left;
     if (begins_pass) {
         store_stats(r->store, &held);
-        /* No more, or keys that are read again and again would prolong it for ever. */
+        /* Limit the pass to the set values that exist now, or keys that are read again and again would prolong it for
+         * ever. */
         pass->entries_left = tells_of_sets(r) ? held.sets : 0;
         pass->turnover = store_turnover(r->store, TURNOVER_PARTS);
         pass->due_ms = r->now_ms + PAUSE_MS;

@@ -8,11 +8,11 @@
 #include "core/replication/replication_state.h"
 
 #define RECEIPTS_MAX 2048u
-#define RECEIPTS_PER_MEMBER 32u /* twice its lanes. So those of former members drop out */
+#define RECEIPTS_PER_MEMBER 32u /* a key keeps twice a member's lanes, so the receipts of former members drop out */
 #define FAILOVER_MS 10000u      /* retries are likely for so long, so younger receipts get more room */
 
 struct kept_receipts {
-    struct map_link link;       /* by the key's hash, the oldest first */
+    struct map_link link;       /* in replication.receipts, by the key's hash and the oldest first */
     uint64_t kept_ms, until_ms;
     size_t bytes;
     uint8_t at[];

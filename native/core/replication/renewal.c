@@ -27,7 +27,8 @@ bool renewal_is_early(const struct replication *r, const struct run *w)
     return false;
 }
 
-/* The load may have gone to another node: while this one was silent, or while the key moved. */
+/* Return whether this node surely holds the result of the refresh. The load may have gone to another node while this
+ * one was silent, or while the key moved. */
 static bool holds_new_value(const struct replication *r, const struct run *w, const struct replica *here)
 {
     uint64_t age_ms_max = w->command.refresh_age_ms + r->config.timeout_ms;
@@ -37,8 +38,8 @@ static bool holds_new_value(const struct replication *r, const struct run *w, co
            view_is_sure(r->view, here->item.channel_hash) && !renewal_is_early(r, w);
 }
 
-/* It must exceed the version of every copy, also one that this node has forgotten, which takes patience_ms.
- * And it must lose against a delete or mark that is still on its way here. */
+/* Return the version for a renewed result. It must exceed the version of every copy, also of one that this node has
+ * forgotten, which takes patience_ms. And it must lose against a delete or mark that is still on its way here. */
 static uint64_t choose_version(struct replication *r, uint64_t held)
 {
     uint64_t now = versions_now(r), remembered = (uint64_t)r->config.patience_ms << VERSION_TIME_SHIFT;
@@ -55,7 +56,7 @@ bool renewal_apply(struct replication *r, struct run *w)
     struct store_item *item = &here.item;
     if (!holds_new_value(r, w, &here))
         return false;
-    if (item->is_set) {         /* during the load, and with notices of its own */
+    if (item->is_set) {         /* a set came during the load, and has sent its own notices */
         write_end(r, w, MESSAGE_WRITTEN);
         return true;
     }

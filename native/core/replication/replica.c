@@ -1,11 +1,11 @@
-/* See replica.h. */
+/* Pages, and the encoding of replicas in them (see replica.h). */
 #include "core/replication/replica.h"
 
 #include "core/base/limits.h"
 
 #define FIXED_BYTES 60u
 #define AGE_MS_MAX UINT32_MAX
-#define LIFE_MS_MAX (UINT64_C(1) << 48)     /* more means for ever */
+#define LIFE_MS_MAX (UINT64_C(1) << 48)     /* a longer lifetime on the wire means for ever */
 
 enum replica_flags {
     HAS_VALUE = 1, OF_CHANNEL = 2, IS_MARK = 4, BUNDLED = 8, IS_SET = 16, UPDATED = 32, ALONE = 64,

@@ -1,4 +1,4 @@
-/* The entry points (see replication.h). */
+/* The entry points of replication (see replication.h). */
 #include "core/replication/delegation.h"
 #include "core/replication/leaving.h"
 
@@ -52,7 +52,8 @@ void replication_free(struct replication *r)
     mem_free(r);
 }
 
-/* Threads read the clock before they get the lock, so now_ms may go back a little. */
+/* Begin an entry point: note its time and its effects. Threads read the clock before they get the lock, so now_ms may
+ * go back a little. */
 static void enter(struct replication *r, uint64_t now_ms, struct effects *fx)
 {
     assert(!r->fx);             /* no entry point is called from within another */
@@ -60,6 +61,7 @@ static void enter(struct replication *r, uint64_t now_ms, struct effects *fx)
     r->fx = fx;
 }
 
+/* End an entry point: deliver the answers that this node has given itself. */
 static void leave(struct replication *r)
 {
     assert(r->fx);
@@ -115,8 +117,8 @@ static frame_handler *handler_of(uint8_t kind)
     }
 }
 
-/* Its sender has given up, and the times in it are wrong. If only the sender's clock is slow, the
- * answer sets it. That a write is finished stays true. */
+/* Return whether a request has outlived its budget. Its sender has given up then, and the times in it are wrong. If
+ * only the sender's clock is slow, the answer sets it. The news that a write is finished is never late. */
 static bool is_late(const struct replication *r, const struct message *m)
 {
     if (m->kind == MESSAGE_HANDBACK && m->flags & MESSAGE_DELEGATE)
@@ -198,7 +200,8 @@ void replication_doubt(struct replication *r, bool stalled, uint64_t now_ms)
     partners_doubt(r);
 }
 
-/* One step in each millisecond, so that other threads get the lock in between. */
+/* Do one step of the store's background work. There is one in each millisecond, so that other threads get the lock in
+ * between. */
 static void maintain_store(struct replication *r)
 {
     uint64_t forgotten_ms = store_tombstones(r->store, true)->forgotten_ms;

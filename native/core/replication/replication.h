@@ -3,8 +3,8 @@
  *     caller -- WRITE --> owner -- REPLICATE --> backup     (and all members, if the key has copies)
  *            <- WRITTEN -       <---- DONE -----
  *
- * Whatever a replica may lack is a hint of the node that has it: keys that moved, writes that were not
- * acknowledged, entries that it kept as a stand-in. One handoff pays all hints, and SYNC tells when it
+ * A node keeps a *hint* of whatever a replica may lack: keys that moved, writes that were not acknowledged,
+ * entries that it kept as a stand-in. One handoff delivers all of that, and SYNC tells when it
  * has. Until then an owner collects a key from its sources before it writes (ownership/view.h).
  *
  * docs/GUARANTEES.md has the promises, and durability.h the argument for them.
@@ -19,20 +19,22 @@
 #include "core/replication/report.h"
 #include "core/replication/verbs.h"
 
-#define CALL_REPLICATION (UINT64_C(4) << 61)    /* the top three bits of its calls' ids */
+/* The top three bits of the ids of replication's calls, by which node.c routes their replies. */
+#define CALL_REPLICATION (UINT64_C(4) << 61)
 
-/* The simulator takes these out, one at a time, to show that each is needed. */
+/* The rules on which the promises about writes rest. The simulator turns them off, one at a time, to show that each
+ * is needed. */
 enum replication_rule {
     RULE_ORDER = 1,             /* an older version never replaces a later one */
     RULE_TOMBSTONES = 2,        /* tombstones are handed off */
     RULE_COLLECT = 4,           /* an owner asks the sources before it writes */
     RULE_RECEIPTS = 8,          /* a retry gets the first result */
-    RULE_REPAIR = 16,           /* a missed write is a hint */
+    RULE_REPAIR = 16,           /* a missed write leaves a hint */
     RULE_DROP_COPIES = 32,      /* a node that missed writes drops its copies */
     RULE_DEADLINE = 64,         /* a late request does nothing */
     RULE_FENCE = 128,           /* a superseded owner confirms no atomic write */
     RULE_FLOORS = 256,          /* expiry leaves a floor while an older value may exist */
-    RULE_HORIZON = 512,         /* beyond it, the smaller side empties itself */
+    RULE_HORIZON = 512,         /* after a partition longer than the horizon, the smaller side empties itself */
     RULE_MARKS = 1024,          /* a node that missed writes fetches the marks */
     RULE_SUCCESSOR = 2048,      /* incr and touch stay close to the version that they found */
     RULE_CLOCK = 4096,          /* nodes follow the fastest clock */
@@ -40,9 +42,9 @@ enum replication_rule {
     RULE_RESTORES = 16384,      /* a side that kept running, or a younger restore, outvotes a restore */
     RULE_TAKE_OVER = 32768,     /* an owner spreads a delegated write whose caller is dead or silent */
     RULE_TIER_STORE = 1 << 20,      /* a write that the second tier has decided is stored and recorded too */
-    RULE_TIER_REPEAT = 1 << 21,     /* a recovery repeats the last writes there */
-    RULE_TIER_FILES = 1 << 22,      /* its epoch rises if files were written during an outage */
-    RULE_TIER_CONFIRMED = 1 << 23,  /* it gets an atomic write only when the backup has confirmed it */
+    RULE_TIER_REPEAT = 1 << 21,     /* a recovery repeats the last writes in the second tier */
+    RULE_TIER_FILES = 1 << 22,      /* the tier's epoch rises if files were written during an outage */
+    RULE_TIER_CONFIRMED = 1 << 23,  /* the tier gets an atomic write only when the backup has confirmed it */
     RULE_FILED_SIDES = 1 << 24,     /* files carry their side */
     RULE_FILED_FENCE = 1 << 25,     /* a superseded owner's record replaces no write of its successor */
     RULE_DOUBT_RESTORED = 1 << 26,  /* entries from before the first member list may be outdated */
@@ -51,31 +53,33 @@ enum replication_rule {
     RULE_ONLY_ZONE = 1 << 29,       /* a zone that all workers share counts as unset */
 };
 
+/* The parts of the node that replication uses, and its settings. */
 struct replication_config {
-    struct store *store;        /* the pointers are borrowed */
+    struct store *store;        /* all pointers here are borrowed */
     struct view *view;
     struct flights *flights;
-    uint64_t *due_ms;           /* lowered to the time of the next replication_tick */
+    uint64_t *due_ms;           /* the node's next tick, which replication brings forward when it needs one */
     const bool *has_tier;
-    const uint8_t *hash_key;    /* 16 random bytes */
+    const uint8_t *hash_key;    /* 16 random bytes, the key for hashing keys */
     uint64_t seed, wall_ms;
     uint32_t timeout_ms, patience_ms, horizon_ms;
-    bool backs_up_loads;        /* PEER_BACKUP */
+    bool backs_up_loads;        /* results of loads have a backup too (PEER_BACKUP) */
     unsigned broken_rules;
 };
 
 struct replication;
 
-/* NULL: out of memory. */
+/* Create the replication of a node. Returns NULL if memory is short. */
 struct replication *replication_new(const struct replication_config *, uint64_t now_ms);
 void replication_free(struct replication *);
 
+/* One key of a write, with its new value. */
 struct write_item {
-    struct span key, channel;   /* no channel: the key itself */
-    struct loaded value;        /* blob NULL: none */
+    struct span key, channel;   /* an empty channel means that the key is its own */
+    struct loaded value;        /* its blob is NULL if the write has no value */
 };
 
-/* Only sets and deletes of keys may have several items. */
+/* A write as its caller describes it. Only sets and deletes of keys may have several items. */
 struct write {
     enum write_verb verb;
     int64_t amount;             /* what an INCR adds */
@@ -86,51 +90,56 @@ struct write {
     uint64_t refresh_age_ms;    /* a DELETE ends a refresh that began so long ago; 0: it is a plain delete */
 };
 
-/* Copies the write. `waiter` (the caller's memory; set its client first) completes with OUTCOME_VALUE
- * and a blob for report_decode, or with OUTCOME_UNSURE after patience_ms. */
+/* Begin a write, which is copied. `waiter` is the caller's memory, and its `client` must be set. It completes with
+ * OUTCOME_VALUE and a blob for report_decode, or with OUTCOME_UNSURE after patience_ms. */
 void replication_write(struct replication *, const struct write *, struct waiter *, uint64_t now_ms,
                        struct effects *);
-/* The caller gives up. What was sent takes effect, and is not sent again. */
+/* Abandon the write of this waiter. What was sent takes effect, and is not sent again. */
 void replication_leave(struct replication *, const struct waiter *, uint64_t now_ms, struct effects *);
 
-/* False: its kind belongs to others. */
+/* Handle a request from another node. Returns false if its kind is not one of replication's. */
 bool replication_frame(struct replication *, uint64_t conn_id, const struct message *, struct blob *,
                        uint64_t now_ms, struct effects *);
-/* NULL message: the call failed. */
+/* Handle the reply to one of replication's calls. The message is NULL if the call has failed. */
 void replication_reply(struct replication *, uint64_t call_id, const struct message *, struct blob *,
                        uint64_t now_ms, struct effects *);
-/* How long this frame has been on its way at least, if it has its sender's clock (transit.c). */
+/* Return a lower bound of the time that a frame has been on its way, or 0 if that is unknown (transit.c). */
 uint32_t replication_transit_ms(struct replication *, const struct message *, uint64_t now_ms);
-/* By how much the clock of versions is ahead of now_ms, for as long as the replication lives. */
+/* Return a pointer to how far the clock of versions is ahead of now_ms. It is valid as long as the replication. */
 const uint64_t *replication_clock_ahead_ms(const struct replication *);
-/* The view has a new list. */
+/* Adapt to the view's new member list: update the partners, and begin a handoff if keys have moved. */
 void replication_members(struct replication *, uint64_t now_ms);
-/* This process has stalled, or others had declared it dead. */
+/* Treat this node's entries as possibly stale, because the process has stalled, or others had declared it dead. */
 void replication_doubt(struct replication *, bool stalled, uint64_t now_ms);
+/* Do the work that is due: retries, timeouts, SYNCs and the next steps of a handoff. */
 void replication_tick(struct replication *, uint64_t now_ms, uint64_t wall_ms, struct effects *);
-/* Has every entry reached its replicas, and every write ended? */
+/* Return whether every entry has reached its replicas, and every write has ended, so that the node may leave. */
 bool replication_handed_off(const struct replication *);
-/* For the simulator: the first invariant that does not hold (invariants.c), or NULL. */
+/* Return the first invariant that does not hold (invariants.c), or NULL. The simulator calls this. */
 const char *replication_check(struct replication *);
 
 /* Snapshots (export.c). */
 
-struct export_cursor {          /* all zero at first */
+/* The position of an export in the store. All zero is the start. */
+struct export_cursor {
     uint64_t entries;
     bool begun, done;
 };
 
-/* The next page, with times that count from now_ms. NULL: `done`, or out of memory. */
+/* Export the next page of the store, with times that count from now_ms. Returns NULL if the cursor is `done`, or
+ * memory is short. */
 struct blob *replication_export(struct replication *, struct export_cursor *, uint64_t now_ms);
-/* Merge a page that was exported elapsed_ms ago. False: malformed. */
+/* Merge a page that was exported `elapsed_ms` ago into the store. Returns false if it is malformed. */
 bool replication_import(struct replication *, struct span page, uint64_t elapsed_ms, uint64_t now_ms);
-/* While it is on, each write that this node keeps as a replica is added to a page. */
+/* Turn the collecting of writes for peerage_journal on or off. While it is on, each write that this node keeps as a
+ * replica is added to a page. */
 void replication_set_journal(struct replication *, bool on);
-struct blob *replication_take_journal(struct replication *);    /* NULL: nothing was added */
+/* Take the page of collected writes. Returns NULL if there were none. */
+struct blob *replication_take_journal(struct replication *);
 
 struct replication_stats {
     uint64_t writes_applied, writes_unconfirmed;
-    uint64_t writes_stranded;       /* that this guest has run without a worker, until workers have taken over */
+    uint64_t writes_stranded;       /* writes that this guest has run alone, until workers take them over */
     bool is_cut_off;                /* this guest has run a write because its replicas did not answer */
     uint64_t stored, handed_off, taken, pushes_refused, repairs, entries_repaired;
     uint64_t sets_unstored, sets_emptied, times_emptied, replica_pairs_lost;
@@ -138,6 +147,7 @@ struct replication_stats {
 };
 
 struct replication_stats replication_stats(const struct replication *, uint64_t now_ms);
-uint64_t replication_writes_applied(const struct replication *);       /* without the work for the others */
+/* Return the statistic `writes_applied`, without the cost of computing the others. */
+uint64_t replication_writes_applied(const struct replication *);
 
 #endif

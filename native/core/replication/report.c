@@ -1,4 +1,4 @@
-/* See report.h. */
+/* Building, encoding and decoding the report of a write (see report.h). */
 #include "core/replication/report.h"
 
 #include "core/base/memory.h"

@@ -3,7 +3,8 @@
  */
 #include "core/replication/replication_state.h"
 
-/* The shell ends each call in time, unless memory ran out on its way there. */
+/* How long past its budget a request is given up here. The shell ends each call in time, unless memory ran out on its
+ * way there. */
 #define GIVE_UP_MS (2u * CALL_TRIPS * TRIP_MS_MAX)
 
 struct request_sent *requests_open(struct replication *r, const struct request_sent *how,

@@ -23,7 +23,7 @@
 #include "core/replication/report.h"
 #include "core/replication/verbs.h"
 
-/* What it waits for. */
+/* The states of a run. The comments say what the run waits for. */
 enum run_state {
     RUN_COLLECTING,             /* the sources' answers to COLLECT */
     RUN_ASKING_TIER,            /* the value that the second tier may have, or its swap (tier.h) */
@@ -43,39 +43,40 @@ enum run_answers {
     ANSWERS_NOT_YET,            /* a source has yet to read its files */
 };
 
-/* Where an answer goes. conn_id 0: to a request of this node. */
+/* The request to which an answer goes. A conn_id of 0 means that this node has made the request. */
 struct asker {
     uint64_t conn_id, request_id;
 };
 
+/* One write at the node that runs it. */
 struct run {
     struct list of, of_first, requests;
     enum run_state state;       /* only write_enter changes it */
     enum run_answers answers;
-    /* The request. Only a repetition of it (wal.c) or a HANDBACK changes `asker`. */
+    /* The request that the run serves. Only a repetition of it (wal.c) or a HANDBACK changes `asker`. */
     struct write_command command;
     struct asker asker;
-    uint64_t sender_id;         /* of a caller on another node */
-    void *client;               /* of a caller in this process */
-    bool stands_in;             /* for an unreachable owner */
+    uint64_t sender_id;         /* the caller's node id, if it is on another node */
+    void *client;               /* the caller, if it is in this process */
+    bool stands_in;             /* this node runs the write in place of an unreachable owner */
     bool for_legacy;            /* the caller speaks protocol 1 */
-    uint64_t deadline;          /* by the clock of versions */
-    uint64_t sent_clock;        /* the caller's, if the request was delayed on its way; else 0 */
+    uint64_t deadline;          /* when the caller gives up, by the clock of versions */
+    uint64_t sent_clock;        /* the caller's clock, if the request was delayed on its way; else 0 */
     uint64_t begun_ms;
     uint64_t changes;           /* replication.changes when the round began */
     struct {
         uint64_t due_ms;
-        uint32_t last_ms;       /* each is twice as long as the last */
+        uint32_t last_ms;       /* the length of the last pause; each is twice as long */
     } pause;
-    struct {                    /* these outlast a pause */
-        bool asks_all;          /* every holder, not only the key's sources */
-        bool took_from_legacy;  /* such a node has given up its value, so this run must store it */
+    struct {                    /* what the run knows about collecting; this outlasts a pause */
+        bool asks_all;          /* it asks every holder, and not only the key's sources */
+        bool took_from_legacy;  /* a node of protocol 1 has given up its value, so this run must store it */
     } collect;
     struct {
         enum { RUN_TIER_UNASKED, RUN_TIER_UNAVAILABLE, RUN_TIER_READ, RUN_TIER_WRITTEN } stage;
-        struct replica found;   /* with a reference to its blob */
-        uint64_t read_id, mark_id;      /* of that state, and the last mark there */
-        uint64_t overtaken;     /* the version of a set or delete of its key since; 0: none */
+        struct replica found;   /* the state that the tier has, with a reference to its blob */
+        uint64_t read_id, mark_id;      /* the tier's id of that state, and its last mark */
+        uint64_t overtaken;     /* the version of a set or delete of the key since the read; 0: none */
     } tier;
     struct {
         bool broadcasts;        /* all members get a notice */
@@ -83,34 +84,34 @@ struct run {
         bool delegates;         /* this round leaves the candidates to the caller */
         bool backed_up;         /* a replica or its stand-in has answered */
         unsigned rounds;
-        uint64_t doubts;        /* replication.doubts when the first began */
+        uint64_t doubts;        /* replication.doubts when the first round began */
     } spread;
     struct {
         struct list of;
         uint64_t ticket, since_ms, answer_ms;
     } wal;
     struct {
-        bool is_offered;        /* by a caller with the same placement and the same marks */
-        bool caller_appends;    /* it offers that too. Once the write is applied: this node has made no record */
+        bool is_offered;        /* the caller offers to tell the backups, and has the same placement and marks */
+        bool caller_appends;  /* the caller offers to append too; once the write is applied: this node has made no record */
         uint64_t id;            /* from replication.last_id; 0: it was never delegated */
         uint64_t floor;         /* a set, delete or add that is delegated now or later has a greater version */
-        uint64_t caller_node_id;    /* 0: this node */
+        uint64_t caller_node_id;    /* the caller's node; 0: this node */
         struct map_link link;
     } delegation;
     uint64_t version;
     struct report report;
-    struct blob *text;          /* holds the spans of the items */
-    struct blob *receipts;      /* an atomic write has them once it is applied */
-    uint64_t deleted;           /* the version of the delete that it has found, or 0 */
-    struct replica given;       /* of an atomic write; its item becomes the new state */
+    struct blob *text;          /* holds the bytes to which the items' spans point */
+    struct blob *receipts;      /* the key's new receipts, once an atomic write is applied; else NULL */
+    uint64_t deleted;           /* the version of the delete that an atomic write has found, or 0 */
+    struct replica given;       /* what an atomic write was called with; items[0] becomes the key's new state */
     unsigned count;
     struct run_item {
-        struct replica it;      /* with a reference to its blob */
-        uint64_t source_version;
+        struct replica it;      /* the write of this key, with a reference to its blob */
+        uint64_t source_version;  /* the greatest version of the key that a source has reported */
         uint64_t found_ms;      /* when the state that it replaces was stored */
         bool existed, was_buried, is_latest;
-        bool is_unstored;       /* it has only removed the old value */
-        struct keepers {        /* as the last round found them; valid until the members change */
+        bool is_unstored;       /* the store had no room, so the write has only removed the old value */
+        struct keepers {        /* the nodes that keep the key, as of the last round; valid until the members change */
             const struct listed_member *replicas[2], *stand_in;     /* each may be NULL */
             bool is_calm;
         } keepers;

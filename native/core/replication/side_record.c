@@ -1,4 +1,4 @@
-/* See side_record.h. */
+/* Writing and restoring the record of a side (see side_record.h). */
 #include "core/replication/side_record.h"
 
 #include "core/replication/replication_state.h"

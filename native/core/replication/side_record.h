@@ -20,10 +20,10 @@ static inline bool side_record_is(const struct replica *e)
     return !e->has_value && span_equal(e->item.key, SIDE_RECORD_KEY);
 }
 
-/* The page's times count from at_ms. */
+/* Append this node's side record to a page whose times count from `at_ms`. */
 void side_record_put(struct replication *, struct page *, uint64_t at_ms);
-/* Continue the side that a file had age_ms ago. False: this node's side has been apart from it beyond the
- * horizon. A file without a readable side passes. */
+/* Continue the side that a file had `age_ms` ago. Returns false if this node's side has been apart from it beyond the
+ * horizon. A file without a readable side is accepted. */
 bool side_record_restore(struct replication *, struct span side, uint64_t age_ms, bool may_be_apart);
 
 #endif

@@ -18,8 +18,8 @@
 #define HEAD_BYTES 42u
 #define AGE_MS_MAX (UINT64_C(1) << 48)
 #define AWAY_MS 30000u          /* so long after its start, release 0.2.0 counts a restored node as returning */
-#define LATER_MS 2000           /* more than a SYNC is under way */
-#define GROWTH_MS 30000u        /* all sides of a healed partition have met by then */
+#define LATER_MS 2000           /* two starts are in a known order if they are further apart than this */
+#define GROWTH_MS 30000u        /* a side's growth counts after so long, when all sides of a healed partition have met */
 
 static void bring_up_to_date(struct replication *);
 
@@ -39,7 +39,7 @@ void sides_restored(struct replication *r, uint64_t away_ms)
     r->side.lifetime.saved_ms = min_u64(r->side.lifetime.saved_ms, before(clock_ms(r), away_ms));
 }
 
-/* The workers that this node reaches. */
+/* Return the number of workers that this node reaches, and the lowest address among them. */
 static struct growth measure(const struct member_list *list)
 {
     struct growth size = {.workers = 0};
@@ -54,7 +54,8 @@ static struct growth measure(const struct member_list *list)
     return size;
 }
 
-/* A small side may take a minute to declare all others dead. The horizon may be shorter. */
+/* A small side may take a minute to declare all others dead, and the horizon may be shorter. So this does not wait
+ * for that. */
 void sides_shrink(struct replication *r)
 {
     struct growth size = measure(r->view->list);
@@ -65,8 +66,8 @@ void sides_shrink(struct replication *r)
     }
 }
 
-/* After a long partition, growth counts late. Two small sides that meet first must not outnumber the
- * largest one. */
+/* Update the side's size, because the view has settled. After a long partition, growth counts late, so that two small
+ * sides that meet first don't outnumber the largest one. */
 void sides_settled(struct replication *r)
 {
     struct growth size = measure(r->view->list);
@@ -95,7 +96,7 @@ uint32_t sides_horizon_ms(const struct replication *r, uint64_t now_ms)
     return (uint32_t)min_u64(r->config.horizon_ms, forgotten_ms ? now_ms - min_u64(forgotten_ms, now_ms) : NEVER_MS);
 }
 
-/* Where a loss of this node goes: its last one, a free place, or the oldest of all. */
+/* Return the index for a loss of the node `node_id`: that of its last loss, a free one, or that of the oldest loss. */
 static unsigned place_of(const struct side *s, uint64_t node_id)
 {
     unsigned oldest = 0;
@@ -156,6 +157,7 @@ static uint64_t age_ms(const struct replication *r, int64_t at_ms)
     return at_ms < (int64_t)r->now_ms ? (uint64_t)((int64_t)r->now_ms - at_ms) : 0;
 }
 
+/* Update the side's size, horizon and losses for the present time. */
 static void bring_up_to_date(struct replication *r)
 {
     struct side *s = &r->side;
@@ -275,15 +277,16 @@ bool sides_take(const struct replication *r, struct reader *in, struct side *out
 
 /* The verdict. */
 
+/* One of the two sides that meet, and what speaks for it. */
 struct party {
     const struct side *side;
     const struct listed_member *member;
-    unsigned news;              /* its losses that the other should know, and does not */
+    unsigned news;              /* how many of its losses the other side should know, and does not */
     bool objects;               /* it has forgotten deletes that the other may have missed */
-    bool outdates;              /* and it kept running, or has a younger restore, while the other was down */
+    bool outdates;              /* it also kept running, or has a younger restore, while the other was down */
 };
 
-/* Has `a` forgotten deletes from after the entries that `b` has restored? */
+/* Return whether side `a` has forgotten deletes that came after the entries that `b` has restored. */
 static bool outlives(const struct replication *r, const struct side *a, const struct side *b)
 {
     uint64_t run_ms = lifetime_run_without_ms(a->lifetime, b->lifetime, clock_ms(r));
@@ -291,7 +294,7 @@ static bool outlives(const struct replication *r, const struct side *a, const st
     if (lifetime_is_younger(a->lifetime, b->lifetime, a->horizon_ms))
         return true;
     run_ms = max_u64(run_ms, b->away_ms);       /* the clock may have been set back since `a` started */
-    /* Its age is by the monotonic clock. A step of the wall clock alone must not empty a side. */
+    /* The age of `a` is by the monotonic clock, so that a step of the wall clock alone does not empty a side. */
     return a->workers && min_u64(run_ms, age_ms(r, a->born_ms)) > a->horizon_ms &&
            !lifetime_is_younger(b->lifetime, a->lifetime, b->horizon_ms);
 }
@@ -308,13 +311,14 @@ static void examine_restore(const struct replication *r, struct party *a, const 
     }
 }
 
-/* Should `b` know this loss of `a`, and does not? */
+/* Return whether side `b` should know this loss of `a`, and does not. */
 static bool is_news(const struct side *a, const struct side *b, const struct loss *loss)
 {
     return (a->tells_origin ? b->origin_ms : b->born_ms) < loss->at_ms && !knows(b, loss);
 }
 
-/* Between nodes that have met, a loss of a third one is only news. */
+/* Count the losses of `a` that `b` lacks, and decide whether `a` objects to a merge. Between nodes that have met
+ * before, the loss of a third node is no reason to object. */
 static void examine(const struct replication *r, struct party *a, const struct party *b, bool first)
 {
     const struct side *s = a->side;
@@ -329,7 +333,8 @@ static void examine(const struct replication *r, struct party *a, const struct p
         examine_restore(r, a, b->side);
 }
 
-/* A side that has not noticed the split still counts the other side's workers as its own. */
+/* Return the number of workers that count for side `a`. A side that has not noticed the split still counts the other
+ * side's workers as its own, so they are taken off. */
 static unsigned size_of(const struct party *a, const struct party *b)
 {
     unsigned workers = a->side->workers;
@@ -339,6 +344,7 @@ static unsigned size_of(const struct party *a, const struct party *b)
     return (unsigned)max_u64(1, min_u64(workers - min_u64(b->side->workers, workers), b->news));
 }
 
+/* Return whether side `a` keeps its entries, so that `b` must empty itself. */
 static bool stays(const struct party *a, const struct party *b)
 {
     int order = addr_compare(&a->side->lowest, &b->side->lowest);
@@ -382,8 +388,9 @@ void sides_empty(struct replication *r)
     partners_doubt(r);
 }
 
-/* A new node may tell its start before it has caught up with the clock. Its age tells it too, but late by
- * the SYNC's trip. Nodes must keep the same numbers, so that estimate counts only if it differs by more. */
+/* Return another side's lifetime by this node's clock. A new node may tell its start before it has caught up with the
+ * clock. Its age tells the start too, but late by the SYNC's trip. Nodes must keep the same numbers, so that estimate
+ * counts only if it differs by more. */
 static struct lifetime lifetime_here(const struct replication *r, const struct side *s)
 {
     uint64_t started_ms = before(clock_ms(r), age_ms(r, s->born_ms));
@@ -392,7 +399,8 @@ static struct lifetime lifetime_here(const struct replication *r, const struct s
     return is_too_early ? (struct lifetime){started_ms, started_ms} : s->lifetime;
 }
 
-/* Who came later is known by the monotonic clocks, but only roughly. */
+/* Return the lifetime of two sides after they have met. Which one came later is known from the monotonic clocks, but
+ * only roughly. */
 static struct lifetime pooled_lifetime(const struct replication *r, const struct side *a, const struct side *b)
 {
     struct lifetime of_b = lifetime_here(r, b);
@@ -412,7 +420,7 @@ static void pool_losses(struct replication *r, const struct side *theirs)
     sides_watch_horizon(r);
 }
 
-/* A file has no workers, so it loses against any side that has some. */
+/* A file has no workers, so its side loses against any side that has some. */
 bool sides_admit(struct replication *r, const struct side *filed, bool may_be_apart)
 {
     const struct side *ours = &r->side;

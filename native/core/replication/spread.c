@@ -1,4 +1,4 @@
-/* A write has its version. Store it, and tell everybody who must know before the caller does:
+/* Spreading: store a write that has its version, and tell everybody who must know before the caller does:
  *
  *   - the other replicas get the value, or a stand-in does if one is unreachable;
  *   - so do former replicas that are not done, because they may still answer from their stores;
@@ -13,8 +13,9 @@
  */
 #include "core/replication/delegation.h"
 
-#define ROUNDS_MAX 3u           /* one more follows a failure, or a change of members */
+#define ROUNDS_MAX 3u           /* the most rounds of REPLICATE; another follows a failure or a change of members */
 
+/* What a member gets of a write: nothing, a notice, or the value as a former replica, a replica or a stand-in. */
 enum share { SHARE_NONE, SHARE_NOTICE, SHARE_FORMER, SHARE_REPLICA, SHARE_STAND_IN };
 
 /* Return whether a member with this share counts as a second replica of the write. */
@@ -25,6 +26,7 @@ static bool can_stand_in(const struct listed_member *m)
     return m->candidate && !m->self && !m->standing.unreachable;
 }
 
+/* Return the replicas of a channel, and a stand-in if no other replica is reachable. */
 static struct keepers keepers_of(const struct replication *r, uint64_t channel_hash)
 {
     const struct member_list *list = r->view->list;
@@ -67,8 +69,9 @@ static enum share share_of(const struct replication *r, const struct run *w, con
     return w->spread.broadcasts ? SHARE_NOTICE : SHARE_NONE;
 }
 
-/* A set or delete keeps the key's receipts: a caller may yet retry an atomic write from before it.
- * A delegated one has found none, and must not carry those of later writes. */
+/* Return the item with the receipts that travel with it. A set or delete keeps the key's receipts, because a caller
+ * may yet retry an atomic write from before it. A delegated one has found none, and must not carry those of later
+ * writes. */
 static struct replica with_receipts(const struct replication *r, const struct run *w, const struct replica *e)
 {
     struct replica whole = *e;
@@ -84,8 +87,8 @@ static void begin_round(struct replication *, struct run *);
 static void tell_members(struct replication *, struct run *);
 static void tell_tier(struct replication *, struct run *, unsigned index);
 
-/* The first atomic write of a series is told to all. Those behind it must not overtake it, or their
- * callers could still read an old copy. */
+/* Return whether the first atomic write of this key's series is still being told to all. Later ones must not overtake
+ * it, or their callers could still read an old copy. */
 static bool follows_first(const struct replication *r, const struct run *w)
 {
     LIST_FOREACH(&r->first_updates, l) {
@@ -108,7 +111,7 @@ void spread_confirm(struct replication *r, struct run *w)
         write_end(r, w, MESSAGE_WRITTEN);
 }
 
-/* The write ends unconfirmed. */
+/* End a write unconfirmed, and leave a hint for every partner, so that the repair spreads it. */
 static void leave_to_repair(struct replication *r, struct run *w)
 {
     FOREACH_PARTNER(r, p)
@@ -116,7 +119,8 @@ static void leave_to_repair(struct replication *r, struct run *w)
     write_end(r, w, MESSAGE_BUSY);
 }
 
-/* This node has stalled for so long that later deletes may be forgotten. So the write must not be stored again. */
+/* Return whether this node has stalled for so long since a set or delete began that later deletes may be forgotten.
+ * The write must not be stored again then. */
 static bool has_overslept(const struct replication *r, const struct run *w)
 {
     return !run_is_atomic(w) && w->spread.doubts != r->doubts && r->now_ms >= w->begun_ms + WAL_FRESH_MS;
@@ -219,8 +223,9 @@ static void note_missed(struct replication *r, struct run *w, struct partner *p,
         report_note(&w->report, &p->member->addr, false);
 }
 
-/* The backup has declared this node dead. It has all that was confirmed, and the state here must not
- * win against that at the repair. But it may have missed a delete from before this write. */
+/* Undo an atomic write, because the backup has declared this node dead. The backup has all that was confirmed, and
+ * the state here must not win against that at the repair. A delete from before the write stays, since the backup may
+ * have missed it. */
 static void retract(struct replication *r, struct run *w)
 {
     struct span key = w->given.item.key;
@@ -255,7 +260,7 @@ static void member_answered(struct replication *r, const struct request_sent *q,
         w->spread.backed_up |= is_backup(share);
         if (run_is_atomic(w) && is_backup(share) && m->kind == MESSAGE_NOT_ME)
             run_note_answer(w, ANSWERS_REFUSED);
-        /* Protocol 1 is not collected from, and says here that it had a value. */
+        /* A node of protocol 1 is not asked beforehand, and says in this answer that it had a value. */
         w->items[0].existed |= w->count == 1 && m->flags & MESSAGE_SET && !w->items[0].was_buried;
     } else if (w->spread.rounds < ROUNDS_MAX && (m || is_backup(share))) {
         run_note_answer(w, ANSWERS_MISSING);
@@ -290,6 +295,7 @@ static struct request_sent *open_request(struct replication *r, struct run *w, s
     return q;
 }
 
+/* Send a member its share of the run's items, at most once in a round. */
 static void tell_member(struct replication *r, struct run *w, const struct listed_member *to, uint64_t round)
 {
     struct partner *p = to && !to->self ? partners_find(r, to->node_id) : NULL;
@@ -395,7 +401,7 @@ struct effect spread_tier_effect(const struct replication *r, const struct repli
     };
 }
 
-/* An atomic write does not wait for it. */
+/* Send one item of the run to the second tier. A set or delete waits for the answer, and an atomic write does not. */
 static void tell_tier(struct replication *r, struct run *w, unsigned index)
 {
     const struct replica *e = &w->items[index].it;
@@ -458,7 +464,7 @@ void spread_begin(struct replication *r, struct run *w)
         return;
     }
     enter_spreading(r, w);
-    w->spread.rounds++;         /* the caller's */
+    w->spread.rounds++;         /* the caller does the first round */
     delegation_offer(r, w);
 }
 

@@ -1,4 +1,4 @@
-/* See tier.h. */
+/* The second tier's part in writes (see tier.h). */
 #include "core/cache/second_tier.h"
 #include "core/replication/replication_state.h"
 
@@ -55,7 +55,8 @@ static bool defers(const struct replication *r, const struct replica *here)
     return !r->view->list || view_defers_to_tier(r->view, here->item.stored_ms);
 }
 
-/* The tier is unavailable. A member goes on as a fleet would, unless it has counted there with others. */
+/* Return whether an atomic write must fail while the tier is unavailable. A member goes on as a fleet would, unless
+ * it has shared the key with other processes there. */
 static bool must_refuse(struct replication *r, const struct run *w)
 {
     struct replica here = replica_here(r, &w->given);
@@ -91,7 +92,8 @@ static void keep_answer(struct run *w, const struct message *m, struct blob *val
     w->tier.mark_id = m->clock;
 }
 
-/* `known`: the key's version here when the tier was asked. */
+/* Merge the value that the tier has answered into the store, unless the key has changed meanwhile. `known` is the
+ * key's version here when the tier was asked. */
 static void merge_answer(struct replication *r, const struct run *w, uint64_t known)
 {
     struct replica here = replica_here(r, &w->given), e = w->tier.found;
@@ -112,7 +114,7 @@ static void was_read(struct replication *r, const struct request_sent *q, const 
     bool has_answer = m && (m->kind == MESSAGE_VALUE || m->kind == MESSAGE_MISS);
 
     if (m && m->kind == MESSAGE_BUSY && (tier_decides(r) || r->now_ms < w->begun_ms + r->config.timeout_ms)) {
-        write_again(r, w);      /* it is still connecting */
+        write_again(r, w);      /* the tier is still connecting */
         return;
     }
     if (!has_answer && must_refuse(r, w)) {
@@ -169,7 +171,8 @@ void tier_overtake(struct replication *r, const struct replica *e)
     }
 }
 
-/* This process may have stalled beyond the horizon since the swap. Its state must not come back after a later write. */
+/* Restore the tombstone of a set or delete that has overtaken a swap. This process may have stalled beyond the
+ * horizon since, and the swap's state must not come back. */
 static void recall_later_write(struct replication *r, const struct run *w)
 {
     struct tombstone later = {w->given.item.key, w->given.item.channel_hash, w->tier.overtaken, r->now_ms, false};

@@ -26,30 +26,31 @@
 
 #include "core/replication/replication.h"
 
-/* What may raise the epoch. */
+/* The events for which the tier's epoch may have to rise. */
 struct tier_news {
-    uint64_t times_emptied;     /* or recovered from a power loss */
-    uint64_t vanished_ms;       /* the last member that could run writes; 0: none has */
-    uint64_t restores;          /* rises with the next field */
-    int64_t files_written_ms;   /* for the last time, before this node read them */
+    uint64_t times_emptied;     /* how often this node has emptied itself, or recovered from a power loss */
+    uint64_t vanished_ms;       /* when the last member vanished that could run writes; 0: none has */
+    uint64_t restores;          /* how often this node has read files */
+    int64_t files_written_ms;   /* when those files were last written, before this node read them */
 };
 
 struct tier_news tier_news(const struct replication *);
 
-/* The last time that this node went on without the tier. All zero: never. */
+/* The last period in which this node went on without the tier. All zero means that there was none. */
 struct tier_outage {
     uint64_t began_ms, ended_ms;
 };
 
+/* Return whether a member that vanished at `vanished_ms` may have had writes queued because of the outage. */
 static inline bool tier_may_lack_writes(struct tier_outage outage, uint64_t vanished_ms)
 {
     return outage.ended_ms && vanished_ms + TIER_GAP_MS >= outage.began_ms &&
            vanished_ms <= outage.ended_ms + TIER_AFTERMATH_MS;
 }
 
-/* Another process has used the tier since this node's last heartbeat. */
+/* Note that another process has used the tier since this node's last heartbeat. */
 void tier_note_shared(struct replication *, uint64_t now_ms);
-/* This node reads files that were last written idle_ms ago. */
+/* Note that this node reads files that were last written `idle_ms` ago. */
 void tier_note_files(struct replication *, uint64_t idle_ms, uint64_t now_ms);
 
 #endif

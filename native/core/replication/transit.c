@@ -12,8 +12,8 @@
  */
 #include "core/replication/replication_state.h"
 
-#define DRIFT_PART 8192u        /* another host's clock may run slower by this part: 0.44 s an hour */
-#define NOISE_MS 10u            /* two readings of one clock may differ by rounding, and by its step to a version */
+#define DRIFT_PART 8192u        /* another host's clock may run slower by one such part: 0.44 s an hour */
+#define NOISE_MS 10u            /* a shorter transit counts as 0, since rounding and steps of the clock can cause it */
 
 uint64_t transit_hear(struct replication *r, struct partner *p, uint64_t clock)
 {

@@ -1,4 +1,4 @@
-/* See verbs.h. */
+/* Encoding commands, and applying the atomic ones to a value (see verbs.h). */
 #include "core/replication/verbs.h"
 
 #include "core/base/siphash.h"
@@ -46,8 +46,8 @@ int64_t verb_digest(struct span value)
     return (int64_t)(siphash_span(&key, value) | 1);
 }
 
-/* Whole numbers, as the Python package packs them (docs/dev/PROTOCOL.md): a byte 4, then seven bits a
- * byte, the lowest first, with the sign in the lowest of all. */
+/* The first byte of a whole number, as the Python package packs it (docs/dev/PROTOCOL.md). Then follow seven bits a
+ * byte, the lowest first, with the sign in the lowest bit of all. */
 #define NUMBER_TAG 4u
 
 static bool read_number(const struct store_item *item, int64_t *out)
@@ -77,7 +77,8 @@ static struct span write_sum(struct verb_result *result)
     return span_of(result->number, writer_bytes(&w));
 }
 
-/* The value changes, and its expiry and tags stay. */
+/* Apply an incr or a conditional replace, which changes the value and keeps its expiry and tags. Returns an enum
+ * write_said. */
 static uint8_t derive(const struct write_command *c, const struct replica *given, struct store_item *item,
                       uint64_t now_ms, struct verb_result *out)
 {

@@ -6,7 +6,7 @@
 #include "core/replication/replica.h"
 #include "core/replication/report.h"
 
-/* The numbers are on the wire and in peerage.h. */
+/* The kinds of write. The numbers are on the wire and in peerage.h. */
 enum write_verb {
     WRITE_KEEP,                 /* changes nothing: protocol 1 moves a key to its owner with it */
     WRITE_ADD,                  /* store the item if there is no value */
@@ -14,7 +14,7 @@ enum write_verb {
     WRITE_TOUCH,                /* give the value the item's ttl and stale time */
     WRITE_SET,
     WRITE_DELETE,               /* with `refresh_age_ms`, it ends a refresh instead (renewal.c) */
-    WRITE_DELETE_CHANNEL,       /* of MARKS_CHANNEL: make a mark */
+    WRITE_DELETE_CHANNEL,       /* delete all keys of a channel; in MARKS_CHANNEL, make a mark */
     WRITE_REPLACE,              /* store the item if there is a value. With an `expected_digest`, only if
                                    the value has that digest; its expiry and tags then stay */
 };
@@ -38,8 +38,10 @@ struct write_command {
 void command_put(struct page *, const struct write_command *);
 bool command_take(struct reader *, struct write_command *out);        /* false: malformed */
 
-int64_t verb_digest(struct span value);     /* never 0 */
+/* Return the digest of a value, as a REPLACE expects it. It is never 0. */
+int64_t verb_digest(struct span value);
 
+/* What an atomic write has done. */
 struct verb_result {
     uint8_t said;               /* enum write_said */
     int64_t sum;
@@ -47,15 +49,16 @@ struct verb_result {
     uint8_t number[11];         /* the bytes of a new sum */
 };
 
-/* Run an atomic command on *state, which afterwards borrows from `given` or *out. */
+/* Run an atomic command on `state`, which afterwards borrows from `given` or `out`. */
 void verb_apply(const struct write_command *, const struct replica *given, struct replica *state,
                 uint64_t now_ms, struct verb_result *out);
 
-/* A command with one item, as protocol 1 carries it: sets the message's fields,
- * and returns its value. NULL: out of memory. */
+/* Encode a command with one item as an UPDATE of protocol 1. Sets the message's fields, and returns its value, or
+ * NULL if memory is short. */
 struct blob *verb_encode(const struct write_command *, const struct replica *, uint64_t now_ms,
                          struct message *out);
-/* And back. Borrows, and leaves the channel's hash 0. False: malformed. */
+/* Decode an UPDATE of protocol 1. `out` borrows from it, and its channel hash stays 0. Returns false if it is
+ * malformed. */
 bool verb_decode(const struct message *, struct span, uint64_t now_ms, struct write_command *,
                  struct replica *out);
 

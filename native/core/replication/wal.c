@@ -6,14 +6,14 @@
 #include "core/replication/delegation.h"
 #include "core/replication/side_record.h"
 
-#define HANGS_PART 2u           /* of PEER_LOAD_TIMEOUT: then the disk has failed, and writes go on */
+#define HANGS_PART 2u           /* after one such part of PEER_LOAD_TIMEOUT the disk counts as failed, and writes go on */
 
 #define run_at(l) CONTAINER_OF(l, struct run, wal.of)
 #define call_at(l) CONTAINER_OF(l, struct wal_waiter, of)
 #define page_at(l) CONTAINER_OF(l, struct wal_page, of)
 
-/* Evictions are not replicated, but the files would keep the value for ever. A guest owns more than it can
- * hold, and only until a worker comes. */
+/* Record an owner's eviction as a tombstone, or the files would keep the value for ever. A guest records none,
+ * because it owns more than it can hold, and only until a worker comes. */
 static void record_eviction(void *context, const struct tombstone *t)
 {
     struct replication *r = context;
@@ -93,7 +93,7 @@ bool wal_probe(struct replication *r, uint64_t node_id, uint64_t since_ms, uint6
 
 /* Records. */
 
-/* NULL: out of memory. */
+/* Return the page that takes the next record of this kind, or NULL if memory is short. */
 static struct wal_page *page_for(struct replication *r, uint8_t kind)
 {
     struct wal_page *p;
@@ -157,8 +157,8 @@ void wal_record_marks(struct replication *r)
     blob_unref(marks);
 }
 
-/* A guest's writes don't make old entries any younger (sides.c). Nor do the records of a node that has met
- * others before it has read the files. */
+/* The age is that of the restored entries: a guest's writes don't make them any younger (sides.c). Nor do the records
+ * of a node that has met others before it has read the files. */
 void wal_describe(const struct replication *r, struct wal_batch *out)
 {
     const struct member_list *list = r->view->list;
@@ -171,8 +171,8 @@ void wal_describe(const struct replication *r, struct wal_batch *out)
         out->away_ms = NEVER_MS;
 }
 
-/* The journal runs on one host, so a side without losses is apart from nobody. While a recovery is awaited, the files
- * may be another side's. */
+/* Add a side record to the waiting records, if one is due. A side without losses needs none, since the journal runs
+ * on one host. None is made while a recovery is awaited, because the files may be another side's. */
 static void record_side(struct replication *r)
 {
     if (list_empty(&r->wal.pages) || !r->holds || !r->side.loss_count || r->now_ms < r->side_notes.record_due_ms ||
@@ -231,6 +231,7 @@ void wal_answer_in_time(struct replication *r, struct run *w)
     tick_by(r, w->wal.answer_ms);
 }
 
+/* Let the runs and calls go on that wait for records up to `ticket`. */
 static void release(struct replication *r, uint64_t ticket, bool counts)
 {
     r->wal.status.done = max_u64(r->wal.status.done, ticket);
@@ -280,7 +281,7 @@ static bool has_items(const struct replication *r, const struct run *w, struct r
 
 bool wal_resumes(struct replication *r, struct asker asker, const struct write_command *c, struct reader items)
 {
-    /* Those that have answered BUSY are the oldest. */
+    /* The runs that have answered BUSY are the oldest, so the search can stop early. */
     LIST_FOREACH(&r->wal.runs, l) {
         struct run *w = run_at(l);
         if (!c->number || r->now_ms < w->wal.since_ms + RETRY_MS)

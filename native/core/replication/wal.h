@@ -20,10 +20,10 @@ enum wal_mode {
     WAL_UNAWAITED,              /* no write waits for its record; only for the simulator */
 };
 
-/* Why the files no longer match the fleet's memory. The greater one counts. */
+/* Why the files no longer match the fleet's memory. Of several troubles, the one that comes last here counts. */
 enum wal_trouble {
     WAL_FINE,
-    WAL_LACKS_ENTRIES,          /* a snapshot has brought some */
+    WAL_LACKS_ENTRIES,          /* a snapshot has brought entries that the files lack */
     WAL_EMPTIED,                /* this node has met a side that overrules its own (sides.c) */
     WAL_NO_MEMORY,
     WAL_HANGS,                  /* writes went on without their records, and the mode is WAL_OFF */
@@ -32,20 +32,23 @@ enum wal_trouble {
 /* Return whether writes have been confirmed without their records, so that the files must be voided. */
 static inline bool wal_is_bypassed(enum wal_trouble trouble) { return trouble == WAL_NO_MEMORY || trouble == WAL_HANGS; }
 
+/* A page of records that waits to be appended. */
 struct wal_page {
     struct list of;
-    struct page page;           /* as replication_export makes it */
-    uint64_t at_ms;             /* its times count from here */
+    struct page page;           /* the records, in the format of replication_export */
+    uint64_t at_ms;             /* the time from which the page's times count */
 };
 
+/* The records that one append takes. */
 struct wal_batch {
     struct list pages;
     uint64_t ticket, clock, away_ms;
 };
 
+/* What the journal needs to know about the log. A *ticket* is the serial number of a record. */
 struct wal_status {
-    uint64_t bytes;             /* that wait to be taken */
-    uint64_t ticket, done;      /* of the last record, and of the last that is in a file */
+    uint64_t bytes;             /* the size of the records that wait to be taken */
+    uint64_t ticket, done;      /* the ticket of the last record, and of the last that is in a file */
     uint64_t changes;           /* rises whenever this node's entries may be incomplete again */
     uint64_t unfiled_ms;        /* this node may hold writes since then that no file has; or NEVER_MS */
     enum wal_trouble trouble;
@@ -55,40 +58,44 @@ struct wal_status {
 
 const struct wal_status *wal_status(struct replication *);
 void wal_set_mode(struct replication *, enum wal_mode);
-/* The files have all set values, so the death of both replicas loses none. */
+/* Note whether the files have all set values, so that the death of both replicas loses none. */
 void wal_set_whole(struct replication *, bool);
-void wal_clear_trouble(struct replication *, enum wal_trouble);     /* unless it is another by now */
+/* Note that the journal has dealt with this trouble. Another one that has come since stays. */
+void wal_clear_trouble(struct replication *, enum wal_trouble);
 
 /* Take the records that wait. `out` must not be moved. */
 void wal_take(struct replication *, struct wal_batch *out);
-/* Free its pages. Needs no lock. */
+/* Free the pages of a batch. This needs no lock. */
 void wal_batch_deinit(struct wal_batch *);
-/* Let the writes up to this ticket go on. `counts` false: their callers must send them again. */
+/* Let the writes up to this ticket go on, because their append has ended. If it does not count, their callers must
+ * send them again. */
 void wal_done(struct replication *, uint64_t ticket, bool counts, uint64_t now_ms, struct effects *);
-/* The process has stalled, which is not the disk's fault. */
+/* Restart the time limit of the writes that wait, because the process has stalled, which is not the disk's fault. */
 void wal_woke(struct replication *, uint64_t now_ms);
 
-/* Has this member answered a request that was sent at since_ms or later? If not, it is asked. */
+/* Return whether the member has answered a request that was sent at `since_ms` or later. If not, send it one. */
 bool wal_probe(struct replication *, uint64_t node_id, uint64_t since_ms, uint64_t now_ms);
 
 /* Recovery. */
 
-/* From now on these wait. All but atomic writes do so for at most PEER_LOAD_TIMEOUT. */
+/* Set which requests wait for a recovery. All but atomic writes wait for at most PEER_LOAD_TIMEOUT. */
 void wal_set_waits(struct replication *, enum view_waits, uint64_t now_ms);
-/* While a node that has just started expects entries from its files, other hosts wait too, but no longer than
- * PEER_LOAD_TIMEOUT from its start. */
+/* Note whether a node that has just started expects entries from its files. Other hosts wait for those too, but no
+ * longer than PEER_LOAD_TIMEOUT from its start. */
 void wal_expect_files(struct replication *, bool expects, uint64_t started_ms);
+/* What the first pass of a recovery has found out about the files. */
 struct wal_files {
-    uint64_t idle_ms, away_ms;  /* since their last record; since a fleet of workers last ran */
-    struct span side;           /* of their latest side record (side_record.h), or none */
+    uint64_t idle_ms, away_ms;  /* the time since their last record, and since a fleet of workers last ran */
+    struct span side;           /* their latest side record (side_record.h), or empty */
     uint64_t side_age_ms;
     bool has_lost_power;
 };
 
-/* These files are about to be merged. False: they must not be, because this node's side has
- * run beyond the horizon without them. */
+/* Prepare to merge these files. Returns false if they must not be merged, because this node's side has run beyond the
+ * horizon without them. */
 bool wal_begin_recovery(struct replication *, const struct wal_files *, bool has_outsiders, uint64_t now_ms);
 
+/* A page of winning records from the files. */
 struct wal_winners {
     struct span page;
     uint64_t elapsed_ms;
@@ -96,22 +103,26 @@ struct wal_winners {
     bool are_recent;            /* the second tier may lack them (tier.h) */
 };
 
+/* Merge a page of recovered records into the store. */
 void wal_recover(struct replication *, const struct wal_winners *, uint64_t now_ms, struct effects *);
-/* Members that don't share the files need the entries too. */
+/* Hand the recovered entries off to all partners, because some members don't share the files. */
 void wal_share(struct replication *, uint64_t now_ms);
-/* Drop all entries, because the files are better. */
+/* Drop all entries and tombstones, so that a recovery can replace them. */
 void wal_forget(struct replication *, uint64_t now_ms);
 
-/* This node was apart since then (core/roster). Drop the values whose deletes it may never hear of. */
+/* Drop the values whose deletes this node may never hear of, because it was apart since `since_ms` (core/roster). */
 void wal_end_apart(struct replication *, uint64_t since_ms, uint64_t now_ms);
-/* Record writes again. Those since then are in no file. */
+/* Record writes again, and note that those since `since_ms` are in no file. */
 void wal_resume(struct replication *, uint64_t since_ms);
 
-/* Record the next few of the set values and deletes since then that this node owns. False: there were none left. */
+/* Record the next few set values and deletes that this node owns, if they are from `since_ms` or later. Returns false
+ * when none are left. */
 bool wal_seed(struct replication *, struct export_cursor *, uint64_t since_ms, uint64_t now_ms);
-/* They are in the files now. Call it only if `changes` is the same. */
+/* Note that all of this node's writes are in the files now. Call it only if wal_status.changes is as before the
+ * seeding. */
 void wal_seeded(struct replication *);
-/* The next page of function results; NULL: `done`, or out of memory. `out` gets its clock and age. */
+/* Export the next page of function results, and put its clock and age into `out`. Returns NULL if the cursor is
+ * `done`, or memory is short. */
 struct blob *wal_export_results(struct replication *, struct export_cursor *, uint64_t now_ms, struct wal_batch *out);
 
 #endif

@@ -2,7 +2,7 @@
 #include "core/replication/replication_state.h"
 #include "core/replication/side_record.h"
 
-#define WALK_STEPS 1024u        /* under one lock */
+#define WALK_STEPS 1024u        /* so many entries are visited under one lock */
 
 void wal_set_waits(struct replication *r, enum view_waits waits, uint64_t now_ms)
 {
@@ -36,7 +36,8 @@ bool wal_begin_recovery(struct replication *r, const struct wal_files *files, bo
     return true;
 }
 
-/* A copy or a notice is no replica: it may be dropped at any time. */
+/* Return whether the store has this record's state already, or a later one. A copy or a notice does not count,
+ * because it may be dropped at any time. */
 static bool is_held(struct replication *r, const struct replica *e)
 {
     struct last_write last = store_last_write(r->store, e->item.key, e->item.channel_hash, r->now_ms);
@@ -49,8 +50,9 @@ static bool is_held(struct replication *r, const struct replica *e)
     return e->item.version < known || (e->item.version == known && (last.buried || (holds && held.is_set)));
 }
 
-/* An owner that was declared dead may run on, and record an atomic write that its backup then refuses. If the key
- * has been written since the last member went, the living have all that was confirmed. */
+/* Return whether a recovered atomic write must be ignored. An owner that was declared dead may run on, and record an
+ * atomic write that its backup then refuses. If the key has been written since the last member went, the living nodes
+ * have all that was confirmed. */
 static bool is_fenced(struct replication *r, const struct replica *e)
 {
     struct store_hit held;
@@ -67,7 +69,7 @@ void wal_recover(struct replication *r, const struct wal_winners *winners, uint6
     bool may_be_untold = false;     /* the owner of a recent write may have died before it told those with copies */
     struct replica e;
 
-    assert(fx && !r->fx);
+    assert(!r->fx);
     r->now_ms = max_u64(r->now_ms, now_ms);
     r->fx = fx;
     if (kind == PAGE_OF_MARKS)
@@ -139,7 +141,8 @@ void wal_resume(struct replication *r, uint64_t since_ms)
 
 /* Out of the store. */
 
-/* The next entry that can travel. False: the cursor is done, or the entry is of no use. */
+/* Move the cursor to the store's next entry, and put that into `out`. Returns false if the cursor is done, or the
+ * entry can't be exported. */
 static bool next_entry(struct replication *r, struct export_cursor *cursor, struct replica *out)
 {
     struct store_hit hit;
@@ -154,7 +157,7 @@ static bool next_entry(struct replication *r, struct export_cursor *cursor, stru
     return true;
 }
 
-/* No append takes as long as patience_ms. */
+/* No append takes as long as patience_ms, so older writes are in the files. */
 void wal_lose_caller(struct replication *r, uint64_t wrote_ms)
 {
     uint64_t since_ms = wrote_ms - min_u64(r->config.patience_ms, wrote_ms);

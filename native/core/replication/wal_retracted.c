@@ -8,6 +8,7 @@
 
 #define LOOK_EVERY_MS 20u
 
+/* A retracted atomic write, until its key's real state is recorded. */
 struct retracted {
     struct list of;
     uint64_t version, channel_hash;
@@ -23,7 +24,7 @@ void wal_retract(struct replication *r, const struct store_item *item)
     struct retracted *write = r->wal.mode ? mem_alloc(sizeof *write + item->key.bytes) : NULL;
 
     if (!write) {
-        wal_note_trouble(r, WAL_NO_MEMORY);     /* which does nothing without a log */
+        wal_note_trouble(r, WAL_NO_MEMORY);     /* this does nothing if the log is off */
         return;
     }
     *write = (struct retracted){.version = item->version, .channel_hash = item->channel_hash, .alone = item->alone,
@@ -33,6 +34,7 @@ void wal_retract(struct replication *r, const struct store_item *item)
     tick_by(r, r->now_ms + LOOK_EVERY_MS);
 }
 
+/* Write the key's real state again, under a version above that of the retracted write. */
 static void outrank(struct replication *r, const struct retracted *write)
 {
     struct replica name = {.item = {.key = span_of(write->key, write->key_bytes), .channel_hash = write->channel_hash,

@@ -118,7 +118,7 @@ static void apply_sets(struct replication *r, struct run *w)
     spread_begin(r, w);
 }
 
-/* Make the state the run's item. False: out of memory. */
+/* Make the new state of an atomic write the run's item, and add its receipt. Returns false if memory is short. */
 static bool hold_state(struct replication *r, struct run *w, struct replica *state, struct span receipts)
 {
     blob_unref(w->receipts);
@@ -183,7 +183,8 @@ static void apply_atomic(struct replication *r, struct run *w)
 
 /* Collecting. */
 
-/* After the deadline the caller has turned to another node, and later writes may have followed. */
+/* Return whether this node may still apply the write, and end the run if not. It must own the keys. And after the
+ * deadline the caller has turned to another node, so later writes may have followed. */
 static bool may_run(struct replication *r, struct run *w)
 {
     bool late = versions_now(r) >= w->deadline && keeps_rule(r, RULE_DEADLINE);

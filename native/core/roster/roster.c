@@ -1,4 +1,4 @@
-/* See roster.h. */
+/* Deciding from the cards whether this node may use its state directory (see roster.h). */
 #include "core/roster/roster.h"
 
 #include "core/base/memory.h"
@@ -6,19 +6,19 @@
 #include "core/replication/wal.h"
 
 #define LOOK_EVERY_MS 1000u
-#define ALERT_LOOK_MS 100u      /* a worker needs longer from its card to its first request */
+#define ALERT_LOOK_MS 100u      /* looks are so frequent near strangers; a worker needs longer from card to first request */
 #define PENDING_LOOK_MS 20u
 #define DISCOVERY_MS_MAX 8000u
-#define RESTORING_MS_MAX 10000u /* from a worker's card to its address */
+#define RESTORING_MS_MAX 10000u /* a rival may take so long from its card to its address, while it restores */
 
 #define FOREACH_CARD(r, c) for (const struct card *c = (r)->cards; c && c < (r)->cards + (r)->count; c++)
 
-/* The cards that serve. */
+/* A summary of the cards whose nodes serve. */
 struct tally {
-    const struct card *oldest_ours, *oldest_stranger;       /* NULL: there is none */
+    const struct card *oldest_ours, *oldest_stranger;       /* the oldest card of this side, and of others; or NULL */
     struct absentees strangers;
     bool is_contested;
-    bool has_foreign;           /* any card, also one that does not serve */
+    bool has_foreign;           /* there is any card of another side, also one that does not serve */
 };
 
 static struct view *view_of(const struct roster *r) { return cache_view(node_cache(r->node)); }
@@ -31,7 +31,8 @@ void roster_init(struct roster *r, struct node *node, const struct card *own)
 
 void roster_deinit(struct roster *r) { mem_free(r->cards); }
 
-/* By the id alone, because the card may be from before its node had an address. */
+/* Return whether the card's node is a member. This goes by the id alone, because the card may be from before its node
+ * had an address. */
 static bool is_member(const struct member_list *list, const struct card *c)
 {
     for (unsigned i = 0; list && i < list->count; i++) {
@@ -109,6 +110,7 @@ static void enter(struct roster *r, enum access next, uint64_t now_ms)
         journal_woke(r->journal, now_ms, now_ms);
 }
 
+/* Give the directory up to the rivals: first the access becomes pending, and after a grace period the node is apart. */
 static void yield(struct roster *r, const struct tally *t, uint64_t now_ms)
 {
     struct directory_view *d = &view_of(r)->directory;
@@ -118,7 +120,7 @@ static void yield(struct roster *r, const struct tally *t, uint64_t now_ms)
     uint64_t grace_ms = !list || list->phase == PHASE_DISCOVERING ? DISCOVERY_MS_MAX : ROSTER_GRACE_MS;
 
     d->rivals = t->strangers;
-    /* Its deletes must win against their earlier writes. */
+    /* Follow the rivals' clock, so that this node's deletes win against their earlier writes. */
     replication_resume_clock(node_replication(r->node), replication_version_at(now_ms + t->oldest_stranger->ahead_ms), 0, now_ms);
     if (d->access == ACCESS_GRANTED)
         enter(r, ACCESS_PENDING, now_ms);
@@ -131,7 +133,7 @@ static void yield(struct roster *r, const struct tally *t, uint64_t now_ms)
         absentees_add(&d->rivals, &r->own.addr);
 }
 
-/* A node that leaves loses its members, which does not make them its rivals. */
+/* Return whether this node is leaving. It then loses its members, which must not make them its rivals. */
 static bool is_leaving(const struct roster *r, const struct member_list *list)
 {
     return view_of(r)->directory.access == ACCESS_GRANTED && r->own.addr.port && (!list || list->phase >= PHASE_DRAINING);
@@ -152,7 +154,7 @@ uint64_t roster_look(struct roster *r, struct card *cards, unsigned count, uint6
         v->directory.is_shared = v->directory.is_shared || !c->is_guest;
     struct tally t = count_cards(r, v->list);
     r->own.ahead_ms = replication_ahead_ms(node_replication(r->node));
-    if (v->list)                /* the second tier must not decide between them (replication/tier.h) */
+    if (v->list)                /* the second tier must not decide between the sides (replication/tier.h) */
         v->list->had_peers |= t.has_foreign;
     if (has_rivals(&t)) {
         yield(r, &t, now_ms);
@@ -172,7 +174,7 @@ uint64_t roster_look(struct roster *r, struct card *cards, unsigned count, uint6
     return now_ms + (t.has_foreign || !member_list_has_worker(v->list) ? ALERT_LOOK_MS : LOOK_EVERY_MS);
 }
 
-/* The cards may be old, so they only make requests wait for the next look. */
+/* The cards may be old, so a verdict from them only makes requests wait for the next look. */
 void roster_members(struct roster *r, const struct member_list *next, uint64_t now_ms)
 {
     if (!next || next->self < 0 || is_leaving(r, next))

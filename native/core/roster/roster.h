@@ -28,47 +28,53 @@
 
 #include "core/journal/journal.h"
 
-#define ROSTER_GRACE_MS 1900u       /* from a node's start; a lone one needs DISCOVERING_MS of that anyway */
+/* How long a node waits for its rivals to join it before it is apart. A lone node needs DISCOVERING_MS of that
+ * anyway. */
+#define ROSTER_GRACE_MS 1900u
 
+/* What a card says about its node's use of the directory. */
 enum card_state {
     CARD_WAITING,
     CARD_SERVING,
-    CARD_CONTESTING,                /* it serves, and has seen strangers */
+    CARD_CONTESTING,                /* the node serves, and has seen strangers */
     CARD_APART,
 };
 
+/* What one node tells the others that share its directory. */
 struct card {
     uint64_t node_id;
-    uint64_t place;                 /* equal for siblings */
+    uint64_t place;                 /* a digest of its network and settings, which is equal for siblings */
     uint64_t since_ms;
-    uint64_t ahead_ms;              /* of its versions over now_ms. The wall clock may have been set back */
-    struct addr addr;               /* port 0: it has not started yet */
+    uint64_t ahead_ms;              /* how far its versions are ahead of now_ms; the wall clock may have been set back */
+    struct addr addr;               /* its address; port 0: it has not started yet */
     enum card_state state;
     bool is_guest;
 };
 
 static inline bool card_serves(const struct card *c) { return c->state == CARD_SERVING || c->state == CARD_CONTESTING; }
 
+/* One node's view of the cards in its directory. */
 struct roster {
     struct node *node;
-    struct journal *journal;        /* or NULL. The caller sets it */
+    struct journal *journal;        /* the node's journal, or NULL; the caller sets it */
     struct card own;
-    struct card *cards;             /* of the other living nodes, at the last look */
+    struct card *cards;             /* the cards of the other living nodes, at the last look */
     unsigned count;
-    uint64_t pending_ms, apart_ms;  /* since when */
+    uint64_t pending_ms, apart_ms;  /* since when its access is pending, and since when it is apart */
 };
 
-/* The node's access is pending from now on. */
+/* Set up the roster of a node, whose access to the directory is pending from now on. */
 void roster_init(struct roster *, struct node *, const struct card *own);
 void roster_deinit(struct roster *);
 
-/* Takes the cards, which were read after `own` was written. Write that again if it has changed. Returns when
- * to look again. */
+/* Decide the node's access from the other nodes' cards, and take ownership of those. They must have been read after
+ * `own` was written, and the caller writes `own` again if it has changed. Returns when to look again. */
 uint64_t roster_look(struct roster *, struct card *cards, unsigned count, uint64_t now_ms);
-/* The node is about to get this member list, which may be NULL. Look again afterwards. */
+/* Tell the roster of the member list that the node is about to get, which may be NULL. Call roster_look soon
+ * afterwards. */
 void roster_members(struct roster *, const struct member_list *next, uint64_t now_ms);
 
-/* Is the card of another side? */
+/* Return whether the card belongs to another side than this node's. */
 bool roster_is_foreign(const struct roster *, const struct member_list *, const struct card *);
 
 #endif

@@ -80,7 +80,8 @@ static bool is_next_of_snapshot(struct snapshot_cipher *c, const struct chunk_he
            h->kind >= SNAPSHOT_ENTRIES && h->kind <= SNAPSHOT_END;
 }
 
-/* Not in place, because two secrets may have the same id. */
+/* Decrypt a chunk into `page` with the secret that its head names. This is not done in place, because two secrets may
+ * have the same id, and each must be tried. */
 static enum snapshot_verdict decrypt(struct snapshot_cipher *c, const struct chunk_head *h,
                                      struct span sealed, uint8_t *page)
 {

@@ -19,12 +19,13 @@
 #define SNAPSHOT_PAGE_BYTES_MAX (32u << 20)
 
 enum snapshot_kind {
-    SNAPSHOT_ENTRIES = 1,       /* a page of replication_export */
-    SNAPSHOT_COUNTS,            /* a page of counter_encode */
+    SNAPSHOT_ENTRIES = 1,       /* has a page of replication_export */
+    SNAPSHOT_COUNTS,            /* has a page of counter_encode */
     SNAPSHOT_END,
-    SNAPSHOT_JOURNAL,           /* as ENTRIES */
+    SNAPSHOT_JOURNAL,           /* like ENTRIES, in a file that several processes append to */
 };
 
+/* The result of reading a snapshot file. */
 enum snapshot_verdict {
     SNAPSHOT_OK,
     SNAPSHOT_DAMAGED,
@@ -36,36 +37,40 @@ enum snapshot_verdict {
 
 struct snapshot_chunk {
     enum snapshot_kind kind;
-    uint64_t wall_ms;           /* the page's times count from here */
+    uint64_t wall_ms;           /* the time from which the page's times count */
     struct span page;
 };
 
-/* For writing or reading one file. It must not be moved. */
+/* The keys and the nonce for writing or reading one file. It must not be moved. */
 struct snapshot_cipher {
     struct xchacha xchacha;
     const struct seal *seal;
     uint8_t keys[SECRETS_MAX][32];
-    uint8_t random[XCHACHA_RANDOM_BYTES];       /* a writer draws it after init */
+    uint8_t random[XCHACHA_RANDOM_BYTES];       /* a writer fills this with random bytes after init */
     uint64_t index;
 };
 
-/* False: out of memory. */
+/* Derive the file's keys from the secrets. Returns false if memory is short. */
 bool snapshot_cipher_init(struct snapshot_cipher *c, const struct seal *seal);
-void snapshot_cipher_deinit(struct snapshot_cipher *c);     /* wipes; fine after a failed init */
+/* Wipe the keys and free the cipher. This is also fine after a failed init. */
+void snapshot_cipher_deinit(struct snapshot_cipher *c);
 
-/* The bytes of the next chunk. NULL: out of memory, or the page is too big. */
+/* Encrypt the file's next chunk, and return its bytes. Returns NULL if memory is short, or the page is too big. */
 struct blob *snapshot_seal(struct snapshot_cipher *c, const struct snapshot_chunk *chunk);
 
+/* Where snapshot_read gets a file's bytes, and what it does with the chunks. */
 struct snapshot_source {
-    /* The file's next bytes. Returns how many: fewer only at its end. */
+    /* Read the file's next bytes. Returns their number, which is smaller than `bytes` only at the end of the file. */
     size_t (*read)(void *context, uint8_t *to, size_t bytes);
-    /* A verified chunk, END excepted. False: its page is malformed. NULL: only verify the file. */
+    /* Receive a verified chunk other than END, and return false if its page is malformed. If this is NULL, the file
+     * is only verified. */
     bool (*take)(void *context, const struct snapshot_chunk *chunk);
     void *context;
-    bool is_journal;            /* its last chunk may be incomplete: that write has not returned */
+    bool is_journal;            /* the file's last chunk may be incomplete, because that write has not returned */
 };
 
-/* Read a whole file. Chunks before a damaged one have been taken. */
+/* Read and verify a whole file, and give each chunk to `take`. If a chunk is damaged, those before it have been
+ * taken. */
 enum snapshot_verdict snapshot_read(const struct seal *seal, const struct snapshot_source *source);
 
 #endif

@@ -1,4 +1,4 @@
-/* See files.h. */
+/* The journal's port to a real directory, as system calls (see files.h). */
 #include "shell/journal/files.h"
 
 #include <dirent.h>
@@ -25,7 +25,9 @@
 #include "shell/system/fork.h"
 
 #define DEPTH_MAX 4u
-#define REVOKED_S 2     /* a modification time; its owner can set that without the permission to write */
+/* The modification time that marks the folder `live` as revoked. Its owner can set that without the permission to
+ * write. */
+#define REVOKED_S 2
 #define TMPFS_TYPE 0x01021994u
 #define RAMFS_TYPE 0x858458f6u
 
@@ -78,7 +80,7 @@ struct full_path {
     char text[PATH_MAX];
 };
 
-/* keeper_open has checked that it fits. */
+/* Return the full path of a file in the journal's folder. keeper_open has checked that it fits. */
 static const char *resolve(const struct file_port *f, const char *path, struct full_path *out)
 {
     size_t folder_bytes = strlen(f->place->folder);
@@ -89,7 +91,7 @@ static const char *resolve(const struct file_port *f, const char *path, struct f
     return out->text;
 }
 
-/* A path within the folder, for a call that starts at place->parent. */
+/* Return the path of a file in the journal's folder, relative to place->parent. */
 static const char *from_parent(const struct file_port *f, const char *path, struct full_path *out)
 {
     const char *folder = f->place->folder;
@@ -97,8 +99,8 @@ static const char *from_parent(const struct file_port *f, const char *path, stru
     return resolve(f, path, out) + (f->place->parent == AT_FDCWD ? 0 : strrchr(folder, '/') + 1 - folder);
 }
 
-/* Root's command beside another user's service. It also keeps root from following that user's links. The
- * change concerns only this thread. */
+/* Make this thread access files as another user, if root runs a command beside that user's service. This also keeps
+ * root from following that user's links. */
 static void act_as(const struct file_port *f, uid_t user, gid_t group)
 {
 #ifdef __linux__
@@ -142,7 +144,8 @@ static DIR *open_folder(int at, const char *name)
     return folder;
 }
 
-/* `path` has room for the longest that the journal makes. */
+/* Report the entries of a folder to `found`, and descend into `live`. `path` has room for the longest path that the
+ * journal makes. */
 static int list_below(int at, const char *name, char *path, unsigned depth, port_found *found, void *argument)
 {
     DIR *folder = open_folder(at, name);
@@ -183,7 +186,7 @@ static int list(struct port *port, port_found *found, void *argument)
     return end_call(f, list_below(f->place->parent, from_parent(f, ".", &full), path.text, 0, found, argument));
 }
 
-/* In doubt it exists: the next step then fails, and says why. */
+/* Return whether a file exists. In doubt the answer is true: the next step then fails, and says why. */
 static bool exists(struct port *port, const char *path)
 {
     struct full_path full;
@@ -202,14 +205,15 @@ static int open_file(struct port *port, const char *path, enum port_mode mode)
                                 flags[mode] | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600));
     if (fd < 0)
         return fd;
-    /* Not around the open, which may block. A child that gets the descriptor meanwhile does no harm. */
+    /* Forks are not held off during the open, which may block. A child that gets the descriptor meanwhile does no
+     * harm. */
     fork_hold();
     fd = fork_keep(fd);
     fork_release();
     return note_result(f, fd);
 }
 
-/* The last close of a removed file frees its blocks, which may take long. */
+/* Close a file without holding forks off. The last close of a removed file frees its blocks, which may take long. */
 static void close_file(struct port *port, int fd)
 {
     (void)port;
@@ -243,7 +247,7 @@ static int write_file(struct port *port, int fd, uint64_t offset, struct span s)
     return 0;
 }
 
-/* Some file systems can't sync a folder. */
+/* Sync a file or folder. EINVAL is no error, because some file systems can't sync a folder. */
 static int sync_file(struct port *port, int fd)
 {
     return note_result(port_of(port), fsync(fd) < 0 && errno != EINVAL ? -1 : 0);
@@ -339,7 +343,8 @@ static bool is_revoked(const struct file_port *f)
     return lstat(resolve(f, PATH_LIVE, &full), &about) == 0 && about.st_mtime == REVOKED_S;
 }
 
-/* A new master takes over the files of one that still lives. */
+/* Return whether this process's sentinel exists, or another that counts. In the second case it posts its own, so that
+ * a new master takes over the files of one that still lives. */
 static bool has_sentinel(struct port *port)
 {
     const struct journal_place *place = port_of(port)->place;
@@ -375,7 +380,8 @@ void files_port_init(struct file_port *f, struct peerage *p)
                             .begin = begin_section, .end = end_section};
 }
 
-/* Without the system's id, the time of the boot stands in. If that differs by chance, only codes are lost. */
+/* If the system has no boot id, the time of the boot stands in. If that differs by chance, only one-time codes are
+ * lost. */
 uint64_t files_boot_id(void)
 {
     static const uint8_t zeros[16];

@@ -7,39 +7,40 @@
 #include "core/journal/port.h"
 #include "shell/runtime/locked.h"
 
-/* Where the files are. It never changes. */
+/* Where the journal's files are, and whose they are. This never changes after the journal is opened. */
 struct journal_place {
     char *folder;
-    char *sentinel;             /* this process's own, as a path; NULL: it may not post one */
-    char *sentinels;            /* a pattern for all names that count, beside the folder */
-    uid_t owner;                /* root acts as this user, so that the workers can use its files; else 0 */
+    char *sentinel;             /* the path of this process's own sentinel; NULL: it may not post one */
+    char *sentinels;            /* a pattern for the names of all sentinels that count, beside the folder */
+    uid_t owner;                /* root acts as this user, so that the workers can use its files; 0: no such user */
     gid_t group;
-    int parent;                 /* with an owner, who may be unable to reach it: the folder's parent. Else AT_FDCWD */
+    int parent;  /* the folder's parent, if there is an owner, who may be unable to reach it; else AT_FDCWD */
     bool is_durable;
     size_t code_prefix_bytes;
     uint8_t code_prefix[];
 };
 
-/* For one thread, on its stack. */
+/* A port to the real files. Each thread has its own, on its stack. */
 struct file_port {
     struct port port;
     struct peerage *peerage;
     const struct journal_place *place;
     struct locked section;
-    /* In place of locked_begin and locked_end, for a thread that sends the section's effects itself. */
+    /* The functions that take and release the node's lock. A thread that sends the effects itself puts its own in
+     * place of locked_begin and locked_end. */
     void (*begin)(struct file_port *);
     void (*end)(struct file_port *);
     void *context;
     bool imports;
     struct log_limit scarcity;
-    int why;                    /* errno of the last failure */
+    int why;                    /* the errno of the last failure */
 };
 
 void files_port_init(struct file_port *, struct peerage *);
-/* Differs after each boot. */
+/* Return a number that identifies this boot of the machine. It is never 0. */
 uint64_t files_boot_id(void);
 
-/* news.c */
+/* Write the log line for an event of the journal (news.c). */
 void news_tell(struct file_port *, enum journal_news);
 
 #endif

@@ -1,4 +1,4 @@
-/* See keeper.h. */
+/* Opening and closing the journal, and running its lanes on threads (see keeper.h). */
 #include "shell/journal/keeper.h"
 
 #include <errno.h>
@@ -17,7 +17,7 @@
 #include "shell/system/fork.h"
 #include "shell/system/thread.h"
 
-/* False: the lanes end. */
+/* Wait until the lane has work, or until `until_ms`. Returns false if its thread must end. */
 static bool await_work(struct peerage *p, enum journal_lane lane, pthread_cond_t *due, uint64_t until_ms)
 {
     struct journaling *j = &p->journaling;
@@ -58,7 +58,8 @@ static char *copy_text(const char *text, uint8_t **at)
     return text ? (char *)span_copy(span_of(text, strlen(text) + 1), at).at : NULL;
 }
 
-/* systemd keeps a dynamic user's directory below one that only root may enter. */
+/* Open the parent of the journal's folder, or return AT_FDCWD. The folder's owner may be unable to reach it by its
+ * path: systemd keeps a dynamic user's directory below one that only root may enter. */
 static int open_parent(char *folder)
 {
     char *slash = strrchr(folder, '/');
@@ -95,7 +96,8 @@ static struct journal_place *make_place(const struct peerage_journal_options *o)
     return place;
 }
 
-/* A guest may be the only process for long, so it finishes a compaction. */
+/* Stop the threads of both lanes, and wait for them. A guest finishes a running compaction first, because it may be
+ * the only process for a long time. */
 static void stop_lanes(struct peerage *p)
 {
     struct journaling *j = &p->journaling;

@@ -1,4 +1,5 @@
-/* The life of a node's journal, and the threads of its watch and its chores. Call these under peerage.life. */
+/* Opening and closing a node's journal, and the threads of its watch and maintenance lanes. Call these functions
+ * under peerage.life. */
 #ifndef PEERAGE_SHELL_JOURNAL_KEEPER_H
 #define PEERAGE_SHELL_JOURNAL_KEEPER_H
 
@@ -8,13 +9,14 @@
 
 struct peerage;
 
-/* As peerage_open_journal. */
+/* Open the journal, look at its files once, and start its threads. The result is that of peerage_open_journal. */
 int keeper_open(struct peerage *, const struct peerage_journal_options *);
-/* Wait while this node owns keys and the journal is filling. */
+/* Wait for at most `ms` while this node owns keys and the journal is still filling. */
 void keeper_await_whole(struct peerage *, uint32_t ms);
-/* The node has drained. True: others have its entries, or the journal does. */
+/* Stop the threads of a drained node, and save what no other node has. Returns true if other nodes have its entries,
+ * or the journal does. */
 bool keeper_keep(struct peerage *, bool handed_off);
-/* The node has left. */
+/* Write the last records and close the journal, after the node has left. */
 void keeper_close(struct peerage *);
 void keeper_free(struct peerage *);
 

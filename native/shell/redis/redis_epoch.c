@@ -26,7 +26,8 @@
 
 enum { RAISED_NOT, RAISED_FOR_WRITES, RAISED_FOR_RECORDS };
 
-/* ARGV: node id, ms that tombstones last, when the epoch that this node knows was born. The long form
+/* The heartbeat's script, which checks the records and raises the epoch if need be.
+ * ARGV: node id, ms that tombstones last, when the epoch that this node knows was born. The long form
  * adds the run id, ms since a write was lost, since an outage began, and since restored files were
  * written (each -1: none), and TIER_GAP_MS.
  * Returns {now, why it raised the epoch, 1 during a sweep, when that was born, the greatest version,
@@ -41,7 +42,7 @@ static const char heartbeat_script[] =
     "local has_writers = open and open == last "
     "last, resumed = tonumber(last or 0), tonumber(resumed or 0) "
     "redis.call('ZREMRANGEBYSCORE', writers, 0, last - 30e6) "
-    /* Only their heartbeats leave `open` as it was. */
+    /* Detect workers of 0.2.0: only their heartbeats leave `open` as it was. */
     "if not has_writers and now - last < 3e6 and redis.call('EXISTS', writers) == 1 then "
     "older = now redis.call('HSET', epoch, 'older', now) end "
     "local function ago(ms) return ms and ms ~= '-1' and now - ms * 1000 end "
@@ -57,7 +58,7 @@ static const char heartbeat_script[] =
     "born = born or now "
     "if ARGV[3] ~= '0' and born ~= tonumber(ARGV[3]) then evicted = math.max(evicted, math.min(born, now)) end "
     "local replaced = server and run_id ~= '' and server ~= run_id "
-    /* Times of another clock say nothing. */
+    /* Forget the stored times if the server is another one or its clock went back, since they can't be compared. */
     "if replaced or now < last then redis.call('UNLINK', written) "
     "redis.call('HDEL', epoch, 'at') epoch_at, resumed = 0, now "
     "if cursor or replaced and (has_writers or redis.call('EXISTS', writers) == 1) then lost = now end end "
@@ -79,13 +80,14 @@ static const char heartbeat_script[] =
     "return {now, raises or 0, (raises or cursor) and 1 or 0, born, clock, "
     "math.abs(now - (older or 0)) < 30e6 and 1 or 0, shared}";
 
-/* ARGV: node id. */
+/* The script that removes a node from the writers when it leaves gracefully. ARGV: node id. */
 static const char leave_script[] =
     "local epoch, writers = unpack(KEYS) "
     "if redis.call('ZREM', writers, ARGV[1]) == 1 and redis.call('EXISTS', writers) == 0 then "
     "redis.call('HDEL', epoch, 'open') end";
 
-/* One page. ARGV: how the names of values begin. Returns 1 if there are more. */
+/* The script that removes the void values of one page of a sweep. ARGV: how the names of values begin. Returns 1 if
+ * there are more pages. */
 static const char sweep_script[] =
     "local epoch, written = unpack(KEYS) " TAKE_EPOCH
     "if not cursor then return 0 end "
@@ -121,7 +123,8 @@ void redis_epoch_raised(struct redis *r, const char *why)
     notice_log(&r->peerage->notices, LOG_WARNING, DROPS "%s", r->where, why);
 }
 
-/* A server that is short of memory may cause this at every heartbeat. */
+/* Count and log a rise of the epoch for lost records. The line is rate-limited, because a server that is short of
+ * memory may cause this at every heartbeat. */
 static void note_lost_records(struct redis *r)
 {
     count(&r->totals->epochs);
@@ -165,13 +168,13 @@ static struct tier_news read_news(struct redis *r)
     pthread_mutex_lock(&p->lock);
     const struct member_list *list = cache_members(node_cache(p->node));
     struct tier_news news = tier_news(node_replication(p->node));
-    if (list && list->legacy)       /* then every stall empties the store */
+    if (list && list->legacy)       /* beside nodes of protocol 1 every stall empties the store, which means nothing */
         r->epoch.news.times_emptied = news.times_emptied;
     pthread_mutex_unlock(&p->lock);
     return news;
 }
 
-/* Returns why the epoch must rise, or NULL. */
+/* Note the writes that Redis may lack according to replication's news. Returns why the epoch must rise, or NULL. */
 static const char *note_losses(struct redis *r, struct tier_news news)
 {
     struct redis_epoch *e = &r->epoch;
@@ -246,7 +249,7 @@ static void heartbeat_answered(struct redis *r, uint64_t sent_ms, const redisRep
     redis_epoch_check_store(r);
 }
 
-/* Rounded down. -1: never. */
+/* Return the milliseconds since `at_ms`, rounded down, or -1 if that is 0, which means never. */
 static long long ms_since(uint64_t at_ms, uint64_t now_ms)
 {
     return at_ms ? (long long)(now_ms - min_u64(at_ms + 1, now_ms)) : -1;

@@ -28,7 +28,7 @@
     "local epoch_at, cursor = unpack(redis.call('HMGET', epoch, 'at', 'cursor')) " \
     "epoch_at = tonumber(epoch_at or 0) "
 #define IS_VOID(name) "(cursor and tonumber(redis.call('ZSCORE', written, " name ") or 0) < epoch_at)"
-/* 1 if the last heartbeat was not this node's. Older releases don't sign theirs. */
+/* A Lua function that returns 1 if the last heartbeat was not this node's. Older releases don't sign theirs. */
 #define IS_SHARED \
     "local function is_shared(node) " \
     "local last, by, by_at = unpack(redis.call('HMGET', epoch, 'heartbeat', 'by', 'by_at')) " \

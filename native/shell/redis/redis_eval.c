@@ -21,7 +21,7 @@ static const char *known_sha(const struct redis_known_scripts *known, const char
     return NULL;
 }
 
-/* If that fails, the script keeps going as text. */
+/* Note a script's hash, so that later calls use EVALSHA. If that fails, the script keeps being sent as text. */
 static void remember_script(struct redis_known_scripts *known, const char *script)
 {
     uint8_t sha[20];
@@ -46,7 +46,7 @@ bool redis_eval_init(struct redis_eval *e, const char *script, const char *forma
     return bytes > 0;
 }
 
-/* The arguments are "*<count>\r\n<words>". Two more words go in front. */
+/* The stored arguments are "*<count>\r\n<words>". The command's name and the script go in front as two more words. */
 bool redis_eval_send(const struct redis_eval *e, struct redis_known_scripts *known, redisAsyncContext *context,
                      redisCallbackFn *answered, void *token)
 {

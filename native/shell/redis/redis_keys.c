@@ -1,11 +1,12 @@
-/* One page of the keys that have a value in Redis, as a node would list them
- * (core/node/listing.h). Redis knows no owners and no channels, so only the prefix counts. */
+/* Listing the keys that have a value in Redis, a page at a time and as a node would (core/node/listing.h). Redis
+ * knows no owners and no channels, so only the prefix counts. */
 #include <stdlib.h>
 
 #include "core/node/listing.h"
 #include "shell/redis/redis_state.h"
 
-/* ARGV cursor, how the names of values begin, how the keys begin. {next cursor, {key ...}} */
+/* The script that lists one page of keys. ARGV: the cursor, how the names of values begin, how the keys begin.
+ * Returns {next cursor, {key ...}}. */
 static const char scan_script[] =
     "local names = " GLOB_ESCAPED("(ARGV[2] .. ARGV[3])") " .. '*' "
     "local page = redis.call('SCAN', ARGV[1], 'MATCH', names, 'COUNT', 1000) "

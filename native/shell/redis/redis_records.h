@@ -28,27 +28,30 @@
 #define STAMP_IN_CHANNEL "pgc1"
 #define RECORDS_KEPT_MS "172800000"     /* two days: longer than any value */
 
-/* Compares versions of 16 hex digits. Lua's `<` on strings follows the server's locale, and its
- * numbers have 53 bits. */
+/* A Lua function that compares two versions of 16 hex digits. Lua's `<` on strings follows the server's locale, and
+ * its numbers have only 53 bits. */
 #define IS_LATER \
     "local function half(id, at) return tonumber(id:sub(at, at + 7), 16) or 0 end " \
     "local function is_later(a, b) local high = half(a, 1) - half(b, 1) " \
     "return high > 0 or high == 0 and half(a, 9) > half(b, 9) end "
 
-/* Needs `epoch` and `marks`. */
+/* Lua that reads the epoch's fields into variables, and checks that the marks exist. It needs the names `epoch` and
+ * `marks`. */
 #define TAKE_RECORDS TAKE_NOW \
     "local epoch_at, cursor, born, marks_end, clock, blind, floor = unpack(redis.call('HMGET', epoch, " \
     "'at', 'cursor', 'born', 'marks_end', 'clock', 'blind', 'floor')) " \
     "epoch_at, born, clock, blind = tonumber(epoch_at or 0), tonumber(born), clock or '', tonumber(blind or 0) " \
     "local has_marks = now >= tonumber(marks_end or 0) or redis.call('HEXISTS', marks, 'whole') == 1 "
 
-/* The marks expire by themselves, so they are missed only until a second before that. */
+/* Lua that notes in the epoch until when the marks must exist. They expire by themselves, so they are missed only
+ * until a second before that. */
 #define WITNESS_MARKS \
     "redis.call('HSET', marks, 'whole', 0) " \
     "redis.call('HSET', epoch, 'marks_end', now + redis.call('PTTL', marks) * 1000 - 1e6) "
 
-/* Redis applies `maxmemory` only to a script's first write. So this comes before all others, and
- * changes nothing. After one that removes something, the script may write, but must not grow. */
+/* Lua that sets `full` if the server's memory is full. Redis applies `maxmemory` only to a script's first write, so
+ * this comes before all others, and changes nothing. After a write that removes something, a script may write, but
+ * must not grow. */
 #define TAKE_FULL \
     "local full = redis.pcall('SETRANGE', lease, 0, '') " \
     "full = type(full) == 'table' and full.err:find('OOM') ~= nil "

@@ -1,4 +1,5 @@
-/* Whom a TLS session with Redis trusts, and what it shows: the ssl_ options of the URL. */
+/* Setting up TLS sessions with Redis from the ssl_ options of the URL: the authorities to trust, and the client's
+ * certificate. */
 #include "shell/redis/redis_tls.h"
 
 #include <openssl/err.h>
@@ -11,7 +12,7 @@
 #include "shell/system/fork.h"
 #include "shell/system/thread.h"
 
-/* Changes when the file is written or replaced. 0: there is none. */
+/* Return a number that changes when the file is written or replaced, or 0 if there is no such file. */
 static uint64_t file_digest(const char *path)
 {
     struct stat s;
@@ -34,8 +35,8 @@ static const char *system_file(void)
     return named ? named : X509_get_default_cert_file();
 }
 
-/* The authorities that OpenSSL finds (SSL_CERT_FILE, SSL_CERT_DIR), and those of the settings. Any
- * may be missing. None is added as a "store", which OpenSSL would parse during each handshake. */
+/* Trust the authorities that OpenSSL finds (SSL_CERT_FILE, SSL_CERT_DIR), and those of the settings. Any may be
+ * missing. None is added as a "store", which OpenSSL would parse during each handshake. */
 static void trust_system(SSL_CTX *context, const char *authorities)
 {
     SSL_CTX_set_default_verify_file(context);
@@ -61,13 +62,14 @@ static bool trust_pem(SSL_CTX *context, const char *pem)
     return trusted;
 }
 
-/* NULL, or what is wrong. The costly step comes last, because a failed load is repeated. */
+/* Apply the URL's ssl_ options to a context. Returns NULL, or a text that says what is wrong. The costly step comes
+ * last, because a failed load is repeated. */
 static const char *configure(SSL_CTX *context, const struct redis_url *url)
 {
     const struct redis_tls *o = &url->ssl;
 
     SSL_CTX_set_verify(context, o->any_certificate ? SSL_VERIFY_NONE : SSL_VERIFY_PEER, NULL);
-    /* Also an empty one, or OpenSSL would prompt on the terminal. */
+    /* Set the key's password even if it is empty, or OpenSSL would prompt on the terminal. */
     SSL_CTX_set_default_passwd_cb_userdata(context, (void *)o->password);
     /* A trusted authority need not be a root, as in Python from 3.13 on. */
     X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(context), X509_V_FLAG_PARTIAL_CHAIN);

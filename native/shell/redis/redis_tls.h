@@ -18,40 +18,44 @@
 
 #include "shell/runtime/redis_url.h"
 
-/* redis_tls.c: the certificates that all sessions of a node share. Parsing those of the system would
- * stall the loop thread, so another thread does it, and again only when a file has changed.
- * It begins as all zeros. */
+/* The certificates that all TLS sessions of a node share (redis_tls.c). It begins as all zeros. Parsing those of the
+ * system would stall the loop thread, so another thread does it, and again only when a file has changed. */
 struct redis_trust {
     const struct redis_url *url;
     struct redis_certificates {
         SSL_CTX *context;
-        const char *wrong;      /* why there is none */
+        const char *wrong;      /* why `context` is NULL */
     } current, next;            /* `next` belongs to the thread until `is_loaded` */
-    uint64_t files_digest;      /* when the last load began */
+    uint64_t files_digest;      /* a digest of the certificates' files when the last load began */
     pthread_t thread;
     bool has_thread;
     atomic_bool is_loaded;
 };
 
-void redis_trust_refresh(struct redis_trust *, const struct redis_url *);   /* begins a load if needed */
+/* Begin to load the certificates, unless that is under way, or they are loaded and no file has changed. */
+void redis_trust_refresh(struct redis_trust *, const struct redis_url *);
 bool redis_trust_is_loading(struct redis_trust *);
-void redis_trust_deinit(struct redis_trust *);      /* waits for the thread */
-/* After a load: a client session that verifies `host` as the URL says. Returns NULL, or what is wrong. */
+/* Free the certificates, after waiting for a load that is under way. */
+void redis_trust_deinit(struct redis_trust *);
+/* Create a client session that verifies `host` as the URL says. Call it after a load. Returns NULL, or a text that
+ * says what is wrong. */
 const char *redis_tls_new(const struct redis_trust *, const char *host, SSL **out);
 void redis_tls_free(SSL *);
 
 /* redis_tunnel.c */
 struct redis_tunnel;
 
-/* Takes the session, also if it fails: NULL, with errno. */
+/* Create a tunnel, which owns the session from now on. On failure it frees the session, sets errno and returns NULL. */
 struct redis_tunnel *redis_tunnel_new(struct ev_loop *, SSL *);
-/* Takes a connected socket, and returns the plain one, which the caller closes. `reader` watches
- * that one. It runs in the loop iteration in which a reply arrives, before a timer can find the
+/* Start the tunnel on a connected socket, which it then owns. Returns the plain socket, which the caller closes.
+ * `reader` watches that one. It runs in the loop iteration in which a reply arrives, before a timer can find the
  * reply late. */
 int redis_tunnel_start(struct redis_tunnel *, int connected, ev_io *reader);
-/* Why TLS has failed. NULL: it has not, or there is no tunnel. */
+/* Return why TLS has failed, or NULL if it has not or there is no tunnel. */
 const char *redis_tunnel_failure(const struct redis_tunnel *);
-bool redis_tunnel_was_refused(const struct redis_tunnel *);     /* over either side's certificate */
-void redis_tunnel_free(struct redis_tunnel *);      /* NULL is fine */
+/* Return whether TLS has failed because either side has refused the other's certificate. */
+bool redis_tunnel_was_refused(const struct redis_tunnel *);
+/* Close the tunnel's sockets, and free it. NULL is fine. */
+void redis_tunnel_free(struct redis_tunnel *);
 
 #endif

@@ -12,8 +12,8 @@
 #include "shell/redis/redis_tls.h"
 #include "shell/system/fork.h"
 
-/* The bytes from `start` to `end` wait for their receiver. Until they have left, nothing more is
- * read in that direction. */
+/* A buffer for one direction of the tunnel. The bytes from `start` to `end` wait for their receiver. Until they have
+ * left, nothing more is read in that direction. */
 struct backlog {
     size_t start, end;
     char bytes[SSL3_RT_MAX_PLAIN_LENGTH];
@@ -22,8 +22,8 @@ struct backlog {
 struct redis_tunnel {
     struct ev_loop *ev;
     SSL *tls;
-    ev_io server, client;       /* on the TCP socket; on our socket of the pair */
-    int plain;                  /* the other one, until redis_tunnel_start returns it */
+    ev_io server, client;       /* the watchers of the TCP socket, and of the tunnel's socket of the pair */
+    int plain;                  /* the pair's other socket, until redis_tunnel_start returns it */
     ev_io *reader;
     bool ended;                 /* OpenSSL must not be called again */
     bool refused;
@@ -31,14 +31,14 @@ struct redis_tunnel {
     struct backlog commands, replies;
 };
 
-/* What a side has to wait for: EV_READ, EV_WRITE, both or none. */
+/* The events that each of the tunnel's sockets has to wait for: EV_READ, EV_WRITE, both or none. */
 struct waits {
     int server, client;
 };
 
 static bool refuses_certificate(int reason)
 {
-    int alert = reason - SSL_AD_REASON_OFFSET;      /* of the server (RFC 8446, 6.2) */
+    int alert = reason - SSL_AD_REASON_OFFSET;      /* the alert that the server has sent (RFC 8446, 6.2) */
 
     return reason == SSL_R_CERTIFICATE_VERIFY_FAILED || alert == SSL_AD_CERTIFICATE_REQUIRED ||
            (alert >= SSL_AD_HANDSHAKE_FAILURE && alert <= SSL_AD_ACCESS_DENIED);
@@ -59,7 +59,7 @@ static void note_failure(struct redis_tunnel *t, int error)
         (void)snprintf(t->failure, sizeof t->failure, "TLS: %s", text);
 }
 
-/* SSL_read or SSL_write has moved nothing. Returns what to wait for. */
+/* Handle an SSL_read or SSL_write that has moved nothing. Returns the event to wait for, or 0 if TLS has ended. */
 static int tls_stalled(struct redis_tunnel *t, int result)
 {
     int error = SSL_get_error(t->tls, result);
@@ -74,7 +74,8 @@ static int tls_stalled(struct redis_tunnel *t, int result)
     return 0;
 }
 
-/* The same for read or write on our socket of the pair. */
+/* Handle a read or write on the socket pair that has moved nothing. Returns the event to wait for, or 0 if the pair
+ * has ended. */
 static int pair_stalled(struct redis_tunnel *t, ssize_t result, int event)
 {
     if (result < 0 && (errno == EAGAIN || errno == EINTR || errno == ENOBUFS))
@@ -83,7 +84,8 @@ static int pair_stalled(struct redis_tunnel *t, ssize_t result, int event)
     return 0;
 }
 
-/* hiredis does not run meanwhile, so the buffer of the socket pair bounds both of these loops. */
+/* The next two functions loop until a socket blocks. hiredis does not run meanwhile, so the buffer of the socket pair
+ * bounds them. */
 
 static void move_replies(struct redis_tunnel *t, struct waits *waits)
 {
@@ -146,7 +148,8 @@ static void watch(struct ev_loop *ev, ev_io *watcher, int events)
         ev_io_start(ev, watcher);
 }
 
-/* OpenSSL does the handshake within the first reads and writes. */
+/* Move bytes in both directions, whenever either socket is ready. OpenSSL does the handshake within the first reads
+ * and writes. */
 static void pump(struct ev_loop *ev, ev_io *watcher, int events)
 {
     struct redis_tunnel *t = watcher->data;

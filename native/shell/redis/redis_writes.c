@@ -15,19 +15,21 @@
 #include "shell/runtime/locked.h"
 #include "shell/system/clock.h"
 
+/* Without a connection, so many writes are queued, and older ones are given up. */
 #define OFFLINE_WRITES_MAX 16384U
-#define WRITES_MAX 262144U              /* a connection with more is given up */
-#define VALUE_BYTES_MAX (64U << 20U)    /* beyond that, a set only removes the old value */
+#define WRITES_MAX 262144U              /* a connection with more queued writes is given up */
+#define VALUE_BYTES_MAX (64U << 20U)    /* if queued values take more, a set only removes the old value */
 #define ERRORS_MAX 2U
 #define CLOCK_LAG_MS 250U               /* a peer's clock may be so far ahead */
 
+/* A set, delete or mark that Redis has not acknowledged yet. */
 struct queued_write {
     struct list of;
-    struct list of_awaited;     /* until core has its reply */
+    struct list of_awaited;     /* in writes.awaited, until core has its reply */
     struct list of_parked;
     struct redis_write write;
     struct loaded item;         /* a set's value, with a reference */
-    uint8_t *text;              /* holds the spans */
+    uint8_t *text;              /* holds the bytes to which the write's spans point */
     uint64_t call_id;
     uint64_t taken_ms, reply_ms;
     uint64_t clock_ms;          /* the time of this node's versions when it was made */
@@ -100,12 +102,13 @@ static bool is_alone(struct peerage *p)
     return alone;
 }
 
-/* Redis has a greater version than the write. True: that does not show that the other is later, and
- * the write now has a version beyond it.
+/* Give a write a version above the `rival` that Redis has, if that does not prove the rival to be later. Returns
+ * whether it did.
  *
- * Processes without peers share no clock. If the caller still waits, this write is the later one.
- * A version from the future was made before a clock was set back, or by a faster clock. Then nobody
- * knows the order, so neither value may stay. */
+ * Processes without peers share no clock. If the caller still waits, this write is the later one. A version from the
+ * future was made before a clock was set back, or by a faster clock. Then nobody knows the order, so neither value
+ * may stay.
+ */
 static bool outbid(struct redis *r, struct queued_write *w, uint64_t rival)
 {
     uint64_t clock_ms = w->clock_ms + clock_now_ms() - w->taken_ms;
@@ -122,7 +125,8 @@ static bool outbid(struct redis *r, struct queued_write *w, uint64_t rival)
     return true;
 }
 
-/* Each write gets one more try. */
+/* Send a write once more if Redis has refused it for its version or its age, and that may help. Returns whether it
+ * was sent. Each write gets only one more try. */
 static bool repeat(struct redis *r, struct queued_write *w, enum write_outcome outcome, uint64_t rival)
 {
     bool is_beaten = rival != w->write.delete_ids[0];
@@ -135,6 +139,8 @@ static bool repeat(struct redis *r, struct queued_write *w, enum write_outcome o
     return true;
 }
 
+/* Hold a write back until the next heartbeat has repaired Redis's records. Returns false if it can't wait, or has
+ * waited before. */
 static bool park(struct redis *r, struct queued_write *w)
 {
     redis_heartbeat_soon(r);
@@ -159,7 +165,7 @@ static void write_answered(struct redis *r, uint64_t token, const redisReply *a)
     if (a->elements < 3) {
         if (++w->errors == ERRORS_MAX)
             give_up(r, w);
-        /* The reads behind it must not count. */
+        /* Drop the connection, so that the reads behind this write don't count. */
         redis_dial_fail(&r->dial, a->str ? a->str : "it refused a write");
         return;
     }
@@ -218,7 +224,7 @@ static void enqueue(struct redis *r, struct queued_write *w)
 
     if (r->phase != PHASE_IDLE && all->count >= WRITES_MAX)
         redis_drop(r, "it can't keep up with the writes");
-    /* Only between connections, so that the first heartbeat of each tells every loss. */
+    /* Give up old writes only between connections, so that the first heartbeat of each reports every loss. */
     LIST_FOREACH_SAFE(&all->queue, l) {
         if (r->phase != PHASE_IDLE || all->count < OFFLINE_WRITES_MAX)
             break;

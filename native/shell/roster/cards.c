@@ -1,4 +1,4 @@
-/* See cards.h. */
+/* Writing and reading the files of the cards (see cards.h). */
 #include "shell/roster/cards.h"
 
 #include <dirent.h>
@@ -34,7 +34,7 @@ static int open_folder(const struct card_files *f) { return open(f->folder, O_RD
 
 /* Writing. */
 
-/* Root's command beside another user's service. */
+/* Give a file to the folder's owner, if root runs a command beside that user's service. Returns false on failure. */
 static bool give_to_owner(int fd, int folder)
 {
     struct stat about;
@@ -42,7 +42,7 @@ static bool give_to_owner(int fd, int folder)
     return geteuid() != 0 || (fstat(folder, &about) == 0 && fchown(fd, about.st_uid, about.st_gid) == 0) || errno == EPERM;
 }
 
-/* Returns its descriptor, or -1. */
+/* Create, lock and fill this node's card under a temporary name, then rename it. Returns its descriptor, or -1. */
 static int create(const struct card_files *f, int folder, const char line[CARD_BYTES])
 {
     struct card_name temporary = name_of(f->node_id, f->boot_id, ".new");
@@ -99,7 +99,7 @@ void cards_withdraw(struct card_files *f)
 
 /* Reading. */
 
-/* A line that makes no sense is taken for a worker that serves. */
+/* Parse the line of a card. A line of another format is taken for a worker that serves, which is the safe guess. */
 static struct card parse(uint64_t node_id, char *at)
 {
     struct card c = {.node_id = node_id, .state = CARD_SERVING};
@@ -143,7 +143,7 @@ static bool read_card(const struct card_files *f, int folder, const char *name, 
     bool lives = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
     bool counts = pread(fd, line, CARD_BYTES, 0) >= 0 && boot_id == f->boot_id;
     close(fd);
-    /* If it has just been withdrawn, its node has said goodbye. */
+    /* If the card has just been withdrawn, its node has left gracefully, and is not reported as ended. */
     if (!lives && unlinkat(folder, name, 0) < 0)
         return true;
     return !counts || add(lives ? living : ended, parse(node_id, line));

@@ -12,23 +12,25 @@
 
 #define CARD_BYTES 128u
 
-/* For one thread at a time. */
+/* The folder of the cards, and this node's card in it. Only one thread at a time may use it. */
 struct card_files {
     const char *folder;
-    uint64_t node_id, boot_id;
-    int fd;                     /* of this node's card, or -1 */
-    char line[CARD_BYTES];      /* as last written */
+    uint64_t node_id, boot_id;  /* these two make up the card's name */
+    int fd;                     /* the descriptor of this node's card, or -1 */
+    char line[CARD_BYTES];      /* the card's text, as it was last written */
 };
 
 struct card_list {
-    struct card *at;            /* for mem_free */
+    struct card *at;            /* the caller frees this with mem_free */
     uint32_t count, room;
 };
 
-/* Write this node's card, if it has changed or gone. False: see errno. */
+/* Write this node's card, if it has changed or gone. Returns false on failure, and sets errno. */
 bool cards_post(struct card_files *, const struct card *);
+/* Remove this node's card, and release its lock. */
 void cards_withdraw(struct card_files *);
-/* Add the other cards of this boot to two lists, and remove the files of the second. False: some may be missing. */
+/* Read the other cards of this boot into `living` and `ended`, and remove the files of ended nodes. Returns false if
+ * some cards may be missing. */
 bool cards_read(const struct card_files *, struct card_list *living, struct card_list *ended);
 
 #endif

@@ -1,4 +1,4 @@
-/* See roster_thread.h. */
+/* The thread that looks at the cards (see roster_thread.h). */
 #include "shell/roster/roster_thread.h"
 
 #include <errno.h>
@@ -16,16 +16,17 @@
 #include "shell/system/thread.h"
 
 #define RETRY_MS 250u
-#define TELL_AFTER_MS (ROSTER_GRACE_MS - 200)      /* a command may end as soon as it is apart */
+/* Another side is logged so soon, because a command may end as soon as it is apart. */
+#define TELL_AFTER_MS (ROSTER_GRACE_MS - 200)
 
 struct roster_thread {
     struct rostering shared;
     struct peerage *peerage;
     struct card_files files;
     pthread_t thread;
-    bool ends;                  /* under the node's lock */
-    bool was_apart;             /* since it last had access */
-    uint64_t told_id;           /* the last card of another side that the log has heard of */
+    bool ends;                  /* the thread must end; guarded by the node's lock */
+    bool was_apart;             /* the node has been apart since it last had access */
+    uint64_t told_id;           /* the last card of another side that was logged */
     char folder[];
 };
 
@@ -54,7 +55,7 @@ static void tell_membership(struct mail *mail, struct loop *loop)
     mem_free(m);
 }
 
-/* Takes `ended`. */
+/* Send the addresses of living and ended nodes to membership, on the loop thread. This frees `ended`. */
 static void mail_cards(struct peerage *p, const struct card_list *living, struct card_list ended)
 {
     struct cards_mail *m = mem_zalloc(sizeof *m + living->count * sizeof m->living[0]);
@@ -73,7 +74,7 @@ static void mail_cards(struct peerage *p, const struct card_list *living, struct
         tell_membership(&m->mail, NULL);
 }
 
-/* The log. These run under the node's lock. */
+/* Log lines. These functions run under the node's lock. */
 
 static void follow_access(struct roster_thread *c, struct view *v, uint64_t now_ms)
 {
@@ -92,7 +93,7 @@ static void follow_access(struct roster_thread *c, struct view *v, uint64_t now_
         return;
     }
     notice_log(&p->notices, LOG_INFO, "This process uses PEER_STATE_DIR now: the others there have ended, or it has joined them");
-    /* They may have left snapshots. */
+    /* The processes that have ended may have left snapshots, so catch up on those. */
     if (p->catches_up && v->list && v->list->self >= 0 && v->list->members[v->list->self].candidate) {
         p->paused_epoch = v->list->epoch;
         v->paused_until_ms = now_ms + CATCH_UP_MS_MAX;
@@ -117,9 +118,10 @@ static void tell_of_parted(struct roster_thread *c, const struct view *v)
     c->told_id = newest ? newest->node_id : 0;
 }
 
-/* Looking. */
+/* Looking at the cards. */
 
-/* Returns when to look again. If the card can't be written, neither can the journal, which says so. */
+/* Write this node's card, read the others, and decide its access. Returns when to look again. A failure to write the
+ * card is not logged, because the journal then fails too, and says so. */
 static uint64_t look(struct roster_thread *c)
 {
     struct card_list living = {.at = NULL}, ended = {.at = NULL};
@@ -151,7 +153,7 @@ static uint64_t look(struct roster_thread *c)
     return due_ms;
 }
 
-/* False: the thread ends. */
+/* Wait until the next look is due. Returns false if the thread must end. */
 static bool await_look(struct roster_thread *c, uint64_t until_ms)
 {
     pthread_mutex_lock(&c->peerage->lock);
@@ -180,8 +182,8 @@ static bool is_own_address(const struct addr *a)
     return is_own;
 }
 
-/* A digest of all that can keep two processes of one machine from each other. Behind address translation a node
- * has no sibling, because its port may not be published. */
+/* Return a digest of all that can keep two processes of one machine from reaching each other. Siblings have the same.
+ * Behind address translation a node has no sibling, because its port may not be published. */
 static uint64_t find_place(const struct peerage *p)
 {
     const struct settings *s = &p->settings;
@@ -213,7 +215,7 @@ static void free_thread(struct roster_thread *c)
 
 int roster_thread_open(struct peerage *p, const char *folder)
 {
-    if (p->rostering)           /* a start has failed */
+    if (p->rostering)           /* an earlier start has opened it, and then failed */
         return 0;
     if (p->loop || p->closed || !p->settings.enabled)
         return ERR_SETTING;
@@ -232,7 +234,7 @@ int roster_thread_open(struct peerage *p, const char *folder)
     p->rostering = &c->shared;
     pthread_mutex_unlock(&p->lock);
     look(c);
-    look(c);                    /* it has access now, unless it has rivals */
+    look(c);                    /* the second look grants access, unless there are rivals */
     int rc = thread_start(&c->thread, run, c);
     if (rc == 0)
         return 0;

@@ -1,4 +1,4 @@
-/* The clerk: the thread that keeps this node's card, reads the others, and tells membership and the log of them.
+/* The roster's thread: it keeps this node's card, reads the others, and tells membership and the log of them.
  * It is none of the journal's lanes, because it also runs without a journal, and during a long recovery.
  * Call these functions under peerage.life.
  */
@@ -7,11 +7,11 @@
 
 struct peerage;
 
-/* As peerage_open_roster. */
+/* Post this node's card, look at the others, and start the thread. The result is that of peerage_open_roster. */
 int roster_thread_open(struct peerage *, const char *folder);
-/* The loop thread has started. */
+/* Put the node's address on its card. Call it once the loop thread has started. */
 void roster_thread_announce(struct peerage *);
-/* The node has left, and closed its journal. */
+/* Stop the thread, and remove the card. Call it when the node has left, and has closed its journal. */
 void roster_thread_close(struct peerage *);
 
 #endif
