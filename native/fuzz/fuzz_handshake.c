@@ -1,7 +1,6 @@
-/* A whole handshake. The first byte has the settings of the client (bits 0-1) and of the server (bits 2-3).
+/* Fuzzes a whole handshake. The first byte has the settings of the client (bits 0-1) and of the server (bits 2-3).
  * The rest is XORed into the bytes on the wire. With bit 4 it is instead the share of an end that knows the secret,
- * but not the exchange.
- */
+ * but not the exchange. */
 #include <sodium.h>
 
 #include "fuzz/handshake.h"

@@ -1,5 +1,6 @@
-/* The input as a journal's file, and as the name of one. Few changes pass their tags, so it is also sealed
- * as a page, which reaches the merge and the node's store. That file is then read with a byte changed. */
+/* Fuzzes the journal's reader with the input as a file, and as the name of one. Few changed inputs pass their tags,
+ * so the input is also sealed as a page, which reaches the merge and the node's store. That file is then read with a
+ * byte changed. */
 #include <stdlib.h>
 
 #include "core/journal/merge_files.h"
@@ -13,7 +14,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes);
 
-/* A port with one file. */
+/* The state behind the fuzzer's port, which has a single file in memory. */
 static struct {
     struct page file;
     char name[NAME_BYTES_MAX + 1];

@@ -1,5 +1,5 @@
-/* The parsers of replication that need no peer: a report, and a page of a snapshot with its replicas
- * or marks. Whatever was read can be written, and read again. fuzz_node.c sends the requests. */
+/* Fuzzes the parsers of replication that need no peer: a report, and a page of a snapshot with its replicas or marks.
+ * Whatever was read can be written, and read again. fuzz_node.c sends the requests. */
 #include <stdlib.h>
 
 #include "core/node/node.h"

@@ -1,5 +1,5 @@
-/* The input as a snapshot and as a journal. Few changes pass their tags, so it is also sealed as a page,
- * which reaches the node's import. */
+/* Fuzzes the snapshot's reader with the input as a snapshot and as a journal. Few changed inputs pass their tags, so
+ * the input is also sealed as a page, which reaches the node's import. */
 #include <stdlib.h>
 
 #include "core/base/bytes.h"

@@ -10,19 +10,19 @@
 #define SECRET_B "100102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 #define HANDSHAKE_MS UINT64_C(1700000000000)
 
-/* PEER_ENCRYPTION. An OLD end knows no exchange. */
+/* An end's setting of PEER_ENCRYPTION. An OLD end knows no key exchange. */
 enum end_setting { END_FALSE, END_PREFER, END_TRUE, END_OLD_TRUE, END_SETTINGS };
 
 struct handshake_end {
     struct seal seal;
     struct record_layer records;
-    struct span key;            /* of its greeting, unless that has a share */
+    struct span key;            /* the key field of its greeting, unless that has a share */
 };
 
 struct handshake {
     struct handshake_end client, server;
     struct span flips;          /* XORed into challenge, HELLO and WELCOME, as one string */
-    size_t bytes;               /* of these so far */
+    size_t bytes;               /* how many bytes of that string were sent so far */
 };
 
 static inline void handshake_end_init(struct handshake_end *e, enum end_setting setting, const char *secrets,
@@ -41,7 +41,7 @@ static inline void handshake_end_init(struct handshake_end *e, enum end_setting 
         e->records.mode = FRAME_HMAC;       /* the challenge that is easiest to lower */
 }
 
-/* The two are in different steps of a rotation of the secret. */
+/* Set up a client and a server that are in different steps of a rotation of the secret. */
 static inline void handshake_init(struct handshake *h, enum end_setting client, enum end_setting server)
 {
     *h = (struct handshake){.bytes = 0};
@@ -86,7 +86,7 @@ static inline enum verdict handshake_challenge(struct handshake *h)
     return record_challenged(&h->client.records, challenge);
 }
 
-/* The first verdict that is not OK. */
+/* Run the whole handshake, and return the first verdict that is not OK, if there is one. */
 static inline enum verdict handshake_run(struct handshake *h)
 {
     enum verdict v = handshake_challenge(h);
@@ -102,7 +102,7 @@ static inline bool handshake_carries_requests(struct handshake *h)
            handshake_send(h, &h->server, MESSAGE_MISS) == VERDICT_OK;
 }
 
-/* It has keys of its own, or has not accepted the other end. */
+/* Return whether this end has keys of its own for the connection, or has not accepted the other end. */
 static inline bool handshake_end_is_safe(const struct handshake_end *e)
 {
     return !e->records.proven || (e->records.mode == FRAME_AEAD && e->records.exchange.state == EXCHANGE_DONE);

@@ -1,4 +1,4 @@
-/* See directory.h. */
+/* Tracking the workers that miss a node's writes (see directory.h). */
 #include "core/ownership/directory.h"
 
 void absentees_add(struct absentees *all, const struct addr *a)
@@ -7,7 +7,8 @@ void absentees_add(struct absentees *all, const struct addr *a)
         all->at[all->count++] = *a;
 }
 
-/* A worker that has no files becomes a guest as it drains, and hands its entries to the other guests. */
+/* Return whether one of the last workers is handing its entries to this guest. A worker that has no files becomes a
+ * guest as it drains, and hands its entries to the other guests. */
 static bool inherits(const struct directory_view *d, const struct member_list *list)
 {
     for (unsigned i = 0; i < d->last_workers.count; i++) {

@@ -6,14 +6,17 @@
 
 #include "core/ownership/owners.h"
 
+/* A list of absentees holds at most so many addresses. */
 #define ABSENTEES_MAX 64u
 
+/* Whether this node may use its state directory. */
 enum access {
-    ACCESS_GRANTED,             /* or there is no directory */
-    ACCESS_PENDING,             /* writes and misses wait */
-    ACCESS_APART,               /* others use it: reads miss, and atomic writes fail */
+    ACCESS_GRANTED,             /* it may, or there is no directory */
+    ACCESS_PENDING,             /* that is not decided yet, so writes and misses wait */
+    ACCESS_APART,               /* others use the directory: reads miss, and atomic writes fail */
 };
 
+/* The addresses of workers that miss this node's writes, because they are no members. */
 struct absentees {
     struct addr at[ABSENTEES_MAX];
     unsigned count;
@@ -21,18 +24,19 @@ struct absentees {
 
 struct directory_view {
     enum access access;
-    struct absentees rivals;        /* while it is apart */
-    struct absentees last_workers;  /* of a guest */
-    bool lacks_workers;             /* it is a guest, and no worker is a member */
+    struct absentees rivals;        /* the nodes that use the directory while this one is apart */
+    struct absentees last_workers;  /* the workers that this guest has last known */
+    bool lacks_workers;             /* this node is a guest, and no worker is a member */
     bool is_shared;                 /* the workers use this node's files */
 };
 
-/* Ignores an address without a port, and those beyond ABSENTEES_MAX. */
+/* Add an address to the list, unless it has no port, or the list is full. */
 void absentees_add(struct absentees *, const struct addr *);
 
+/* Update which workers a guest has last known, for a new member list. */
 void directory_follow(struct directory_view *, const struct member_list *);
 
-/* Whom a write must report as unreached. NULL: nobody. */
+/* Return the workers that a write must report as unreached, or NULL if there are none. */
 static inline const struct absentees *directory_unreached(const struct directory_view *d)
 {
     if (d->access == ACCESS_APART)

@@ -1,4 +1,4 @@
-/* See view.h. */
+/* Following the member list, and deciding whose store is authoritative (see view.h). */
 #include "core/ownership/view.h"
 
 #include "core/base/memory.h"

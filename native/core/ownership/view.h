@@ -14,9 +14,10 @@
 #include "core/ownership/directory.h"
 #include "core/ownership/owners.h"
 
+/* A view remembers so many earlier placements. */
 #define VIEW_PAST_MAX 8u
 
-/* Who waits, because the journal may have entries that memory lacks. */
+/* Which requests wait, because the journal may have entries that memory lacks. */
 enum view_waits {
     VIEW_NONE_WAIT,
     VIEW_SOME_WAIT,                 /* atomic writes, and lookups that would miss */
@@ -27,22 +28,22 @@ struct view {
     struct member_list *list;       /* NULL: this node works alone */
     struct member_list *past[VIEW_PAST_MAX];    /* earlier placements, the oldest first */
     unsigned past_count;
-    unsigned moves;                 /* placements since the view was settled; may exceed past_count */
-    uint64_t moved_ms;              /* when the last one began */
+    unsigned moves;                 /* how many placements there were since the view was settled; may exceed past_count */
+    uint64_t moved_ms;              /* when the last placement began */
     bool settled;
     bool doubts;                    /* this node may have missed writes of any key */
     uint64_t emptying_until_ms;     /* this node has emptied itself, and others of its side may be about to */
-    uint64_t paused_until_ms;       /* a snapshot may come: until then no write, and no miss */
-    uint64_t funnel_until_ms;       /* until then it may hold the shares of workers that are still starting */
+    uint64_t paused_until_ms;       /* until then a snapshot may come, so writes and misses wait */
+    uint64_t funnel_until_ms;       /* until then this node may hold the shares of workers that are still starting */
     uint64_t shares_tier_until_ms;  /* another process may write to the second tier until then; 0: none has */
-    bool has_journal;               /* it has all set values */
+    bool has_journal;               /* a journal has all set values */
     enum view_waits waits;
-    uint64_t waits_until_ms;        /* from then on only atomic writes do */
+    uint64_t waits_until_ms;        /* from then on only atomic writes wait */
     uint64_t files_until_ms;        /* at most until then, entries that only this host's files have may still come */
     struct directory_view directory;
 };
 
-/* Must a write, or a lookup that has found nothing, wait for a file? */
+/* Return whether a write must wait, because a file may still bring entries, or this node may not use the directory. */
 static inline bool view_holds_write(const struct view *v, bool is_atomic, uint64_t now_ms)
 {
     if (v->directory.access == ACCESS_PENDING || (is_atomic && v->directory.access == ACCESS_APART))
@@ -50,36 +51,42 @@ static inline bool view_holds_write(const struct view *v, bool is_atomic, uint64
     return now_ms < v->paused_until_ms || v->waits >= (is_atomic ? VIEW_SOME_WAIT : VIEW_ALL_WAIT);
 }
 
+/* Return whether a lookup that has found nothing must wait, because a file may still bring the entry. */
 static inline bool view_holds_miss(const struct view *v, uint64_t now_ms)
 {
     return v->directory.access == ACCESS_PENDING || now_ms < v->paused_until_ms || (v->waits && now_ms < v->waits_until_ms);
 }
 
-/* May a process that is no peer have changed, in the second tier, what this node stored then? */
+/* Return whether a process that is no peer may have changed, in the second tier, an entry that this node stored at
+ * `stored_ms`. */
 static inline bool view_defers_to_tier(const struct view *v, uint64_t stored_ms)
 {
     return stored_ms < v->shares_tier_until_ms && member_list_is_solitary(v->list);
 }
 
 void view_deinit(struct view *);
-/* Takes the list, which may be NULL. */
+/* Make this the view's member list. The view owns it from now on. It may be NULL. */
 void view_follow(struct view *, struct member_list *, uint64_t now_ms);
 
-/* Is this node a replica of the channel? `is_set` false: its owner? Without candidates it is both. */
+/* Return whether this node is a replica of the channel, or its owner if `is_set` is false. Without candidates it is
+ * both. */
 bool view_keeps(const struct view *, uint64_t channel_hash, bool is_set);
-/* Have the channel's replicas changed since the view was settled? */
+/* Return whether the channel's replicas have changed since the view was settled. */
 bool view_has_moved(const struct view *, uint64_t channel_hash);
-/* In how many of the `moves` placements was this node a replica of the channel? */
+/* Return in how many of the placements since the view was settled the node `node_id` was a replica of the channel. */
 unsigned view_times_kept(const struct view *, uint64_t channel_hash, uint64_t node_id);
 
-/* Must this node tell the member to wait for its recovery? A worker of the same host sees the files itself. */
+/* Return whether this node must tell the member to wait for its recovery. A worker of the same host need not, since
+ * it sees the files itself. */
 bool view_owes_files(const struct view *, uint64_t node_id, uint64_t now_ms);
 
-/* Is no member a source for the channel, whatever its handoff? */
+/* Return whether this node is a replica of the channel, and no other member can have a later version, whatever the
+ * state of its handoff. */
 bool view_is_calm(const struct view *, uint64_t channel_hash);
-/* For a channel that is not calm. */
+/* Return whether the member may hold a later version of the channel's keys. Call it only for a channel that is not
+ * calm. */
 bool view_is_source(const struct view *, uint64_t channel_hash, const struct listed_member *);
-/* May this node answer for the channel from its store? It does not wait for unreachable sources. */
+/* Return whether this node may answer for the channel from its store. It does not wait for unreachable sources. */
 bool view_is_sure(const struct view *, uint64_t channel_hash);
 
 #endif

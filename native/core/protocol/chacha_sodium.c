@@ -1,11 +1,11 @@
-/* See chacha_sodium.h. */
+/* ChaCha20-Poly1305 in parts, built from libsodium's primitives (see chacha_sodium.h). */
 #include "core/protocol/chacha_sodium.h"
 
 #include <sodium.h>
 
 #include "core/base/memory.h"
 
-#define BLOCK_BYTES 64u         /* of ChaCha20. Block 0 keys Poly1305, and the text begins at block 1 */
+#define BLOCK_BYTES 64u         /* a block of ChaCha20; block 0 keys Poly1305, and the text begins at block 1 */
 #define PAD_BYTES 16u
 
 struct chacha_sodium {
@@ -59,7 +59,7 @@ void chacha_sodium_bind(struct chacha_sodium *c, struct span a, struct span b)
     pad(c, c->bound_bytes);
 }
 
-/* From the start of the block in which the text has arrived. */
+/* XOR `in` with the key stream, from the start of the block that the text has reached. */
 static void apply_stream(const struct chacha_sodium *c, struct span in, uint8_t *out)
 {
     uint32_t block = (uint32_t)(1 + c->text_bytes / BLOCK_BYTES);
@@ -67,7 +67,8 @@ static void apply_stream(const struct chacha_sodium *c, struct span in, uint8_t 
     crypto_stream_chacha20_ietf_xor_ic(out, in.at, in.bytes, c->nonce, block, c->key);
 }
 
-/* The last part may have ended within a block. Returns how many bytes of `in` went into its rest. */
+/* Process the bytes that complete a block, if the last part has ended within one. Returns how many bytes of `in` that
+ * took. */
 static size_t finish_block(struct chacha_sodium *c, struct span in, uint8_t *out)
 {
     size_t used = c->text_bytes % BLOCK_BYTES, bytes = min_size(in.bytes, BLOCK_BYTES - used);

@@ -10,14 +10,16 @@
 
 struct chacha_sodium;
 
-struct chacha_sodium *chacha_sodium_new(void);      /* NULL: out of memory */
-void chacha_sodium_free(struct chacha_sodium *);    /* wipes; NULL is fine */
+/* Create a cipher. Returns NULL if memory is short. */
+struct chacha_sodium *chacha_sodium_new(void);
+/* Wipe and free a cipher. NULL is fine. */
+void chacha_sodium_free(struct chacha_sodium *);
 
-/* A key of 32 bytes, or NULL for the last one, and a nonce of 12. Copies both. */
+/* Begin a message with a key of 32 bytes and a nonce of 12, which are copied. A NULL key means the last one. */
 void chacha_sodium_begin(struct chacha_sodium *, const uint8_t *key, const uint8_t *nonce, bool encrypt);
-/* The additional data: `a` and `b` as one string. */
+/* Authenticate the message's additional data, which is `a` followed by `b`. */
 void chacha_sodium_bind(struct chacha_sodium *, struct span a, struct span b);
-/* `out` takes in.bytes and may be in.at. */
+/* Encrypt or decrypt the next part of the message. `out` takes in.bytes, and may be the same as in.at. */
 void chacha_sodium_run(struct chacha_sodium *, struct span in, uint8_t *out);
 void chacha_sodium_tag(struct chacha_sodium *, uint8_t out[16]);
 

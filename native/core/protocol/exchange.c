@@ -8,7 +8,7 @@
 
 static_assert(EXCHANGE_BYTES == crypto_scalarmult_curve25519_BYTES, "a share");
 
-/* No arithmetic yet, so a client without the secret costs a server none. */
+/* This does no arithmetic yet, so a client without the secret costs a server none. */
 void exchange_arm(struct exchange *x, const uint8_t scalar[EXCHANGE_BYTES])
 {
     assert(x->state == EXCHANGE_NONE);

@@ -16,23 +16,25 @@
 
 #include "core/base/base.h"
 
-#define EXCHANGE_BYTES 32u      /* of a scalar, a share and a key */
+#define EXCHANGE_BYTES 32u      /* the size of a scalar, a share and a key */
 
 enum exchange_state { EXCHANGE_NONE, EXCHANGE_ARMED, EXCHANGE_OFFERED, EXCHANGE_AGREED, EXCHANGE_DONE };
 
+/* One end's state of a key exchange. */
 struct exchange {
     enum exchange_state state;
-    uint8_t scalar[EXCHANGE_BYTES];     /* ARMED, OFFERED */
-    uint8_t share[EXCHANGE_BYTES];      /* OFFERED, AGREED: of this end */
-    uint8_t keys[2][EXCHANGE_BYTES];    /* AGREED: the client's, then the server's */
+    uint8_t scalar[EXCHANGE_BYTES];     /* this end's secret, in ARMED and OFFERED */
+    uint8_t share[EXCHANGE_BYTES];      /* this end's public share, in OFFERED and AGREED */
+    uint8_t keys[2][EXCHANGE_BYTES];    /* in AGREED: the client's key, then the server's */
 };
 
-/* `scalar` is random, and new for this connection. The caller wipes its copy. */
+/* Prepare an exchange with a random `scalar` that is new for this connection. The caller wipes its copy. */
 void exchange_arm(struct exchange *, const uint8_t scalar[EXCHANGE_BYTES]);
 void exchange_offer(struct exchange *);
-/* Make the keys, and wipe the scalar. False: the peer's share has another length, or is of low order. */
+/* Derive the connection's keys from the peer's share, and wipe the scalar. Returns false if that share has another
+ * length, or is of low order. */
 bool exchange_agree(struct exchange *, struct span peer_share, struct span salt);
-/* Wipe all of it. `state` is NONE or DONE. */
+/* Wipe all secrets of the exchange, and put it into `state`, which is NONE or DONE. */
 void exchange_end(struct exchange *, enum exchange_state state);
 
 #endif

@@ -1,4 +1,4 @@
-/* The definitions of this process's functions (core/store/definitions.h). */
+/* The public functions that register the definitions of this process's cached functions (core/store/definitions.h). */
 #include "core/base/errors.h"
 #include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"

@@ -81,17 +81,17 @@ int peerage_old_register(peerage *p, const void *loader, size_t bytes, int is_as
 struct peerage_port {
     peerage *node;
     peerage_client *client;
-    struct list calls;          /* those that have their answer come first */
+    struct list calls;          /* the calls under way; those that have their answer come first */
     struct peerage_answer returned;
 };
 
-/* A call that awaits its completion. The client knows it as the token. */
+/* A call of a port that awaits its completion. The client knows it as the token. */
 struct port_call {
     struct list link;
     void *token;
     bool is_tally;
-    struct peerage_answer answer;       /* PEERAGE_PENDING: the client will complete it */
-    struct peerage_ask ask;     /* points to the copies below */
+    struct peerage_answer answer;       /* of kind PEERAGE_PENDING until the client completes the call */
+    struct peerage_ask ask;     /* the request, which points to the copies below */
     uint64_t chain[CHAIN_MAX];
     uint8_t key[KEY_BYTES_MAX], channel[CHANNEL_BYTES_MAX], loader[LOADER_BYTES_MAX];
 };
@@ -119,7 +119,7 @@ static const void *copy_to(void *to, const void *from, size_t bytes)
     return bytes ? memcpy(to, from, bytes) : to;
 }
 
-/* The client has accepted this ask, so its lengths are within their bounds. */
+/* Copy a request into its call. The client has accepted it, so its lengths are within their bounds. */
 static void keep_ask(struct port_call *call, const struct peerage_ask *ask)
 {
     call->ask = *ask;
@@ -139,8 +139,8 @@ static void move_answer(struct peerage_answer *to, struct peerage_answer *from)
     from->blob = NULL;
 }
 
-/* The call has got an answer. After PEERAGE_LOAD it asks again, and so waits for its own load. If
- * an older value answers that at once, the port keeps it as the completion. */
+/* Go on with a call that has got an answer. After PEERAGE_LOAD it asks again, and so waits for its own load. If an
+ * older value answers that at once, the port keeps it as the completion. */
 static void take_answer(peerage_port *port, struct port_call *call, struct peerage_answer *answer)
 {
     if (answer->kind != PEERAGE_LOAD) {
@@ -172,7 +172,7 @@ static int next_completion(peerage_port *port, struct peerage_event *event)
     return 1;
 }
 
-/* Nobody will take its completion. */
+/* Free a call whose completion nobody will take, and give up its load if it has one. */
 static void abandon_call(peerage_port *port, struct port_call *call)
 {
     if (call->answer.kind == PEERAGE_LOAD)

@@ -1,4 +1,4 @@
-/* Draining (see drain.h). */
+/* Waiting for the handoff of a node that is about to close (see drain.h). */
 #include "shell/api/drain.h"
 
 #include "core/replication/leaving.h"
@@ -6,7 +6,7 @@
 #include "shell/system/clock.h"
 #include "shell/system/condition.h"
 
-/* While there is no owner: will one of these members soon be one? */
+/* Return whether one of the members will soon own keys. Call it while there is no owner. */
 static bool expects_heir(const struct member_list *list, bool guests_count)
 {
     for (unsigned i = 0; i < list->count; i++) {

@@ -5,10 +5,12 @@
 
 #include "shell/runtime/runtime.h"
 
-/* False: nobody is there to take the entries, or the time was up. */
+/* Hand this node's entries off to the workers that stay, waiting at most `drain_ms`. Returns false if nobody is there
+ * to take them, or the time was up. */
 bool drain_to_owners(struct peerage *p, uint32_t drain_ms);
 
-/* For a node that will write no snapshot. If no worker stays, guests are better than nobody. */
+/* Hand this node's entries off to workers, or to guests if no worker stays. This is for a node that will write no
+ * snapshot. */
 void drain_to_anybody(struct peerage *p, uint32_t drain_ms);
 
 #endif

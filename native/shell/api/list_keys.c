@@ -17,21 +17,23 @@ static struct blob *ask_member(struct peerage *p, const struct addr *member, str
     return round.count ? round.replies[0].value : NULL;
 }
 
-/* The caller may stop waiting, so it shares this with the loop thread. The last one frees it. */
+/* A request for a page of Redis's keys. The caller may stop waiting, so it shares this with the loop thread, and the
+ * last of the two frees it. */
 struct redis_page_call {
     struct mail mail;
     struct redis_listing listing;
     struct peerage *peerage;
     struct blob *page;
-    bool one_has_left;          /* under the node's lock */
+    bool is_half_released;      /* the caller or the loop thread is done with it; guarded by the node's lock */
 };
 
-/* Call it under the node's lock, which it releases. */
+/* Give up one of the two shares in a call, and free it if that was the last. Call it under the node's lock, which it
+ * releases. */
 static void leave_call(struct redis_page_call *call)
 {
-    bool is_last = call->one_has_left;
+    bool is_last = call->is_half_released;
 
-    call->one_has_left = true;
+    call->is_half_released = true;
     pthread_cond_broadcast(&call->peerage->changed);
     pthread_mutex_unlock(&call->peerage->lock);
     if (is_last) {
@@ -68,9 +70,9 @@ static struct blob *ask_redis(struct peerage *p, struct blob *request)
     *call = (struct redis_page_call){.mail.run = send_scan, .peerage = p,
                                      .listing = {blob_ref(request), take_page}};
     if (!mailbox_post(&p->mailbox, &call->mail))
-        call->one_has_left = true;
+        call->is_half_released = true;
     pthread_mutex_lock(&p->lock);
-    while (!call->one_has_left && wait_until(&p->changed, &p->lock, until_ms))
+    while (!call->is_half_released && wait_until(&p->changed, &p->lock, until_ms))
         continue;
     struct blob *page = blob_ref(call->page);
     leave_call(call);

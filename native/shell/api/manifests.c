@@ -1,4 +1,4 @@
-/* The manifests that the store has dropped (core/store/manifests.h). */
+/* The public function that takes the manifests which the store has dropped (core/store/manifests.h). */
 #include "peerage.h"
 
 #include "core/base/errors.h"

@@ -1,5 +1,5 @@
-/* The public functions for snapshots: the node's pages to and from a file. The lock is held for one
- * page at a time. */
+/* The public functions that save a node's store to a snapshot file, and restore it. They hold the lock for one page
+ * at a time. */
 #include <errno.h>
 #include <unistd.h>
 

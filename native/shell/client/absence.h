@@ -1,4 +1,4 @@
-/* The time in which a client should have run and did not, because its event loop was busy or its
+/* Absence: the time in which a client should have run and did not, because its event loop was busy or its
  * process had no CPU.
  *
  * Meanwhile it neither greets, nor sends, nor reads, so a healthy peer would look silent. The caller
@@ -13,20 +13,24 @@
 
 #include "core/base/base.h"
 
+/* While it waits for a peer, an event loop sets its timer at most so far ahead. */
 #define ABSENCE_HEARTBEAT_MS 20u
+/* One wait for a peer is extended by at most so much absence. */
 #define ABSENCE_EXCUSED_MS_MAX 3000u
+/* After an absence of this length, a peer may have given up on the client's connection. */
 #define ABSENCE_LONG_MS 500u
 
+/* The total absence of one client. */
 struct absence {
-    uint64_t ended_ms;          /* the sum of those that are over */
-    uint64_t expected_ms;       /* the next one begins then; NEVER_MS: it waits for no peer */
-    uint64_t returned_ms;       /* when the last long one ended; 0: there was none */
+    uint64_t ended_ms;          /* the sum of the absences that are over */
+    uint64_t expected_ms;       /* when the next absence would begin; NEVER_MS: the client waits for no peer */
+    uint64_t returned_ms;       /* when the last long absence ended; 0: there was none */
 };
 
-/* Of one wait for a peer. */
+/* The extension of one wait for a peer, which makes up for the client's absence. */
 struct excuse {
-    uint64_t seen_ms;           /* absence_total_ms when it last looked */
-    uint64_t left_ms;
+    uint64_t seen_ms;           /* absence_total_ms at the last excuse_take */
+    uint64_t left_ms;           /* by how much the wait may still be extended */
 };
 
 static inline uint64_t absence_total_ms(const struct absence *a, uint64_t now_ms)
@@ -46,7 +50,7 @@ static inline void absence_end(struct absence *a, uint64_t now_ms)
     *a = (struct absence){total_ms, NEVER_MS, total_ms - a->ended_ms >= ABSENCE_LONG_MS ? now_ms : a->returned_ms};
 }
 
-/* Is it just back from an absence in which a peer may have given up on its connection? */
+/* Return whether the client is just back from an absence in which a peer may have given up on its connection. */
 static inline bool absence_was_long(struct absence a, uint64_t now_ms)
 {
     absence_end(&a, now_ms);
@@ -58,7 +62,7 @@ static inline struct excuse excuse_begin(const struct absence *a, uint64_t now_m
     return (struct excuse){absence_total_ms(a, now_ms), ABSENCE_EXCUSED_MS_MAX};
 }
 
-/* The absence since the last call, as far as it is excused. */
+/* Return by how much to extend a wait: the absence since the last call, up to the limit. */
 static inline uint64_t excuse_take(struct excuse *e, const struct absence *a, uint64_t now_ms)
 {
     uint64_t total_ms = max_u64(absence_total_ms(a, now_ms), e->seen_ms);

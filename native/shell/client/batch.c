@@ -1,4 +1,4 @@
-/* A blocked thread asks for the keys that one run of its function may load together.
+/* Batches: a blocked thread asks for the keys that one run of its function may load together.
  *
  * Each key is an ordinary request. They share one client, so all permits of an owner come over one
  * connection. Two batches that hold loads and wait for each other's would deadlock. So once a batch
@@ -9,8 +9,8 @@
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
 
-#define WINDOW 256u             /* requests that are sent together, so that each is answered in time */
-#define LINGER_MS 10u           /* loads pass on in bursts: one has ended after such a pause */
+#define WINDOW 256u             /* so many requests are sent together, so that each is answered in time */
+#define LINGER_MS 10u           /* loads are granted in bursts, and a pause of this length ends one */
 
 static void set_kind(struct peerage_answer *out, int kind, int error)
 {
@@ -19,7 +19,7 @@ static void set_kind(struct peerage_answer *out, int kind, int error)
     out->error = error;
 }
 
-/* False: a signal has ended the wait. */
+/* Ask for several keys at once, and collect their answers. Returns false if a signal has ended the wait. */
 static bool ask_together(struct client *c, const struct peerage_ask *asks, struct peerage_answer *answers,
                          unsigned count)
 {

@@ -1,4 +1,4 @@
-/* See call.h. */
+/* Sending a request of the core on a connection (see call.h). */
 #include "shell/client/call.h"
 
 #include "core/base/memory.h"

@@ -9,20 +9,22 @@
 #include "shell/client/connection.h"
 
 struct call {
-    struct list of;             /* a list of its sender */
+    struct list of;             /* in a list of the call's sender */
     struct request request;
     void *sender;
     uint64_t due_ms;
-    struct effect wanted;       /* node, message, value */
+    struct effect wanted;       /* the node to ask, the message and its value */
 };
 
 static inline struct call *call_of(struct request *r) { return CONTAINER_OF(r, struct call, request); }
 
-/* Takes what the effect holds. NULL: out of memory, and the effect is unchanged. */
+/* Make a call from an effect, whose text and value it takes. Returns NULL if memory is short, and the effect is then
+ * unchanged. */
 struct call *call_new(struct effect *, const struct request_kind *, void *sender, struct list *);
 void call_free(struct call *);
-bool call_send(struct call *, struct connections *);        /* false: it has failed at once */
-/* The `send` of a call's request_kind. */
+/* Queue the call on a connection to its node. Returns false if it has failed at once. */
+bool call_send(struct call *, struct connections *);
+/* Write a call's message to a stream. This is the `send` of a call's request_kind. */
 bool call_queue(struct request *, struct stream *);
 
 #endif

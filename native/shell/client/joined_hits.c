@@ -1,11 +1,11 @@
-/* See joined_hits.h. */
+/* The binding's access to the joined copies of large values (see joined_hits.h). */
 #include "shell/client/joined_hits.h"
 
 #include "shell/client/client.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
 
-/* NULL: this is a forked child. */
+/* Take the node's lock, and return its store. In a forked child, return NULL without locking. */
 static struct store *lock_store(peerage *p)
 {
     if (shell_is_foreign(p))

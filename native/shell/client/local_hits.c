@@ -33,7 +33,7 @@ int local_hits_get(peerage *p, struct span key, struct peerage_answer *out, stru
         else
             blob_ref(hit.blob);
         out->generation = store_generation(store_of(p));
-        /* Without copies, the next change of the members may end it. */
+        /* If the key has no copies, the next change of the members may end this hit, so it must not be reused. */
         out->until_ms = key_has_copies(key) && !hit.updated ? hit.expires_ms : 0;
     }
     pthread_mutex_unlock(&p->lock);
@@ -54,7 +54,8 @@ int peerage_hit_again(peerage *p, uint64_t generation, uint64_t until_ms)
         now_ms >= atomic_load_explicit(&p->away_ms, memory_order_acquire) ||
         generation != store_generation(store_of(p)))
         return 0;
-    /* One thread at a time: a load and a store are enough, and take a quarter of the time. */
+    /* Only one thread at a time counts here, so a load and a store are enough. They take a quarter of the time of an
+     * atomic add. */
     uint64_t hits = atomic_load_explicit(&p->hits_again, memory_order_relaxed);
     atomic_store_explicit(&p->hits_again, hits + 1, memory_order_relaxed);
     return 1;
@@ -77,7 +78,7 @@ int peerage_swap(peerage *p, const void *key, size_t key_bytes, peerage_blob *ol
     struct blob *dropped = store_take_dropped(store);
     pthread_mutex_unlock(&p->lock);
     if (!swapped)
-        fresh->release = NULL;      /* nothing was taken */
+        fresh->release = NULL;      /* the store has not taken the object */
     blob_unref(fresh);
     blob_free_all(dropped);
     return swapped;
@@ -100,7 +101,7 @@ enum kept_verdict local_hits_keep(peerage *p, const struct kept_source *source, 
     pthread_mutex_lock(&p->lock);
     struct kept_object given = {object, bytes, item_release};
     enum kept_verdict verdict = kept_add(store_of(p), source, reader, &given);
-    /* Chores would not do: a process that only hits may never come to them. */
+    /* Trim the kept objects here, because a process that only hits may never run the store's background work. */
     for (;;) {
         bool has_more = kept_trim(store_of(p));
         struct blob *dropped = store_take_dropped(store_of(p));

@@ -26,7 +26,8 @@ static void give_to_loop(struct call *call)
 
 static void queue_new(struct client_question *);
 
-/* The last answer of the owners makes the requests to their backups. */
+/* Give an answer to the core. After the last owner's answer, the core makes the requests to the backups, which are
+ * sent here too. */
 static void take_answer(struct request *r, const struct message *m, struct blob *value)
 {
     struct call *call = call_of(r);
@@ -84,7 +85,8 @@ static void queue_new(struct client_question *q)
             give_to_loop(call);
             continue;
         }
-        /* So this node works while the next request is sealed. The next flush reports an error. */
+        /* Send at once, so that the other node works while the next request is sealed. The next flush reports an
+         * error. */
         if (!c->is_loop && call->request.id)
             (void)stream_flush(call->request.on->stream);
         count(&c->peerage->totals.calls);
@@ -117,7 +119,8 @@ static void end_section(struct file_port *f)
     client_locked_end(q->client, &f->section);
 }
 
-/* A thread that would block anyway spares the loop thread's wakeups. An event loop must not wait for a disk. */
+/* A thread that would block anyway appends to the journal itself, which spares the loop thread's wakeups. An event
+ * loop must not wait for a disk. */
 void own_calls_work(struct client_question *q)
 {
     struct file_port port;
@@ -134,7 +137,8 @@ void own_calls_work(struct client_question *q)
     queue_new(q);
 }
 
-/* After a partition, TCP may wait long before it tries again. A new connection is sooner. */
+/* Fail a call that has got no answer in time, and close its connection if nothing else uses it. After a partition TCP
+ * may wait long before it tries again, so a new connection is faster. */
 static void time_out(struct call *call)
 {
     struct connection *k = call->request.on;
@@ -158,7 +162,8 @@ void own_calls_tick(struct client_question *q, uint64_t now_ms)
     }
 }
 
-/* A WRITE that was sent must not run twice. A REPLICATE may, and its answer is still needed. */
+/* A WRITE that was sent must not run twice, so it is dropped. A REPLICATE may, and its answer is still needed, so the
+ * loop thread takes it. */
 void own_calls_leave(struct client_question *q)
 {
     LIST_FOREACH_SAFE(&q->calls, l) {

@@ -1,4 +1,4 @@
-/* See appends.h. */
+/* Appending on the loop thread, and the relief thread that stands in for it (see appends.h). */
 #include "shell/loop/appends.h"
 
 #include "shell/journal/files.h"
@@ -8,8 +8,8 @@
 #include "shell/system/thread.h"
 
 #define POLL_MS 20u
-#define BLOCKED_MS 5u           /* an append that a poll finds has blocked if it lasts so much longer */
-#define POLLS_AWAKE 5u          /* after so many without an append, the relief sleeps */
+#define BLOCKED_MS 5u           /* an append that a poll finds counts as blocked if it lasts so much longer */
+#define POLLS_AWAKE 5u          /* the relief thread sleeps after so many polls without an append */
 
 enum runner { BY_LOOP_THREAD, BY_NOBODY, BY_RELIEF };
 
@@ -55,7 +55,7 @@ static void *run_relief(void *argument)
     return NULL;
 }
 
-/* Without a thread, a slow disk delays reads too. */
+/* Start the relief thread. If that fails, a slow disk delays reads too. */
 static void start_relief(struct loop *loop)
 {
     struct relief *r = &loop->relief;
@@ -96,7 +96,7 @@ static void take_loop_back(struct loop *loop)
     pthread_mutex_unlock(&r->lock);
 }
 
-/* The effects of a section wait until this thread has the loop again. */
+/* The port's locked sections during an append. Their effects wait until this thread has the loop again. */
 
 static void begin_section(struct file_port *f) { locked_begin_loop(f->peerage, 0, &f->section); }
 

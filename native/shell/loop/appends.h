@@ -14,9 +14,10 @@
 
 struct loop;
 
+/* The thread that runs the loop while the loop thread is blocked in an append. */
 struct relief {
-    atomic_int runner;          /* who has the loop (appends.c) */
-    atomic_uint appends;        /* that have begun */
+    atomic_int runner;          /* which thread runs the loop now (enum runner in appends.c) */
+    atomic_uint appends;        /* how many appends have begun */
     atomic_bool is_asleep, is_recalled;
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -24,8 +25,9 @@ struct relief {
     bool runs, ends;
 };
 
-/* On the loop thread, between two turns of the loop. */
+/* Append the records that wait, if there are any. Call it on the loop thread, between two iterations of the loop. */
 void appends_run(struct loop *);
+/* Stop the relief thread, if it has been started. */
 void appends_end(struct loop *);
 
 #endif

@@ -1,4 +1,4 @@
-/* See losses.h. */
+/* Logging the loss of set values (see losses.h). */
 #include <inttypes.h>
 
 #include "shell/loop/losses.h"

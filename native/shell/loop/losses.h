@@ -8,12 +8,12 @@
 
 struct peerage;
 
-/* What has been logged. All zero at first. */
+/* The counts of lost values as of their last log line. All zero at first. */
 struct losses {
     uint64_t evicted, evicted_ms, emptied, times_emptied, pairs;
 };
 
-/* Takes the node's lock. */
+/* Write a log line for each kind of loss that has grown since the last call. Takes the node's lock. */
 void losses_log(struct peerage *, struct losses *, uint64_t now_ms);
 
 #endif

@@ -1,4 +1,4 @@
-/* See borrowed_files.h. */
+/* Removing a guest's snapshots at its first write (see borrowed_files.h). */
 #include "shell/runtime/borrowed_files.h"
 
 #include <fcntl.h>
@@ -9,7 +9,8 @@
 #include "core/base/memory.h"
 #include "core/replication/replication.h"
 
-#define REVOKED_S 2     /* as in python/peerage/processes/_snapshot_files.py */
+/* The modification time that marks a file as void, as in python/peerage/processes/_snapshot_files.py. */
+#define REVOKED_S 2
 
 struct borrowed_file {
     struct borrowed_file *next;
@@ -34,7 +35,7 @@ bool borrowed_files_add(struct borrowed_files *all, struct node *node, const cha
     return true;
 }
 
-/* It must not come back after a power loss. Overwrites the path. */
+/* Remove a file so that it does not come back after a power loss, or else mark it as void. This overwrites the path. */
 static void remove_for_good(char *path)
 {
     static const struct timespec revoked[2] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = REVOKED_S}};

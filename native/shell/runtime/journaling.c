@@ -1,9 +1,10 @@
-/* See journaling.h. */
+/* Noticing stalls, and waking the journal's lanes (see journaling.h). */
 #include "shell/runtime/journaling.h"
 
 #include "shell/system/condition.h"
 
-/* A stall of two heartbeats is noticed. A guest's is shorter than the time in which a worker can come and go. */
+/* The loop thread wakes at least so often, and a stall of two heartbeats is noticed. A guest's heartbeat is shorter
+ * than the time in which a worker can come and go. */
 #define HEARTBEAT_MS 500u
 #define GUEST_HEARTBEAT_MS 100u
 
@@ -46,11 +47,11 @@ uint64_t journaling_sleep(struct journaling *j, uint64_t now_ms, uint64_t due_ms
 {
     if (!j->core)
         return due_ms;
-    uint64_t beat_ms = journal_is_guest(j->core) ? GUEST_HEARTBEAT_MS : HEARTBEAT_MS;
-    due_ms = min_u64(due_ms, (now_ms / beat_ms + 1) * beat_ms);
+    uint64_t heartbeat_ms = journal_is_guest(j->core) ? GUEST_HEARTBEAT_MS : HEARTBEAT_MS;
+    due_ms = min_u64(due_ms, (now_ms / heartbeat_ms + 1) * heartbeat_ms);
     if (now_ms < j->stalls_ms) {        /* else the next locked section notices the stall */
         j->awake_ms = now_ms;
-        j->stalls_ms = due_ms + beat_ms;
+        j->stalls_ms = due_ms + heartbeat_ms;
     }
     return due_ms;
 }

@@ -1,16 +1,17 @@
-/* See key_pages.h. */
+/* Making a page of this node's keys (see key_pages.h). */
 #include "shell/runtime/key_pages.h"
 
 #include "core/base/memory.h"
 #include "shell/runtime/locked.h"
 
-/* The loop thread serves no peer during a page, and no thread reads during a turn. */
+/* The limits of a turn at the lock and of a page. They are small because no thread reads during a turn, and the loop
+ * thread serves no peer during a page. */
 #define ENTRIES_PER_TURN 32U
 #define TURNS_PER_PAGE 32U
 #define PAGE_FULL_BYTES 32768U
 #define PAGE_ROOM_BYTES (PAGE_FULL_BYTES + 2 + KEY_BYTES_MAX + 8)
 
-/* False: the page is complete. */
+/* Add the next few entries' keys to the page, under the lock. Returns false if the page is complete. */
 static bool take_turn(struct peerage *p, struct listing *listing, struct writer *page)
 {
     struct locked t;

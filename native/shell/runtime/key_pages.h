@@ -5,7 +5,8 @@
 #include "core/node/listing.h"
 #include "shell/runtime/runtime.h"
 
-/* A new reference. NULL: not yet, a malformed request, or out of memory. It takes the lock. */
+/* Return the page of keys that a request asks for, as a new reference. Returns NULL if the node is not ready, the
+ * request is malformed, or memory is short. Takes the node's lock. */
 struct blob *key_pages_reply(struct peerage *, struct span request);
 
 #endif

@@ -5,9 +5,9 @@
 
 #define LASTS_MS 60000u
 #define STEP_MS 500u
-#define STEPS 16u               /* to give back PEER_CACHE_BYTES */
+#define STEPS 16u               /* giving back as much as PEER_CACHE_BYTES takes so many steps */
 #define REPLICAS 2u
-#define HEADROOM_PART 4u        /* of what it holds */
+#define HEADROOM_PART 4u        /* new writes get one such part of what the store holds */
 #define PAGE_ROOM_BYTES (64u << 20)
 
 static struct store *store_of(struct peerage *p) { return cache_store(node_cache(p->node)); }
@@ -20,7 +20,7 @@ static uint64_t held_bytes(struct peerage *p)
     return held.bytes;
 }
 
-/* The credit for what it holds now. */
+/* Return the credit that the store needs for what it holds now, with headroom. */
 static uint64_t needed_bytes(struct peerage *p)
 {
     uint64_t held = held_bytes(p), bytes = held + held / HEADROOM_PART;
@@ -43,7 +43,7 @@ static void grant(struct peerage *p, struct credit *credit, struct credit wanted
     store_set_bound(store_of(p), bound_bytes(p), now_ms);
 }
 
-/* This node gets no credit, but those to whom it hands off do. */
+/* Begin the minute in which those to whom this node hands off get credit. This node itself gets none. */
 static void begin_minute(struct peerage *p, uint64_t now_ms)
 {
     cache_view(node_cache(p->node))->funnel_until_ms = now_ms + LASTS_MS;
@@ -75,11 +75,11 @@ void overdraft_follow(struct peerage *p, const struct member_list *list, uint64_
         o->workers_max = o->workers;
     if (staying != o->workers)
         o->changed_ms = now_ms;
-    if (staying + leaving < o->workers)     /* one has crashed, and the repair does not wait for its successor */
+    if (staying + leaving < o->workers)     /* a worker has crashed, and the repair does not wait for its successor */
         begin_minute(p, now_ms);
     o->workers = staying;
     o->workers_max = (unsigned)max_u64(o->workers_max, max_u64(staying, leaving));
-    /* Recycling replaces one worker at a time and never ends, so it gets none. */
+    /* Recycling replaces one worker at a time and never ends, so it gets no credit. */
     uint64_t sharers = max_u64(staying, REPLICAS);
     if (leaving && o->workers_max > sharers && o->workers_max > staying + 1) {
         uint64_t bytes = p->settings.cache_bytes / sharers * (o->workers_max - sharers);
@@ -92,7 +92,8 @@ void overdraft_begin_import(struct peerage *p, uint64_t now_ms)
     store_set_bound(store_of(p), 2 * bound_bytes(p) + PAGE_ROOM_BYTES, now_ms);
 }
 
-/* A worker that has run for a while knows what the fleet can have held. So a series of crashes can't make it grow. */
+/* Grant credit for restored entries. A worker that has run for a while knows what the fleet can have held, and grants
+ * no more. So a series of crashes can't make it grow. */
 static void grant_restored(struct peerage *p, struct credit wanted, uint64_t now_ms)
 {
     struct overdraft *o = &p->overdraft;
@@ -102,7 +103,7 @@ static void grant_restored(struct peerage *p, struct credit wanted, uint64_t now
     grant(p, &o->restored, wanted, now_ms);
 }
 
-/* What fits gets no headroom: a full store must not grow with each restart. */
+/* A store that is within its bound gets no headroom, or a full one would grow with each restart. */
 void overdraft_end_import(struct peerage *p, uint64_t now_ms)
 {
     uint64_t bytes = held_bytes(p) > p->settings.cache_bytes ? needed_bytes(p) : 0;

@@ -1,4 +1,4 @@
-/* Memory that is short only because workers are still starting evicts nothing.
+/* Overdraft: a store may exceed its bound while workers are still starting, so that a restart evicts nothing.
  *
  * A restart funnels the entries of all workers through a few: the last that leave, then the first that start. So these
  * may exceed PEER_CACHE_BYTES until the others have taken their shares, for a minute at most:
@@ -19,24 +19,26 @@
 
 struct peerage;
 
+/* By how much a node's store may exceed PEER_CACHE_BYTES. */
 struct overdraft {
     struct credit {
-        uint64_t bytes, until_ms;   /* beyond PEER_CACHE_BYTES */
-    } freed, restored;              /* the greater counts */
-    uint64_t joined_ms;             /* as a worker; 0: it is none */
-    unsigned owners_max;            /* of the fleet, ever */
-    unsigned workers_max;           /* of this host, lately */
+        uint64_t bytes, until_ms;   /* how much beyond PEER_CACHE_BYTES, and until when */
+    } freed, restored;              /* the two kinds of credit, of which the greater counts */
+    uint64_t joined_ms;             /* when this node joined as a worker; 0: it is none */
+    unsigned owners_max;            /* the most owners that the fleet has ever had */
+    unsigned workers_max;           /* the most workers that this host has had lately */
     uint64_t changed_ms;
     unsigned workers;
 };
 
-/* There is a new member list, which may be NULL. */
+/* Grant credit if the new member list shows that workers of this host leave. The list may be NULL. */
 void overdraft_follow(struct peerage *p, const struct member_list *list, uint64_t now_ms);
 
-/* Around the import of a file's page, which then evicts nothing. */
+/* Raise the store's bound for the import of a page, so that it evicts nothing. */
 void overdraft_begin_import(struct peerage *p, uint64_t now_ms);
+/* Lower the bound after the import of a file's page, to what the store needs now. */
 void overdraft_end_import(struct peerage *p, uint64_t now_ms);
-/* The end for a HANDOFF, whose sender has so much of its minute left. */
+/* Lower the bound after the import of a HANDOFF, whose sender has `left_ms` of its minute left. */
 void overdraft_end_handoff(struct peerage *p, uint32_t left_ms, uint64_t now_ms);
 
 /* Lower the bound again, in steps. */

@@ -1,4 +1,4 @@
-/* Writing chunks (see snapshot_file.h). */
+/* Writing the encrypted chunks of a snapshot (see snapshot_file.h). */
 #include "shell/runtime/snapshot_file.h"
 
 #include <errno.h>
@@ -55,7 +55,8 @@ int snapshot_file_append(struct snapshot_file *file, enum snapshot_kind kind, st
     return rc;
 }
 
-/* A head of zeros is damaged, and needs no room on the disk. */
+/* Replace the file's contents by a head of zeros, which reads as damaged and needs no room on the disk. Returns
+ * whether that has worked. */
 static bool invalidate(int fd)
 {
     return ftruncate(fd, 0) == 0 && ftruncate(fd, SNAPSHOT_HEAD_BYTES) == 0;

@@ -6,11 +6,12 @@
 
 struct snapshot_file;
 
-/* Borrows both arguments. NULL: out of memory. */
+/* Create a writer for the descriptor. It borrows both arguments. Returns NULL if memory is short. */
 struct snapshot_file *snapshot_file_new(const struct seal *seal, int fd);
-void snapshot_file_free(struct snapshot_file *file);    /* keeps errno; NULL is fine */
+/* Free the writer, without changing errno. NULL is fine. */
+void snapshot_file_free(struct snapshot_file *file);
 
-/* 0, ERR_NOMEM, or ERR_SYSTEM with errno. */
+/* Encrypt a page, and append it as a chunk. Returns 0, ERR_NOMEM, or ERR_SYSTEM with errno. */
 int snapshot_file_append(struct snapshot_file *file, enum snapshot_kind kind, struct span page);
 
 /* Append a page of writes to a journal, and unref it. NULL is fine. If that fails, the journal is made

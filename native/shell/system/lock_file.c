@@ -38,7 +38,8 @@ int lock_file_set(int fd, struct lock_range range, bool waits)
 
 void lock_file_close(int fd)
 {
-    /* A child that has not run yet still has the description. No length means the whole file. */
+    /* Unlock explicitly, because a child that has not run yet still has the description. No length means the whole
+     * file. */
     (void)lock_file_set(fd, (struct lock_range){.type = F_UNLCK}, false);
     fork_close(fd);
 }

@@ -17,11 +17,13 @@ struct lock_range {
     int64_t offset, bytes;
 };
 
-/* As open, for a file that only its user may use, and not through a symbolic link. -1 with errno. */
+/* Open a file that only its user may use, without following a symbolic link. Returns its descriptor, or -1 with
+ * errno. */
 int lock_file_open(const char *path, int flags);
-/* 0, or -1 with errno: EAGAIN or EACCES if another process has a byte of the range. */
+/* Lock or unlock a range of bytes. Returns 0, or -1 with errno, which is EAGAIN or EACCES if another process has
+ * locked a byte of the range. */
 int lock_file_set(int fd, struct lock_range, bool waits);
-/* Ends its locks. Not in a forked child. */
+/* Release the file's locks, and close it. Don't call this in a forked child. */
 void lock_file_close(int fd);
 
 #endif
