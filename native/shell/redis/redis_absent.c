@@ -3,7 +3,8 @@
 
 const char *redis_missing(void)
 {
-    return "REDIS_URL is set, but this build has no Redis: it was made without hiredis";
+    return "REDIS_URL is set, but this build has no Redis: it was made without hiredis. "
+           "Install hiredis and build again, or unset REDIS_URL";
 }
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
