@@ -1,4 +1,4 @@
-/* The longest hold of the node's lock: bench_hold [MiB]
+/* Measures the longest hold of the node's lock: bench_hold [MiB]
  *
  * The shell holds the lock for one call of the core at a time. So this runs a node's core on simulated
  * time, with a store full of small entries, and prints the most CPU time that one call took in each phase.
@@ -13,10 +13,10 @@
 #include "core/protocol/frame.h"
 #include "core/store/versions.h"
 
-#define BATCH 200u              /* writes under one lock */
+#define BATCH 200u              /* so many writes are made under one lock */
 #define WALL_MS 1700000000000u
-#define ENTRY_BYTES 144u        /* of the store's memory */
-#define REST_MS 20000u          /* longer than any phase's work */
+#define ENTRY_BYTES 144u        /* what one entry takes of the store's memory */
+#define REST_MS 20000u          /* a rest is longer than any phase's work */
 #define MEMBERS 3u
 
 static struct node *node;
@@ -38,7 +38,8 @@ static void report(const char *phase)
     longest_ns = 0;
 }
 
-/* A SYNC gets its echo, which is enough for the view to settle. */
+/* Answer all calls of the node as its partners would. A SYNC gets its own echo, which is enough for the view to
+ * settle. */
 static void answer_calls(void)
 {
     while (effects.count) {

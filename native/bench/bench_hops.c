@@ -1,4 +1,4 @@
-/* The floor of a write: only the frames and appends that its guarantees need, in their released formats.
+/* Measures the lower bound of a write's time: only the frames and appends that its guarantees need, as released.
  * Each key has an owner and a backup among some processes. The caller sends each owner its keys, and then
  * each backup. While those work, it encrypts the keys, appends them to a file, and checks that the file still
  * counts. There is no store, no protocol state, no fsync and no Python.
@@ -25,7 +25,7 @@
 
 #define SECRET "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 #define WORKERS_MAX 64u
-#define KEY_BYTES 45u           /* with the fields of its replica */
+#define KEY_BYTES 45u           /* the size of a key with the other fields of its replica */
 #define BATCH_BYTES_MAX (128u << 10)
 
 static struct seal seal;
@@ -73,7 +73,7 @@ static void send_frame(struct stream *s, uint8_t kind, size_t bytes)
     blob_unref(value);
 }
 
-/* The socket blocks. Ends the process if the other one has ended. */
+/* Wait for a frame on a blocking socket, and return its kind. This ends the process if the other one has ended. */
 static uint8_t receive_frame(struct stream *s)
 {
     struct message m = {.kind = 0};
@@ -90,7 +90,7 @@ static uint8_t receive_frame(struct stream *s)
     return m.kind;
 }
 
-/* A worker has many connections, so it needs a poll before each read. */
+/* Answer requests for ever, as a worker. A real one has many connections, so this polls before each read too. */
 static void serve(struct stream *s)
 {
     require(stream_challenge(s, FRAME_HMAC) && stream_flush(s) == 1);
@@ -101,7 +101,8 @@ static void serve(struct stream *s)
     }
 }
 
-/* One request for each worker that has bytes, and all their answers. It polls for a single one. */
+/* Send one request to each worker that has bytes, append, and wait for all answers. It busy-polls if there is only
+ * one. */
 static void exchange(uint8_t kind, const size_t *bytes, unsigned workers, size_t appended_bytes)
 {
     struct pollfd fds[WORKERS_MAX];

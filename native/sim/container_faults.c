@@ -9,7 +9,7 @@
 static uint32_t running(const struct write_run *r) { return fleet_running(r->fleet); }
 static uint32_t a_container(struct write_run *r) { return run_host_of(r, run_pick(r, r->workers)); }
 
-/* With the guest, if that runs in it. */
+/* Cut a container off from all other nodes, together with the guest if that runs in it. */
 static void isolate(struct write_run *r, uint32_t container)
 {
     uint32_t inside = container | (container << 1 & r->guest), outside = (r->workers | r->guest) & ~inside;
@@ -36,7 +36,7 @@ static uint32_t make_room(struct write_run *r)
     return container;
 }
 
-/* The new container starts before the old one ends. */
+/* Start a new container before the old one ends. */
 static void overlap(struct write_run *r, struct fault_period *p)
 {
     uint32_t newer = make_room(r), ending[] = {r->workers & ~newer, r->workers & ~newer, newer, r->workers};
@@ -47,7 +47,8 @@ static void overlap(struct write_run *r, struct fault_period *p)
     clients_work(r, 2000);
 }
 
-/* Returns a delete that must count once the node is no longer apart. */
+/* Check that a node that is apart misses, and refuses atomic writes. Returns a delete that it has made, which must
+ * count once it is no longer apart. */
 static struct op try_apart(struct write_run *r, unsigned node, unsigned key)
 {
     const char *name = r->keys[key].key;
@@ -66,7 +67,7 @@ static struct op try_apart(struct write_run *r, unsigned node, unsigned key)
     return op;
 }
 
-/* The new container, or a command in it, reaches nobody. Then the old one ends, or the network comes. */
+/* Start a container, or a command in it, that reaches nobody. Then end the old container, or heal the network. */
 static void unreachable(struct write_run *r, struct fault_period *p)
 {
     uint32_t container = make_room(r), newer = container << 1 & r->guest && run_below(r, 2) ? r->guest : container;
@@ -89,7 +90,7 @@ static void unreachable(struct write_run *r, struct fault_period *p)
     history_add(&r->keys[key], &delete);
 }
 
-/* One container goes on, and the other stands apart until it has ended. */
+/* Check that exactly one container uses the directory, while the other is apart. Then end one of them. */
 static void expect_one_side(struct write_run *r, struct fault_period *p, uint32_t container)
 {
     uint32_t apart = 0;

@@ -1,4 +1,4 @@
-/* See disk.h. */
+/* The model of a directory with a page cache (see disk.h). */
 #include "sim/disk.h"
 
 #include <stdio.h>
@@ -7,7 +7,7 @@
 #include "sim/fleet_state.h"
 
 #define ROOT 0
-#define COMMIT_ODDS 16u         /* against a change of names being made durable unasked */
+#define COMMIT_ODDS 16u         /* one change of names in so many becomes durable without an fsync */
 
 #define FOREACH_NAME(d, n) for (struct disk_name *n = (d)->names.at; n && n < (d)->names.at + (d)->names.count; n++)
 

@@ -22,12 +22,12 @@ struct disk_names {
 
 struct disk {
     struct prng prng;
-    struct disk_names names, durable;
+    struct disk_names names, durable;  /* the names as they are now, and as a power loss would leave them */
     struct disk_inode {
         uint8_t *at;
         size_t bytes, room, synced;
         bool is_folder;
-    } *inodes;                  /* a handle is an index */
+    } *inodes;                  /* the files and folders; a handle is an index into this */
     size_t inode_count;
     bool is_full;               /* files can't grow, and only some names can be made */
 };
@@ -45,8 +45,9 @@ int disk_make_folder(struct disk *, const char *path);
 int disk_rename(struct disk *, const char *from, const char *to);
 int disk_remove(struct disk *, const char *path);
 
-/* The kernel writes everything back, as it does twice a minute. */
+/* Make all names and bytes durable, as the kernel does twice a minute. */
 void disk_write_back(struct disk *);
+/* Take the disk back to what a power loss would leave of it. */
 void disk_lose_power(struct disk *);
 
 #endif

@@ -1,4 +1,4 @@
-/* See fleet_gossip.h. This file stands in for shell/loop/membership.c. */
+/* Real membership for the simulated fleet (see fleet_gossip.h). This file stands in for shell/loop/membership.c. */
 #include "sim/fleet_gossip.h"
 
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 #include "sim/fleet_state.h"
 #include "sim/sim.h"
 
-#define STALL_NOTICED_MS 2500u  /* as in shell/loop/loop.c */
+#define STALL_NOTICED_MS 2500u  /* a node notices a stall of this length, as in shell/loop/loop.c */
 #define DRAIN_POLL_MS 2u
 #define SWEEP_EVERY_MS 1000u
 #define SWEEP_STEPS 64u
@@ -216,7 +216,7 @@ uint64_t fleet_gossip_tick(struct fleet *f)
                    g->sim.heap_count ? g->sim.heap[0].at_us / 1000 : NEVER_MS);
 }
 
-/* Who is there. */
+/* Which nodes run, serve and agree. */
 
 uint32_t fleet_running(const struct fleet *f)
 {

@@ -1,4 +1,4 @@
-/* See fleet_journal.h. */
+/* The journal's port and lanes on simulated time (see fleet_journal.h). */
 #include "sim/fleet_journal.h"
 
 #include <stdlib.h>
@@ -12,9 +12,9 @@
 #define SECRET "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f"
 #define SENTINEL "sentinel"
 #define STACK_BYTES (128u << 10)
-#define PAUSE_ODDS 12u          /* against a call of the disk taking a moment */
+#define PAUSE_ODDS 12u          /* one call of the disk in so many takes a moment */
 #define WRITE_BACK_MS 30000u
-#define STALL_NOTICED_MS 1000u  /* as in shell/runtime/journaling.c */
+#define STALL_NOTICED_MS 1000u  /* the journal notices a stall of this length, as in shell/runtime/journaling.c */
 
 enum { APPEND, WATCH, MAINTENANCE, STOP, LANES };
 
@@ -23,7 +23,7 @@ struct lane {
     struct fleet *fleet;
     unsigned node, kind;
     struct effects effects;
-    uint64_t due_ms;            /* to begin; NEVER_MS: it has no work */
+    uint64_t due_ms;            /* when the lane begins to run; NEVER_MS: it has no work */
     uint64_t resumes_ms;
     bool has_begun, may_pause;
     ucontext_t context;
@@ -31,7 +31,7 @@ struct lane {
 };
 
 struct process {
-    struct journal *journal;    /* NULL: it has none */
+    struct journal *journal;    /* NULL if the process has no journal */
     struct lane lanes[LANES];
     bool is_dead;               /* its lanes run to their ends, and change nothing */
     bool is_stopping, has_stopped, is_handed_off;
@@ -67,7 +67,8 @@ static void pause_lane(struct lane *l, uint64_t ms)
     swapcontext(&l->context, &l->fleet->journal->scheduler);
 }
 
-/* Before a call of the disk. False: the process has died. */
+/* Pause or trap a lane before a call of the disk, as chance or the test demands. Returns false if the process has
+ * died. */
 static bool reach_disk(struct port *port, bool changes, const char *what, const char *path)
 {
     struct lane *l = lane_of(port);
@@ -165,7 +166,7 @@ static int64_t read_file(struct port *port, int handle, uint64_t offset, uint8_t
     return reach_disk(port, false, NULL, NULL) ? disk_read(disk_of(port), handle, offset, to, bytes) : PORT_FAILED;
 }
 
-/* In two parts, unless it is a small one in place. */
+/* Write in two parts, so that the process may die in between. A write of up to 8 bytes is atomic. */
 static int write_file(struct port *port, int handle, uint64_t offset, struct span s)
 {
     size_t first = s.bytes > 8 ? prng_below(&lane_of(port)->fleet->journal->prng, s.bytes) : 0;
@@ -220,7 +221,7 @@ static const struct port_calls calls = {
 
 /* Lanes. */
 
-static struct lane *beginning;      /* makecontext can't pass a pointer */
+static struct lane *beginning;      /* the lane that run_lane is to run, since makecontext can't pass a pointer */
 
 static void stop(struct lane *l, struct process *p)
 {
@@ -370,7 +371,7 @@ static bool expects_heir(const struct member_list *list)
     return false;
 }
 
-/* As in shell/api/drain.c. But where that leaves a snapshot, this waits for an heir. */
+/* This follows shell/api/drain.c. But where that leaves a snapshot, this waits for an heir. */
 bool fleet_journal_may_leave(struct fleet *f, unsigned i, bool is_drained)
 {
     struct process *p = find_process(f, i);

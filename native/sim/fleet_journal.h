@@ -11,32 +11,33 @@
 #include "sim/disk.h"
 #include "sim/fleet.h"
 
-#define FLEET_CODES "(sessions=code"    /* the keys that a power loss drops */
+#define FLEET_CODES "(sessions=code"    /* the prefix of the keys that a power loss drops */
 
 struct fleet_journal_config {
-    uint32_t nodes;             /* that open the journal at their next start, as bits */
+    uint32_t nodes;             /* the nodes that open the journal at their next start, as bits */
     uint32_t log_bytes_max, broken_rules;
     uint32_t slow_ms;           /* a write or an fsync takes up to so long */
     FILE *trace;
 };
 
-/* Before any node runs. The test may change what this returns. */
+/* Give the fleet a disk and journals. Call it before any node runs. The test may change the settings that this
+ * returns. */
 struct fleet_journal_config *fleet_journal_enable(struct fleet *, const struct fleet_journal_config *);
 struct disk *fleet_journal_disk(struct fleet *);
 
-/* The node among these that makes their `effects`-th change on the disk from now stalls just before it, or
- * within it. */
+/* Arm a trap: after `effects` more changes of the disk by these nodes, the next one stalls its node for `stall_ms`,
+ * just before the change or within it. */
 void fleet_journal_trap(struct fleet *, uint32_t nodes, unsigned effects, uint32_t stall_ms);
 /* Disarm the trap. Returns the node that it has caught, as a bit, or 0. */
 uint32_t fleet_journal_untrap(struct fleet *);
 bool fleet_journal_has_trapped(const struct fleet *);
 
-/* Call it when no node runs. */
+/* Cut the disk's power, and begin a new boot. Call it when no node runs. */
 void fleet_journal_lose_power(struct fleet *);
-/* What a worker of release 0.2.0 does at its start. */
+/* Remove the journal's sentinel, as a worker of release 0.2.0 does at its start. */
 void fleet_journal_remove_sentinel(struct fleet *);
 struct journal_stats fleet_journal_stats(struct fleet *, unsigned i);
-/* How often any node has told the log this. */
+/* Return how often any node has logged this event. */
 unsigned fleet_journal_news(const struct fleet *, enum journal_news);
 
 #endif

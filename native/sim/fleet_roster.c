@@ -1,4 +1,4 @@
-/* See fleet_roster.h. */
+/* The cards of simulated containers (see fleet_roster.h). */
 #include "sim/fleet_roster.h"
 
 #include <stdlib.h>
@@ -109,7 +109,7 @@ uint64_t fleet_roster_tick(struct fleet *f)
             look(f, i);
             fleet_journal_follow(f, i);
             tell_membership(f, i);
-            next_ms = f->now_ms + 1;        /* for its datagrams */
+            next_ms = f->now_ms + 1;        /* come back at once for the datagrams that this has caused */
         }
         next_ms = min_u64(next_ms, max_u64(f->roster->at[i].due_ms, f->now_ms + 1));
     }

@@ -9,17 +9,19 @@
 #include "core/roster/roster.h"
 #include "sim/fleet.h"
 
-/* Before any node runs. `has_siblings` false: the nodes are behind address translation. */
+/* Give these nodes a roster. Call it before any node runs. Without `has_siblings`, they are behind address
+ * translation. */
 void fleet_roster_enable(struct fleet *, uint32_t nodes, bool has_siblings);
-/* The running nodes that have this access. */
+/* Return the running nodes that have this access to the directory. */
 uint32_t fleet_with_access(struct fleet *, enum access);
 
-/* For the other fleet*.c files. */
+/* The remaining functions are for the other fleet*.c files. */
 bool fleet_roster_has(const struct fleet *, unsigned i);
 void fleet_roster_start(struct fleet *, unsigned i);
 void fleet_roster_set_journal(struct fleet *, unsigned i, struct journal *);
 void fleet_roster_members(struct fleet *, unsigned i, const struct member_list *next);
-uint64_t fleet_roster_tick(struct fleet *);     /* returns when there is more */
+/* Let each node look at the cards if that is due. Returns when to call this again. */
+uint64_t fleet_roster_tick(struct fleet *);
 void fleet_roster_free(struct fleet *);
 
 #endif

@@ -1,8 +1,7 @@
-/* Redis for a fleet, as the core may expect it of shell/redis: the greatest version of a key stays.
- * During an outage each node queues its writes, and they die with it. A rise of the epoch drops all values.
- * Every node reaches the server, also in a partition. It knows no channels and no leases.
- * scripts/write_faults.py tests the real one.
- */
+/* A model of Redis for a fleet, as the core may expect it of shell/redis: the greatest version of a key stays. During
+ * an outage each node queues its writes, and they die with it. A rise of the epoch drops all values. Every node
+ * reaches the server, also in a partition. The model knows no channels and no leases. scripts/write_faults.py tests
+ * the real one. */
 #include "fleet_state.h"
 
 #include <stdlib.h>
@@ -12,7 +11,7 @@
 #include "core/store/versions.h"
 
 #define TIER_BYTES (4u << 20)
-#define DROPPED_MS 3000u        /* by then each connection has ended */
+#define DROPPED_MS 3000u        /* each connection has ended after so much of an outage */
 
 struct queued_write {
     struct list of;
@@ -23,7 +22,7 @@ struct queued_write {
 
 struct tier_client {
     uint64_t node_id, members_epoch;
-    struct tier_news news;      /* that it has acted on */
+    struct tier_news news;      /* the news that this node has acted on */
     struct tier_outage outage;
     struct list queue;
     bool saw_outage, was_up;
@@ -80,7 +79,7 @@ void fleet_tier_free(struct fleet_tier *t)
 
 /* The server. */
 
-/* Returns whether there was a value. */
+/* Apply a set, delete or mark to the server, unless it has a later version. Returns whether the key had a value. */
 static bool write_key(struct fleet *f, const struct effect *e, uint64_t version, uint64_t issued_ms)
 {
     struct store *store = f->tier->store;
@@ -117,14 +116,15 @@ static void read_key(struct fleet *f, struct span key, struct effect *answer)
     if (!store_get(f->tier->store, key, f->now_ms, false, &hit))
         return;
     hit.version = hit.is_set ? hit.version : 0;
-    hit.is_set = false;         /* Redis does not tell */
+    hit.is_set = false;         /* Redis does not tell a set value from a loaded one */
     describe_hit(&answer->message, &hit, f->now_ms);
     answer->message.kind = MESSAGE_VALUE;
     answer->message.request_id = hit.version ^ (uint64_t)verb_digest(hit.bytes);
     answer->value = blob_copy(hit.bytes);
 }
 
-/* Of the last write that the asking node knows. Else the value does not count. */
+/* Return whether the server has heard of the last write that the asking node knows. Otherwise its value does not
+ * count. */
 static bool has_heard(struct fleet *f, const struct message *ask)
 {
     return ask->delete_id <= store_last_write(f->tier->store, ask->key, 0, f->now_ms).version;
@@ -162,7 +162,7 @@ static void enqueue(struct fleet *f, unsigned i, const struct effect *e)
         fleet_post(f, TIER_ECHO_MS, &(struct event){.kind = EVENT_TIER, .node = i, .node_id = f->stations[i].node_id});
 }
 
-/* As in shell/redis/redis_epoch.c. */
+/* Return whether node i must raise the epoch, by the rules of shell/redis/redis_epoch.c. */
 static bool must_raise_epoch(struct fleet *f, unsigned i)
 {
     struct tier_client *c = &f->tier->clients[i];

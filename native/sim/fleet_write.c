@@ -1,9 +1,9 @@
-/* Callers that write (see fleet.h). */
+/* The simulated callers of writes (see fleet.h). */
 #include "fleet_state.h"
 
 #include <stdlib.h>
 
-#define PACKED_INT 4u           /* the Python package's tag; a zigzag varint follows */
+#define PACKED_INT 4u           /* the Python package's tag of an integer; a zigzag varint follows */
 
 static struct blob *pack_number(int64_t number)
 {

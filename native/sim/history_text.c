@@ -1,4 +1,4 @@
-/* Histories as text: for people, and from scripts/write_faults.py. A recorded history has these
+/* Printing histories for people, and reading those that scripts/write_faults.py records. A recorded history has these
  * lines, with the fields of history.h. Faults come first, and a key's calls follow its line.
  *
  *     with redis
@@ -11,7 +11,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#define CONTEXT_OPS 8       /* shown before the first call that matters */
+#define CONTEXT_OPS 8       /* so many writes are shown before the first call that matters */
 
 static const char *const verbs[OP_VERBS] = {"get", "load", "set", "delete", "add", "incr", "touch",
                                             "mark", "agreed", "forfeit"};

@@ -1,4 +1,4 @@
-/* What happens to whole hosts, one thing at a time, so that each has a promise to check.
+/* Chaos for whole hosts. One thing happens to them at a time, so that each has a promise to check.
  *
  * Hosts have 1 to 16 workers, and find each other by one DNS name. They start with a network and a DNS that
  * are up to 10 s late. They are lost, cut off, or have their clocks set, while they run or between two starts.
@@ -10,18 +10,18 @@
 #include <stdlib.h>
 
 #define HOSTS_MAX 4u
-#define CHECKED_MAX 12u         /* nodes; with more, the checks of each step take most of the time */
+#define CHECKED_MAX 12u         /* only so many nodes are checked at each step, or that would take most of the time */
 #define EPISODES 6u
 #define POLL_MS 100u
 #define LATE_MS_MAX 10000u
-#define JOINED_MS 4500u         /* from a working network: the next round of joins, and one proof that hangs */
+#define JOINED_MS 4500u         /* a host with a network has joined by then: one round of joins, and one proof that hangs */
 #define RECYCLED_MS 1500u
-#define LOSS_KNOWN_MS 9500u     /* writes have the rest of 10 s */
+#define LOSS_KNOWN_MS 9500u     /* a lost host must be known by then, so that writes have the rest of 10 s */
 #define AGREED_MS 60000u
 
 struct host {
-    uint32_t first, size;       /* its nodes */
-    uint64_t network_ms, dns_ms;        /* when these begin to work; 0: they do */
+    uint32_t first, size;       /* the index of the host's first node, and the number of its nodes */
+    uint64_t network_ms, dns_ms;        /* when its network and its DNS begin to work; 0: they do */
 };
 
 struct run {
@@ -92,7 +92,7 @@ static void boot(struct run *r, struct host *h)
         start_worker(r, h, k);
 }
 
-/* True: the host is still late. */
+/* Bring up a starting host's network and DNS when their time has come. Returns true if one of them is still missing. */
 static bool follow_boot(struct run *r, struct host *h)
 {
     uint64_t now_ms = sim_now_ms(&r->sim);
@@ -124,7 +124,8 @@ static void await_boots(struct run *r)
     check_agreement(r, "after a start");
 }
 
-/* Whatever the other hosts and the clock do, siblings admit it, and it is no new host. */
+/* Replace one worker of a host. Check that its siblings admit it, and that it does not count as a new host, whatever
+ * the other hosts and the clock do. */
 static void recycle_worker(struct run *r, const struct host *h)
 {
     uint32_t node = h->first + any(r, h->size);
@@ -198,7 +199,7 @@ static void step_all_clocks(struct run *r)
     check_agreement(r, "after a step of all clocks");
 }
 
-/* Later it is corrected, or the others follow it. */
+/* Step the clock of one host. Later it is corrected, or the others follow it. */
 static void step_one_clock(struct run *r)
 {
     struct host *h = any_host(r);

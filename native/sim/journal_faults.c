@@ -1,7 +1,7 @@
 /* The faults of write_chaos.h that need the journal: the rows "On one host" of docs/GUARANTEES.md. */
 #include "sim/write_state.h"
 
-#define WHOLE_MS_MAX 400000u    /* a node rests for long after repeated faults of the disk */
+#define WHOLE_MS_MAX 400000u    /* the journal must be whole by then; a node rests for long after faults of the disk */
 #define TRAP_MS_MAX 1500u
 
 static uint32_t running(const struct write_run *r) { return fleet_running(r->fleet); }
@@ -13,7 +13,7 @@ static uint32_t some_of(struct write_run *r, uint32_t nodes)
     return (nodes & run_below(r, 1u << FLEET_NODES_MAX)) | one_of(r, nodes);
 }
 
-/* From no time at all to a few seconds. */
+/* Let the clients work for a random time, from none at all to a few seconds. */
 static void work_a_while(struct write_run *r) { clients_work(r, run_below(r, 1u << run_below(r, 13))); }
 
 static bool is_whole(struct write_run *r)
@@ -50,7 +50,8 @@ static void crash(struct write_run *r, struct fault_period *p, uint32_t nodes)
     p->loss_ms = p->loss_ms ? p->loss_ms : p->last_loss_ms;
 }
 
-/* Work until one of the nodes is about to change the disk, or is within a write. It stalls there. */
+/* Let the clients work until one of the nodes is about to change the disk, or is within a write, and stall it there.
+ * Returns that node, or 0. */
 static uint32_t trap(struct write_run *r, uint32_t nodes, uint32_t stall_ms)
 {
     fleet_journal_trap(r->fleet, nodes, run_below(r, 1u << run_below(r, 8)), stall_ms);
@@ -89,7 +90,7 @@ static void kill_idle(struct write_run *r, struct fault_period *p)
     crash(r, p, running(r));
 }
 
-/* Until no tombstone hides what Redis may have missed. */
+/* Kill workers, restart them, and rest until no tombstone hides what Redis may have missed. */
 static void kill_and_rest(struct write_run *r, struct fault_period *p)
 {
     work_a_while(r);
@@ -102,7 +103,7 @@ static void kill_and_rest(struct write_run *r, struct fault_period *p)
     fleet_run(r->fleet, 2 * RUN_HORIZON_MS + 10000);
 }
 
-/* The same, when most writes of the outage are no longer the last of their files. */
+/* Do what kill_and_rest does, late in an outage, when most of its writes are no longer the last of their files. */
 static void long_outage(struct write_run *r, struct fault_period *p)
 {
     clients_work(r, 1000);
@@ -111,7 +112,7 @@ static void long_outage(struct write_run *r, struct fault_period *p)
     kill_and_rest(r, p);
 }
 
-/* Also those that are starting, or recovering for the last ones. */
+/* Kill some workers several times, including those that are starting, or recovering for the ones before. */
 static void kill_some(struct write_run *r, struct fault_period *p)
 {
     for (unsigned left = 1 + run_below(r, 5); left > 0; left--) {
@@ -122,7 +123,7 @@ static void kill_some(struct write_run *r, struct fault_period *p)
     }
 }
 
-/* A request outlasts the graceful timeout, so the idle workers hand off to one that is then killed. */
+/* Let the idle workers hand off to a busy one, and kill that, as when a request outlasts the graceful timeout. */
 static void slow_stop(struct write_run *r, struct fault_period *p)
 {
     uint32_t busy = run_below(r, 4) ? one_of(r, workers(r)) : 0;
@@ -153,7 +154,7 @@ static void kill_while_stopping(struct write_run *r, struct fault_period *p)
     crash(r, p, fleet_journal_untrap(r->fleet) | stopping | some_of(r, workers(r)));
 }
 
-/* A command runs between a stop and a start, or through both. */
+/* Run a guest, such as a command, between a stop and a start of the workers, or through both. */
 static void guest_between(struct write_run *r, struct fault_period *p)
 {
     if (run_below(r, 2)) {
@@ -245,7 +246,8 @@ static void slow_disk(struct write_run *r, struct fault_period *p)
     }
 }
 
-/* The replicas answer a caller, and die while it appends. Others hear of that before it does. */
+/* Kill the replicas after they have answered a caller, and while it appends. The others hear of their death before
+ * the caller does. */
 static void late_append(struct write_run *r, struct fault_period *p)
 {
     unsigned deaf = run_pick(r, workers(r));
@@ -264,7 +266,8 @@ static void late_append(struct write_run *r, struct fault_period *p)
     clients_work(r, 3000);
 }
 
-/* No file tells of an outage of Redis now, so the next workers start while it lasts.
+/* Give up all promises about the present values, and start the workers. No file tells of an outage of Redis now,
+ * so they start while it lasts.
  * GUARANTEES: "unless all who saw the outage have ended". */
 static void lose_values(struct write_run *r)
 {

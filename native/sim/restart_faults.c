@@ -6,7 +6,8 @@
 
 /* Restarts. */
 
-/* The last worker of a host leaves a snapshot, unless the journal has it all. Then it may as well crash. */
+/* Stop the last worker of a host. It leaves a snapshot, unless the journal has everything, and then it may as well
+ * crash. */
 static void stop_last(struct write_run *r, unsigned last, struct fleet_snapshot *snapshots)
 {
     fleet_run(r->fleet, RUN_REPAIR_MS);
@@ -20,7 +21,7 @@ static void stop_last(struct write_run *r, unsigned last, struct fleet_snapshot 
         fleet_crash(r->fleet, 1u << last);
 }
 
-/* All workers stop. One starts, and works alone before the others join. */
+/* Stop all workers, and step the clocks. Then start one, which works alone before the others join. */
 static void restart_after(struct write_run *r, struct fault_period *p, int64_t step_ms)
 {
     struct fleet_snapshot snapshots[FLEET_NODES_MAX] = {0};
@@ -33,7 +34,7 @@ static void restart_after(struct write_run *r, struct fault_period *p, int64_t s
     fleet_step_clocks(r->fleet, all_nodes(r), step_ms);
     snapshots[last].saved_ms -= aged_ms;
     r->aged_ms += aged_ms;
-    /* No excuse: a step forward is time in which values expire, and the history's clock lacks it. */
+    /* This weakens no promise: a step forward is time in which values expire, and the history's clock lacks it. */
     for (unsigned key = 0; aged_ms && key < RUN_KEYS; key++) {
         if (key_use(key) == USE_EXPIRING || r->aged_ms > RUN_LONG_TTL_MS / 2)
             run_forfeit(r, 1u << key);
@@ -47,7 +48,8 @@ static void restart_after(struct write_run *r, struct fault_period *p, int64_t s
 static void restart(struct write_run *r, struct fault_period *p) { restart_after(r, p, 0); }
 static void clock_restart(struct write_run *r, struct fault_period *p) { restart_after(r, p, sim_draw_step_ms(&r->prng)); }
 
-/* `heals_first`: it reads its files only when it has met the other side. */
+/* Restart all workers of one side of a partition. With `heals_first`, the side reads its files only when it has met
+ * the other. */
 static void restart_side(struct write_run *r, uint32_t side, bool heals_first)
 {
     struct fleet_snapshot snapshots[FLEET_NODES_MAX] = {0};
@@ -66,7 +68,8 @@ static void restart_side(struct write_run *r, uint32_t side, bool heals_first)
     fleet_boot(r->fleet, side & ~(1u << last));
 }
 
-/* Beyond the horizon, the smaller side restarts just before the partition heals. So may the larger one. */
+/* Restart the smaller side of a partition beyond the horizon, just before that heals. The larger side may restart
+ * too. */
 static void long_restart(struct write_run *r, struct fault_period *p)
 {
     faults_choose_sides(r, p, false);
@@ -91,7 +94,7 @@ static void save_and_stop(struct write_run *r, uint32_t side, struct fleet_snaps
     fleet_vanish(r->fleet, side);
 }
 
-/* In any order, since the first worker of a host claims its snapshots. */
+/* Start a side's workers in any order. The first worker of each host restores its snapshots. */
 static void start_and_restore(struct write_run *r, uint32_t side, struct fleet_snapshot *snapshots)
 {
     struct fleet_snapshot own[FLEET_NODES_MAX] = {0};       /* the sides of one host have a directory each */
@@ -107,7 +110,7 @@ static void start_and_restore(struct write_run *r, uint32_t side, struct fleet_s
     }
 }
 
-/* Returns the other side, which has worked without it for `ms`. */
+/* Stop one side, and let the other work without it for `ms`. Returns that other side. */
 static uint32_t stop_a_side(struct write_run *r, struct fault_period *p, struct fleet_snapshot *snapshots,
                             uint32_t ms)
 {
@@ -121,7 +124,7 @@ static uint32_t stop_a_side(struct write_run *r, struct fault_period *p, struct 
     return third_side(r, p);
 }
 
-/* The horizon passes while it is down, or while it waits for its network. */
+/* Restore a side for which the horizon passes while it is down, or while it waits for its network. */
 static void old_restore(struct write_run *r, struct fault_period *p)
 {
     struct fleet_snapshot snapshots[FLEET_NODES_MAX] = {0};
@@ -132,7 +135,7 @@ static void old_restore(struct write_run *r, struct fault_period *p)
     clients_work(r, down_ms < LONG_MS_MIN || run_below(r, 3) == 0 ? LONG_MS_MIN : short_ms(r));
 }
 
-/* The last host stops after the others, and its files are old when it returns to them. */
+/* Stop the last host after the others, and start it again when its files are older than the horizon. */
 static void old_files(struct write_run *r, struct fault_period *p)
 {
     struct fleet_snapshot snapshots[FLEET_NODES_MAX] = {0};
@@ -148,7 +151,7 @@ static void old_files(struct write_run *r, struct fault_period *p)
     clients_work(r, 3000);
 }
 
-/* The other side stops too, a horizon later. They start in any order. */
+/* Stop two sides a horizon apart, and start them in any order. */
 static void two_restores(struct write_run *r, struct fault_period *p)
 {
     struct fleet_snapshot snapshots[FLEET_NODES_MAX] = {0};
@@ -163,7 +166,7 @@ static void two_restores(struct write_run *r, struct fault_period *p)
     clients_work(r, run_below(r, 3) ? short_ms(r) : LONG_MS_MIN);
 }
 
-/* All stop together, for any time. The snapshots are equally old, so nothing may be lost. */
+/* Stop all hosts together, for any time. Their snapshots are equally old, so nothing may be lost. */
 static void restore_all(struct write_run *r, struct fault_period *p)
 {
     struct fleet_snapshot snapshots[FLEET_NODES_MAX] = {0};
@@ -180,7 +183,7 @@ static void restore_all(struct write_run *r, struct fault_period *p)
 
 /* Hosts that start in turn. */
 
-/* Its workers start one by one, as with PEERS. */
+/* Start the workers of a host one by one, as a new host that has PEERS. */
 static void start_host(struct write_run *r, uint32_t host, struct fleet_snapshot *snapshots)
 {
     while (host) {
@@ -199,7 +202,7 @@ static void call_loaded_keys(struct write_run *r, enum op_verb verb)
     clients_finish(r);
 }
 
-/* All stop together. One host returns late, with results that the others have invalidated meanwhile. */
+/* Stop all hosts together, and start one late, with results that the others have invalidated meanwhile. */
 static void late_host(struct write_run *r, struct fault_period *p)
 {
     struct fleet_snapshot snapshots[FLEET_NODES_MAX] = {0};
@@ -219,7 +222,7 @@ static void late_host(struct write_run *r, struct fault_period *p)
     clients_work(r, 3000);
 }
 
-/* The hosts stop in turn, so the journal of the last has everything. Another starts up to 10 s before it. */
+/* Stop the hosts in turn, so that the journal of the last has everything. Start another up to 10 s before it. */
 static void hosts_in_turn(struct write_run *r, struct fault_period *p)
 {
     uint32_t last = run_host_of(r, count_bits(r->workers) - 1), others = everybody(r) & ~last;

@@ -1,4 +1,4 @@
-/* What write_faults.c and restart_faults.c share. */
+/* The helpers that write_faults.c and restart_faults.c share. */
 #ifndef PEERAGE_SIM_WRITE_FAULTS_H
 #define PEERAGE_SIM_WRITE_FAULTS_H
 
@@ -8,7 +8,8 @@
 
 #define AGREE_MS_MAX 120000u
 #define POLL_MS 500u
-/* Nodes notice the start and the end of an absence late, so around the horizon both results count. */
+/* The longest absence that surely is within the horizon, and the shortest that surely is beyond it. Nodes notice the
+ * start and the end of an absence late, so between the two either result counts. */
 #define SHORT_MS_MAX (RUN_HORIZON_MS - 25000u)
 #define LONG_MS_MIN (RUN_HORIZON_MS + 45000u)
 
@@ -18,14 +19,14 @@ static inline uint32_t everybody(const struct write_run *r) { return r->workers;
 static inline uint32_t all_nodes(const struct write_run *r) { return r->workers | r->guest | r->visitor; }
 static inline uint32_t one_of(struct write_run *r, uint32_t nodes) { return 1u << run_pick(r, nodes); }
 
-/* A host, or one node if these are all on one. */
+/* Pick the nodes of one host among these, or one node if they are all on one host. */
 static inline uint32_t host_among(struct write_run *r, uint32_t nodes)
 {
     uint32_t host = run_host_of(r, run_pick(r, nodes)) & nodes;
     return host == nodes ? one_of(r, nodes) : host;
 }
 
-/* From 0.1 s, each order of magnitude as likely as the others. */
+/* Draw a duration from 0.1 s to SHORT_MS_MAX, with each order of magnitude as likely as the others. */
 static inline uint32_t short_ms(struct write_run *r)
 {
     return (uint32_t)(100 * pow(SHORT_MS_MAX / 100.0, prng_unit(&r->prng)));
@@ -33,7 +34,7 @@ static inline uint32_t short_ms(struct write_run *r)
 
 static inline uint32_t long_ms(struct write_run *r) { return SHORT_MS_MAX + run_below(r, 2 * RUN_HORIZON_MS); }
 
-/* A few calls, and a pause. */
+/* Let the clients make a few calls, and then pause until POLL_MS have passed. */
 static inline void linger(struct write_run *r)
 {
     clients_work(r, POLL_MS / 10);

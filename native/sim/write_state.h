@@ -1,4 +1,4 @@
-/* One seed of write_chaos.h, shared by the write_*.c and *_faults.c files. */
+/* The state of one seed of write_chaos.h, which the write_*.c and *_faults.c files share. */
 #ifndef PEERAGE_SIM_WRITE_STATE_H
 #define PEERAGE_SIM_WRITE_STATE_H
 
@@ -10,7 +10,7 @@
 #define RUN_KEYS 24u
 #define RUN_ALL_KEYS ((1u << RUN_KEYS) - 1)
 #define RUN_CODE_KEYS (1u << 12 | 1u << 20)     /* sessions without copies that count as one-time codes */
-#define RUN_CALLS_MAX 512u      /* under way */
+#define RUN_CALLS_MAX 512u      /* so many calls may be under way at once */
 #define RUN_HORIZON_MS 60000u
 #define RUN_REPAIR_MS 5000u
 #define RUN_LONG_TTL_MS 36000000u
@@ -21,7 +21,7 @@ static inline enum key_use key_use(unsigned key) { return (enum key_use)(key % K
 
 struct client_call {
     struct op op;
-    uint32_t keys;              /* that it concerns, as bits */
+    uint32_t keys;              /* the keys that the call concerns, as bits */
     const struct fleet_ask *read;
     const struct fleet_change *write;
     bool orphaned;              /* its node has ended, or is about to */
@@ -33,7 +33,7 @@ struct write_run {
     struct fleet *fleet;
     struct fleet_config config;
     unsigned hosts[FLEET_NODES_MAX], host_count;
-    unsigned zone_count;        /* the hosts take turns in them; 0: no PEER_ZONE */
+    unsigned zone_count;        /* the hosts are spread over so many zones in turn; 0: no PEER_ZONE */
     uint32_t workers, guest;    /* nodes, as bits */
     uint32_t visitor;           /* a worker on a further host */
     bool has_journal;
@@ -43,11 +43,11 @@ struct write_run {
     struct history keys[RUN_KEYS];
     struct client_call calls[RUN_CALLS_MAX];
     unsigned call_count;
-    uint32_t busy_keys;         /* the others rest, so that no new write hides a lost one */
+    uint32_t busy_keys;         /* the keys that are written; the others rest, so that no new write hides a lost one */
     uint64_t calls_made;
-    uint64_t aged_ms;           /* by steps of the clock between two starts */
+    uint64_t aged_ms;           /* how far the clocks were stepped forward between two starts, in all */
     bool batches;               /* as in write_options */
-    bool may_have_lost;         /* values that no promise covered */
+    bool may_have_lost;         /* values that no promise covered may have been lost */
     struct violation violation;
     unsigned offending_key;
 };
@@ -60,14 +60,18 @@ static inline uint32_t run_below(struct write_run *r, uint32_t bound)
 static inline unsigned count_bits(uint32_t bits) { return (unsigned)__builtin_popcount(bits); }
 
 /* write_chaos.c */
-unsigned run_pick(struct write_run *, uint32_t bits);      /* the index of one of them */
-uint32_t run_host_of(const struct write_run *, unsigned node);      /* all its workers */
-/* The running nodes that hold this key as a set value, and not as a copy. 0: any value. */
+/* Return the index of one of the set bits, at random. */
+unsigned run_pick(struct write_run *, uint32_t bits);
+/* Return all workers on the host of this node. */
+uint32_t run_host_of(const struct write_run *, unsigned node);
+/* Return the running nodes that hold this key as a set value, and not as a copy. A `value` of 0 stands for any. */
 uint32_t run_replicas(struct write_run *, unsigned key, int64_t value);
-void run_fail(struct write_run *, unsigned key, const char *what);  /* the first one counts */
-/* No promise covers the values that these keys have now. Each caller quotes its reason, as history.c does. */
+/* Note a violation, unless the seed has one already. */
+void run_fail(struct write_run *, unsigned key, const char *what);
+/* Note in the histories that no promise covers the values that these keys have now. Each caller quotes its reason, as
+ * history.c does. */
 void run_forfeit(struct write_run *, uint32_t keys);
-/* Every worker reads every key, and the histories are checked. What they agree on must stay. */
+/* Let every worker read every key, and check the histories. What they agree on must stay from then on. */
 void run_audit(struct write_run *);
 
 /* write_site.c */
@@ -89,7 +93,7 @@ void clients_init(struct write_run *);
 const struct client_call *clients_call(struct write_run *, unsigned node, unsigned key, enum op_verb);
 /* Let time pass, with calls at random: most of them near its start and its end. */
 void clients_work(struct write_run *, uint32_t ms);
-/* These nodes increment all counts at this moment. */
+/* Let these nodes increment all counts at this moment. */
 void clients_rush(struct write_run *, uint32_t nodes);
 void clients_orphan(struct write_run *, uint32_t nodes);
 /* Wait for the calls under way, and put all into the histories. */
@@ -101,7 +105,7 @@ struct fault_kind {
     const char *name;
     enum fault_level level;
     enum site_need need;
-    void (*inject)(struct write_run *, struct fault_period *);     /* returns when it is over */
+    void (*inject)(struct write_run *, struct fault_period *);     /* causes the fault, and returns when it is over */
 };
 
 extern const struct fault_kind fault_kinds[];
@@ -118,7 +122,8 @@ extern const unsigned restart_fault_count;
 /* journal_faults.c */
 extern const struct fault_kind journal_faults[];
 extern const unsigned journal_fault_count;
-extern const struct fault_kind *const journal_fault_last;      /* it shows what only memory had */
+/* The fault that ends each seed with a journal. It kills all nodes, which shows what only memory had. */
+extern const struct fault_kind *const journal_fault_last;
 
 /* Let the clients work until the members agree, and the journal is whole if the site keeps one. */
 void faults_await_journal(struct write_run *);

@@ -1,4 +1,4 @@
-/* Reads while neither replica of a key answers (core/cache/outage.c): stories on virtual time. */
+/* Tests of reads while neither replica of a key answers (core/cache/outage.c), on simulated time. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* A result moves with its key until its stale time ends: stories on virtual time. */
+/* Tests that a result moves with its key until its stale time ends, on simulated time. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,7 +20,7 @@ static const char *key_of(unsigned i)
     return key;
 }
 
-/* Nodes 0 and 1 of four have stale results, and every load fails. */
+/* Return a fleet of four in which nodes 0 and 1 have stale results, and every load fails. */
 static struct fleet *begin(void)
 {
     struct fleet *f = fleet_new(&(struct fleet_config){.nodes = 4, .latency_ms = 1, .load_ms = 10, .timeout_ms = 250,

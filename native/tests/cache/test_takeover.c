@@ -1,4 +1,5 @@
-/* Callers with deadlines, and runs whose owner is gone (core/cache/takeover.c, peek.c): on virtual time. */
+/* Tests of callers with deadlines, and of runs whose owner is gone (core/cache/takeover.c, peek.c), on simulated
+ * time. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -47,7 +48,7 @@ static unsigned pick(uint64_t *state, unsigned count)
     return (unsigned)(*state >> 33) % count;
 }
 
-/* NULL, or the promise that was broken. */
+/* Run this traffic on a new fleet. Returns the promise that was broken, or NULL. */
 static const char *play(struct traffic t)
 {
     struct fleet *f = begin(t.nodes, 3 * DEADLINE_MS / 2, t.seed);
@@ -106,7 +107,7 @@ static void a_long_run_finishes_between_rare_calls(void **state)
         expect_recovery((struct traffic){.nodes = nodes, .run_ms = 800, .every_ms = 130, .slow_ms = 20});
 }
 
-/* TAKEOVER_SEEDS=100 tries more. */
+/* Set TAKEOVER_SEEDS=100 to try more seeds. */
 static void calls_succeed_two_deadlines_after_the_last_slow_run(void **state)
 {
     static const uint32_t nodes[] = {1, 2, 4, 16}, runs[] = {100, 600, 900}, gaps[] = {10, 33, 130, 450, 1000};

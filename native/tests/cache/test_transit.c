@@ -1,4 +1,4 @@
-/* A result's ttl counts from the moment when its function returned, however long it then travels. */
+/* Tests that a result's ttl counts from the moment when its function returned, however long it then travels. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@ static const struct fleet_config usual = {
     .nodes = 3, .latency_ms = 1, .load_ms = LOAD_MS, .timeout_ms = 250, .load_timeout_ms = 10000, .backup = true, .seed = 1,
 };
 
-/* Its nodes have not heard from each other for hours, until the write. */
+/* Return a fleet whose nodes had not heard from each other for hours, and have just exchanged one write. */
 static struct fleet *fleet_after_a_write(const struct fleet_config *config)
 {
     struct fleet *f = fleet_new(config);
@@ -35,7 +35,7 @@ static uint64_t expiry_at(struct fleet *f, unsigned rank)
     return hit.expires_ms;
 }
 
-/* The node that is no replica runs the function. Returns when that returns. */
+/* Begin a load on the node that is no replica. Returns the time at which its function returns. */
 static uint64_t begin_load(struct fleet *f, uint32_t ttl_ms)
 {
     const struct fleet_ask *ask = fleet_ask(f, fleet_rank(f, KEY, 2), KEY, FLEET_LOADS, ttl_ms, 0);
@@ -96,7 +96,7 @@ static void skewed_clocks_shorten_nothing(void **state)
     }
 }
 
-/* No frame has told the others of the step. */
+/* The receiver's clock steps, and no frame has told the other nodes of that. */
 static void a_step_of_the_receivers_clock_shortens_nothing(void **state)
 {
     (void)state;

@@ -1,6 +1,5 @@
-/* Nodes that start while nobody owns keys. Lookups wait for the end of discovery, and go on at that
- * very step. So a node must then know an owner, and all nodes the same one.
- */
+/* Tests of nodes that start while nobody owns keys. Lookups wait for the end of discovery, and go on at that very
+ * step. So a node must then know an owner, and all nodes the same one. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Whole hosts: late, lost, or with a corrected clock. */
+/* Tests of membership for whole hosts that start late, are lost, or have their clock corrected. */
 #include "sim/check.h"
 #include "tests/support/swim_desk.h"
 
@@ -16,7 +16,7 @@ static void hosts_keep_their_promises(void **state)
     assert_true(loss_ms > 0);
 }
 
-/* Two hosts: node 0, and five others. */
+/* Set up two hosts: one with node 0, and one with five other nodes. */
 static void set_up_uneven(struct sim *sim, uint64_t seed)
 {
     sim_init(sim, seed, 2);
@@ -37,7 +37,7 @@ static void one_worker_buries_a_large_host_at_once(void **state)
     sim_deinit(&sim);
 }
 
-/* It was the small host that was cut off. */
+/* The small host is cut off, so its verdict that the large one is dead is wrong. */
 static void its_verdict_kills_nobody_when_the_network_heals(void **state)
 {
     (void)state;
@@ -62,7 +62,7 @@ static void a_new_host_outlives_a_predecessor_with_a_later_start(void **state)
     (void)state;
     config.flags |= SWIM_NEW_HOST;
     desk_open_with(&d, &config);
-    d.swim->admitted = true;        /* by a sibling */
+    d.swim->admitted = true;        /* as if a sibling had admitted it */
     struct member_update before = desk_about(1, SWIM_ALIVE, 5);
     before.m.node_id = 77;
     before.m.started_ms = WALL + 5000;
@@ -83,14 +83,15 @@ static void a_predecessor_from_the_future_does_not_take_the_address(void **state
     desk_gossip(&d, 2, before);
     assert_int_equal(swim_phase(d.swim), SWIM_PHASE_READY);
     assert_true(swim_self(d.swim)->started_ms == WALL + DAY_MS + 1);
-    /* It lives, and has done the same: one of the two gives way. */
+    /* The other process lives, and has done the same, so one of the two must give way. */
     before.m.started_ms += 2;
     desk_gossip(&d, 2, before);
     assert_int_equal(swim_phase(d.swim), SWIM_PHASE_GONE);
     desk_close(&d);
 }
 
-/* This node is host 1. Each digit stands for a host, and `?` for a name that does not resolve. */
+/* Set up a node on host 1 with these entries of PEERS, workers and guests. Each digit stands for a host, and `?` for
+ * a name that does not resolve. */
 static void open_with_peers(struct desk *d, const char *entries, const char *workers, const char *guests)
 {
     struct swim_config config = desk_config();

@@ -1,4 +1,4 @@
-/* Which mode and which keys two nodes agree on, and that nobody on the way can lower them. */
+/* Tests of the mode and the keys on which two nodes agree, and that nobody on the way can weaken them. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,8 +11,8 @@
 #include "fuzz/handshake.h"
 #include "tests/support/hex.h"
 
-#define MODE_AT 36u             /* in a challenge, before its flags */
-#define HANDSHAKE_BYTES 384u    /* with both shares */
+#define MODE_AT 36u             /* the offset of the mode in a challenge, before its flags */
+#define HANDSHAKE_BYTES 384u    /* the size of a handshake with both shares */
 
 static void each_pair_of_settings_gets_the_best_that_both_allow(void **state)
 {
@@ -41,7 +41,8 @@ static void each_pair_of_settings_gets_the_best_that_both_allow(void **state)
     }
 }
 
-/* Returns how many of the four pairs of `prefer` and `true` connect. */
+/* Run handshakes with these bits flipped, and check that none is weakened. Returns how many of the four pairs of
+ * `prefer` and `true` connect. */
 static unsigned connect_safely(const uint8_t flips[HANDSHAKE_BYTES])
 {
     unsigned connected = 0;
@@ -150,7 +151,8 @@ static void after_the_exchange_a_frame_under_the_secret_is_refused_in_both_modes
     }
 }
 
-/* Returns how many datagrams that took. Exactly one counts, and none is a refusal. */
+/* Send one gossip message, and return how many datagrams that took. Exactly one must count, and none may be a
+ * refusal. */
 static unsigned gossip(struct datagrams *from, struct datagrams *to, enum frame_mode expected)
 {
     static const uint8_t largest[PACKET_BYTES_MAX];

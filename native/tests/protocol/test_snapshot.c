@@ -1,4 +1,4 @@
-/* The chunks of snapshots and journals. */
+/* Tests of the encrypted chunks of snapshots and journals. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

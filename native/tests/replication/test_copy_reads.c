@@ -1,4 +1,4 @@
-/* A hit of a copy counts at the owner, for eviction and for early refresh. */
+/* Tests that a hit of a copy counts at the owner, for eviction and for early refresh. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,7 +37,7 @@ static bool owner_has_heard(struct fleet *f, const char *key)
     return store_was_hit(store_of(f, fleet_rank(f, key, 0)), span_text(key));
 }
 
-/* Owned entries that nobody reads, for a twentieth of the memory. */
+/* Fill a twentieth of a node's memory with entries that it owns, and that nobody reads. */
 static void fill(struct fleet *f, unsigned node, bool is_set, unsigned turn)
 {
     static const uint8_t value[100];

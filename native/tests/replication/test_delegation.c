@@ -1,5 +1,5 @@
-/* A caller that tells the backups itself (core/replication/delegation.h): what that saves, and who finishes the
- * write if the caller does not. */
+/* Tests of a caller that tells the backups itself (core/replication/delegation.h): what that saves, and who finishes
+ * the write if the caller does not. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,7 +37,7 @@ static const struct fleet_change *by_thread(struct fleet *f, unsigned caller, st
     return fleet_write(f, caller, &write);
 }
 
-/* The owner has answered, and the caller has not read that yet. */
+/* Run the fleet until the owner has answered, and the caller has not read that yet. */
 static void run_until_owner_has_it(struct fleet *f, const char *value)
 {
     while (!fleet_holds_value(f, owner(f), KEY, value))
@@ -74,7 +74,7 @@ static void a_batch_takes_two_or_three_requests_for_each_node(void **state)
 
 static char batch_keys[FLEET_BATCH_MAX][16];
 
-/* By a thread of node 0. */
+/* Set a batch of keys from a blocked thread of node 0. */
 static const struct fleet_change *set_batch(struct fleet *f)
 {
     const char *keys[FLEET_BATCH_MAX + 1] = {NULL};
@@ -87,7 +87,7 @@ static const struct fleet_change *set_batch(struct fleet *f)
                                                    .by_thread = true});
 }
 
-/* The replicas that lack a value of that batch, as bits. */
+/* Return the replicas that lack a value of set_batch, as bits. */
 static uint32_t lacking(struct fleet *f)
 {
     uint32_t nodes = 0;
@@ -263,7 +263,7 @@ static void a_delete_that_is_sent_anew_counts_its_key_once(void **state)
     fleet_free(f);
 }
 
-/* At every moment of a set. The key has copies, so the third node gets a notice. */
+/* The owner crashes at every moment of a set in turn. The key has copies, so the third node gets a notice. */
 static void the_crash_of_an_owner_leaves_the_old_value_or_the_new_one(void **state)
 {
     (void)state;

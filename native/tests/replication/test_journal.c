@@ -1,4 +1,4 @@
-/* The journal's promises (docs/RESTARTS.md), on a few seeds of sim/write_chaos.h. */
+/* Tests of the journal's promises (docs/RESTARTS.md), on a few seeds of sim/write_chaos.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +12,7 @@
 
 #define SEEDS SEEDS_OF(40u)
 #define TRIES_MAX 2000u
-#define LATE_APPEND_SEED 651u   /* few seeds need that rule, so the search begins at a known one */
+#define LATE_APPEND_SEED 651u   /* few seeds need JOURNAL_RULE_CALLERS, so the search begins at a known one */
 
 static void the_promises_hold_under_every_fault(void **state)
 {

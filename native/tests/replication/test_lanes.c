@@ -1,4 +1,4 @@
-/* Atomic writes of one key take their lanes in the order of their arrival. */
+/* Tests that atomic writes of one key take their lanes in the order of their arrival. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Redis has a value that the fleet has lost. It counts unless the fleet knows of a later write. */
+/* Tests of a value that only Redis still has. It counts unless the fleet knows of a later write. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +13,8 @@
 #define TTL_MS 60000u
 #define SETTLED_MS 2000u
 
-/* Only Redis has the value 7. The nodes remember a write whose version is greater by `later_by`. */
+/* Return a fleet in which only Redis has the value 7. The nodes remember a write whose version is greater by
+ * `later_by`. */
 static struct fleet *fleet_without_the_value(uint64_t later_by)
 {
     struct fleet *f = fleet_new(&(struct fleet_config){.nodes = NODES, .latency_ms = 1, .timeout_ms = 250,

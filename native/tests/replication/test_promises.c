@@ -1,4 +1,4 @@
-/* The promises of docs/GUARANTEES.md, on a few seeds of sim/write_chaos.h, and what a write costs. */
+/* Tests of the promises of docs/GUARANTEES.md, on a few seeds of sim/write_chaos.h, and of what a write costs. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -94,7 +94,7 @@ static size_t requests_of(struct fleet *f, unsigned caller, const struct fleet_w
     return fleet_requests(f) - before;
 }
 
-/* A key whose replicas are whole nodes, and none of the fleet's extras. */
+/* Find a key whose replicas are whole nodes, and none of the fleet's extras. */
 static void find_key(struct fleet *f, char *key, size_t bytes)
 {
     struct cache *cache = node_cache(fleet_node(f, 0));

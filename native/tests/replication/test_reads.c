@@ -1,4 +1,4 @@
-/* A set value that is read stays on both replicas while abandoned ones fill the memory. */
+/* Tests that a set value which is read stays on both replicas while abandoned ones fill the memory. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 #define TTL_MS 3600000u
 #define ACTIVE 40u
 #define BOUND_BYTES (256u << 10)
-#define FILLERS 800u            /* so many take about a quarter of the memory */
+#define FILLERS 800u            /* so many entries take about a quarter of the memory */
 
 static const struct fleet_config usual = {
     .nodes = 4, .latency_ms = 1, .timeout_ms = 250, .load_timeout_ms = 10000, .backup = true, .seed = 1,
@@ -48,7 +48,7 @@ static void read_all_at(struct fleet *f, unsigned rank)
     }
 }
 
-/* Much faster than passes go by time. */
+/* Set a batch of values that nobody reads, much faster than the passes that go by time. */
 static void fill(struct fleet *f, unsigned batch)
 {
     char key[32];

@@ -1,4 +1,4 @@
-/* Who waits for the journal's files, and for how long. */
+/* Tests of which requests wait for the journal's files, and for how long. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Restores after the wall clock was set back, so that the versions in the files are ahead of it. */
+/* Tests of restores after the wall clock was set back, so that the versions in the files are ahead of it. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* An owner that was declared dead takes back its atomic write, and nothing else. */
+/* Tests that an owner which was declared dead takes back its atomic write, and nothing else. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -41,7 +41,7 @@ static void a_delete_outlasts_the_retraction_of_the_writes_that_followed_it(void
     }
 }
 
-/* The value that a recovery would take from these records. */
+/* Return the value that a recovery would take from these records. */
 static struct span winner_of(const struct wal_batch *batch)
 {
     struct replica e, winner = {.has_value = false};
@@ -82,7 +82,7 @@ static void a_retracted_write_neither_voids_the_journal_nor_wins_in_it(void **st
     fleet_free(f);
 }
 
-/* The owner increments 7 after its backup has declared it dead. Returns what a new fleet finds in Redis. */
+/* Let an owner increment 7 after its backup has declared it dead. Returns what a new fleet then finds in Redis. */
 static int64_t in_redis_after_a_refusal(uint32_t broken_rules)
 {
     const char *key = "(count";

@@ -1,4 +1,4 @@
-/* The index of a compaction or a recovery. */
+/* Tests of the index of winning records that a compaction or a recovery builds. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Log lines above the rate limit. */
+/* Tests of log lines above the rate limit. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,4 +1,4 @@
-/* Large jobs go in bounded steps, and meanwhile nobody sees what they have yet to remove. */
+/* Tests that the store's large jobs go in bounded steps, and that nobody sees what they have yet to remove. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

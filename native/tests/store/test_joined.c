@@ -1,4 +1,4 @@
-/* Joined copies belong to one manifest, stay within the bound, and cost no entry its place. */
+/* Tests that joined copies belong to one manifest, stay within the bound, and cost no entry its place. */
 #include "core/store/chores.h"
 #include "core/store/joined.h"
 #include "tests/support/shelf.h"
@@ -16,7 +16,7 @@ static struct joined_name name_of(const char *key, const char *manifest)
     return (struct joined_name){span_text(key), span_text(manifest), false};
 }
 
-/* Its pieces are those of shelf_key. */
+/* Add a joined copy whose pieces have the keys of shelf_key. */
 static bool add(struct store *s, struct joined_name name, size_t bytes)
 {
     struct joined_pieces pieces = {span_text("pages=key:"), PIECES, VALUE_PLAIN};

@@ -1,4 +1,4 @@
-/* Kept objects belong to one value and one kind of reader, and stay within their rooms. */
+/* Tests that kept objects belong to one value and one kind of reader, and stay within their rooms. */
 #include "core/store/chores.h"
 #include "core/store/kept.h"
 #include "tests/support/shelf.h"
