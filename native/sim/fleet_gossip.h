@@ -14,6 +14,7 @@
  * node 0 has the lowest address. Their clocks differ by up to skew_ms. `trace` gets membership's log. */
 struct fleet *fleet_on_hosts(const struct fleet_config *, const unsigned *hosts, FILE *trace);
 
+/* Start these nodes as workers. */
 void fleet_boot(struct fleet *, uint32_t nodes);
 void fleet_boot_guests(struct fleet *, uint32_t nodes);
 /* Start nodes without SWIM_WAIVES_ZONE, as release 0.4.0 does. */
@@ -22,20 +23,24 @@ void fleet_boot_keeping_zones(struct fleet *, uint32_t nodes);
 void fleet_set_zone(struct fleet *, unsigned node, uint32_t zone);
 /* Shut nodes down gracefully: they drain, then leave. */
 void fleet_shut_down(struct fleet *, uint32_t nodes);
+/* Kill these nodes. Their hosts stay, and refuse connections to them. */
 void fleet_crash(struct fleet *, uint32_t nodes);
 /* End nodes together with their host, so that connections to them are not even refused. */
 void fleet_vanish(struct fleet *, uint32_t nodes);
+/* Stop these nodes for `ms`, after which they go on by themselves. */
 void fleet_stall(struct fleet *, uint32_t nodes, uint32_t ms);
 /* Stall only a node's membership, while all else goes on. */
 void fleet_stall_gossip(struct fleet *, unsigned node, uint32_t ms);
 /* Cut the network from one set of nodes to another, in that direction only. */
 void fleet_cut(struct fleet *, uint32_t from, uint32_t to);
+/* Undo all cuts of the network. */
 void fleet_heal(struct fleet *);
 /* Start the nodes of whole hosts, which serve only once they have met another host. */
 void fleet_boot_new_hosts(struct fleet *, uint32_t nodes);
 /* Step the wall clocks of these nodes, which must be whole hosts. */
 void fleet_step_clocks(struct fleet *, uint32_t nodes, int64_t by_ms);
 
+/* Return the nodes that have started and not ended. */
 uint32_t fleet_running(const struct fleet *);
 /* Return the nodes whose application makes calls: those that have started, and are neither stalled nor shutting down. */
 uint32_t fleet_serving(struct fleet *);

@@ -346,7 +346,8 @@ void fleet_journal_follow(struct fleet *f, unsigned i)
     }
 }
 
-_Static_assert(LANE_APPEND == 1 << APPEND && LANE_WATCH == 1 << WATCH && LANE_MAINTENANCE == 1 << MAINTENANCE, "a lane is a bit");
+_Static_assert(LANE_APPEND == 1 << APPEND && LANE_WATCH == 1 << WATCH && LANE_MAINTENANCE == 1 << MAINTENANCE,
+               "a lane is a bit");
 
 void fleet_journal_members(struct fleet *f, unsigned i, const struct member_list *next)
 {
@@ -423,7 +424,7 @@ void fleet_journal_free(struct fleet *f)
     free(f->journal);
 }
 
-/* For tests. */
+/* The functions that tests call. */
 
 struct fleet_journal_config *fleet_journal_enable(struct fleet *f, const struct fleet_journal_config *config)
 {

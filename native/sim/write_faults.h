@@ -46,11 +46,17 @@ static inline uint32_t third_side(const struct write_run *r, const struct fault_
     return everybody(r) & ~p->sides[0] & ~p->sides[1];
 }
 
+/* Let the clients work until the running nodes of this side agree on the members. */
 void faults_await_side(struct write_run *, uint32_t side);
+/* Note that only the nodes in `stays` are sure to keep their entries, and give up the promises about other values. */
 void faults_rely_on(struct write_run *, struct fault_period *, uint32_t stays);
+/* Note that an absence of `ms` begins, after which all sides but the largest may empty themselves. */
 void faults_pass_horizon(struct write_run *, struct fault_period *, uint32_t ms);
+/* Draw the sides of a partition: two, or up to `three`. */
 void faults_choose_sides(struct write_run *, struct fault_period *, bool three);
+/* Cut the network between the period's sides. */
 void faults_cut_sides(struct write_run *, const struct fault_period *);
+/* Keep the period's sides apart for `ms`, while the clients work. If it `recycles`, their workers may be replaced. */
 void faults_partition_for(struct write_run *, struct fault_period *, uint32_t ms, bool recycles);
 
 #endif

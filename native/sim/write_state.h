@@ -84,20 +84,24 @@ enum site_need {
     NEEDS_CONTAINERS,
 };
 
+/* Draw a site that meets the need, and create its fleet. */
 void site_build(struct write_run *, enum site_need, FILE *trace);
 bool site_has(const struct write_run *, enum site_need);
 void site_print(const struct write_run *, FILE *);
 
 /* write_clients.c */
 void clients_init(struct write_run *);
+/* Begin a call of this verb for a key, on a node. */
 const struct client_call *clients_call(struct write_run *, unsigned node, unsigned key, enum op_verb);
 /* Let time pass, with calls at random: most of them near its start and its end. */
 void clients_work(struct write_run *, uint32_t ms);
 /* Let these nodes increment all counts at this moment. */
 void clients_rush(struct write_run *, uint32_t nodes);
+/* Note that the calls of these nodes may never return, because the nodes end. */
 void clients_orphan(struct write_run *, uint32_t nodes);
 /* Wait for the calls under way, and put all into the histories. */
 void clients_finish(struct write_run *);
+/* Return the value that a read has got, as the history has it. */
 int64_t clients_value(const struct fleet_ask *);
 
 /* write_faults.c */

@@ -52,6 +52,7 @@ struct chunk_writer {
 int chunks_create(struct chunk_writer *, struct port *, const char *path, const struct seal *, uint64_t boot_id);
 /* Encrypt a chunk, and write it at the end of the file. Returns 0 or the port's error. */
 int chunks_append(struct chunk_writer *, struct port *, const struct chunk *);
+/* Close the file, and wipe and free the writer. If the port is NULL, the file stays open. */
 void chunks_close(struct chunk_writer *, struct port *);
 /* Write `bytes` into the `synced` field of a file's head, after an fsync if the file `is_durable`. A file from
  * another boot stays as it is, because its torn tail must not pass for synced. */

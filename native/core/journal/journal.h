@@ -100,6 +100,7 @@ struct journal_stats {
     bool is_durable;
 };
 
+/* Return the journal's state and statistics. */
 struct journal_stats journal_stats(const struct journal *);
 
 /* Call the functions of this section without the lock. They block. */

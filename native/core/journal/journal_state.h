@@ -110,6 +110,7 @@ struct journal {
     } maintenance;
 };
 
+/* Return whether a rule is in force. Only the simulator turns any off. */
 static inline bool keeps_rule(const struct journal *j, enum journal_rule rule)
 {
     return !(j->config.broken_rules & rule);
@@ -144,9 +145,11 @@ static inline void unlock(struct port *port) { port->call->unlock(port); }
 /* journal.c */
 /* Return a random number that is not 0. Takes the lock. */
 uint64_t journal_random(struct journal *, struct port *);
+/* Return a random key for the index of a merge. */
 struct siphash_key journal_hash_key(struct journal *, struct port *);
 /* Return false once journal_interrupt has been called. Takes the lock. */
 bool journal_goes_on(struct journal *, struct port *);
+/* Set which requests wait for the next look at the files. Call it under the lock. */
 void journal_set_waits(struct journal *, enum view_waits, uint64_t now_ms);
 /* Write a log line that says why the files can't be used. */
 void journal_tell_verdict(struct port *, enum chunk_verdict);
@@ -181,6 +184,7 @@ bool watch_void_if_spoiled(struct journal *, struct port *, struct scan *);
 /* Create an empty file, such as a marker. */
 int lineage_touch(struct port *, const struct file *);
 int lineage_remove(struct port *, const struct file *);
+/* Sync the folders of the listing's generations, and all above them, if the files are durable. */
 int lineage_sync_folders(struct journal *, struct port *, const struct listing *);
 /* Create the folder `live` with a new lineage, unless another node has. */
 int lineage_begin(struct journal *, struct port *);
@@ -211,6 +215,7 @@ uint64_t room_cap(struct journal *, struct port *, const struct listing *);
 enum room room_for(uint64_t cap_bytes, const struct listing *, uint64_t bytes);
 /* Return how much this node may append beyond `bytes` before it must list the files again. */
 uint64_t room_allowance(const struct journal *, uint64_t cap_bytes, const struct listing *, uint64_t bytes);
+/* Return whether the logs are so large or so many that they should be compacted. */
 bool room_wants_compaction(const struct journal *, uint64_t cap_bytes, const struct listing *);
 
 /* append.c */
@@ -233,9 +238,11 @@ enum recovery recover_share(struct journal *, struct port *, const struct scan *
 void seed_unfiled(struct journal *, struct port *, struct scan *);
 /* Record all entries that this node owns, if the lineage is not whole yet. */
 void seed_round(struct journal *, struct port *, struct scan *);
+/* Close the current generation if it is due, and merge a closed one that nobody else is merging. */
 void compact_if_due(struct journal *, struct port *, struct scan *);
 /* Sync this node's logs, and those of dead nodes. */
 void maintenance_sync(struct journal *, struct port *);
+/* Sync what was written, if the last sync is long enough ago. */
 void maintenance_sync_if_due(struct journal *, struct port *);
 
 #endif

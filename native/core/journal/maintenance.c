@@ -102,7 +102,8 @@ static bool is_garbage(const struct journal *j, const struct scan *s, const stru
         return is_unclaimed;
     case FILE_MEMBER:
     case FILE_NEW:
-        return is_unclaimed && s->now_ms >= j->maintenance.unclaimed_ms + UNCLAIMED_MS && ids_has(&j->maintenance.unclaimed, f->id);
+        return is_unclaimed && s->now_ms >= j->maintenance.unclaimed_ms + UNCLAIMED_MS &&
+               ids_has(&j->maintenance.unclaimed, f->id);
     default:
         return false;
     }

@@ -78,6 +78,7 @@ enum chunk_verdict merge_files_index(struct file_merge *, const struct seal *, u
                                      const struct rendezvous *);
 /* Run the second pass: give each winning record to `take`. */
 enum chunk_verdict merge_files_give(struct file_merge *);
+/* Close the files, and free all that the merge holds. */
 void merge_files_close(struct file_merge *);
 
 #endif

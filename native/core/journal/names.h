@@ -78,6 +78,7 @@ const struct file *names_find(const struct listing *, enum file_kind, uint64_t i
 /* Return whether files of this kind lie in the folder of a generation. */
 static inline bool file_is_in_generation(enum file_kind kind) { return kind >= FILE_LOG; }
 
+/* Return whether the file is a log, a base or a file of results. */
 static inline bool file_has_records(const struct file *f)
 {
     return f->kind == FILE_LOG || f->kind == FILE_BASE || f->kind == FILE_RESULTS;

@@ -21,6 +21,7 @@ struct listing {
 
 /* Decode a request into a listing, which borrows from it. Returns false if it is malformed. */
 bool listing_read(struct listing *, struct span request);
+/* Append a key to a page of keys. */
 void listing_put_key(struct writer *page, struct span key);
 
 /* Return whether the request must wait until this node has all of its keys. Call it under the node's lock. */

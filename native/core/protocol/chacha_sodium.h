@@ -21,6 +21,7 @@ void chacha_sodium_begin(struct chacha_sodium *, const uint8_t *key, const uint8
 void chacha_sodium_bind(struct chacha_sodium *, struct span a, struct span b);
 /* Encrypt or decrypt the next part of the message. `out` takes in.bytes, and may be the same as in.at. */
 void chacha_sodium_run(struct chacha_sodium *, struct span in, uint8_t *out);
+/* End the message, and write its authentication tag. */
 void chacha_sodium_tag(struct chacha_sodium *, uint8_t out[16]);
 
 #endif

@@ -30,6 +30,7 @@ struct exchange {
 
 /* Prepare an exchange with a random `scalar` that is new for this connection. The caller wipes its copy. */
 void exchange_arm(struct exchange *, const uint8_t scalar[EXCHANGE_BYTES]);
+/* Compute the client's share, for its HELLO. */
 void exchange_offer(struct exchange *);
 /* Derive the connection's keys from the peer's share, and wipe the scalar. Returns false if that share has another
  * length, or is of low order. */

@@ -35,6 +35,7 @@ void delegation_offer(struct replication *, struct run *);
 /* Keep the result of a run that the owner has taken over and finished, until its caller asks. Returns false if the
  * run was never delegated, or the caller is waiting already. */
 bool delegation_keeps_result(struct replication *, struct run *);
+/* Return whether the run waits for a caller that is no member any more. */
 bool delegation_has_lost_caller(const struct replication *, const struct run *);
 /* Take a delegated run over, or end an unclaimed one, if its time is up or its caller has gone. */
 void delegation_tick_run(struct replication *, struct run *);

@@ -22,8 +22,10 @@ struct lifetime {
     uint64_t started_ms;        /* since when it has been running */
 };
 
+/* Return how long the side was down before its restore, or 0 if it has restored nothing. */
 static inline uint64_t lifetime_down_ms(struct lifetime t) { return t.started_ms - t.saved_ms; }
 
+/* Return the lifetime of two sides that have met, which has the earlier of each time. */
 static inline struct lifetime lifetime_merge(struct lifetime a, struct lifetime b)
 {
     return (struct lifetime){min_u64(a.saved_ms, b.saved_ms), min_u64(a.started_ms, b.started_ms)};

@@ -95,10 +95,12 @@ struct partner {
 };
 
 static inline bool partner_holds(const struct partner *p) { return p->state != PARTNER_BYSTANDER; }
+/* Return whether this node and the partner have compared their sides, so that entries may move. */
 static inline bool partner_is_met(const struct partner *p)
 {
     return p->state == PARTNER_OWING || p->state == PARTNER_DONE;
 }
+/* Return whether the partner has handed over everything for the present placement. */
 static inline bool partner_is_done(const struct partner *p)
 {
     return p->state == PARTNER_DONE || p->state == PARTNER_LAPSED;

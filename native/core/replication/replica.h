@@ -20,6 +20,7 @@ struct replica {
     bool bundled;               /* one load has stored several keys in its channel (store/bundled.h) */
 };
 
+/* Return the name of the replica's channel, which may be its key. */
 static inline struct span replica_channel(const struct replica *e)
 {
     return e->channel.bytes ? e->channel : e->item.key;

@@ -121,11 +121,13 @@ struct run {
 /* Return whether the run is an atomic write, such as an add or an incr. */
 static inline bool run_is_atomic(const struct run *w) { return verb_is_atomic(w->command.verb); }
 
+/* Return whether only the run's caller, or a timeout, can move it on. */
 static inline bool run_awaits_caller(const struct run *w)
 {
     return w->state == RUN_DELEGATED || w->state == RUN_UNCLAIMED;
 }
 
+/* Note one answer of a round, of which the worst counts. */
 static inline void run_note_answer(struct run *w, enum run_answers answer)
 {
     w->answers = answer > w->answers ? answer : w->answers;

@@ -15,6 +15,7 @@
 
 #define SIDE_RECORD_KEY span_of("\0side", 5)
 
+/* Return whether a record of a file is a side record. */
 static inline bool side_record_is(const struct replica *e)
 {
     return !e->has_value && span_equal(e->item.key, SIDE_RECORD_KEY);

@@ -34,6 +34,7 @@ struct tier_news {
     int64_t files_written_ms;   /* when those files were last written, before this node read them */
 };
 
+/* Return the events so far for which the tier's epoch may have to rise. */
 struct tier_news tier_news(const struct replication *);
 
 /* The last period in which this node went on without the tier. All zero means that there was none. */

@@ -19,6 +19,7 @@ enum write_verb {
                                    the value has that digest; its expiry and tags then stay */
 };
 
+/* Return whether the verb's result depends on the key's present value. */
 static inline bool verb_is_atomic(enum write_verb verb)
 {
     return verb <= WRITE_TOUCH || verb == WRITE_REPLACE;
@@ -35,8 +36,10 @@ struct write_command {
 
 #define COMMAND_BYTES 25u
 
+/* Append a command to a page, as a WRITE has it. */
 void command_put(struct page *, const struct write_command *);
-bool command_take(struct reader *, struct write_command *out);        /* false: malformed */
+/* Read a command, and put its operand into the field that its verb uses. Returns false if it is malformed. */
+bool command_take(struct reader *, struct write_command *out);
 
 /* Return the digest of a value, as a REPLACE expects it. It is never 0. */
 int64_t verb_digest(struct span value);

@@ -56,14 +56,16 @@ struct wal_status {
     bool holds;                 /* this node may hold entries */
 };
 
+/* Return the log's current status, borrowed. */
 const struct wal_status *wal_status(struct replication *);
+/* Turn the recording of writes on or off. */
 void wal_set_mode(struct replication *, enum wal_mode);
 /* Note whether the files have all set values, so that the death of both replicas loses none. */
 void wal_set_whole(struct replication *, bool);
 /* Note that the journal has dealt with this trouble. Another one that has come since stays. */
 void wal_clear_trouble(struct replication *, enum wal_trouble);
 
-/* Take the records that wait. `out` must not be moved. */
+/* Move the records that wait into a batch, for an append. The batch itself must not be moved afterwards. */
 void wal_take(struct replication *, struct wal_batch *out);
 /* Free the pages of a batch. This needs no lock. */
 void wal_batch_deinit(struct wal_batch *);

@@ -33,13 +33,17 @@ void wal_record(struct replication *, const struct replica *);
 /* Add a record of an entry from a peer or from the store. A tombstone there may be only a notice, so it is recorded
  * as one. */
 void wal_record_state(struct replication *, const struct replica *);
+/* Add a record of all marks to the log, if that is on. */
 void wal_record_marks(struct replication *);
+/* Note that the files no longer match memory, unless the log is off or has a worse trouble. */
 void wal_note_trouble(struct replication *, enum wal_trouble);
 /* Put the clock of versions and the age of this node's entries into a batch. */
 void wal_describe(const struct replication *, struct wal_batch *out);
 /* Return whether writes wait for their records. If so, call wal_await after wal_record. */
 bool wal_is_awaited(const struct replication *);
+/* Make a run wait until the records so far are in a file. */
 void wal_await(struct replication *, struct run *);
+/* Make a delegating call wait until the records so far are in a file. */
 void wal_await_for_call(struct replication *, struct wal_waiter *);
 /* Restart the time within which a waiting run must answer, because it has a new asker. */
 void wal_answer_in_time(struct replication *, struct run *);
@@ -48,6 +52,7 @@ void wal_answer_in_time(struct replication *, struct run *);
 void wal_lose_caller(struct replication *, uint64_t wrote_ms);
 /* Return whether this WRITE repeats one that still waits for its record. If so, that run will answer it. */
 bool wal_resumes(struct replication *, struct asker, const struct write_command *, struct reader items);
+/* Answer BUSY for runs that have waited long, and give up on a disk that hangs. */
 void wal_tick(struct replication *);
 
 /* wal_retracted.c */

@@ -51,6 +51,7 @@ struct card {
     bool is_guest;
 };
 
+/* Return whether the card's node uses the directory, or is about to. */
 static inline bool card_serves(const struct card *c) { return c->state == CARD_SERVING || c->state == CARD_CONTESTING; }
 
 /* One node's view of the cards in its directory. */

@@ -33,16 +33,19 @@ struct excuse {
     uint64_t left_ms;           /* by how much the wait may still be extended */
 };
 
+/* Return the client's total absence so far, including one that is still going on. */
 static inline uint64_t absence_total_ms(const struct absence *a, uint64_t now_ms)
 {
     return a->ended_ms + now_ms - min_u64(a->expected_ms, now_ms);
 }
 
+/* Note that the client should run again at `at_ms`, or earlier. */
 static inline void absence_expect(struct absence *a, uint64_t at_ms)
 {
     a->expected_ms = min_u64(a->expected_ms, at_ms);
 }
 
+/* Note that the client runs, which ends its absence. */
 static inline void absence_end(struct absence *a, uint64_t now_ms)
 {
     uint64_t total_ms = absence_total_ms(a, now_ms);
@@ -57,6 +60,7 @@ static inline bool absence_was_long(struct absence a, uint64_t now_ms)
     return a.returned_ms && now_ms - a.returned_ms <= ABSENCE_LONG_MS;
 }
 
+/* Begin the extension of a new wait. */
 static inline struct excuse excuse_begin(const struct absence *a, uint64_t now_ms)
 {
     return (struct excuse){absence_total_ms(a, now_ms), ABSENCE_EXCUSED_MS_MAX};

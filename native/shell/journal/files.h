@@ -36,6 +36,7 @@ struct file_port {
     int why;                    /* the errno of the last failure */
 };
 
+/* Set up a port to the node's journal for the calling thread. */
 void files_port_init(struct file_port *, struct peerage *);
 /* Return a number that identifies this boot of the machine. It is never 0. */
 uint64_t files_boot_id(void);

@@ -34,6 +34,7 @@ struct redis_trust {
 
 /* Begin to load the certificates, unless that is under way, or they are loaded and no file has changed. */
 void redis_trust_refresh(struct redis_trust *, const struct redis_url *);
+/* Return whether a load of the certificates is under way. If one has just ended, adopt its result. */
 bool redis_trust_is_loading(struct redis_trust *);
 /* Free the certificates, after waiting for a load that is under way. */
 void redis_trust_deinit(struct redis_trust *);

@@ -12,6 +12,7 @@ struct rostering {
     bool is_due;
 };
 
+/* Make the roster's thread look at the cards at once. */
 static inline void rostering_wake(struct rostering *r)
 {
     r->is_due = true;
