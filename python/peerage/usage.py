@@ -35,7 +35,7 @@ class Totals(NamedTuple):
     seconds: float = 0.0    # of all runs together
 
 
-def _shown(name: str) -> str:
+def shown(name: str) -> str:
     """Control characters stay quoted: they could change the terminal in which `peerage top` shows them."""
     return name if name.isprintable() else "".join(c if c.isprintable() else quote(c) for c in name)
 
@@ -48,8 +48,8 @@ class Usage:
                  "__weakref__")  # fmt: skip
 
     def __init__(self, names: Names, function: str = "") -> None:
-        self.names, self.function = names, _shown(function)
-        self.cache = _shown(unquote(names.prefix.lstrip(b"(")))
+        self.names, self.function = names, shown(function)
+        self.cache = shown(unquote(names.prefix.lstrip(b"(")))
         self.answers = dict.fromkeys(TIERS, 0)      # by where they came from
         self.misses = self.errors = 0
         self.quick: list[CachedFunction[..., Any]] = []       # they count the hits that take no step in Python
@@ -187,6 +187,6 @@ class Uncached:
     def recent(self, most: int = NAMES_MAX) -> list[dict[str, Any]]:
         """The lines that applied last."""
         rows: list[dict[str, Any]] = [
-            {"name": name, "why": _shown(line), "time": at, "about": about}
+            {"name": name, "why": shown(line), "time": at, "about": about}
             for name, lines in list(self._reasons.items()) for line, (at, about) in list(lines.items())]
         return sorted(rows, key=lambda row: -row["time"])[:most]
