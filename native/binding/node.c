@@ -373,6 +373,7 @@ static PyMethodDef methods[] = {
     {"message_ticket", METHOD_CAST(inbox_message_ticket), METH_NOARGS, NULL},
     {"messages_arrived", METHOD_CAST(inbox_messages_arrived), METH_NOARGS, NULL},
     {"flush_messages", METHOD_CAST(process_flush_messages), METH_NOARGS, NULL},
+    {"tallies", METHOD_CAST(process_tallies), METH_NOARGS, NULL},
     {"count_uncached", METHOD_CAST(process_count_uncached), METH_NOARGS, NULL},
     {"set_guest", METHOD_CAST(process_set_guest), METH_O, NULL},
     {"guard_exit", uwsgi_exit_guard, METH_NOARGS | METH_STATIC, NULL},

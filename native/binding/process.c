@@ -4,6 +4,8 @@
 #include <pthread.h>
 #include <unistd.h>
 
+#include "core/store/tallies.h"
+
 /* set_guest(is_guest) */
 PyObject *process_set_guest(struct node_object *self, PyObject *is_guest)
 {
@@ -17,6 +19,37 @@ PyObject *process_set_guest(struct node_object *self, PyObject *is_guest)
     Py_END_ALLOW_THREADS
     node_leave(native);
     return rc < 0 ? errors_raise(rc, NULL) : Py_NewRef(Py_None);
+}
+
+static PyObject *tally_to_tuple(const struct tally_report *report)
+{
+    const struct tally_counts *c = &report->counts;
+
+    _Static_assert(MISS_CAUSES == 7, "the format below has a K for each cause");
+    return Py_BuildValue("y#KKK(KKKKKKK)", report->name, (Py_ssize_t)report->name_bytes, c->entries, c->bytes,
+                         c->just_expired, c->misses[0], c->misses[1], c->misses[2], c->misses[3], c->misses[4],
+                         c->misses[5], c->misses[6]);
+}
+
+/* tallies() -> [(name, entries, bytes, just expired, misses by cause)] */
+PyObject *process_tallies(struct node_object *self, PyObject *unused)
+{
+    struct native_node *native = node_native(self);
+    struct tally_report *reports = native ? PyMem_New(struct tally_report, TALLIES_MAX + 1) : NULL;
+
+    (void)unused;
+    if (!reports)
+        return native ? PyErr_NoMemory() : NULL;
+    unsigned count = stats_tallies(native->p, reports, TALLIES_MAX + 1);
+    PyObject *out = PyList_New(0);
+    for (unsigned i = 0; out && i < count; i++) {
+        PyObject *row = tally_to_tuple(&reports[i]);
+        if (!row || PyList_Append(out, row) < 0)
+            Py_CLEAR(out);
+        Py_XDECREF(row);
+    }
+    PyMem_Free(reports);
+    return out;
 }
 
 /* count_uncached() */

@@ -6,6 +6,7 @@
 #include "shell/runtime/stats.h"
 
 /* process.c */
+PyObject *process_tallies(struct node_object *self, PyObject *unused);
 PyObject *process_count_uncached(struct node_object *self, PyObject *unused);
 PyObject *process_set_guest(struct node_object *self, PyObject *is_guest);
 PyObject *process_flush_messages(struct node_object *self, PyObject *unused);

@@ -24,11 +24,12 @@ from ._transactions import transaction
 from .cache import UNSET, Cache
 from .errors import warn_too_big
 from .greenlets import restore, run_to_end
+from .key_values import escaped
 from .keys import FullTag, Key, shortened
 from .node import Node
 from .options import STANDARD
 from .terms import Loaded, Request, Terms
-from .usage import Uncached, Usage
+from .usage import LABEL_BYTES_MAX, Uncached, Usage
 
 
 def terms(cache: Cache) -> Terms:
@@ -131,16 +132,53 @@ def peek_many(cache: Cache, keys: list[Any]) -> dict[Any, Any]:
     return asking.get_many(cache._node, uncounted, keys, cache._names.places(keys, None))
 
 
-def get_or_load(cache: Cache, key: str, loader: Callable[[], Any]) -> Any:
-    """For a cache with `vary`, whose own method prepares a load even for a local hit."""
+def view_terms(cache: Cache, view: str) -> Terms:
+    """Return the cache's terms with a Usage of their own, which counts the pages of one view."""
+    made = copy.copy(cache._terms)
+    made.usage = Usage(cache._names)
+    room = LABEL_BYTES_MAX - len(cache._names.prefix) - 2
+    if room > 0:
+        made.usage.tally += b"/" + escaped(view)[-room:]
+    cache._node.figures.watch(made.usage)
+    return made
+
+
+def _shared_view_terms(cache: Cache, view: str) -> Terms:
+    views = cache._node.figures.views
+    return views.get(view) or views.setdefault(view, view_terms(cache, view))
+
+
+def _page_work(terms: Terms, key: str, loader: Callable[[], Any]) -> Work:
+    return Work(terms, loader, loader=terms.usage.owner_label, place=terms.names.place(key, None))
+
+
+def note_passed_on(cache: Cache, view: str) -> None:
+    """Note that the last hit of this view did not answer its request, which asks for another variant."""
+    cache._node.figures.views[view].usage.note("passed_on")
+
+
+async def aget_or_load(cache: Cache, key: str, loader: Callable[[], Any], view: str) -> Hit:
+    """`get_or_load`, from an event loop."""
+    terms = cache._node.figures.views.get(view) or _shared_view_terms(cache, view)
+    hit: Hit = terms.usage.count(await load(cache._task_caller, _page_work(terms, key, loader)))
+    return hit
+
+
+def get_or_load(cache: Cache, key: str, loader: Callable[[], Any], view: str) -> Hit:
+    """Return a page, and count it for its view. The cache has `vary`, so its own method would prepare a load even for
+    a local hit."""
     names, hit = cache._names, MISS
-    if tracing.tracer is None and key.isascii() and not transaction.invalidators(cache._terms):
+    terms = cache._node.figures.views.get(view) or _shared_view_terms(cache, view)
+    if tracing.tracer is None and key.isascii() and not transaction.invalidators(terms):
         full = shortened(b"%s/%s%s" % (names.prefix, key.encode(), names._vary()))       # as in `Names.key`
         try:
-            hit = cache._node.ready().peek(full, cache._terms.reading)
+            hit = cache._node.ready().peek(full, terms.reading)
         except ClosedError:
             hit = MISS
-    return cache.get_or_load(key, loader) if hit is MISS else cache._usage.count(hit).value
+    if hit is MISS:
+        hit = run_to_end(load(cache._caller, _page_work(terms, key, loader)))
+    counted: Hit = terms.usage.count(hit)
+    return counted
 
 
 def fill(cache: Cache, key: str, loader: Callable[[], Any]) -> Any:
@@ -169,7 +207,7 @@ def has_written(cache: Cache) -> bool:
 
 async def aload(cache: Cache, key: Key, work: Work) -> Hit:
     work.place = key, key.channel
-    hit: Hit = cache._usage.count(await load(TaskCaller(cache._node), work))
+    hit: Hit = work.terms.usage.count(await load(cache._task_caller, work))
     return hit
 
 

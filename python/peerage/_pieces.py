@@ -98,8 +98,8 @@ def _lifetime_ms(ttl_ms: int, stale_ms: int) -> int:
     return FOREVER_MS if FOREVER_MS in (ttl_ms, stale_ms) else to_ttl_ms((ttl_ms + stale_ms + GRACE_MS) / 1000)
 
 
-def _request(key: bytes, channel: bytes, flags: int, terms: Terms | None = None) -> tuple[Any, ...]:
-    return key, channel, b"", 0, 0, 0, terms.timeout_ms if terms else 0, flags, bool(terms and terms.pickle), b""
+def _request(key: bytes, channel: bytes, flags: int, terms: Terms | None = None, label: bytes = b"") -> tuple[Any, ...]:
+    return key, channel, label, 0, 0, 0, terms.timeout_ms if terms else 0, flags, bool(terms and terms.pickle), b""
 
 
 def _pieces_at(node: Node, place: Place) -> Pieces | None:
@@ -193,11 +193,12 @@ def _write_result(node: Node, terms: Terms, item: Item) -> Item:
     check_room(node, item)
     new = Pieces.new(terms.names.prefix, item, None)
     has_peers = bool(node.members())
+    label = terms.usage.owner_label     # the keys of pieces name only the cache
     for key, piece in new.cut(terms.names.prefix, item):
         if not has_peers:       # only Redis shares them. A set waits for it, and loads would overrun its queue
             node.change(key, b"", Verb.SET, 0, piece)
             continue
-        load = node.ask(*_request(key, b"", LOADS | FRESH | NO_WAIT))
+        load = node.ask(*_request(key, b"", LOADS | FRESH | NO_WAIT, label=label))
         if type(load) is not Load:
             raise LoadLostError("no worker took its pieces")
         node.finish(load.load_id, [piece])

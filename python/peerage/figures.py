@@ -21,7 +21,10 @@ from functools import reduce
 from typing import Any
 
 from . import _native
+from ._diagnosis.ledger import Ledger
+from ._diagnosis.rows import WorkerRow
 from .keys import Names
+from .terms import Terms
 from .usage import Totals, Uncached, Usage
 
 STEP_S = 2
@@ -78,6 +81,7 @@ class Figures:
         self.uncached = Uncached(native)
         self._usages: list[weakref.ref[Usage]] = []
         self.owned: weakref.WeakSet[Any] = weakref.WeakSet()        # each has the names that run `here`
+        self.views: dict[str, Terms] = {}       # those of each cached view of Django, with its own Usage
         self.schedules: Callable[[], list[dict[str, Any]]] = list
         self._brief: deque[Usage] = deque(maxlen=BRIEF_MAX)     # new in this step,
         self._counted = self._brief                             # and in the one before
@@ -90,6 +94,7 @@ class Figures:
         self._steps: dict[Name, Steps] = {}
         # A fork's child has the counts of its parent.
         self._before = weakref.WeakKeyDictionary({usage: usage.totals() for usage in self._live()})
+        self._ledger = Ledger(self._native, self._live())
         self._evicted = 0.0
         self._losses = deque([dict.fromkeys(LOSSES, 0.0)], maxlen=STEPS)      # their counts at each step
         self._now = b""             # the answer to "figures", the same for a whole step
@@ -133,14 +138,17 @@ class Figures:
             self._steps.clear()
         self._step = step
         sums: dict[Name, list[float]] = {NODE: [0.0] * WIDTH}
+        changed = []
         for usage in self._live():
             now, before = usage.totals(), self._before.get(usage, Totals())
             if now == before:
                 continue
             self._before[usage] = now
+            changed.append(usage)
             more = [*(a - b for a, b in zip(now, before)), usage.take_longest(), 0.0, 0.0]
             for name in {NODE, (usage.cache, ""), (usage.cache, usage.function)}:
                 sums[name] = added(sums.get(name, [0.0] * WIDTH), more)
+        self._ledger.save(changed)
         self._counted, self._brief = self._brief, deque(maxlen=BRIEF_MAX)
         stats = self._native.stats()
         sums[NODE][6:] = stats["evicted"] - self._evicted, stats["cache_bytes"]
@@ -161,11 +169,17 @@ class Figures:
         if what == "figures":
             self._now = self._now or _encoded(self.now())
             return self._now
+        if what == "usage":
+            return _encoded(self.usage_rows(rest))
         if what == "uncached":
             return _encoded(self.uncached.recent())
         if what == "schedules":
             return _encoded(self.schedules())
         return _encoded(self.history(*json.loads(rest))) if what == "history" else None
+
+    def usage_rows(self, name: str = "") -> list[WorkerRow]:
+        """Return the hits, misses and memory of each function, view and cache in this worker, or of those with a name."""
+        return self._ledger.rows(self._live(), name)
 
     def now(self) -> dict[str, Any]:
         stats = self._native.stats()
@@ -188,7 +202,7 @@ class Figures:
             "stats": {name: stats[name] for name in STATS + REPLICA_STATS},
             "losses": {name: stats[name] - before for name, before in self._losses[0].items()},
             "names": sum(len(owned.here) for owned in self.owned), "schedules": self.schedules(),
-            "uncached": self.uncached.recent(SHOWN),
+            "uncached": self.uncached.recent(SHOWN), "usage": self.usage_rows(),
             "caches": sorted(caches, key=lambda row: -row[1])[:SHOWN],
             "functions": sorted(functions, key=lambda row: -row[4] - row[7])[:SHOWN],
             "calls": [[*name, *sums[name][:2]] for name in sorted(sums, key=lambda name: -sums[name][0])[:CALLED_SHOWN]],

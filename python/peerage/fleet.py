@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from . import _replica_health, greenlets
+from ._diagnosis import verdicts
 from .figures import EVENTS, FIELDS, FRESH_STEPS, RATES, STEP_S, STEPS, added
 from .leases import _schedule_status
 
@@ -99,6 +100,7 @@ class Fleet:
         return {
             "time": time.time(), "verdict": _judge(members, functions, total, self.peers.enabled, schedules),
             "members": members, "schedules": schedules, "total": total, "caches": _merge_caches(live), "functions": functions,
+            "usage": verdicts.merge(worker.get("usage", ()) for worker in live),        # 0.5.0 does not say it
             "uncached": _merge_uncached(live), "crash": _replica_health.crash_cost(total),
             "events": [event for event in events if _is_news(event)],
             "history": _merge_steps({address: one["steps"] for address, one in said.items()}, _last_step() - FRESH_STEPS),

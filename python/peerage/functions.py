@@ -126,7 +126,7 @@ class Definition:
         node.figures.watch(self.usage)
         if name is not None and "<lambda>" in self.origin[1]:
             self.usage.label = printable(name)
-        self.usage.about = prefix
+        self.usage.about = self.usage.tally = prefix
         self._dress()
         # A process without cached functions need not load these.
         from ._ages import inputs
@@ -143,7 +143,7 @@ class Definition:
         self._find_inputs = inputs.inputs_of
         if self.signature.may_take_objects():
             inputs.watch(node.native)
-        self._misses = misses.Misses(self.usage)
+        self.misses = misses.Misses(node, self.usage, self.signature._chosen)
         self.readings = arguments.Readings(self.function, self.signature, self.usage.label)
         self.versions = versions.Versions(node, prefix, is_private=is_alone)
         self.invalidation = invalidation.Invalidation(node, self.terms, self.signature, self.readings, self.versions)
@@ -254,7 +254,7 @@ class Definition:
             raise
         if self.usage.count(hit).tier == "load":
             self._stamp.warn_guest(self.usage.label)
-        self._misses.note(call, was_missed=hit.tier == "load" and not (flags & FRESH or is_uncached))
+        self.misses.note(call, was_missed=hit.tier == "load" and not (flags & FRESH or is_uncached))
         verifier = Definition.verifier
         if verifier is not None and hit.tier != "load":
             verifier(work, hit, await work.acall() if self.is_async else work.call())
@@ -266,7 +266,12 @@ class Definition:
         return self._find_inputs(self._node.native, objects, ignored) if objects or ignored else None
 
     def runs_uncached(self, call: Call, flags: int = 0) -> bool:
-        return (bypassing.get() and not flags & FRESH) or self._has_no_key(call)
+        if bypassing.get() and not flags & FRESH:
+            return True
+        if call.uncached:
+            self.usage.note("not_shared")
+            return self._has_no_key(call)
+        return False
 
     def _has_no_key(self, call: Call) -> bool:
         if call.uncached:
@@ -362,7 +367,7 @@ class Definition:
         """Has it variants that can't be listed, and that can't be deleted after the load without the new result?"""
         if not key.varies:
             return key.is_variant and key.group is not None
-        return call.variant.has_digest or (self._misses.churn is not None and call.variant.has_record) or (
+        return call.variant.has_digest or (self.misses.churn is not None and call.variant.has_record) or (
             self.signature.has_unlisted_spellings(call.args, call.kwargs))
 
     def invalidate(self, /, *args: Any, **kwargs: Any) -> Report:

@@ -7,6 +7,7 @@ import logging
 import time
 import weakref
 import zlib
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple
 from urllib.parse import quote, unquote
 
@@ -22,6 +23,7 @@ log = logging.getLogger("peerage")
 TIERS = ("local", "owner", "backup", "redis", "load")
 STREAK = 16         # entries in a row that nobody has hit, before that is reported
 NAMES_MAX = 1000
+LABEL_BYTES_MAX = 255
 REASONS_MAX = 8     # of one name
 
 
@@ -44,8 +46,8 @@ class Usage:
     """Counts without a lock, so a count may be lost when two threads meet."""
 
     __slots__ = ("names", "cache", "function", "answers", "misses", "errors", "quick",
-                 "runs", "failed", "seconds", "longest", "running", "label", "about", "uncached",
-                 "__weakref__")  # fmt: skip
+                 "runs", "failed", "seconds", "longest", "running", "label", "about", "uncached", "tally", "notes",
+                 "describe_samples", "__weakref__")  # fmt: skip
 
     def __init__(self, names: Names, function: str = "") -> None:
         self.names, self.function = names, shown(function)
@@ -59,6 +61,14 @@ class Usage:
         self.label = self.function or self.cache        # in reports
         self.about = b""        # how its keys begin
         self.uncached: Uncached | None = None
+        self.tally = names.prefix       # the name under which stores count its entries and misses
+        self.notes: dict[str, int] = {}         # see `note`
+        self.describe_samples: Callable[[], Any] | None = None      # of a function (_diagnosis/samples.py)
+
+    @property
+    def owner_label(self) -> bytes:
+        """The text that tells an owner for whom to count a key that does not say it (native/core/store/tallies.h)."""
+        return self.tally + b":" if len(self.tally) < LABEL_BYTES_MAX else b""
 
     @property
     def is_reported(self) -> bool:
@@ -88,6 +98,16 @@ class Usage:
         """`get_many` does not say where its values came from."""
         self.answers["many"] = self.answers.get("many", 0) + found
         self.misses += asked - found
+
+    def note(self, what: str, count: int = 1) -> None:
+        """Count something that only the caller knows, for _diagnosis/ledger.py. `what` is one of these:
+
+        - the cause of a miss that no owner has counted
+        - "held": a result that a transaction or an outdated argument has kept from others
+        - "further_ids": the ids of a run of a list beyond the first
+        - "passed_on": a hit of a page that only led to another variant
+        - "exempt_runs": a response that never asked to be stored, and "exempt": the miss that was counted for it"""
+        self.notes[what] = self.notes.get(what, 0) + count
 
     def totals(self) -> Totals:
         loads = self.answers["load"]

@@ -102,8 +102,8 @@ int put_entry(struct cache *, struct store_item *, uint64_t now_ms);    /* sets 
  * flight began, and they ask again. `loaders`: also those that would go on to load. */
 void cache_retry_latecomers(struct cache *, struct flight *, bool loaders, uint64_t now_ms,
                             struct effects *);
-/* Send an entry that was loaded here to its owner and backup. */
-void send_loaded(struct cache *, struct span key, uint64_t channel_hash, uint64_t now_ms,
+/* Send an entry that was loaded here to its owner and backup, with its label if that is one (store/tallies.h). */
+void send_loaded(struct cache *, struct span key, uint64_t channel_hash, struct span label, uint64_t now_ms,
                  struct effects *);
 void finish_flight(struct cache *, struct flight *, const struct loaded *items, unsigned count,
                    uint64_t delete_id, enum tier, uint64_t since_ms, uint64_t now_ms,
@@ -243,6 +243,14 @@ void peek_answered(struct cache *, uint64_t flight_id, const struct message *, s
                    uint64_t now_ms, struct effects *);
 /* Go on with the answers so far. */
 void peek_end(struct cache *, struct flight *, uint64_t now_ms, struct effects *);
+
+/* misses.c */
+/* Count the flight's miss, once. A refresh is none. `loads`: a function is about to run for it. */
+void cache_tally_miss(struct cache *, struct flight *, bool loads, uint64_t now_ms);
+/* Say what has become of the flight's counted load: why it was not stored, or MISS_NEW if it was. */
+void cache_tally_outcome(struct flight *, enum miss_cause);
+/* Leave the trace of a counted load that was not stored. The flight's next load counts again. */
+void cache_tally_end(struct cache *, struct flight *);
 
 /* stamps.c */
 bool cache_is_foreign(struct cache *, struct span key, const struct tags *);

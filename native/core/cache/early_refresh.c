@@ -103,6 +103,8 @@ void cache_pushed(struct cache *s, const struct message *push, uint64_t now_ms)
     struct message ask = *push;
     struct store_hit hit;
 
+    if (tallies_is_label(push->loader))
+        tallies_assign(s->store, push->key, push->loader);
     ask.ttl_ms += push->age_ms;         /* the whole ttl, not what is left of it */
     if (push->loader.bytes && store_peek(s->store, push->key, now_ms, &hit) && !hit.is_set &&
         schedule(s, &ask, hit.expires_ms, now_ms))
@@ -115,7 +117,7 @@ void early_hand_off(struct cache *s, uint64_t now_ms, struct effects *fx)
         const struct early *e = MAP_ELEMENT(link, struct early, by_key);
         uint64_t channel_hash = cache_channel_hash(s, e->channel);
         if (view_has_moved(&s->view, channel_hash))
-            send_loaded(s, e->key, channel_hash, now_ms, fx);
+            send_loaded(s, e->key, channel_hash, SPAN_NONE, now_ms, fx);
     }
 }
 

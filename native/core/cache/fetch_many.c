@@ -69,11 +69,10 @@ bool cache_accept_fetched(struct cache *s, struct span key, struct span channel,
 bool cache_surely_misses(struct cache *s, struct span key, struct span channel, uint64_t now_ms)
 {
     uint64_t channel_hash = cache_channel_hash(s, channel);
-    struct store_hit hit;
 
     return !s->tier && owns(s, channel_hash) && view_is_sure(&s->view, channel_hash) &&
-           !view_holds_miss(&s->view, now_ms) && !store_get(s->store, key, now_ms, true, &hit) &&
-           !flights_find(s->flights, key, FLIGHT_OWNS) && !outage_lacks_source(s, channel_hash, now_ms, now_ms);
+           !view_holds_miss(&s->view, now_ms) && !flights_find(s->flights, key, FLIGHT_OWNS) &&
+           !outage_lacks_source(s, channel_hash, now_ms, now_ms) && tallies_count_if_absent(s->store, key, now_ms);
 }
 
 static void write_entry(uint16_t number, const struct store_hit *hit, uint64_t now_ms,

@@ -1,12 +1,11 @@
 /* See flight.h. */
 #include "core/cache/flight.h"
 
-#include <sodium.h>
-
 #include "core/base/memory.h"
+#include "core/base/siphash.h"
 
 struct flights {
-    uint8_t hash_key[16];
+    struct siphash_key hash_key;
     uint64_t last_id;
     struct map by_key, by_id;   /* by_key: the attached ones */
 };
@@ -139,10 +138,7 @@ void answer_deinit(struct answer *a)
 
 static uint64_t hash_of(const struct flights *t, struct span key)
 {
-    uint64_t hash;
-
-    crypto_shorthash((unsigned char *)&hash, key.at, key.bytes, t->hash_key);
-    return hash;
+    return siphash_span(&t->hash_key, key);
 }
 
 /* A function may end after its node was closed and opened again. So the ids of two nodes differ, or
@@ -153,7 +149,7 @@ struct flights *flights_new(const uint8_t hash_key[16])
 
     if (!t)
         return NULL;
-    memcpy(t->hash_key, hash_key, sizeof t->hash_key);
+    t->hash_key = siphash_key_of(hash_key);
     t->last_id = hash_of(t, span_of("loads", 5)) >> 4;
     map_init(&t->by_key);
     map_init(&t->by_id);
@@ -209,6 +205,7 @@ struct flight *flights_add(struct flights *t, enum flight_role role, const struc
     f->stale_ms = ask->stale_ms;
     f->load_timeout_ms = ask->load_timeout_ms;
     f->fresh = ask->flags & MESSAGE_FRESH;
+    f->is_tallied = ask->flags & MESSAGE_HAS_RESULT;
     f->chain_count = ask->chain_count;
     memcpy(f->chain, ask->chain, sizeof f->chain);
     message_trace(ask, f->trace);
@@ -218,7 +215,9 @@ struct flight *flights_add(struct flights *t, enum flight_role role, const struc
     f->key = span_copy(ask->key, &at);
     f->channel = span_copy(channel, &at);
     f->loader = span_copy(ask->loader, &at);
-    map_add(&t->by_key, &f->by_key, hash_of(t, f->key));
+    uint64_t hash = hash_of(t, f->key);
+    f->key_hash = (uint32_t)hash;
+    map_add(&t->by_key, &f->by_key, hash);
     map_add(&t->by_id, &f->by_id, f->id);
     return f;
 }

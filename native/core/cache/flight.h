@@ -20,6 +20,7 @@
 #include "core/base/map.h"
 #include "core/protocol/message.h"
 #include "core/store/store.h"
+#include "core/store/tallies.h"
 
 enum flight_role { FLIGHT_OWNS, FLIGHT_ASKS };
 
@@ -199,6 +200,8 @@ struct flight {
     bool by_permit;             /* ASKS: the owner lets this process run the function */
     bool owner_has_stale;       /* and has said so in the permit */
     bool is_expected;           /* the error that it is about to end with is the function's answer */
+    bool is_tallied;            /* its miss has been counted, or is none (misses.c) */
+    enum miss_cause unstored;   /* why its counted load has left no entry so far; MISS_NEW: nothing to tell */
     enum takeover takeover;
     uint64_t hedged_id;         /* of a hedge: the flight that gets its result; else 0 */
     uint64_t reported_ms;       /* by_permit: since then a PEEK waits at the owner; 0: none does */
@@ -228,6 +231,7 @@ struct flight {
     uint64_t begun_mark_id;     /* the last mark known when it began, */
     uint64_t mark_id;           /* and when its function began; 0: none ran here */
     uint64_t channel_hash;
+    uint32_t key_hash;          /* the same as in a store with this hash key */
     uint32_t ttl_ms, stale_ms, load_timeout_ms;
     uint8_t chain_count, told_count;
     uint64_t chain[CHAIN_MAX];  /* the loads for which it was begun */

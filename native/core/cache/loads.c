@@ -185,6 +185,7 @@ void choose_loader(struct cache *s, struct flight *f, uint64_t now_ms, struct ef
     const struct loader *registered = loader_find(s, f->loader);
     const struct waiter *w = cache_next_to_load(f);
 
+    cache_tally_miss(s, f, registered || w, now_ms);
     if (registered && !(w && w->no_wait)) {
         enqueue(s, f, registered->async, now_ms, fx);
     } else if (!pass_on(s, f, now_ms, fx)) {
@@ -224,6 +225,7 @@ void refresh_behind(struct cache *s, const struct message *ask, uint64_t now_ms,
     if (!f)
         return;
     f->stay = true;
+    f->is_tallied = true;       /* no caller misses: all get the old value meanwhile */
     if (!tier_first(s, f, cache_is_alone(s) ? TIER_WANT_LEASE : TIER_WANT_NONE, now_ms, fx))
         enqueue(s, f, registered->async, now_ms, fx);
 }

@@ -32,6 +32,7 @@ void end_flight(struct cache *s, struct flight *f, struct effects *fx)
 {
     if (f->tiered)
         effects_add(fx, &(struct effect){.kind = EFFECT_TIER_END, .load_id = f->id});
+    cache_tally_end(s, f);
     flight_end(s->flights, f);
 }
 
@@ -83,10 +84,10 @@ static uint64_t after(uint64_t since_ms, uint32_t ms)
 }
 
 /* Store one entry under the answer's version. Sets the answer's value, and its times on this
- * node's clock. */
-static void keep(struct cache *s, const struct flight *f, const struct loaded *item,
-                 struct span key, uint64_t since_ms, bool stored, uint64_t now_ms,
-                 struct answer *a)
+ * node's clock. Returns why the entry was not stored, or MISS_NEW if it was. */
+static enum miss_cause keep(struct cache *s, const struct flight *f, const struct loaded *item,
+                            struct span key, uint64_t since_ms, bool stored, uint64_t now_ms,
+                            struct answer *a)
 {
     struct store_item put = store_item_of(item, key, f->channel_hash, since_ms);
     put.alone = span_equal(key, f->channel);
@@ -100,14 +101,14 @@ static void keep(struct cache *s, const struct flight *f, const struct loaded *i
     a->stale_until_ms = put.stale_until_ms;
     a->tags = put.tags;
     if (!stored || !may_keep(s, key, f->channel_hash))
-        return;
+        return MISS_NOT_STORED;
     if (cache_is_foreign(s, key, &put.tags))
-        return;
+        return MISS_CODE_CHANGED;
     /* The entry before this one is out of date, also if this one can't take its place. */
     if (item->ttl_ms == 0 || put.expires_ms <= now_ms) {
         if (!item->stale)
             store_delete(s->store, key);
-        return;
+        return item->ttl_ms ? MISS_EXPIRED : MISS_NOT_STORED;
     }
     /* The replicas may have a value that was set. So ask them again soon. */
     if (f->unaided && !item->is_set && put.expires_ms > now_ms + AVOID_MS)
@@ -119,6 +120,9 @@ static void keep(struct cache *s, const struct flight *f, const struct loaded *i
     else
         store_delete(s->store, key);
     s->stats.too_big += rc == ERR_TOO_BIG;
+    if (rc == 0 && tallies_is_label(f->loader))
+        tallies_assign(s->store, key, f->loader);
+    return rc == 0 ? MISS_NEW : rc == ERR_FULL ? MISS_EVICTED : MISS_NOT_STORED;
 }
 
 void cache_set_clock(struct cache *s, const uint64_t *ahead_ms) { s->clock_ahead_ms = ahead_ms; }
@@ -128,10 +132,11 @@ uint64_t cache_clock(const struct cache *s, uint64_t now_ms)
     return s->clock_ahead_ms && s->view.list && !s->view.list->legacy ? (*s->clock_ahead_ms + now_ms) << VERSION_TIME_SHIFT : 0;
 }
 
-void send_loaded(struct cache *s, struct span key, uint64_t channel_hash, uint64_t now_ms,
+void send_loaded(struct cache *s, struct span key, uint64_t channel_hash, struct span label, uint64_t now_ms,
                  struct effects *fx)
 {
-    struct message m = {.kind = MESSAGE_PUSH, .key = key, .channel_hash = channel_hash};
+    struct message m = {.kind = MESSAGE_PUSH, .key = key, .channel_hash = channel_hash,
+                        .loader = tallies_is_label(label) ? label : SPAN_NONE};
     unsigned at[RANKS_MAX];
     unsigned count = member_list_rank(s->view.list, channel_hash, s->config.backup ? 2 : 1, at);
     struct store_hit hit;
@@ -171,10 +176,12 @@ static void answer_all(struct cache *s, struct flight *f, const struct answer *a
         else if (!loads)
             complete(s, w, &again, now_ms, fx);
     }
-    if (list_empty(&f->waiters))
+    if (list_empty(&f->waiters)) {
         end_flight(s, f, fx);
-    else
-        choose_loader(s, f, now_ms, fx);
+        return;
+    }
+    cache_tally_end(s, f);
+    choose_loader(s, f, now_ms, fx);
 }
 
 /* Is this the newest value so far? While a refresh still runs at the owner, the load before it brings
@@ -230,7 +237,8 @@ void finish_flight(struct cache *s, struct flight *f, const struct loaded *items
         cache_retry_latecomers(s, f, true, now_ms, fx);
     if (is_foreign && current && f->fresh)      /* a refresh by other code outdates the result all the same */
         store_expire(s->store, f->key);
-    keep(s, f, &items[0], f->key, since_ms, stored, now_ms, &a);
+    enum miss_cause unstored = keep(s, f, &items[0], f->key, since_ms, stored, now_ms, &a);
+    cache_tally_outcome(f, mark_id || !current ? MISS_INVALIDATED : is_foreign ? MISS_CODE_CHANGED : unstored);
     if (stored && tier == TIER_LOAD)
         put_behind(s, f, &items[0], f->key, now_ms, fx);
     for (unsigned i = 1; i < count; i++) {
@@ -250,7 +258,7 @@ void finish_flight(struct cache *s, struct flight *f, const struct loaded *items
     bool loaded = stored && f->role == FLIGHT_OWNS && tier == TIER_LOAD && !f->unaided;
     bool early = loaded && early_note(s, f, a.expires_ms, now_ms);
     for (unsigned i = 0; loaded && i < count; i++)
-        send_loaded(s, i ? items[i].key : f->key, f->channel_hash, now_ms, fx);
+        send_loaded(s, i ? items[i].key : f->key, f->channel_hash, f->loader, now_ms, fx);
     if (early)
         early_count_hits(s, f, now_ms);
     answer_all(s, f, &a, mark_id, now_ms, fx);
@@ -329,6 +337,7 @@ bool fail_flight(struct cache *s, struct flight *f, struct blob *error,
 
     s->stats.loads_failed += !f->is_expected && !is_held;
     s->stats.loads_lost += is_held;
+    cache_tally_outcome(f, is_held ? MISS_NOT_SHARED : MISS_NOT_STORED);
     s->stats.loads_finished += f->is_expected;
     if (hedged && first) {
         hedged->failed = true;

@@ -3,6 +3,7 @@
 
 #include "core/base/memory.h"
 #include "core/store/marks.h"
+#include "core/store/store_state.h"
 
 struct definition {
     struct map_link link;
@@ -12,9 +13,9 @@ struct definition {
     uint8_t prefix[];
 };
 
-void definitions_init(struct definitions *all, struct siphash_key hash_key)
+void definitions_init(struct definitions *all, struct siphash_key hash_key, struct tallies *tallies)
 {
-    *all = (struct definitions){.hash_key = hash_key};
+    *all = (struct definitions){.hash_key = hash_key, .tallies = tallies};
     map_init(&all->by_prefix);
 }
 
@@ -77,6 +78,7 @@ bool definitions_refuse(struct definitions *all, struct span key, const struct t
     if (!d || !stamp_refuses(d->stamp, t))
         return false;
     d->has_refused = true;
+    traces_leave(all->tallies, (uint32_t)siphash_span(&all->hash_key, key), MISS_CODE_CHANGED);
     return true;
 }
 

@@ -68,14 +68,17 @@ static inline bool stamp_refuses(uint64_t stamp, const struct tags *t)
     return stamp_among(t) ? stamp_among(t) != stamp : stamp_is_strict(stamp) && t->count < TAGS_MAX;
 }
 
+struct tallies;
+
 struct definitions {
     struct map by_prefix;       /* those of functions by its hash, and the few others under 0 */
     struct siphash_key hash_key;
+    struct tallies *tallies;    /* they learn of each refusal, which explains the key's next miss */
     uint64_t changes;
     bool has_strict;            /* otherwise no entry without tags is foreign */
 };
 
-void definitions_init(struct definitions *, struct siphash_key);
+void definitions_init(struct definitions *, struct siphash_key, struct tallies *);
 void definitions_deinit(struct definitions *);
 
 /* Register or replace the stamp of all keys that begin with `prefix`. False: out of memory. */

@@ -39,6 +39,15 @@ bool joined_evict(struct store *s)
     return true;
 }
 
+void joined_report(struct store *s, struct tally_report *by_number)
+{
+    LIST_FOREACH(&s->kept.joined.turns, l) {
+        struct span key = joined_of(l)->name.key;
+        const struct entry *manifest = store_find(s, key, (uint32_t)siphash_span(&s->hash_key, key));
+        by_number[manifest ? manifest->tally : tally_number_of_key(s, key)].counts.bytes += joined_of(l)->bytes;
+    }
+}
+
 /* The manifest and the pieces in this store. */
 
 static struct span piece_key(struct span stem, unsigned number, uint8_t room[KEY_BYTES_MAX])

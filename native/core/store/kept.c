@@ -47,8 +47,12 @@ bool kept_is_overfull(const struct store *s)
     return is_spare_overfull(s) || s->kept.beside.bytes > beside_bytes_max(s);
 }
 
+/* Return the bytes that the object adds to its entry's tally, which counts only what is within the bound. */
+static uint64_t tallied_bytes(const struct store *s, const struct kept *k) { return k->room == &s->kept.spare ? k->bytes : 0; }
+
 static void drop(struct store *s, struct kept *k)
 {
+    tally_numbered(&s->tallies, k->entry->tally)->counts.bytes -= tallied_bytes(s, k);
     map_remove(&s->kept.by_entry, &k->link);
     k->entry->has_kept = map_find(&s->kept.by_entry, (uintptr_t)k->entry) != NULL;
     list_remove(&k->turn);
@@ -198,6 +202,7 @@ static bool enter(struct store *s, struct entry *e, struct kept_reader reader, c
     map_add(&s->kept.by_entry, &k->link, (uintptr_t)e);
     list_add_tail(&room->turns, &k->turn);
     room->bytes += k->bytes;
+    tally_numbered(&s->tallies, e->tally)->counts.bytes += tallied_bytes(s, k);
     e->has_kept = 1;
     return true;
 }

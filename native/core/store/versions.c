@@ -99,6 +99,7 @@ bool store_bury(struct store *s, const struct tombstone *t, bool lasting, uint64
     s->last_buried = max_u64(s->last_buried, t->version);
     if (e && e->version < t->version) {
         manifests_note(s, e, NULL);
+        traces_note_deleted(s, e);
         store_remove(s, e);
     }
     if (t->of_channel) {
@@ -133,5 +134,6 @@ void store_retire(struct store *s, struct entry *e, uint64_t now_ms)
         tombstones_put(&s->lasting, siphash_span(&s->hash_key, floor.name), &floor, now_ms);
         chores_report(s);
     }
+    traces_note_retired(s, e, now_ms);
     store_remove(s, e);
 }

@@ -6,6 +6,7 @@
 #include "core/node/counter_exchange.h"
 #include "core/node/node.h"
 #include "core/store/kept.h"
+#include "core/store/tallies.h"
 #include "shell/runtime/inbox.h"
 #include "shell/runtime/key_pages.h"
 #include "shell/runtime/locked.h"
@@ -164,6 +165,16 @@ static double owned_share(const struct member_list *v)
 void peerage_unreadable(peerage *p) { count(&p->totals.unreadable); }
 
 void stats_count_uncached(struct peerage *p) { count(&p->totals.uncached_functions); }
+
+unsigned stats_tallies(struct peerage *p, struct tally_report *out, unsigned room)
+{
+    if (shell_is_foreign(p))
+        return 0;
+    pthread_mutex_lock(&p->lock);
+    unsigned tallies = tallies_report(cache_store(node_cache(p->node)), out, room);
+    pthread_mutex_unlock(&p->lock);
+    return tallies;
+}
 
 struct custody stats_custody(struct peerage *p)
 {

@@ -13,6 +13,10 @@ struct blob *stats_reply(struct peerage *, struct span what, struct span argumen
 /* The binding has found a function or view that gets nothing from the cache. */
 void stats_count_uncached(struct peerage *);
 
+/* Copy the store's tallies, as tallies_report does (core/store/tallies.h). */
+struct tally_report;
+unsigned stats_tallies(struct peerage *, struct tally_report *out, unsigned room);
+
 struct stats_question;
 struct stats_round;
 /* Ask other nodes, and wait for at most timeout_ms. The round's values belong to the caller. */

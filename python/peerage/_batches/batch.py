@@ -25,7 +25,7 @@ from .. import checks, errors
 from .._ages.inputs import Inputs
 from .._changes import Place
 from .._config.environment import warn_once
-from .._loading.answers import Answer, Failure, Verdict
+from .._loading.answers import Answer, Failure, Verdict, cause_of
 from .._loading.attempt import Attempt
 from .._loading.callers import Caller
 from .._loading.single import warn_of_loop
@@ -56,6 +56,7 @@ class Partial(Protocol):
     @property
     def given(self) -> object: ...
     def work(self, ids: list[Any]) -> Work: ...
+    def note_run(self, ids: list[Any]) -> None: ...
     def tags(self, one: Any) -> Sequence[str]: ...
     def inputs(self, ids: Iterable[Any]) -> Mapping[Any, Inputs]: ...
 
@@ -110,7 +111,10 @@ class Batch:
             failed = {one: Failure(found) for one, found in recalled.items() if isinstance(found, BaseException)}
             await self._read_failures(failed)
             ids = [one for one in ids if one not in failed and not self._take(one, recalled.get(one))]
-        attempt.private.update(attempt.isolation.bypassed(ids))
+        if bypassed := attempt.isolation.bypassed(ids):
+            attempt.private.update(bypassed)
+            self._terms.usage.note("not_shared", len(bypassed))
+            self._terms.usage.note("held", len(bypassed))
         return [one for one in ids if one not in attempt.private] if attempt.private else ids
 
     # -- asking ----------------------------------------------------------------------------
@@ -166,6 +170,7 @@ class Batch:
             elif answer is Verdict.LOADING:
                 loading.append(one)
             elif answer is Verdict.UNCACHED:
+                self._terms.usage.note("not_shared")
                 self._unshared.add(one)
             elif answer is Verdict.HELD:
                 held.append(one)
@@ -173,6 +178,8 @@ class Batch:
                 failed[one] = answer
             elif not self._take(one, answer):
                 unreadable.append(one)
+                if not flags & HERE:
+                    self._terms.usage.note(cause_of(answer if type(answer) is Verdict else Verdict.UNREADABLE))
         attempt.claims.clear()
         await self._read_failures(failed)
         if unreadable and not flags & HERE:
@@ -221,6 +228,7 @@ class Batch:
     async def _run(self, ids: list[Any]) -> None:
         attempt, work = self._attempt, self._call.work(ids)
         self._unshared.clear()
+        self._call.note_run(ids)
         token = _running.set((*_running.get(), self._terms))
         try:
             result = await work.acall() if self._caller.is_async else work.call()

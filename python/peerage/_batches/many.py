@@ -65,6 +65,7 @@ class ListCall:
         self.ids = self._distinct(kwargs[self._name] if self._at is None else args[self._at])
         self._end = b""                     # of each key, by `vary`
         self._calls: dict[Any, Call] = {}   # of each id, unless its key says all
+        self._keys: dict[Any, bytes] = {}   # of the ids that this process lacks
 
     def _distinct(self, ids: Any) -> tuple[Any, ...]:
         called = self._definition.origin[1]
@@ -92,6 +93,7 @@ class ListCall:
 
     def places(self, keys: dict[Any, bytes]) -> dict[Any, Place]:
         """The key and channel of each id, except for those that run uncached."""
+        self._keys = keys
         if not self.has_tags and not bypassing.get() and is_readable(b"".join(keys.values())):
             return {one: (key, b"") for one, key in keys.items()}
         self._calls = {one: self._signature.call(key, *self.arguments(one), self._end) for one, key in keys.items()}
@@ -130,6 +132,14 @@ class ListCall:
 
     def work(self, ids: list[Any]) -> Work:
         return Work(self._definition.terms, self._definition.function, *self.arguments(list(ids)))
+
+    def note_run(self, ids: list[Any]) -> None:
+        """Count a run with these ids. If it is sampled, one of them stands for the list."""
+        definition = self._definition
+        if len(ids) > 1:
+            definition.usage.note("further_ids", len(ids) - 1)
+        if not bypassing.get() and definition.misses.count_run():
+            definition.misses.sample(self._calls[ids[0]].text if self._calls else self._keys[ids[0]])
 
 
 class ManyDefinition(Definition):

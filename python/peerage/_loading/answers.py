@@ -44,6 +44,13 @@ def decode(said: object, at_owner: bool = False) -> Answer:
     return Verdict.UNREADABLE if error is None else Failure(error, said.encoded)
 
 
+def cause_of(verdict: Verdict, said: object = None) -> str:
+    """Return the cause of the miss for which a process loads a key for itself. `said` is the engine's own answer."""
+    if verdict is Verdict.UNREADABLE:
+        return "not_stored" if type(said) is Failed else "code_changed"
+    return "evicted" if verdict is Verdict.INCOMPLETE else "not_shared"
+
+
 def _as_it_failed(error: BaseException) -> BaseException:
     """Return an exception of another caller's load, without the frames of those who have raised it since."""
     trace = error.__traceback__

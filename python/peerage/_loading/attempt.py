@@ -102,6 +102,7 @@ class Attempt:
         for key in self.isolation.hold(made, self.loads, self._sharer):
             self.has_held = True
             if key in self.loads:
+                self.terms.usage.note("held")
                 self.node.fail(self.loads.pop(key), HELD, None, 0)
         self.private.clear()
 

@@ -14,7 +14,7 @@ from .._native import HERE, LOADS, NO_WAIT, SKIP_LOADS, STALE, Hit, Load, LoadLo
 from ..loops import in_loop
 from ..terms import Request
 from . import at_owner
-from .answers import Answer, Failure, Verdict
+from .answers import Answer, Failure, Verdict, cause_of
 from .callers import Caller
 from .running import KEY, Running
 from .work import Work, loaded
@@ -23,6 +23,7 @@ log = logging.getLogger("peerage")
 
 UNREADABLE = "there is a value that can't be decoded here, and none was loaded in its place"
 UNCACHED = Verdict.UNCACHED
+UNCOUNTED = b":"        # as a loader's name, it tells the owner that the caller counts the miss (native/core/store/tallies.h)
 UNTRACED: contextlib.nullcontext[Callable[[Any], Any]] = contextlib.nullcontext(lambda hit: hit)
 
 
@@ -37,6 +38,7 @@ async def load(caller: Caller, work: Work, flags: int = LOADS) -> Hit:
         try:
             answer = await _acquire(caller, running, flags)
             if answer is UNCACHED:
+                work.count_unshared(held=False)
                 answer = loaded(await work.acall() if caller.is_async else work.call())
             try:
                 if type(answer) is Hit:
@@ -44,6 +46,7 @@ async def load(caller: Caller, work: Work, flags: int = LOADS) -> Hit:
                 elif type(answer) is Failure:
                     raise answer.error
                 elif type(answer) is not Load:
+                    work.count_unshared(held=True)
                     hit = await running.run(None)
                 elif work.at_owner and not running.private:
                     running.claims.clear()
@@ -89,16 +92,21 @@ async def _acquire(caller: Caller, running: Running, flags: int) -> Answer:
     if running.private and (answer is Verdict.LOADING or answer is Verdict.HELD):
         return answer
     if answer is Verdict.INCOMPLETE:        # ask once more for a load that all share
-        answer = await _ask(caller, running, flags)
+        answer = await _ask(caller, running, flags, loader=running.work.loader if running.work.at_owner else UNCOUNTED)
+        if type(answer) is Load:
+            running.terms.usage.note("evicted")
     if type(answer) is Verdict and answer is not Verdict.UNCACHED:      # then load for this process alone
+        cause = cause_of(answer, running.claims[0] if running.claims else None)
         answer = await _ask(caller, running, flags | HERE)
+        if type(answer) is Load:
+            running.terms.usage.note(cause)
     if answer is Verdict.UNREADABLE or answer is Verdict.INCOMPLETE:
         raise LoadLostError(UNREADABLE)
     return Verdict.UNCACHED if type(answer) is Verdict else answer
 
 
-def _ask(caller: Caller, running: Running, flags: int, timeout_ms: int = 0) -> Awaitable[Answer]:
-    request = Request.of(running.terms, flags, *running.work.place, running.work.loader)
+def _ask(caller: Caller, running: Running, flags: int, timeout_ms: int = 0, loader: bytes = b"") -> Awaitable[Answer]:
+    request = Request.of(running.terms, flags, *running.work.place, loader or running.work.loader)
     if timeout_ms:
         request = request._replace(timeout_ms=timeout_ms)
     return caller.ask(running.terms, request, running.claims, running.work.at_owner)

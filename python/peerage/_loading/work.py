@@ -35,6 +35,12 @@ class Work:
         self.is_private = False     # only the caller's transactions have got the result of its run
         self.inputs: Inputs | None = None       # the arguments that may be older than its run
 
+    def count_unshared(self, *, held: bool) -> None:
+        """Count a run without a load, of which no owner knows. `held`: it runs for the caller's transactions alone."""
+        if not self.is_refresh:
+            self.terms.usage.note("not_shared")
+            self.terms.usage.note("held", held)
+
     def call(self) -> Any:
         with self.terms.usage.run(self.terms.expected), NOTHING if self.around is None else self.around():
             return self.function(*self.args, **self.kwargs)

@@ -93,7 +93,9 @@ class ResponseCache:
         self._writes, self._ignored_posts = Writes(self.cache, self._notes), _paths(ignore_posts)
         self._urls = UncachedUrls(self.cache, self._is_personal)
         self.name = f"ResponseCache({self.cache.name!r})"
-        self._uncached, self._usage = _integration_api.uncached(self.cache), _integration_api.terms(self.cache).usage
+        self._terms = _integration_api.view_terms(self.cache, self.name)
+        self._uncached, self._usage = _integration_api.uncached(self.cache), self._terms.usage
+        self._label = self._usage.owner_label
         self._unvaried = (*HANDLED, *TRACING, *map(str.lower, checks.several("names of headers", ignore_headers)))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -158,6 +160,7 @@ class ResponseCache:
                     raise
                 break           # the peer layer closes
             if hit.value is None or request.has_answered:
+                request.count_run()
                 self._urls.note(url, request.is_uncached and not varied)
                 if misfit and self._uncached.count_unhit(self.name, scope["path"]) >= STREAK:
                     self._uncached.report(self.name, (
@@ -176,6 +179,8 @@ class ResponseCache:
                         await self._notes.note_stored(scope, hit.ttl_ms / 1000 + stale_s(response.headers))
                 await request.answer(response, hit.age_ms // 1000)
                 return True
+            if hit.tier != "load":
+                self._usage.note("passed_on")
             misfit = [name.decode("latin-1") for name, value in varied
                       if (name, value) not in response.varied and name != SIGNPOST]
             ttl_max = hit.ttl_ms / 1000 if hit.ttl_ms else ttl_max
@@ -231,6 +236,7 @@ class Request(Work):
 
     has_run = has_answered = False
     is_uncached = False                         # the response does not ask to be stored, and is no failure
+    _has_load = True                            # the key's owner has let it render, and has counted a miss
     _is_replaced = False                        # the application has failed, and a stale response was sent
     _running: Running | None = None             # those who wait, until they are told
     _token: str | None = None                   # see _responses/paths.py
@@ -240,7 +246,7 @@ class Request(Work):
     _timer: asyncio.TimerHandle | None = None
 
     def __init__(self, of: ResponseCache, exchange: Exchange, varied: Headers, ttl_max: float = math.inf) -> None:
-        super().__init__(_integration_api.terms(of.cache), of.app, tags=tags_of(exchange.shared))
+        super().__init__(of._terms, of.app, loader=of._label, tags=tags_of(exchange.shared))
         self._of, self._exchange, self._varied, self._ttl_max = of, exchange, varied, ttl_max
         self.cache, self.key = of.cache, key_of(of.cache, exchange.shared, varied)
         self._scope = exchange.shared           # the application's, which it may change
@@ -282,6 +288,18 @@ class Request(Work):
             # An earlier response could not be stored, so nobody waits. This one can be.
             with contextlib.suppress(Error):
                 await _integration_api.ashare_again(self.cache, self.key, self._signpost(self._whole))
+
+    def count_unshared(self, *, held: bool) -> None:
+        """Put the count off until the response shows whether it was meant to be stored."""
+        self._has_load = False
+
+    def count_run(self) -> None:
+        """Count this request's run. The middleware also wraps routes that are not cached, and those are no misses."""
+        if self.is_uncached:
+            self.terms.usage.note("exempt_runs")
+            self.terms.usage.note("exempt", self._has_load)
+        elif not self._has_load:
+            self.terms.usage.note("not_shared")
 
     def _signpost(self, whole: Loaded[Any]) -> Loaded[Any] | None:
         """Gives each kind of visitor a key of its own, so that one can't keep the page of another from being stored."""

@@ -23,7 +23,7 @@ from django.utils.cache import patch_vary_headers
 
 from ... import _integration_api, checks
 from ..._config.environment import warn_once
-from ..._native import Error, bypassing
+from ..._native import Error, Hit, bypassing
 from ..._values.signatures import POSITIONAL
 from ...call_keys import callers_signature
 from ...checks import Seconds
@@ -148,7 +148,7 @@ def _caching(view: Callable[..., Any], name: str, options: _Options, declared: D
             return visit.survey(visit.obstacle)
         with WITHOUT_CACHE:
             while visit.key:
-                visit.take(_integration_api.get_or_load(results(), visit.key, visit.load))
+                visit.take(_integration_api.get_or_load(results(), visit.key, visit.load, name))
             if visit.is_public and not _integration_api.has_written(results()):
                 _integration_api.share_again(results(), visit.full_key, visit.signpost)
         if visit.is_hit and Definition.verifier is not None:
@@ -167,7 +167,7 @@ def _caching(view: Callable[..., Any], name: str, options: _Options, declared: D
             return await visit.asurvey(visit.obstacle)
         with WITHOUT_CACHE:
             while visit.key:
-                visit.take(await results().aget_or_load(visit.key, visit.aload))
+                visit.take(await _integration_api.aget_or_load(results(), visit.key, visit.aload, name))
             if visit.is_public:
                 await _integration_api.ashare_again(results(), visit.full_key, visit.signpost)
         if visit.is_hit and Definition.verifier is not None:
@@ -249,8 +249,9 @@ class _Visit:
     def is_over(self) -> bool:
         return self.response is not None or self.error is not None
 
-    def take(self, found: Any) -> None:
+    def take(self, hit: Hit) -> None:
         """Use the answer of the cache."""
+        found = hit.value
         if self.is_over or found is None:       # this request ran its view
             self.key = ""
             return
@@ -265,6 +266,7 @@ class _Visit:
             self.key, self.response, self.is_hit = "", page.response(), True
             self.options.freshness.renew(self.response)
             self.reports.hit()
+            return
         elif self.key.endswith(variant := _variant(own)):
             self.key = ""
             self.reports.unstored([Obstacle(f"the view changes {named(_differing(own, inputs))}, on which they vary",
@@ -272,6 +274,8 @@ class _Visit:
         else:
             self.key += variant
             self._misfit = _differing(own, inputs)
+        if hit.tier != "load":
+            _integration_api.note_passed_on(results(), self.reports.name)
 
     def _is_shown_public(self, page: Page) -> bool:
         """Of a page of f43e0bc, which stored some personal ones. REST framework always says `Allow`."""

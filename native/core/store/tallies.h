@@ -1,0 +1,92 @@
+/* Tallies: how much memory each function, view and cache has in this store, and why its keys were missed.
+ *
+ * NAMES. A key begins with `cache:function:`, or with `cache` and `=` or `/`. That is the name of its tally. The key
+ * of a page does not name its view, and that of a piece (manifests.h) not its function. So their requests carry a
+ * *label* in the place of a loader's name:
+ *
+ *     cache/view:   cache:function:     count the miss and the entry under this name
+ *     :                                 count no miss, because the caller knows the cause and has counted it
+ *
+ * No loader's name ends with a colon, so earlier releases take a label for a function that they don't have. An entry
+ * keeps the number of its tally, so entries and bytes are exact. But a label is not stored: an entry that comes by a
+ * handoff or from a file counts for the name in its key.
+ *
+ * There are at most TALLIES_MAX names. A new one takes the place of an idle name without entries, or else counts in
+ * the tally without a name.
+ *
+ * CAUSES. A key's owner decides on each of its loads, so it counts the miss, once for all who wait. A caller could
+ * not: with 16 workers, 86% of the runs are the first of their key in their process, if 20% are so in the fleet.
+ *
+ * An entry that goes leaves a *trace*: 18 bits of its key's hash, the cause, and a time. So does a load that ends
+ * without an entry. The next miss of the key counts that cause, and a new entry wipes the trace. A key without entry
+ * and trace is new. (The ghosts of eviction can't serve: they exist only in a full store, and have no bit to spare.)
+ *
+ *     the entry                                                          the cause
+ *     was deleted, or is hidden by a mark (marks.h)                      invalidated
+ *     was made by other code (definitions.h)                             code changed
+ *     only told callers to run the function themselves                   not shared
+ *     was an error                                                       not stored
+ *     has expired, or was evicted and would have expired by now          expired
+ *     was evicted                                                        evicted
+ *
+ * A trace has one slot, and a later trace takes it. In a busy store most would be gone when their keys return. So a
+ * second table has the traces of only one key in TRACE_SAMPLE, and remembers so many times longer. If only that table
+ * explains a miss, about TRACE_SAMPLE - 1 other keys have lost such a trace. So as many of the next misses that seem
+ * new get the same cause. The causes are then an estimate, and their sum is still exact.
+ *
+ * Names and traces are not within the store's bound. The traces take 256 KiB, and a name about 200 bytes.
+ *
+ * Part of the store. Call these functions under the node's lock.
+ */
+#ifndef PEERAGE_STORE_TALLIES_H
+#define PEERAGE_STORE_TALLIES_H
+
+#include "core/base/base.h"
+#include "core/base/limits.h"
+
+#define TALLIES_MAX 1000u
+#define TALLY_NAME_BYTES_MAX (LOADER_BYTES_MAX + 1u)    /* a cache without copies has one byte more */
+
+struct store;
+
+/* python/peerage/_diagnosis/rows.py has the same order. */
+enum miss_cause {
+    MISS_NEW, MISS_EXPIRED, MISS_EVICTED, MISS_INVALIDATED, MISS_CODE_CHANGED, MISS_NOT_SHARED, MISS_NOT_STORED,
+    MISS_CAUSES
+};
+
+struct tally_counts {
+    uint64_t entries, bytes;        /* backups and copies count too */
+    uint64_t misses[MISS_CAUSES];
+    uint64_t just_expired;          /* the misses that came less than one ttl after the expiry */
+};
+
+/* One miss, as its flight knows it. */
+struct tallied_miss {
+    struct span key, loader;
+    uint32_t hash;                  /* of the key, under the store's hash key */
+    bool loads;                     /* a function will run. False: a lookup, which counts only for a plain key */
+};
+
+static inline bool tallies_is_label(struct span loader) { return loader.bytes && loader.at[loader.bytes - 1] == ':'; }
+
+void tallies_count_miss(struct store *, const struct tallied_miss *, uint64_t now_ms);
+/* Return whether the key has no value, not even a stale one, and count the miss of a lookup if so. */
+bool tallies_count_if_absent(struct store *, struct span key, uint64_t now_ms);
+/* Note why a load has left no entry. It does nothing if another load has stored one meanwhile. */
+void tallies_note_unstored(struct store *, struct span key, enum miss_cause, uint64_t now_ms);
+/* Move the key's entry, if there is one, to the tally that the label names. */
+void tallies_assign(struct store *, struct span key, struct span label);
+
+/* A copy of one tally. Its bytes include the objects that the store keeps for its entries within the bound (kept.h),
+ * and a share of the hash tables. So the bytes of all tallies add up to those of the store. */
+struct tally_report {
+    struct tally_counts counts;
+    size_t name_bytes;              /* 0: all names that have found no room */
+    uint8_t name[TALLY_NAME_BYTES_MAX];
+};
+
+/* Write up to `room` reports, and return how many tallies there are: at most TALLIES_MAX + 1. */
+unsigned tallies_report(struct store *, struct tally_report *out, unsigned room);
+
+#endif

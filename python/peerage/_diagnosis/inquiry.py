@@ -1,0 +1,46 @@
+"""Asks the workers for their rows (STATS `usage` in docs/dev/PROTOCOL.md). None of these functions starts the node."""
+
+from __future__ import annotations
+
+import json
+from typing import Protocol
+
+from .. import _native, greenlets
+from . import verdicts
+from .rows import Row, WorkerRow
+
+NAME_BYTES_MAX = 1000       # a question has room for no more, and no name is so long
+
+
+class Worker(Protocol):
+    """The part of a Node that an inquiry needs."""
+
+    @property
+    def native(self) -> _native.Node: ...
+    def answer(self, question: str) -> bytes | None: ...
+
+
+def of_worker(node: Worker) -> list[WorkerRow]:
+    """Return the rows of this process, without blocking."""
+    rows: list[WorkerRow] = json.loads(node.answer("usage") or b"[]")
+    return rows
+
+
+def ask_workers(node: Worker, all_hosts: bool = False, name: str = "") -> dict[str, list[WorkerRow]]:
+    """Return the rows of each worker that answers, by its address, this one first. It blocks for up to PEER_TIMEOUT."""
+    question = f"usage {name}" if name else "usage"
+    (own, _), *others = greenlets.run_blocking(node.native.inquire, question, b"", all_hosts)
+    return {address: json.loads(said) for address, said in [(own, node.answer(question)), *others] if said}
+
+
+def ask_fleet(node: Worker, name: str = "") -> list[Row]:
+    """Return the rows of the fleet with their verdicts: all, or those of the function, view or cache with this name."""
+    if not name.isprintable() or len(name.encode()) > NAME_BYTES_MAX:
+        return []
+    rows = verdicts.merge(ask_workers(node, True, name).values())
+    # Only its callers know the qualified name of a function with `name=`. So its owners are asked by the latter.
+    for at, row in enumerate(rows):
+        if name and name == row["function"] != row["name"]:
+            whole = verdicts.merge(ask_workers(node, True, row["name"]).values())
+            rows[at] = next((found for found in whole if (found["cache"], found["name"]) == (row["cache"], row["name"])), row)
+    return rows

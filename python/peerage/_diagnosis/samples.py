@@ -1,0 +1,60 @@
+"""Finds the arguments that make a function's keys new, from hashes that never leave the process."""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Sequence
+
+from .rows import Sampled
+
+SAMPLES = 192           # the runs whose arguments are remembered
+SAMPLES_MIN = 12        # with fewer, any argument may seem new
+SAMPLE_EVERY = 32       # runs, after the first SAMPLES. So a miss pays little, and the samples span a longer time
+MARK_EVERY = 4          # samples, between two readings of the hits
+
+
+class Samples:
+    """The sampled runs of one function in one worker. `parameters` are those in its keys, in their order there."""
+
+    __slots__ = ("_hashes", "_marks", "_parameters", "_taken")
+
+    def __init__(self, parameters: Sequence[str]) -> None:
+        self._parameters, self._taken = parameters, 0
+        self._hashes = array("q")       # of each argument of each sample, the oldest first
+        self._marks = array("q")        # the function's hits and runs so far, at every MARK_EVERY samples
+
+    @property
+    def wants_hits(self) -> bool:
+        """Whether the next sample should come with a call of `mark`."""
+        return not self._taken % MARK_EVERY
+
+    def mark(self, hits: int, runs: int) -> None:
+        """Note the function's counts, from which `describe` tells whether its hit rate is still rising."""
+        self._marks.extend((hits, runs))
+        del self._marks[: -2 * (SAMPLES // MARK_EVERY)]
+
+    def add(self, key_text: bytes) -> None:
+        """Remember the arguments of a run. A call that does not fit the signature has no key to take apart."""
+        self._taken += 1
+        width, parts = len(self._parameters), key_text.split(b"/")
+        if 0 < width <= len(parts):
+            self._hashes.extend([*map(hash, parts[:width])])        # in one step, because threads may meet
+            del self._hashes[: -SAMPLES * width]
+
+    def describe(self) -> Sampled | None:
+        """Return what the samples show, or None if they are too few.
+
+        An argument is *changing* if the first third of the samples and the last have no value in common. The gap
+        between them lets a rounded time count too."""
+        hashes, marks, width = self._hashes[:], self._marks[:], len(self._parameters)
+        count = len(hashes) // width if width else 0
+        if count < SAMPLES_MIN or not marks:
+            return None
+        columns = {name: hashes[at::width] for at, name in enumerate(self._parameters)}
+        third, middle = count // 3, len(marks) // 4 * 2
+        return Sampled(
+            runs=count, parameters=width,
+            changing=[name for name, values in columns.items() if set(values[:third]).isdisjoint(values[-third:])],
+            unique=[name for name, values in columns.items() if len(set(values)) == count],
+            earlier=[marks[middle] - marks[0], marks[middle + 1] - marks[1]],
+            later=[marks[-2] - marks[middle], marks[-1] - marks[middle + 1]])

@@ -1,0 +1,85 @@
+"""Says a verdict in plain words: what was observed, and what would help."""
+
+from __future__ import annotations
+
+import math
+
+from .rows import Sampled, WorkerRow
+
+WORTHWHILE = 0.1        # the share of the misses that a longer ttl must save to be proposed
+COLD = "A cache that is still filling looks the same until its keys repeat."
+
+
+def explain(cause: str, total: WorkerRow, sampled: Sampled | None) -> str:
+    """Return the sentences for a cause. `total` and `sampled` are those of the whole fleet."""
+    if cause == "new":
+        return f"{_of_new_keys(total, sampled)} {COLD}"
+    most = "Most" if 2 * total["misses"][cause] > sum(total["misses"].values()) else "Many"
+    misses = f"{most} {'misses' if total['kind'] == 'cache' else 'runs'}"
+    if cause == "expired":
+        return f"{misses} follow an expiry. {_of_longer_ttl(total)}"
+    if cause == "evicted":
+        return f"{misses} follow an eviction, because memory is full. Raise `PEER_CACHE_BYTES`, or store less."
+    if cause == "invalidated":
+        return f"{misses} follow an invalidation. Invalidate less often, or by narrower tags or single keys."
+    if cause == "code_changed":
+        return (f"{misses} replace a result of other code. That ends after a deploy. If it goes on, check that all "
+                "workers have the same code and `PEER_RELEASE`.")
+    return f"{misses} {_of_unshared(total) if cause == 'not_shared' else _of_unstored(total)}"
+
+
+def _of_new_keys(total: WorkerRow, sampled: Sampled | None) -> str:
+    if total["kind"] == "cache":
+        return "Nearly all misses so far were for new keys. Check whether the keys contain a time or a random id."
+    if total["kind"] == "view":
+        return ("Nearly all runs so far were for new pages. If a query parameter changes no page, name it in "
+                "`ignore_query=`. Otherwise check what the pages vary on.")
+    if sampled is None or not sampled["changing"]:
+        return ("Nearly all runs so far were for new keys, although each argument repeats. Check `vary=`, and whether "
+                "the arguments have too many combinations." if sampled else
+                "Nearly all runs so far were for new keys. Check the arguments and `vary=`, and name those that don't "
+                "change the result in `ignore=`.")
+    *first, last = (f"`{name}`" for name in sampled["changing"])
+    named, one = (f"arguments {', '.join(first)} and {last} have", "one") if first else (f"argument {last} has", "it")
+    observed = "not repeated" if set(sampled["changing"]) <= set(sampled["unique"]) else "kept changing"
+    return (f"The {named} {observed} in {_rounded_down(sampled['runs']):,} runs. If {one} is a time, round it"
+            f"{'' if observed == 'not repeated' else ' more coarsely'}. If it does not change the result, name it in "
+            "`ignore=`.")
+
+
+def _rounded_down(count: int) -> int:
+    """Keep only the first digit, so that the sentence does not change with each run."""
+    unit: int = 10 ** (len(str(count)) - 1)
+    return count // unit * unit
+
+
+def _of_longer_ttl(total: WorkerRow) -> str:
+    """Estimate what twice the ttl would save, from how many keys returned within one ttl after their expiry.
+
+    If a key is asked for at random, x times in a ttl, that share is 1 - exp(-x). It then runs once in x + 1 requests,
+    and with twice the ttl once in 2x + 1."""
+    expired = total["misses"]["expired"]
+    returned = min(total["just_expired"] / expired, 0.999999)
+    per_ttl = -math.log1p(-returned)
+    saved = per_ttl / (2 * per_ttl + 1) * expired / sum(total["misses"].values())
+    ttl = "lifetime" if total["kind"] == "view" else "ttl"
+    if saved < WORTHWHILE:
+        return f"The keys return long after it, so only a much longer {ttl} would help."
+    return f"Twice the {ttl} would save about {saved:.0%} of them."
+
+
+def _of_unshared(total: WorkerRow) -> str:
+    if 2 * total["held"] >= total["misses"]["not_shared"]:
+        return ("make a result that others must not get: inside a transaction that has written, or from an outdated "
+                "argument. Call it outside the transaction, or after the commit.")
+    if total["kind"] == "view":
+        return "make a response that can't be shared, such as a personal page or an error. Cache the view's data instead."
+    return ("make a result that can't be shared. The log names the reason: return plain values or declare their class, "
+            "and pass arguments that have a key.")
+
+
+def _of_unstored(total: WorkerRow) -> str:
+    if 2 * total["failed"] >= total["runs"] > 0:
+        return "raise an exception, which is no result. Fix its cause, or remember it for a while with `negative_ttl=`."
+    return ("store nothing: the result is too big for `PEER_CACHE_BYTES` or has `ttl=0`, or the run is cancelled or "
+            "raises an expected exception. Store less, or remember such exceptions with `negative_ttl=`.")

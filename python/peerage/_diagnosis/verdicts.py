@@ -1,0 +1,117 @@
+"""Adds up the rows of all workers, and finds the cause of misses that stands out.
+
+Owners count the causes, and callers the hits. The two may cover different times and workers: a recycled worker takes
+its counts along, and one of an earlier release has none. So a verdict needs enough misses on both sides, and takes
+the hit rate from the callers alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Literal
+
+from . import sentences
+from .rows import CAUSES, OTHER, Row, Sampled, Subject, WorkerRow, add_row, empty_row
+
+GOOD_HIT_RATE = 0.8     # from here on, nothing is blamed
+MISSES_MIN = 20         # of one cause
+NEW_MISSES_MIN = 100    # after a start, every key is new
+MOSTLY = 0.9            # each key is new once, so a smaller share of new keys proves nothing
+RISING = 1.3            # while a cache warms up, its hits per run grow by more than this factor
+ROWS_MAX = 400
+OWN_CACHES = ("peerage.", "peerage ")       # they hold leases and lists of versions, for which a miss is no fault
+
+
+def merge(workers: Iterable[Iterable[WorkerRow]]) -> list[Row]:
+    """Return one row for each function, view and cache, the largest first."""
+    found: dict[Subject, list[WorkerRow]] = {}
+    for rows in workers:
+        for row in rows:
+            found.setdefault(Subject(row["cache"], row["name"], row["kind"]), []).append(row)
+    merged = {subject: _judge(subject, rows) for subject, rows in found.items()}
+    if len(merged) > ROWS_MAX:
+        ranked = sorted(merged.keys() - {OTHER}, key=lambda subject: (merged[subject]["why"] is None, *_order(merged[subject])))
+        rest = [row for subject in (OTHER, *ranked[ROWS_MAX:]) for row in found.get(subject, ())]
+        merged = {subject: merged[subject] for subject in ranked[:ROWS_MAX]} | {OTHER: _judge(OTHER, rest)}
+    return sorted(merged.values(), key=_order)
+
+
+def _order(row: Row) -> tuple[int, int, str, str]:
+    return -row["bytes"], -row["requests"], row["cache"], row["name"]
+
+
+def _judge(subject: Subject, rows: list[WorkerRow]) -> Row:
+    """Return the sum of one subject's rows, with its verdict."""
+    total = empty_row(subject)
+    for row in rows:
+        add_row(total, row)
+    _leave_out_exempt(total)
+    sampled = _agreed([row["sampled"] for row in rows if row["sampled"]])
+    is_judged = subject != OTHER and not subject.cache.startswith(OWN_CACHES)
+    why = _find_cause(total, sampled) if is_judged else None
+    return Row(
+        cache=subject.cache, name=subject.name, kind=subject.kind,
+        function="" if subject == OTHER else max(row["function"] for row in rows),
+        requests=total["requests"], hits=total["hits"], runs=total["runs"], failed=total["failed"],
+        seconds=total["seconds"], entries=total["entries"], bytes=total["bytes"], misses=total["misses"],
+        saved_seconds=total["hits"] * total["seconds"] / total["computed"] if total["computed"] else 0.0,
+        why=why, new_arguments=sampled["changing"] if sampled and why == "new" else [],
+        says=sentences.explain(why, total, sampled) if why else "")
+
+
+def _leave_out_exempt(total: WorkerRow) -> None:
+    """Remove the misses that are not the application's: of routes that are not cached, and of our own lookups."""
+    misses, exempt = total["misses"], total["exempt"]
+    if total["kind"] == "cache" and not total["requests"]:
+        misses.update(dict.fromkeys(CAUSES, 0))
+    for cause in "not_shared", "new":
+        taken = min(exempt, misses[cause])
+        misses[cause] -= taken
+        exempt -= taken
+
+
+def _agreed(workers: list[Sampled]) -> Sampled | None:
+    """Return the samples of all workers as one. An argument is named only if every worker names it."""
+    def in_all(field: Literal["changing", "unique"]) -> list[str]:
+        return [name for name in workers[0][field] if all(name in sampled[field] for sampled in workers)]
+
+    def summed(field: Literal["earlier", "later"]) -> list[int]:
+        return [sum(sampled[field][at] for sampled in workers) for at in (0, 1)]
+
+    return Sampled(
+        runs=sum(sampled["runs"] for sampled in workers), parameters=max(sampled["parameters"] for sampled in workers),
+        changing=in_all("changing"), unique=in_all("unique"), earlier=summed("earlier"), later=summed("later"),
+    ) if workers else None
+
+
+def _find_cause(total: WorkerRow, sampled: Sampled | None) -> str | None:
+    """Return the cause that keeps the hit rate low, or None if it is good or the misses are too few to tell."""
+    misses, hits = total["misses"], total["hits"]
+    counted = sum(misses.values())
+    # A caller that waits for another's run, or gets a remembered exception, has no hit and costs no run.
+    missed = min(total["requests"] - hits, total["computed"])
+    if not counted or _is_good(hits, missed):
+        return None
+    if misses["new"] >= MOSTLY * counted:
+        is_unhit = hits <= (1 - MOSTLY) * total["requests"]
+        is_enough = min(counted, missed) >= NEW_MISSES_MIN
+        return "new" if is_enough and (is_unhit or _has_moving_argument(sampled)) else None
+    # Any cache misses each key once. So the other causes are blamed only if they alone spoil the hit rate.
+    scale = min(missed / counted, 1.0)
+    cause = max(CAUSES[1:], key=misses.__getitem__)
+    is_enough = min(misses[cause], missed) >= MISSES_MIN
+    return cause if is_enough and not _is_good(hits, (counted - misses["new"]) * scale) else None
+
+
+def _is_good(hits: float, missed: float) -> bool:
+    return hits >= GOOD_HIT_RATE * (hits + missed)
+
+
+def _has_moving_argument(sampled: Sampled | None) -> bool:
+    """Return whether one argument moves on while others repeat, as a rounded time does.
+
+    The ids of a cache that is warming up look the same, but its hit rate rises."""
+    if sampled is None or not 0 < len(sampled["changing"]) < sampled["parameters"]:
+        return False
+    (earlier_hits, earlier_runs), (later_hits, later_runs) = sampled["earlier"], sampled["later"]
+    return later_hits * earlier_runs <= RISING * earlier_hits * later_runs
