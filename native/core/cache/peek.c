@@ -71,12 +71,17 @@ static bool may_wait(const struct cache *s, const struct flight *f)
     return !f->fresh && can_load(s, f);
 }
 
+/* Return whether the key's load may already run at its owner, or at a former one. */
+static bool may_load_elsewhere(const struct cache *s, const struct flight *f, uint64_t now_ms)
+{
+    return s->view.list && !f->fresh && (now_ms < s->view.moved_ms + FORMER_MS || !owns(s, f->channel_hash));
+}
+
 void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t now_ms,
                 struct effects *fx)
 {
     const struct member_list *list = s->view.list;
-    bool seeks_load = list && !owner_silent && !f->fresh &&
-                      (now_ms < s->view.moved_ms + FORMER_MS || !owns(s, f->channel_hash));
+    bool seeks_load = !owner_silent && may_load_elsewhere(s, f, now_ms);
     bool calm = !list || view_is_calm(&s->view, f->channel_hash);
     bool hurries = can_hurry(s, f);
     bool asks_all = succeeds_lost_owner(s, f, now_ms);

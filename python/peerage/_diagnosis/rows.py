@@ -61,7 +61,7 @@ class Sampled(TypedDict):
     changing: list[str]         # no value of the earliest runs has come back in the latest
     unique: list[str]           # no value has appeared twice
     earlier: list[int]          # the hits and the runs during the first half of the samples
-    later: list[int]            # the same during the second half
+    later: list[int]            # the same from then until now
 
 
 class _Counted(TypedDict):

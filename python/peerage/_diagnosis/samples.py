@@ -41,8 +41,8 @@ class Samples:
             self._hashes.extend([*map(hash, parts[:width])])        # in one step, because threads may meet
             del self._hashes[: -SAMPLES * width]
 
-    def describe(self) -> Sampled | None:
-        """Return what the samples show, or None if they are too few.
+    def describe(self, hits: int, runs: int) -> Sampled | None:
+        """Return what the samples show, or None if they are too few. `hits` and `runs` are the counts of this moment.
 
         An argument is *changing* if the first third of the samples and the last have no value in common. The gap
         between them lets a rounded time count too."""
@@ -57,4 +57,4 @@ class Samples:
             changing=[name for name, values in columns.items() if set(values[:third]).isdisjoint(values[-third:])],
             unique=[name for name, values in columns.items() if len(set(values)) == count],
             earlier=[marks[middle] - marks[0], marks[middle + 1] - marks[1]],
-            later=[marks[-2] - marks[middle], marks[-1] - marks[middle + 1]])
+            later=[hits - marks[middle], runs - marks[middle + 1]])

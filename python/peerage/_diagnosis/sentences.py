@@ -42,15 +42,9 @@ def _of_new_keys(total: WorkerRow, sampled: Sampled | None) -> str:
     *first, last = (f"`{name}`" for name in sampled["changing"])
     named, one = (f"arguments {', '.join(first)} and {last} have", "one") if first else (f"argument {last} has", "it")
     observed = "not repeated" if set(sampled["changing"]) <= set(sampled["unique"]) else "kept changing"
-    return (f"The {named} {observed} in {_rounded_down(sampled['runs']):,} runs. If {one} is a time, round it"
+    return (f"The {named} {observed} in {sampled['runs']:,} runs. If {one} is a time, round it"
             f"{'' if observed == 'not repeated' else ' more coarsely'}. If it does not change the result, name it in "
             "`ignore=`.")
-
-
-def _rounded_down(count: int) -> int:
-    """Keep only the first digit, so that the sentence does not change with each run."""
-    unit: int = 10 ** (len(str(count)) - 1)
-    return count // unit * unit
 
 
 def _of_longer_ttl(total: WorkerRow) -> str:

@@ -62,6 +62,8 @@ def _judge(subject: Subject, rows: list[WorkerRow]) -> Row:
 def _leave_out_exempt(total: WorkerRow) -> None:
     """Remove the misses that are not the application's: of routes that are not cached, and of our own lookups."""
     misses, exempt = total["misses"], total["exempt"]
+    if exempt:      # owners that are gone or don't count have missed as great a share of these as of the others
+        exempt = min(exempt, round(sum(misses.values()) * exempt / (exempt + total["computed"])))
     if total["kind"] == "cache" and not total["requests"]:
         misses.update(dict.fromkeys(CAUSES, 0))
     for cause in "not_shared", "new":

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from .. import greenlets
 from .._diagnosis import inquiry
-from .._diagnosis.rows import Subject
+from .._diagnosis.rows import Sampled, Subject
 from .._diagnosis.samples import SAMPLE_EVERY, SAMPLES, Samples
 from .._native import Error
 from .._row_keys import has_row
@@ -29,7 +29,10 @@ class Misses:
         self._runs, self._sample_at = 0, 1
         self._is_hit_elsewhere = False
         self.churn: Churn | None = None     # made at the first record that has attributes beside its fields
-        usage.describe_samples = self._samples.describe
+        usage.describe_samples = self._describe_samples
+
+    def _describe_samples(self) -> Sampled | None:
+        return self._samples.describe(self._usage.totals().hits, self._runs)
 
     def note(self, call: Call, *, was_missed: bool) -> None:
         """Note a call that was no local hit. `was_missed`: the function ran because no result was there."""
