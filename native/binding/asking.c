@@ -287,7 +287,7 @@ static int read_chain(struct peerage_ask *ask, uint64_t chain[8])
         return -1;
     if (!is_list || PySequence_Fast_GET_SIZE(links) > 8) {
         Py_DECREF(links);
-        PyErr_SetString(PyExc_TypeError, "the chain must be a list of at most 8");
+        PyErr_SetString(PyExc_TypeError, "the chain of loads is no list, or has more than 8; pass the chain of a Load");
         return -1;
     }
     for (Py_ssize_t i = 0; i < PySequence_Fast_GET_SIZE(links); i++)

@@ -1,4 +1,5 @@
-/* For cached_many: the steps that are the same for each id of a list, without a step in Python. */
+/* Writes the keys, reads the local hits and finishes the loads of a cached_many call, without a step in Python
+ * for each id. */
 #include "binding.h"
 
 #include <limits.h>
@@ -34,7 +35,7 @@ PyObject *batches_keys(PyObject *module, PyObject *args)
         return NULL;
     Py_ssize_t count = PyTuple_GET_SIZE(arguments), named = PyTuple_GET_SIZE(keywords);
     if (at < 0 || at >= count || named > count)
-        return PyErr_Format(PyExc_ValueError, "too few arguments");
+        return PyErr_Format(PyExc_ValueError, "the ids or a keyword lie outside the arguments; pass all of them");
     PyObject **call = (PyObject **)PyMem_Calloc((size_t)count, sizeof(PyObject *));
     if (!call)
         return PyErr_NoMemory();
@@ -73,7 +74,7 @@ PyObject *batches_peek(struct node_object *self, PyObject *args)
     return values;
 }
 
-/* False with an exception, and without a reference to any value. */
+/* Convert the ids of loads and their items. On failure, return false with an exception, and hold no reference. */
 static bool read_results(PyObject *load_ids, PyObject *items, uint64_t *ids, struct peerage_item *out)
 {
     for (Py_ssize_t i = 0; i < PyList_GET_SIZE(items); i++) {
@@ -96,7 +97,7 @@ PyObject *batches_finish(struct node_object *self, PyObject *args)
         return NULL;
     size_t count = (size_t)PyList_GET_SIZE(items);
     if (count != (size_t)PyList_GET_SIZE(load_ids) || count > UINT_MAX)
-        return PyErr_Format(PyExc_ValueError, "each load needs one item");
+        return PyErr_Format(PyExc_ValueError, "the lists of loads and items differ in length; pass one item for each load");
     struct native_node *native = node_enter(self);
     if (!native)
         return NULL;

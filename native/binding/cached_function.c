@@ -248,7 +248,7 @@ static PyObject *call_key(PyObject *self, PyObject *const *args, Py_ssize_t coun
     unsigned char key[KEY_MAX];
 
     if (!f->call_key.write)
-        return PyErr_Format(PyExc_TypeError, "only a decorated function has keys of calls");
+        return PyErr_Format(PyExc_TypeError, "a cache's method has no keys of calls; use a decorated function");
     Py_ssize_t bytes = call_key_write(&f->call_key, args, count, kwnames, key);
     return bytes < 0 ? NULL : PyBytes_FromStringAndSize((char *)key, bytes);
 }
@@ -268,7 +268,8 @@ static PyObject *new(PyTypeObject *type, PyObject *args, PyObject *kwargs)
         return NULL;
     bool decorated = PyTuple_Check(key);
     if (decorated ? call_key_read(key, &call_key) < 0 : !PyBytes_Check(key))
-        return PyErr_Occurred() ? NULL : PyErr_Format(PyExc_TypeError, "no plan and no prefix");
+        return PyErr_Occurred() ? NULL
+                                : PyErr_Format(PyExc_TypeError, "the plan has the wrong type; pass a tuple or a prefix");
     struct cached_function *f = (struct cached_function *)type->tp_alloc(type, 0);
     if (!f)
         return NULL;

@@ -15,9 +15,9 @@
 #include "kept.h"
 
 #define DEPTH_MAX 1000
-#define GROWTH_MAX 128u         /* beyond that, the walk has strayed into the application's own objects */
+#define GROWTH_MAX 128u         /* times the packed size; beyond that, the walk has reached the application's own objects */
 #define GC_HEAD_BYTES (WITHOUT_GIL ? 0u : 16u)
-#define MANAGED_HEAD_BYTES 32u  /* before an instance: where its attributes and weak references are */
+#define MANAGED_HEAD_BYTES 32u  /* the space before an instance, for its attributes and weak references */
 
 struct walk {
     struct census *census;
@@ -25,7 +25,7 @@ struct walk {
     PyObject *seen;             /* set: the addresses of classes, and of containers with several references */
     PyTypeObject *last_class;
     unsigned depth;
-    unsigned shared_depth;      /* so many of the containers around this place have several references */
+    unsigned shared_depth;      /* how many of the enclosing containers have several references */
 };
 
 static PyObject *dict_sizeof, *frozendict_sizeof;
@@ -42,7 +42,7 @@ static bool is_defined_in_python(PyTypeObject *type)
     return (type->tp_flags & (Py_TPFLAGS_HEAPTYPE | Py_TPFLAGS_IMMUTABLETYPE)) == Py_TPFLAGS_HEAPTYPE;
 }
 
-/* Takes it; NULL: an exception is set. */
+/* Convert a Python int and release it. Returns -1 with an exception, also if `size` is NULL. */
 static Py_ssize_t number_of(PyObject *size)
 {
     Py_ssize_t bytes = size ? PyLong_AsSsize_t(size) : -1;
@@ -51,7 +51,7 @@ static Py_ssize_t number_of(PyObject *size)
     return bytes;
 }
 
-/* Without its items. It runs no Python code. -1 with an exception. */
+/* Return the size of an object without its items, or -1 with an exception. It runs no Python code. */
 static Py_ssize_t own_bytes(PyObject *o)
 {
     PyTypeObject *type = Py_TYPE(o);
@@ -74,7 +74,7 @@ static Py_ssize_t own_bytes(PyObject *o)
     return type->tp_basicsize + type->tp_itemsize;
 }
 
-/* Count one of so many parts of it. These functions return 0, or -1 with an exception. */
+/* Add the object's size, divided among `parts` owners, to the census. These functions return -1 with an exception. */
 static int charge(struct walk *w, PyObject *o, Py_ssize_t parts)
 {
     Py_ssize_t own = own_bytes(o);
@@ -88,7 +88,7 @@ static int charge(struct walk *w, PyObject *o, Py_ssize_t parts)
     return 0;
 }
 
-/* 1: this is the first time. */
+/* Remember an object's address. Returns 1 if the walk has not seen it before, and otherwise 0. */
 static int meet(struct walk *w, PyObject *o)
 {
     Py_ssize_t before = PySet_GET_SIZE(w->seen);
@@ -119,7 +119,7 @@ static int hide(struct walk *w, PyObject *container)
     return 0;
 }
 
-/* A dict's traversal leaves out keys that are text. */
+/* Add the text keys of a dict to the census, because a dict's traversal leaves them out. */
 static int charge_names(struct walk *w, PyObject *dict)
 {
     PyObject *key;
@@ -135,7 +135,7 @@ static int visit(PyObject *o, void *walk)
 {
     struct walk *w = walk;
 
-    if (PyType_Check(o))        /* also the class of each instance comes here */
+    if (PyType_Check(o))        /* an instance's traversal visits its class too */
         return note_class(w, (PyTypeObject *)o);
     if (!PyType_IS_GC(Py_TYPE(o)))
         return charge(w, o, Py_REFCNT(o));

@@ -1,5 +1,5 @@
-/* Writes: Python's tuples and lists as the arguments of peerage_change and peerage_change_many, and
- * their reports as tuples. */
+/* Converts Python's tuples and lists into the arguments of peerage_change and peerage_change_many, and
+ * their reports into tuples. */
 #include "binding.h"
 
 /* Items. A batch has many, so these functions do without PyArg_ParseTuple and Py_BuildValue. */
@@ -7,7 +7,7 @@
 static bool read_bytes(PyObject *from, const void **at, size_t *bytes)
 {
     if (!PyBytes_Check(from)) {
-        PyErr_Format(PyExc_TypeError, "bytes are needed, not %.100s", Py_TYPE(from)->tp_name);
+        PyErr_Format(PyExc_TypeError, "a key, channel or value is a %.100s; pass bytes", Py_TYPE(from)->tp_name);
         return false;
     }
     *at = PyBytes_AS_STRING(from);
@@ -19,7 +19,7 @@ static bool is_tuple_of(PyObject *tuple, Py_ssize_t count)
 {
     if (PyTuple_Check(tuple) && PyTuple_GET_SIZE(tuple) == count)
         return true;
-    PyErr_Format(PyExc_TypeError, "a tuple of %zd is needed", count);
+    PyErr_Format(PyExc_TypeError, "an item or a place has the wrong form; pass a tuple of %zd fields", count);
     return false;
 }
 
@@ -169,7 +169,8 @@ int changes_read(PyObject *args, struct peerage_changes *out)
         return -1;
     size_t count = (size_t)PyList_GET_SIZE(places), sets = (size_t)PyList_GET_SIZE(values);
     if (!count || count > UINT_MAX || (sets && sets != count)) {
-        PyErr_SetString(PyExc_ValueError, "a batch has some keys, and a value for each or for none");
+        PyErr_SetString(PyExc_ValueError, "the batch is empty, or its values don't match its keys; "
+                                          "pass at least one key, and a value for each or for none");
         return -1;
     }
     struct peerage_ask *names = PyMem_Calloc(count, sizeof *names);

@@ -69,7 +69,7 @@ PyObject *describe_owner(struct node_object *self, PyObject *channel)
     uint64_t scores[RANKS];
 
     if (!PyBytes_Check(channel))
-        return PyErr_Format(PyExc_TypeError, "the channel must be bytes");
+        return PyErr_Format(PyExc_TypeError, "the channel is not bytes; encode it");
     struct native_node *native = node_native(self);
     if (!native)
         return NULL;

@@ -1,4 +1,4 @@
-/* Hits of a value in pieces, from the copy that this node has joined (core/store/joined.h).
+/* Answers the hits of a value in pieces from the copy that this node has joined (core/store/joined.h).
  *
  * A copy begins as the packed `bytes`. Its first hit tries once to put a kept object (kept.h) in their place: a large
  * value has no room for both. If that does not fit, or gains nothing, each hit decodes the bytes.
@@ -99,7 +99,7 @@ PyObject *joined_keep(struct node_object *self, PyObject *args)
     if (!value && !PyErr_Occurred() && (is_taken || kept_report_too_large(&source, reader)))
         value = decode_copy(&source, packed, reader);
     node_leave(native);
-    release_check();            /* copies that have given way */
+    release_check();            /* release the copies that the new one has displaced */
     return value;
 }
 

@@ -81,7 +81,7 @@ PyObject *kept_hit(PyObject *object)
     return k->template.steps ? template_copy(&k->template) : Py_NewRef(k->root);
 }
 
-/* Making one. */
+/* Making a kept object. */
 
 static bool add_guards(struct kept_result *k)
 {
@@ -93,7 +93,7 @@ static bool add_guards(struct kept_result *k)
     return k->guards;
 }
 
-/* Takes the root. NULL with an exception. */
+/* Create a kept object that takes the reference to `root`. Returns NULL with an exception. */
 static struct kept_result *kept_new(PyObject *root, bool is_template, size_t packed_bytes)
 {
     struct kept_result *k = (struct kept_result *)PyType_GenericAlloc(kept_type, 0);
@@ -148,7 +148,7 @@ bool kept_report_too_large(const struct kept_source *source, struct kept_reader 
     return is_reported;
 }
 
-/* Keeping has failed. Either decoding says what is wrong, or this value can only be decoded. */
+/* Decode a value whose kept object could not be made. If that works, tell the store not to try keeping it again. */
 static PyObject *refuse(peerage *p, const struct kept_source *source, struct kept_reader reader)
 {
     PyErr_Clear();

@@ -9,13 +9,13 @@
 struct planned {
     struct key_plan plan;
     PyObject *source;           /* the tuple from which `plan` borrows, or None */
-    PyTypeObject *type;         /* only compared */
+    PyTypeObject *type;         /* no reference: only its address is compared */
     unsigned version, replans;
 };
 
-static PyObject *by_class;      /* dict of capsules */
+static PyObject *by_class;      /* a dict from each class to a capsule with its `struct planned` */
 
-/* 0: it has none. */
+/* Return the class's version tag, or 0 if it has no valid one. */
 static unsigned version_of(PyTypeObject *type)
 {
 #if PY_VERSION_HEX < 0x030c0000
@@ -42,7 +42,7 @@ static bool read_plan(PyObject *source, struct key_plan *plan)
                             &plan->dict_size);
 }
 
-/* A new capsule, or NULL with an exception. */
+/* Ask Python for the class's plan, and remember it. Returns a new capsule, or NULL with an exception. */
 static PyObject *make_plan(PyTypeObject *type, unsigned replans)
 {
     static PyObject *plan_of;
@@ -68,7 +68,8 @@ static PyObject *make_plan(PyTypeObject *type, unsigned replans)
     return capsule;
 }
 
-/* Neither a new name nor another class under the old one need change the version. */
+/* Return whether the class still has the planned name, and that name still means this class. The version tag need not
+ * change with either. */
 static bool has_its_name(PyTypeObject *type, const struct key_plan *plan)
 {
     if (PyType_HasFeature(type, Py_TPFLAGS_HEAPTYPE) && ((PyHeapTypeObject *)type)->ht_qualname != plan->qualname)

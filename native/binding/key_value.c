@@ -10,7 +10,7 @@
 #include "frozendict.h"
 
 #define DEPTH_MAX 16u
-#define SORTED_MAX 64           /* members of a set or dict */
+#define SORTED_MAX 64           /* members of a set or dict; Python writes larger ones */
 
 static struct {
     PyObject *cache_key, *name, *integer, *isoformat, *key;
@@ -94,7 +94,7 @@ static bool put_text(struct writer *w, uint8_t letter, PyObject *text)
     return true;
 }
 
-/* Takes the text, which may be NULL. */
+/* Write a text and release it. It may be NULL, which fails. */
 static bool put_new_text(struct writer *w, uint8_t letter, PyObject *text)
 {
     bool is_written = text && put_text(w, letter, text);
@@ -176,7 +176,7 @@ static bool put_moment(struct writer *w, uint8_t letter, PyObject *value, PyObje
 
 static bool put_any(struct writer *w, PyObject *value, unsigned depth);
 
-/* Takes the member, which may be NULL. `depth` is that of its container. */
+/* Write a member of a container and release it. It may be NULL, which fails. `depth` is that of the container. */
 static bool put_member(struct writer *w, PyObject *member, unsigned depth)
 {
     bool is_written = member && depth < DEPTH_MAX && put_any(w, member, depth + 1) && !w->failed;
@@ -203,15 +203,16 @@ static bool put_row(struct writer *w, PyObject *given, unsigned depth)
     return is_written;
 }
 
-static int compare_texts(const void *one, const void *other)
+static int compare_texts(const void *left, const void *right)
 {
-    const struct span *a = one, *b = other;
+    const struct span *a = left, *b = right;
     int order = memcmp(a->at, b->at, min_size(a->bytes, b->bytes));
 
     return order ? order : (a->bytes > b->bytes) - (a->bytes < b->bytes);
 }
 
-/* Takes the list, which may be NULL. It has the members of a set, or for the letters 'm' and 'M' the items of a dict. */
+/* Write the members of a set, or for the letters 'm' and 'M' the items of a dict, in the order of their texts.
+ * It releases the list, which may be NULL. */
 static bool put_sorted(struct writer *w, uint8_t letter, PyObject *list, unsigned depth)
 {
     uint8_t room[KEY_MAX];
@@ -287,7 +288,7 @@ static bool put_fields(struct writer *w, PyObject *fields, PyObject *record, PyO
     return true;
 }
 
-/* If its __dict__ has the planned size and all planned fields, it has nothing beside them. */
+/* Write a record that has only its fields. That is so if its __dict__ has the planned size and all planned fields. */
 static bool put_record(struct writer *w, const struct key_plan *plan, PyObject *record, unsigned depth)
 {
     PyObject *dict = plan->dict_size < 0 ? NULL : PyObject_GenericGetDict(record, NULL);
@@ -387,7 +388,7 @@ bool key_value_write(struct writer *w, PyObject *value)
         return true;
     w->at = from;
     w->failed = false;
-    /* Python knows what these mean, such as a slot without a value. */
+    /* After these errors, such as from a slot without a value, Python writes the value or says what is wrong. */
     if (PyErr_ExceptionMatches(PyExc_AttributeError) || PyErr_ExceptionMatches(PyExc_TypeError) ||
         PyErr_ExceptionMatches(PyExc_OverflowError) || PyErr_ExceptionMatches(PyExc_RecursionError))
         PyErr_Clear();

@@ -1,4 +1,4 @@
-/* Ordinary values as they stand in keys. python/peerage/key_values.py defines the texts, and writes all others. */
+/* Writes ordinary values into keys. python/peerage/key_values.py defines the texts, and writes all others. */
 #ifndef PEERAGE_BINDING_KEY_VALUE_H
 #define PEERAGE_BINDING_KEY_VALUE_H
 
@@ -9,15 +9,15 @@
 /* key_value.c */
 
 int key_value_start(void);
-/* The writer has room for KEY_MAX bytes at most. False: nothing is written. Unless an exception is set, the value
- * is unusual or too long. */
+/* Write a value's text. The writer must have room for KEY_MAX bytes at most. False: nothing is written, because an
+ * exception is set, or the value is unusual or too long. */
 bool key_value_write(struct writer *, PyObject *value);
-/* key_text(value) -> bytes, or None for such a value */
+/* key_text(value) -> bytes, or None if the value is unusual or too long */
 PyObject *key_value_text(PyObject *module, PyObject *value);
 
 /* key_plans.c */
 
-/* As in python/peerage/_values/layouts.py. */
+/* The ways in which an object stands in a key, as in python/peerage/_values/layouts.py. */
 enum key_form { KEY_FORM_OTHER, KEY_FORM_DECLARED, KEY_FORM_ENUM, KEY_FORM_FLAG, KEY_FORM_RECORD };
 
 /* How a class and its objects stand in keys. It borrows from the result of key_values.plan_of(). */
@@ -27,12 +27,13 @@ struct key_plan {
     PyObject *module;           /* the name of the module that must have the class; None: it is not checked */
     PyObject *qualname;
     PyObject *members;          /* of an enum, by name */
-    PyObject *fields;           /* of a record: (its text, its name, is it in __dict__?), in the key's order */
+    PyObject *fields;           /* of a record: (text, name, whether it is in __dict__), in the key's order */
     PyObject *empty;            /* the attributes that must hold nothing */
     Py_ssize_t dict_size;       /* -1: the objects have no __dict__ */
 };
 
-/* A new reference that keeps *plan valid. NULL: the class has no plan, or an exception is set. */
+/* Find the plan of a class, and return a new reference that keeps *plan valid. NULL: the class has no plan, or an
+ * exception is set. */
 PyObject *key_plans_find(PyTypeObject *, const struct key_plan **plan);
 
 #endif

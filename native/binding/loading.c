@@ -111,7 +111,7 @@ PyObject *loading_finish(struct node_object *self, PyObject *args)
     if (!PyArg_ParseTuple(args, "KO!", &load_id, &PyList_Type, &list))
         return NULL;
     if (PyList_GET_SIZE(list) > ITEMS_MAX)
-        return PyErr_Format(PyExc_ValueError, "a load makes at most %d entries", ITEMS_MAX);
+        return PyErr_Format(PyExc_ValueError, "the load has too many entries; return at most %d", ITEMS_MAX);
     struct native_node *native = node_enter(self);
     if (!native)
         return NULL;
@@ -253,7 +253,7 @@ static bool read_name(PyObject *place, struct peerage_ask *name)
 {
     if (!PyTuple_Check(place) || PyTuple_GET_SIZE(place) != 2 || !PyBytes_Check(PyTuple_GET_ITEM(place, 0)) ||
         !PyBytes_Check(PyTuple_GET_ITEM(place, 1))) {
-        PyErr_SetString(PyExc_TypeError, "a place is a key and a channel, as bytes");
+        PyErr_SetString(PyExc_TypeError, "a place has the wrong form; pass a key and a channel, as bytes");
         return false;
     }
     PyObject *key = PyTuple_GET_ITEM(place, 0), *channel = PyTuple_GET_ITEM(place, 1);
@@ -280,7 +280,7 @@ static PyObject *tuple_of_numbers(const uint64_t *numbers, Py_ssize_t count)
 PyObject *loading_last_invalidations(struct node_object *self, PyObject *places)
 {
     if (!PyList_Check(places))
-        return PyErr_Format(PyExc_TypeError, "places are given as a list");
+        return PyErr_Format(PyExc_TypeError, "the places are no list; pass them as a list");
     struct native_node *native = node_native(self);
     if (!native)
         return NULL;

@@ -9,7 +9,8 @@
 
 static PyMutex mutex;
 
-/* While Python ends, all other threads are stopped for good. One of them may have been handed the lock just before. */
+/* Take the lock, unless Python is finalizing. All other threads are then stopped for good, and one of them may have been
+ * handed the lock just before. */
 void lock_enter(struct lock_hold *hold)
 {
     hold->is_held = !Py_IsFinalizing();
@@ -23,8 +24,8 @@ void lock_leave(struct lock_hold *hold)
         PyCriticalSection_End(&hold->section);
 }
 
-/* A fork stops the other threads, which give the lock up. But a waiting one may have been handed it, and it does not exist
- * in the child. */
+/* Free the lock in a fork's child. A fork makes the other threads give it up, but it may have been handed to a waiting
+ * thread, which does not exist in the child. */
 static void reset_in_child(void)
 {
     const PyThreadState *thread = PyThreadState_GetUnchecked();
@@ -60,7 +61,7 @@ static PyObject *bind_wrapper(PyObject *self, PyObject *instance, PyObject *owne
     return instance && ((struct wrapper *)self)->is_method ? PyMethod_New(self, instance) : Py_NewRef(self);
 }
 
-/* Such as __name__. */
+/* Return an attribute of the wrapper, or else one of the wrapped function, such as __name__. */
 static PyObject *attribute_of_either(PyObject *self, PyObject *name)
 {
     PyObject *found = PyObject_GenericGetAttr(self, name);

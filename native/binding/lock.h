@@ -35,27 +35,27 @@
 
 #if WITHOUT_GIL
 
-struct lock_hold {              /* on the stack */
+struct lock_hold {              /* one acquisition of the lock; it lives on the caller's stack */
     PyCriticalSection section;
     bool is_held;
 };
 
 int lock_start(void);
-/* They nest. */
+/* Take and release the lock. Calls may nest. */
 void lock_enter(struct lock_hold *);
 void lock_leave(struct lock_hold *);
 /* Let these methods of a type, or functions of the module, run under the lock. `methods` may be NULL. */
 int lock_wrap(PyObject *type_or_module, const PyMethodDef *methods);
 
-/* For a new object that lock_revive will be asked for. */
+/* Prepare a new object for later calls of lock_revive. */
 static inline void lock_allow_reviving(PyObject *o) { PyUnstable_EnableTryIncRef(o); }
-/* True: the caller has a new reference. False: the object is being freed. */
+/* Take a new reference to an object that is known by its address. Returns false if the object is being freed. */
 static inline bool lock_revive(PyObject *o) { return PyUnstable_TryIncRef(o); }
-/* The last but one slot of such a type. The collector calls `end`, which makes native code forget the object, before it
- * last looks whether anybody has revived it. */
+/* The finalizer slot of a type whose objects can be revived. It must be the last but one slot. The collector calls `end`,
+ * which makes native code forget the object, before it last looks whether anybody has revived it. */
 #define LOCK_FINALIZER_SLOT(end) {Py_tp_finalize, end}
 
-/* New references. NULL without an exception: there is no such item. */
+/* Return a new reference to an item of a dict, or NULL without an exception if there is none. */
 static inline PyObject *lock_dict_item(PyObject *dict, PyObject *key)
 {
     PyObject *item;
@@ -64,7 +64,7 @@ static inline PyObject *lock_dict_item(PyObject *dict, PyObject *key)
     return item;
 }
 
-/* A list, tuple or dict with the same items, which no other thread changes. NULL with an exception. */
+/* Return a list, tuple or dict with the same items, which no other thread changes, or NULL with an exception. */
 static inline PyObject *lock_steady(PyObject *container)
 {
     return PyList_Check(container)        ? PyList_AsTuple(container)

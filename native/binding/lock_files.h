@@ -1,4 +1,4 @@
-/* shell/system/lock_file.h for the host arbiter. Errors are OSError. */
+/* Gives Python the functions of shell/system/lock_file.h, with which the host arbiter locks files. They raise OSError. */
 #ifndef PEERAGE_BINDING_LOCK_FILES_H
 #define PEERAGE_BINDING_LOCK_FILES_H
 

@@ -54,7 +54,7 @@ PyObject *manifests_take_all(struct node_object *self, PyObject *unused)
     return out;
 }
 
-/* These two look through every batch. In Python, they made get_many and set_many 10% slower. */
+/* The next two functions search each batch for large values. In Python, that makes get_many and set_many 10% slower. */
 
 /* any_manifest({key: value}) -> bool */
 PyObject *manifests_any(PyObject *module, PyObject *args)
@@ -72,7 +72,7 @@ PyObject *manifests_any(PyObject *module, PyObject *args)
     Py_RETURN_FALSE;
 }
 
-/* any_above([item], bytes) -> has one of them a larger value? */
+/* any_above([item], bytes) -> whether an item's value has more than `bytes` */
 PyObject *manifests_any_above(PyObject *module, PyObject *args)
 {
     PyObject *items;

@@ -292,7 +292,7 @@ static PyObject *client_of_loop(struct node_object *self, PyObject *loop)
 static PyObject *set_load_client(struct node_object *self, PyObject *client)
 {
     if (client != Py_None && !Py_IS_TYPE(client, state.loop_client))
-        return PyErr_Format(PyExc_TypeError, "set_load_client takes a LoopClient or None");
+        return PyErr_Format(PyExc_TypeError, "the load client has the wrong type; pass a LoopClient or None");
     struct native_node *native = node_native(self);
     if (!native)
         return NULL;

@@ -14,7 +14,7 @@ struct sink {
 
 struct pickler {
     struct sink *sink;
-    PyObject *dump, *clear_memo;            /* its methods */
+    PyObject *dump, *clear_memo;            /* bound methods of the pickle.Pickler */
 };
 
 static PyTypeObject *sink_type;
@@ -42,11 +42,11 @@ static PyObject *write_part(struct sink *s, PyObject *part)
     Py_buffer view;
 
     if (!s->rules)
-        return PyErr_Format(PyExc_ValueError, "the value has been pickled");
+        return PyErr_Format(PyExc_ValueError, "the value has been pickled, so its file is closed; don't keep the pickler");
     if (PyObject_GetBuffer(part, &view, PyBUF_ANY_CONTIGUOUS) < 0)
         return NULL;
     bool is_written = value_fits(s->rules, s->bytes + view.len);
-    if (is_written && !s->written && PyBytes_CheckExact(part)) {    /* mostly there is no other */
+    if (is_written && !s->written && PyBytes_CheckExact(part)) {    /* most pickles have only one part */
         s->written = Py_NewRef(part);
         s->bytes = view.len;
     } else if (is_written && view.len) {
@@ -63,7 +63,8 @@ static void free_sink(struct sink *s)
     Py_DECREF(sink_type);
 }
 
-/* If a pickler lacks this method, Python 3.13 makes and drops an AttributeError for each pickle. With it, and with
+/* The pickler's reducer_override, which overrides nothing.
+ * If a pickler lacks this method, Python 3.13 makes and drops an AttributeError for each pickle. With it, and with
  * one pickler for many values, a small pickle takes half the time, and set_many 7% less. */
 static PyObject *reduce_as_usual(PyObject *self, PyObject *value)
 {

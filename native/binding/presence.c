@@ -183,7 +183,7 @@ PyObject *presence_news(PyObject *module, PyObject *news)
 {
     (void)module;
     if (!PyBytes_CheckExact(news))
-        return PyErr_Format(PyExc_TypeError, "news are bytes");
+        return PyErr_Format(PyExc_TypeError, "the news have the wrong type; pass bytes");
     struct reader r = reader_of(span_of(PyBytes_AS_STRING(news), (size_t)PyBytes_GET_SIZE(news)));
     int here = take_u8(&r);
     struct span place = take_span(&r, take_u16(&r));

@@ -1,4 +1,4 @@
-/* The process around a node: its role, and forks that Python does not know of. */
+/* Methods of Node that concern its process: its role, its counts, and forks that Python does not know of. */
 #include "process.h"
 
 #include <pthread.h>
@@ -125,7 +125,8 @@ static void after_fork(void (*run_hooks)(void))
 static void in_parent(void) { after_fork(PyOS_AfterFork_Parent); }
 static void in_child(void) { after_fork(PyOS_AfterFork_Child); }
 
-/* guard_forks(before): once, on the thread that will fork. A node must have been made, so that
+/* guard_forks(before) makes the server's forks call `before` and Python's own hooks.
+ * Call it once, on the thread that will fork. A node must have been made, so that
  * `before` runs ahead of the shell's own handler, which blocks the closing of descriptors. */
 PyObject *process_guard_forks(PyObject *type, PyObject *before)
 {

@@ -1,4 +1,4 @@
-/* The engine's reading of a Redis URL, for the parts of the package that use redis-py. */
+/* Parses a Redis URL as the engine does, for the parts of the package that use redis-py. */
 #include "redis_url.h"
 
 #include "core/base/memory.h"

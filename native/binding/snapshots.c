@@ -1,9 +1,9 @@
-/* Snapshots and the journal, for python/peerage/processes/_warm_restart.py. */
+/* Methods of Node that write and read snapshots and the journal, for python/peerage/processes/_warm_restart.py. */
 #include "process.h"
 
 #include <errno.h>
 
-/* ERR_SYSTEM becomes an OSError. */
+/* Turn a return code into a bool or an exception. PEERAGE_E_SYSTEM becomes an OSError with the errno `why`. */
 static PyObject *make_result(int rc, int why)
 {
     errno = why;
@@ -31,7 +31,7 @@ static PyObject *call_blocking(struct node_object *self, int (*function)(peerage
 
 static int drain(peerage *p, int drain_ms) { return peerage_drain(p, (uint32_t)drain_ms); }
 
-/* drain(drain_ms) -> do others have its entries? */
+/* drain(drain_ms) -> whether other nodes have taken over this node's entries */
 PyObject *snapshots_drain(struct node_object *self, PyObject *args)
 {
     return call_blocking(self, drain, args);
@@ -119,7 +119,7 @@ PyObject *snapshots_remove_at_write(struct node_object *self, PyObject *args)
     return native ? make_result(peerage_remove_at_write(native->p, path), 0) : NULL;
 }
 
-/* custody() */
+/* custody() -> the facts that decide whether this node restores or writes a snapshot (struct custody) */
 PyObject *snapshots_custody(struct node_object *self, PyObject *unused)
 {
     struct native_node *native = node_native(self);

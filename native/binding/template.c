@@ -21,15 +21,15 @@ struct recipe {
 
 enum step_kind {
     ROW,                        /* a list, or a tuple with mutable items */
-    DICT, SET,                  /* with immutable keys or members */
+    DICT, SET,                  /* a dict or set whose keys or members are immutable */
     RECORD,
     /* A record is a key or a member, which must be hashed anew. The source is a tuple of all keys and values. */
     DICT_OF_ITEMS, SET_OF_ITEMS, FROZENSET_OF_ITEMS,
-    FROZENDICT_OF_ITEMS,        /* also if only a value can be changed */
+    FROZENDICT_OF_ITEMS,        /* a frozendict with a mutable key or value */
 };
 
-struct place {                  /* of an item in its parent */
-    PyObject *key;              /* borrowed from that dict */
+struct place {                  /* where an item stands in its parent */
+    PyObject *key;              /* if the parent is a dict; borrowed from it */
     Py_ssize_t index;           /* in any other parent */
 };
 
@@ -37,7 +37,7 @@ struct step {
     PyObject *source;
     struct place place;
     enum step_kind kind;
-    uint32_t children;          /* so many of its items are steps */
+    uint32_t children;          /* how many of its items are steps */
 };
 
 static PyTypeObject *recipe_type;
@@ -73,7 +73,7 @@ int template_start(PyObject *module)
     return recipe_type ? 0 : -1;
 }
 
-/* A container of Python's own that this file has no step for. It may hold mutable items, so it must not be shared. */
+/* Return whether the type is a built-in container. One without a step may hold mutable items, so it must not be shared. */
 static bool is_unknown(PyTypeObject *type)
 {
     return PyType_IS_GC(type) && !PyType_HasFeature(type, Py_TPFLAGS_HEAPTYPE);
@@ -90,7 +90,7 @@ static PyObject *keys_and_values(PyObject *dict)
     return items;
 }
 
-/* The outermost lists, dicts, sets and recipes in it. -1 with an exception. */
+/* Count the outermost lists, dicts, sets and recipes in an object. Returns -1 with an exception. */
 static Py_ssize_t count_mutables(PyObject *o)
 {
     if (!PyTuple_CheckExact(o) && !PyFrozenSet_CheckExact(o) && !frozendict_is_exactly(o))
@@ -105,7 +105,7 @@ static Py_ssize_t count_mutables(PyObject *o)
     return count;
 }
 
-/* The object if nobody can change it, else None. Ordinary classes, whose builder is a tuple, can be changed. */
+/* Build a record if it is immutable, or else return None. Ordinary classes, whose builder is a tuple, can be changed. */
 static PyObject *make_constant(const struct value_record *record)
 {
     if (PyTuple_Check(record->builder))
@@ -141,26 +141,26 @@ PyObject *template_decode_root(struct span packed) { return value_unpack(packed,
 
 struct planning {
     struct template *template;
-    size_t room;                /* for steps */
+    size_t room;                /* how many steps the template's array has room for */
 };
 
 static Py_ssize_t plan(struct planning *, PyObject *, struct place);
 
 static Py_ssize_t plan_items(struct planning *p, enum step_kind kind, PyObject *source)
 {
-    Py_ssize_t children = 0, one = 0;
+    Py_ssize_t children = 0, added = 0;
     PyObject *key, *item;
 
     if (kind == RECORD)
         return plan(p, ((struct recipe *)source)->state, (struct place){NULL, 0});
     if (kind == DICT) {
-        for (Py_ssize_t at = 0; one >= 0 && PyDict_Next(source, &at, &key, &item); children += one)
-            one = plan(p, item, (struct place){.key = key});
+        for (Py_ssize_t at = 0; added >= 0 && PyDict_Next(source, &at, &key, &item); children += added)
+            added = plan(p, item, (struct place){.key = key});
     } else if (kind != SET) {
-        for (Py_ssize_t i = 0; one >= 0 && i < PySequence_Fast_GET_SIZE(source); i++, children += one)
-            one = plan(p, PySequence_Fast_GET_ITEM(source, i), (struct place){.index = i});
+        for (Py_ssize_t i = 0; added >= 0 && i < PySequence_Fast_GET_SIZE(source); i++, children += added)
+            added = plan(p, PySequence_Fast_GET_ITEM(source, i), (struct place){.index = i});
     }
-    return one < 0 ? -1 : children;
+    return added < 0 ? -1 : children;
 }
 
 static Py_ssize_t add_step(struct planning *p, enum step_kind kind, PyObject *source, struct place place)
@@ -181,7 +181,7 @@ static Py_ssize_t add_step(struct planning *p, enum step_kind kind, PyObject *so
     return children < 0 ? -1 : 1;
 }
 
-/* Takes the tuple; NULL: an exception is set. */
+/* Add a step whose source is the tuple `items`, and release that. If it is NULL, an exception is set. */
 static Py_ssize_t add_step_of_items(struct planning *p, enum step_kind kind, PyObject *items, struct place place)
 {
     if (!items)

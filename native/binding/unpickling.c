@@ -46,7 +46,7 @@ static PyObject *read_line(struct pickle_file *f, PyObject *unused)
     return bytes_of_part(take_part(f, end ? (size_t)(end - f->rest.at) + 1 : f->rest.bytes));
 }
 
-/* Linux before 5.14 refuses, and faults as usual. */
+/* Map the pages of a buffer in one system call. Linux before 5.14 refuses that, and maps each page at its first fault. */
 static void map_pages(char *at, size_t bytes)
 {
 #ifdef MADV_POPULATE_WRITE

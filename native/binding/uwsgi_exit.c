@@ -1,4 +1,6 @@
-/* uWSGI's workers call exit() in their signal handlers. systemd and Ctrl-C signal every process,
+/* Keeps a second signal from interrupting the exit of a uWSGI worker.
+ *
+ * uWSGI's workers call exit() in their signal handlers. systemd and Ctrl-C signal every process,
  * and the master then signals the workers again. That second exit() would cut the handoff short, or
  * deadlock. So uWSGI's handlers run only on the main thread, and no more once the exit has begun. */
 #include "process.h"
@@ -58,7 +60,7 @@ static bool wrap_handler(int number, signal_handler of_uwsgi)
     return sigaction(number, &action, NULL) == 0;
 }
 
-/* guard_exit() -> False if the worker does not have uWSGI's handlers, or not yet. */
+/* guard_exit() wraps uWSGI's signal handlers. It returns False if the worker does not have them, or not yet. */
 PyObject *uwsgi_exit_guard(PyObject *type, PyObject *unused)
 {
     (void)type;

@@ -14,7 +14,7 @@
 extern "C" {
 #endif
 
-/* Renamed. */
+/* These have only been renamed. */
 
 #define PEERAGE_JSON PEERAGE_PLAIN      /* Python workers can't read JSON under this type */
 #define PEERAGE_LOOKING PEERAGE_DISCOVERING
@@ -28,7 +28,7 @@ extern "C" {
 #define peerage_tally_add peerage_counter_add
 #define peerage_tally_take peerage_counter_take
 
-/* Without a successor. */
+/* These have no successor. */
 
 #define PEERAGE_E_LOAD_FAILED (-7)      /* never returned */
 #define PEERAGE_NOTICE_RELEASE 100
@@ -71,7 +71,8 @@ PEERAGE_API int peerage_old_fail(peerage *, uint64_t load_id, const void *error,
                                  uint32_t negative_ttl_ms);
 PEERAGE_API int peerage_old_register(peerage *, const void *loader, size_t bytes, int is_async);
 
-/* `old` for exactly five arguments, otherwise `now`. Only then is PEERAGE_FOUND the sixth, and puts
+/* Expands to `old` for exactly five arguments, and otherwise to `now`.
+ * Only then is PEERAGE_FOUND the sixth, and puts
  * `old` in the second place. Commas within compound literals never turn a new call into an old. */
 #define PEERAGE_IF_FIVE(old, now, ...) \
     PEERAGE_SECOND(PEERAGE_SIXTH(__VA_ARGS__, PEERAGE_FOUND, ~, ~)(old), now, ~)
@@ -87,7 +88,7 @@ PEERAGE_API int peerage_old_register(peerage *, const void *loader, size_t bytes
 #define peerage_take(...) \
     PEERAGE_IF_FIVE(peerage_old_take, peerage_take, ~, ~, __VA_ARGS__)(__VA_ARGS__)
 
-/* These took a const node. They change nothing but its lock. */
+/* These macros let five functions take a const node, as they used to. They change nothing but its lock. */
 
 PEERAGE_API peerage *peerage_unconst(const peerage *);
 #define peerage_address(p, ...) peerage_address(peerage_unconst(p), __VA_ARGS__)

@@ -33,7 +33,7 @@ from .usage import LABEL_BYTES_MAX, Uncached, Usage
 
 
 def terms(cache: Cache) -> Terms:
-    """How it reads and stores, and its counts."""
+    """Return the options by which a cache reads and stores, with its counts."""
     return cache._terms
 
 
@@ -42,7 +42,7 @@ def uncached(cache: Cache) -> Uncached:
 
 
 def set_one(cache: Cache, key: str, value: Any, ttl: Any = UNSET, tags: tuple[str, ...] = ()) -> bool:
-    """False: it was too big."""
+    """Set a value. If it is too big, delete the key and return False."""
     try:
         asking.change(cache._node, *cache._set(key, value, None, ttl, UNSET, tags), quiet=True)
     except TooBigError as error:
@@ -61,7 +61,7 @@ async def aset_one(cache: Cache, key: str, value: Any, ttl: Any) -> None:
 
 
 def set_many(cache: Cache, values: Mapping[str, Any], ttl: Any = UNSET, tags: tuple[str, ...] = ()) -> list[str]:
-    """Returns the keys whose values were too big."""
+    """Set many values, and return the keys whose values were too big."""
     try:
         asking.change(cache._node, *cache._set_many(values, None, ttl, UNSET, tags), quiet=True)
     except TooBigError:
@@ -77,12 +77,12 @@ def replace(cache: Cache, key: str, value: Any, ttl: float | None, old: Any = MI
 
 
 def delete(cache: Cache, keys: Iterable[str]) -> int:
-    """Returns how many had a value."""
+    """Delete keys, and return how many of them had a value."""
     return asking.change(cache._node, *deletions.of_raw_keys(cache._names, list(keys)), quiet=True).existed
 
 
 def peek(cache: Cache, key: str | bytes) -> Any:
-    """A Hit or MISS, which counts as no request of the application."""
+    """Look a key up, and return a Hit or MISS. It counts as no request of the application."""
     return asking.lookup(cache._node, cache._terms, *cache._names.place(key, None))
 
 
@@ -91,13 +91,13 @@ async def apeek(cache: Cache, key: str | bytes, flags: int = 0) -> Any:
 
 
 async def apeek_within(cache: Cache, key: Key, seconds: float, flags: int = 0) -> bool:
-    """Has the key a value? LoadTimeout if that is not known in time, as while it is being loaded."""
+    """Return whether a key has a value. Raise LoadTimeout if that is not known in time, as while it is being loaded."""
     request = Request.of(cache._terms, flags, key, key.channel)._replace(timeout_ms=int(seconds * 1000))
     return type(await asking.ask_from_loop(cache._node, request)) is Hit
 
 
 async def are_absent(cache: Cache, keys: Iterable[bytes], seconds: float, loop: asyncio.AbstractEventLoop) -> bool:
-    """Is it known within `seconds` for each of these full keys that it has no value, not even a stale one? They are
+    """Return whether all these full keys turn out within `seconds` to have no value, not even a stale one. They are
     looked up in their order. Each write to a site does this, so it takes fewer steps than `apeek_within`."""
     node, terms = cache._node, cache._terms
     options = (b"", terms.asked_ttl_ms, terms.stale_ms, terms.load_timeout_ms, int(seconds * 1000),
@@ -121,7 +121,7 @@ async def are_absent(cache: Cache, keys: Iterable[bytes], seconds: float, loop: 
 
 
 def full_key(cache: Cache, key: bytes) -> bytes:
-    """`cache.key`, which makes a Key only if the key has a channel or is long."""
+    """Return the full key, as `cache.key` does. It is a Key only if it has a channel or is long, which saves time."""
     start = cache._names._start if type(key) is bytes and len(key) < 512 else b""       # as in `Names.place`
     return start + key if start else cache._names.key(key)
 
@@ -158,7 +158,7 @@ def note_passed_on(cache: Cache, view: str) -> None:
 
 
 async def aget_or_load(cache: Cache, key: str, loader: Callable[[], Any], view: str) -> Hit:
-    """`get_or_load`, from an event loop."""
+    """Return a page from an event loop, and count it for its view."""
     terms = cache._node.figures.views.get(view) or _shared_view_terms(cache, view)
     hit: Hit = terms.usage.count(await load(cache._task_caller, _page_work(terms, key, loader)))
     return hit
@@ -182,7 +182,7 @@ def get_or_load(cache: Cache, key: str, loader: Callable[[], Any], view: str) ->
 
 
 def fill(cache: Cache, key: str, loader: Callable[[], Any]) -> Any:
-    """`get_or_load` for a value that counts as set, so `bypass()` leaves it alone."""
+    """Return a key's value, or store what `loader` returns. The value counts as set, so `bypass()` leaves it alone."""
     return cache._usage.count(run_to_end(load(Caller(cache._node), cache._work(key, None, loader, {})))).value
 
 
@@ -195,14 +195,14 @@ def follow_transactions(cache: Cache, library: str) -> None:
 
 
 def has_invalidated(cache: Cache) -> bool:
-    """Has an open transaction of the caller turned the whole cache off?"""
+    """Return whether an open transaction of the caller has turned the whole cache off."""
     found = transaction.invalidators(cache._terms)
-    return bool(found) and any(open_one.runs_everything for open_one in found)
+    return bool(found) and any(current.runs_everything for current in found)
 
 
 def has_written(cache: Cache) -> bool:
-    """Does an open transaction of the caller see rows that others don't?"""
-    return any(one.has_changes() for one in transaction.current(cache._terms.transactions))
+    """Return whether an open transaction of the caller sees rows that others don't."""
+    return any(current.has_changes() for current in transaction.current(cache._terms.transactions))
 
 
 async def aload(cache: Cache, key: Key, work: Work) -> Hit:
@@ -212,12 +212,12 @@ async def aload(cache: Cache, key: Key, work: Work) -> Hit:
 
 
 def _is_ready(node: Node) -> bool:
-    """Would `node.ready()` have nothing to do?"""
+    """Return whether the node can be asked at once, because `node.ready()` would have nothing to do."""
     return node._running and not node.native.inherited() and not (node.role.is_guest and node._restart.is_due())
 
 
 def local_hit(cache: Cache, key: bytes) -> Any:
-    """A fresh Hit of this process, or MISS. It never waits, and counts as no request of the application."""
+    """Return a fresh Hit of this process, or MISS. It never waits, and counts as no request of the application."""
     node = cache._node
     if tracing.tracer is not None or not _is_ready(node) or transaction.invalidators(cache._terms):
         return MISS
@@ -228,13 +228,13 @@ def local_hit(cache: Cache, key: bytes) -> Any:
 
 
 def note_key(cache: Cache, name: bytes, copies: bool = True) -> Key:
-    """A key that is the same whatever the cache's `vary` returns."""
+    """Return a key that is the same whatever the cache's `vary` returns."""
     prefix = cache._names.prefix
     return Key(shortened(b"%s=%s" % (prefix if copies else b"(" + prefix.lstrip(b"("), name)))
 
 
 async def anote(cache: Cache, key: Key, note: Loaded[Any], flags: int = 0) -> Hit:
-    """What the key has, or else the note, which is stored as a result. It counts as no request of the application."""
+    """Return the key's value, or else store the note as a result. It counts as no request of the application."""
     if not flags and (hit := local_hit(cache, key)) is not MISS:
         return cast("Hit", hit)
     return await load(TaskCaller(cache._node), _giving(cache, key, note), LOADS | flags)
@@ -245,8 +245,8 @@ def _giving(cache: Cache, key: Key, note: Loaded[Any]) -> Work:
 
 
 def share_again(cache: Cache, key: Key, instead: Loaded[Any] | None) -> None:
-    """After a page that may be stored: if it was not, because of an earlier one, let requests wait again. `instead`
-    takes the earlier one's place."""
+    """Delete the entry that says that a page can't be shared, so that its requests wait for each other again. Call it
+    after a page that may be stored. `instead` takes the deleted entry's place."""
     run_to_end(_share_again(Caller(cache._node), cache, key, instead))
 
 
@@ -262,20 +262,20 @@ async def _share_again(caller: Caller, cache: Cache, key: Key, instead: Loaded[A
 
 
 def delete_where(cache: Cache, matches: Callable[[bytes], bool]) -> int:
-    """`delete_pattern`, with a function of the key in place of a pattern."""
+    """Delete the keys for which `matches` is true, as `delete_pattern` does, and return their number."""
     from ._listing.search import Search
 
     return sum(Search(cache._node, cache._terms, b"*", None, where=matches).delete())
 
 
 def tags_from(cache: Cache, start: str) -> bytes:
-    """How the cache's tags that begin with `start` begin on their way."""
+    """Return the prefix of the full names of this cache's tags that begin with `start`."""
     return cache._names.tag(start)
 
 
 class Invalidations:
-    """For `with`: whether the block has cleared a cache, and which of its tags it has invalidated that begin with
-    `start`, a result of `tags_from`."""
+    """Records whether a `with` block clears a cache, and which of the cache's tags it invalidates. Only tags that begin
+    with `start`, a result of `tags_from`, are recorded."""
 
     has_cleared = has_any = False
 
@@ -312,7 +312,7 @@ class Invalidations:
 
 
 def define_pages(cache: Cache, *starts: bytes) -> None:
-    """The values whose raw keys begin like this are results of this release."""
+    """Declare the values whose raw keys begin with one of `starts` as results, which belong to this PEER_RELEASE."""
     prefix, stamps = cache._names.prefix, cache._node.stamps
     for start in starts:
         for full in prefix + b"=" + start, prefix + b"/" + start:
@@ -321,6 +321,6 @@ def define_pages(cache: Cache, *starts: bytes) -> None:
 
 
 def follow_settings(cache: Cache, describe: Callable[[], Any]) -> None:
-    """What `describe` returns belongs to each definition in this cache. Call it again when that has changed."""
+    """Make what `describe` returns a part of each definition in this cache. Call it again when that has changed."""
     cache._node.stamps.settings_of[cache._names.prefix] = describe
     cache._node.stamps.define_again()

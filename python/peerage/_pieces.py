@@ -48,15 +48,15 @@ from .terms import FOREVER_MS, Item, Terms, to_ttl_ms
 
 PIECE_BYTES = 1 << 20       # it arrives well within PEER_TIMEOUT, and the pieces spread evenly over the workers
 GRACE_MS = 10_000           # for the time between the first piece and the manifest
-READS_MAX = 3               # of a value that is replaced during each of them
+READS_MAX = 3               # attempts to read a value that is replaced during each of them
 FORMAT = 1
 BYTES, PLAIN = encode(b"", False)[0], errors.PLAIN
 
 
 class Pieces(NamedTuple):
-    """What a manifest says. docs/dev/PROTOCOL.md has its format."""
+    """The contents of a manifest, which name the pieces of one value. docs/dev/PROTOCOL.md has its format."""
 
-    stem: bytes                 # of the keys
+    stem: bytes                 # the beginning of the pieces' keys
     value_type: int
     value_bytes: int
     piece_bytes: int
@@ -69,7 +69,7 @@ class Pieces(NamedTuple):
 
     @classmethod
     def of(cls, manifest: Manifest) -> Pieces:
-        """ValueError: a later release has written it."""
+        """Decode a manifest. It raises ValueError if a later release has written it."""
         version, *fields = decode(PLAIN, manifest.packed[1:], False)
         if version != FORMAT:
             raise ValueError(f"its pieces have the unknown format {version}")
@@ -103,7 +103,7 @@ def _request(key: bytes, channel: bytes, flags: int, terms: Terms | None = None,
 
 
 def _pieces_at(node: Node, place: Place) -> Pieces | None:
-    """None: the key has no value, or a whole one."""
+    """Return the pieces that a key's manifest names, or None if the key has no value or a whole one."""
     found = node.ask_manifest(*_request(*place, STALE | SKIP_LOADS))
     with contextlib.suppress(ValueError):
         return Pieces.of(found) if type(found) is Manifest else None
@@ -111,13 +111,13 @@ def _pieces_at(node: Node, place: Place) -> Pieces | None:
 
 
 def _delete(node: Node, pieces: Pieces) -> None:
-    """What an error leaves here expires, or is evicted."""
+    """Delete the pieces of a value. Errors are ignored, because what is left expires or is evicted."""
     with contextlib.suppress(Error):
         node.change_many([(key, b"") for key in pieces.keys()], [])
 
 
 def check_room(node: Node, item: Item) -> None:
-    """A value may take half of the memory, because the next version is stored before this one goes."""
+    """Raise TooBigError if a value needs over half of the memory, since its next version is stored before it goes."""
     owners = sum(member.owns for member in node.members())
     most = int(node.stats()["cache_bytes_max"]) * max(owners, 2) // 4       # with two replicas
     if len(item.content) > most:
@@ -131,14 +131,14 @@ def check_room(node: Node, item: Item) -> None:
 
 
 def write_instead(node: Node, change: Change, refusal: TooBigError) -> Any:
-    """The engine has refused a change of one key. If its value was the cause, that goes in pieces."""
+    """Write a change of one key in pieces, if the engine has refused it for its value. Otherwise raise the refusal."""
     if not change.items or len(change.items[0].content) <= WHOLE_BYTES_MAX // 2:
         raise refusal
     return _write(node, change)
 
 
 def _write(node: Node, change: Change) -> Any:
-    """A set, add or replace. Returns what `Node.change` does."""
+    """Carry out a set, add or replace in pieces. Returns what `Node.change` does."""
     verb, (place,), (item,), amount = change
     check_room(node, item)
     if not item.ttl_ms + item.stale_ms:     # it has expired already
@@ -160,7 +160,7 @@ def _write(node: Node, change: Change) -> Any:
 
 
 def _has_value(node: Node, place: Place) -> bool:
-    """A manifest that has lost a piece is none, and goes."""
+    """Return whether a key has a value. A manifest that has lost a piece does not count, and is deleted."""
     found = node.ask_manifest(*_request(*place, SKIP_LOADS))
     pieces = _pieces_at(node, place) if type(found) is Manifest else None
     if pieces is None or _fetch(node, pieces, None) is not None:
@@ -206,7 +206,7 @@ def _write_result(node: Node, terms: Terms, item: Item) -> Item:
 
 
 def touch(node: Node, change: Change) -> None:
-    """The manifest was touched: its pieces follow."""
+    """Give the pieces of a manifest that was touched its new lifetime."""
     verb, (place,), (item,), _ = change
     pieces = _pieces_at(node, place)
     for name in pieces.keys() if pieces else ():
@@ -227,8 +227,8 @@ def free_dropped(node: Node, dropped: list[tuple[bytes, Manifest]]) -> None:
 
 
 def read(node: Node, terms: Terms, place: Place, flags: int, hit: Hit) -> Any:
-    """`hit` has a manifest. Returns a Hit with the value, or MISS if it can't be decoded here. None: a piece is
-    missing. With LOADS, the manifest is then deleted, so that the next request loads."""
+    """Read the value whose manifest is in `hit`. Returns a Hit, or MISS if it can't be decoded here, or None if a piece
+    is missing. With LOADS, the manifest is then deleted, so that the next request loads."""
     try:
         return _read(node, terms, place, flags, hit)
     except ClosedError:
@@ -304,7 +304,7 @@ def read_again(node: Node, manifests: list[Manifest]) -> None:
 
 
 def _drop_broken(node: Node, place: Place, pieces: Pieces) -> bool:
-    """False: the key has another value by now."""
+    """Delete a manifest that has lost a piece. Returns False if the key has another value by now."""
     is_there = _pieces_at(node, place) == pieces
     if is_there:
         node.change(*place, Verb.DELETE, 0, None)

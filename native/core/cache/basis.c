@@ -15,8 +15,8 @@
  */
 #include "core/cache/cache_state.h"
 
-#define UNHEARD_MS 1000u        /* far more than the clocks of peers differ */
-#define UNHEARD_ALONE_MS 2u     /* processes that share only the second tier hear none of the others' */
+#define UNHEARD_MS 1000u        /* how long a delete may be unknown here; far more than the clocks of peers differ */
+#define UNHEARD_ALONE_MS 2u     /* the same for processes that share only the second tier, and hear of no delete */
 
 void cache_note_grant(struct cache *s, uint64_t load_id, struct grant grant, uint64_t last_write)
 {
@@ -62,7 +62,7 @@ uint64_t cache_last_invalidation(struct cache *s)
     return max_u64(store_last_buried(s->store), cache_last_mark(s));
 }
 
-/* Without the mark of the name's whole cache, which has a name of its own. */
+/* Return the id of a tag's last mark, or 0. A mark of the tag's whole cache does not count: it has a name of its own. */
 static uint64_t last_mark_of(const struct marks *marks, struct span name)
 {
     struct tags none = {.count = 0}, tag = {.count = 1, .at = {marks_of_tag(marks, name, 0).tag}};
@@ -91,7 +91,7 @@ bool cache_invalidated_since(struct cache *s, const struct since *since, uint64_
     if (f && max_u64(f->delete_id, f->granted_write) > since->version)
         return true;
     if (f && f->grant.mark_id > max_u64(cache_last_mark(s), since->version))
-        return true;            /* its tag is unknown here */
+        return true;            /* the owner knows a later mark, whose tag is unknown here */
     tags.mark_id = since->version;
     return cache_last_delete(s, since->key, since->channel, now_ms) > since->version ||
            marks_later(store_marks(s->store), since->key, &tags, 0);

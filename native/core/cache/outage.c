@@ -1,4 +1,4 @@
-/* Unknown is not missing: reads of a key without copies, while none of its replicas answers.
+/* Holds back the reads of a key without copies while none of its replicas answers, because unknown is not missing.
  *
  * Such a key is a session or a code, and a false miss logs somebody out. So a read that can't load is
  * parked, and asks again until a replica or a successor answers.
@@ -34,15 +34,15 @@ bool outage_lacks_source(const struct cache *s, uint64_t channel_hash, uint64_t 
         const struct listed_member *m = &s->view.list->members[i];
         bool has_failed = m->standing.unreachable || now_ms >= asked_ms + s->config.timeout_ms;
         /* Requests from before its first answer may still time out. */
-        bool is_stranger = !m->standing.answered_ms || now_ms < m->standing.answered_ms + AVOID_MS;
-        if (is_stranger && (has_failed || m->standing.answered_ms >= asked_ms) &&
+        bool is_newly_met = !m->standing.answered_ms || now_ms < m->standing.answered_ms + AVOID_MS;
+        if (is_newly_met && (has_failed || m->standing.answered_ms >= asked_ms) &&
             !s->view.list->legacy && view_is_source(&s->view, channel_hash, m))
             return true;
     }
     return false;
 }
 
-/* Has a replica of the key gone since this node began to ask? Then its successor has not been asked. */
+/* Return whether a replica of the key has gone since this node began to ask. Its successor has then not been asked. */
 static bool has_asked_former_replica(const struct view *v, const struct flight *f)
 {
     if (f->role != FLIGHT_ASKS || f->fresh)
@@ -92,13 +92,14 @@ bool outage_concerns(const struct cache *s, const struct flight *f, uint64_t now
         return false;
     unsigned at[RANKS_MAX], count = member_list_rank(s->view.list, f->channel_hash, 2, at);
     bool has_asked_others = f->started_ms <= s->view.moved_ms;      /* the replicas have changed meanwhile */
-    /* Or just before, and have sent it away because they have not heard of that. */
+    /* Or they changed just before, and the new replicas have refused the read because they had not heard of that. */
     has_asked_others |= s->view.has_journal && f->role == FLIGHT_ASKS && now_ms < s->view.moved_ms + AVOID_MS;
     for (unsigned i = 0; i < count; i++) {
         const struct listed_member *m = &s->view.list->members[at[i]];
-        /* One that has just answered another read has not answered this one. */
+        /* A replica that has recovered since this read began was silent for this read. */
         bool was_silent = m->health.silent_until_ms || m->health.recovered_ms >= f->started_ms;
-        /* Or it was not even asked. The caller may know already that it is dead, and take this node for its successor. */
+        /* An unreachable replica was not even asked. The caller may know that it is dead, and take this node for its
+         * successor. */
         was_silent |= s->view.has_journal && m->standing.unreachable;
         if (m->self || !(was_silent || has_asked_others))
             return false;
@@ -118,7 +119,8 @@ static void park(struct cache *s, struct waiter *w, uint64_t now_ms)
     due_by(s, s->outage.retry_ms);
 }
 
-/* Until the limit, parked reads keep asking. After it, there may be no reads for a while. */
+/* Return whether no read has met the outage for so long that it counts as over. Parked reads keep asking until the
+ * limit. After it there may be no reads for a while, so a longer pause is needed. */
 static bool has_ended(const struct cache *s, uint64_t now_ms)
 {
     const struct outage *o = &s->outage;

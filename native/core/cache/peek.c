@@ -9,21 +9,21 @@
  */
 #include "core/cache/cache_state.h"
 
-#define FORMER_MS DRAIN_MS_MAX  /* the former owner is asked for so long after a change */
+#define FORMER_MS DRAIN_MS_MAX  /* how long after a change the former owner is asked */
 #define LOAD_PART 3u            /* a load waits this part of PEER_TIMEOUT for the answers, */
-#define LOOKUP_TIMEOUTS 2u      /* and a lookup so many: a false miss may log a user out */
+#define LOOKUP_TIMEOUTS 2u      /* and a lookup this many whole timeouts: a false miss may log a user out */
 #define ROUNDS_MAX 3u           /* if the members change meanwhile, the entry may have moved on */
 #define PAUSE_POLL_MS 10u
 #define EARLY_POLL_MS 50u
-#define ASK_ALL_MAX 16u         /* members */
+#define ASK_ALL_MAX 16u         /* the most members that are all asked after an owner is lost */
 
-/* A false miss costs this flight no more than a load. */
+/* Return whether the flight may stop waiting early, because a false miss costs it no more than a load. */
 static bool can_hurry(const struct cache *s, const struct flight *f)
 {
     return can_load(s, f) && key_has_copies(f->key);
 }
 
-/* Should this flight wait for a load that runs at this member? */
+/* Return whether the key's load may run at this member, so that the flight should wait for it. */
 static bool may_be_loading(const struct cache *s, const struct flight *f,
                            const struct listed_member *m, uint64_t now_ms)
 {
@@ -40,7 +40,7 @@ static bool may_be_loading(const struct cache *s, const struct flight *f,
     return false;
 }
 
-/* Does this node load in place of an owner that is silent, or has just vanished? */
+/* Return whether this node loads in place of an owner that is silent, or has just vanished. */
 static bool succeeds_lost_owner(const struct cache *s, const struct flight *f, uint64_t now_ms)
 {
     const struct view *v = &s->view;
@@ -85,7 +85,7 @@ void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t n
     bool calm = !list || view_is_calm(&s->view, f->channel_hash);
     bool hurries = can_hurry(s, f);
     bool asks_all = succeeds_lost_owner(s, f, now_ms);
-    bool skips_silent = hurries || (owner_silent && outage_concerns(s, f, now_ms));     /* which asks them again */
+    bool skips_silent = hurries || (owner_silent && outage_concerns(s, f, now_ms));     /* outage.c asks them again */
     uint32_t timeout_ms = s->config.timeout_ms;
     struct message ask = {.kind = MESSAGE_PEEK, .key = f->key, .channel = f->channel,
                           .budget_ms = timeout_ms / LOAD_PART, .chain_count = f->chain_count};
@@ -115,7 +115,7 @@ void peek_begin(struct cache *s, struct flight *f, bool owner_silent, uint64_t n
     due_by(s, f->until_ms);
 }
 
-/* A node that owns nothing loads for its own callers alone. */
+/* Send the remote callers that have a function away, because a node that owns nothing loads only for its own. */
 static void refuse_loaders(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
 {
     FOREACH_WAITER(f, w) {
@@ -145,7 +145,7 @@ static bool is_current(const struct cache *s, const struct flight *f, const stru
     return hit->version >= f->delete_id && !(hit->updated && view_defers_to_tier(&s->view, hit->stored_ms));
 }
 
-/* A file may have the entry. */
+/* Return whether the flight must pause before it misses, because the entry may yet be restored from a file. */
 static bool must_wait(struct cache *s, const struct flight *f, uint64_t now_ms)
 {
     struct store_hit hit;
@@ -157,7 +157,7 @@ static bool must_wait(struct cache *s, const struct flight *f, uint64_t now_ms)
     return s->view.waits == VIEW_ALL_WAIT || (!can_hurry(s, f) && !store_get(s->store, f->key, now_ms, false, &hit));
 }
 
-/* The stale value of the key's last version: this node's own, or else the one that it was sent, which
+/* Find the stale value of the key's last version: this node's own, or else the one that it was sent, which
  * it keeps if it may. */
 static bool find_stale(struct cache *s, const struct flight *f, const struct peeked *got, uint64_t now_ms,
                        struct answer *out)
@@ -184,7 +184,7 @@ static bool find_stale(struct cache *s, const struct flight *f, const struct pee
     return true;
 }
 
-/* If a load follows, all but its caller get the stale value. Otherwise only those who asked for one. */
+/* Give the stale value to the waiters that asked for one. If a load follows, all but its caller get it. */
 static void serve_stale(struct cache *s, struct flight *f, const struct peeked *got, uint64_t now_ms,
                         struct effects *fx)
 {
@@ -232,7 +232,7 @@ void peek_end(struct cache *s, struct flight *f, uint64_t now_ms, struct effects
         answer_deinit(&own);
     } else if (!f->fresh && has_fresh(&got) && got.version == f->delete_id) {
         s->stats.peeks_hit++;
-        /* Its ttl counts from the question on, or from the last WORKING. */
+        /* The value's ttl counts from the request on, or from the last WORKING. */
         finish_flight(s, f, &got.item, 1, got.version, TIER_BACKUP, f->started_ms, now_ms, fx);
     } else if (got.pauses) {        /* another node may have restored the entry */
         end_with(s, f, &(struct answer){.outcome = OUTCOME_RETRY}, now_ms, fx);

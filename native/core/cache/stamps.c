@@ -1,4 +1,4 @@
-/* Stamps on the way of a load (store/definitions.h). */
+/* Adds the stamp of a function's definition to its loads, and compares the stamps of others (store/definitions.h). */
 #include "core/cache/cache_state.h"
 
 uint64_t cache_stamp(struct cache *s, struct span key)
@@ -31,7 +31,8 @@ void cache_hear_stamp(struct cache *s, uint64_t load_id, uint64_t stamp)
         (void)cache_is_foreign(s, f->key, &tags);       /* for definitions_have_refused */
 }
 
-/* An owner may never import the function, as with a task that only Celery runs. It would answer with
+/* Let the caller's stamp decide about the entry, if this node has no definition of its own.
+ * An owner may never import the function, as with a task that only Celery runs. It would answer with
  * the old code's result for ever, and each caller would load for itself. */
 void cache_follow_stamp(struct cache *s, const struct message *ask, uint64_t now_ms)
 {

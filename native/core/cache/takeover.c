@@ -1,4 +1,4 @@
-/* What follows when a caller is cancelled while it runs the function.
+/* Passes a load on when its caller is cancelled while it runs the function.
  *
  * A waiter takes over. But if callers have deadlines, it has used up most of its own, and so has the
  * next one: no run would ever finish. So the next new caller, which has all its time left, runs the
@@ -20,7 +20,7 @@
  */
 #include "core/cache/cache_state.h"
 
-/* Does another node decide who loads? */
+/* Return whether another node decides who runs this flight's load. */
 static bool follows_owner(const struct flight *f) { return f->by_permit || f->state == FLIGHT_ASKING; }
 
 static bool is_run_by_caller(const struct flight *f)
@@ -135,7 +135,8 @@ bool takeover_sends_own_request(struct flight *f, const struct waiter *w)
     return true;
 }
 
-/* To a refresh, the owner would answer with the old value. */
+/* Tell the owner that the permit has passed to another caller. A refresh does not, because the owner would answer it with
+ * the old value. */
 void takeover_report(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
 {
     struct message peek = {.kind = MESSAGE_PEEK, .flags = MESSAGE_TAKEN_OVER, .key = f->key,

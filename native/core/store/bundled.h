@@ -13,7 +13,7 @@
 
 #include "core/store/store.h"
 
-/* False: there is no room, so don't store the further entries. */
+/* Remember until `until_ms` that a channel is bundled. False: there is no room, so don't store the further entries. */
 bool bundled_add(struct store *, uint64_t channel_hash, uint64_t until_ms, uint64_t now_ms);
 bool bundled_has(const struct store *, uint64_t channel_hash, uint64_t now_ms);
 void bundled_forget(struct store *, uint64_t channel_hash);

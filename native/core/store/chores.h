@@ -20,9 +20,9 @@
 
 #define CHORE_STEP 1024u        /* entries, for each kind of chore */
 
-/* From now on a new chore sets *due_ms to 0. Borrows it. */
+/* Make each new chore set *due_ms to 0, so that the node's next tick comes at once. The store borrows the pointer. */
 void store_report_chores(struct store *, uint64_t *due_ms);
-/* One step. True: more are needed. */
+/* Take one step of each chore, and return whether more steps are needed. */
 bool store_do_chores(struct store *, uint64_t now_ms);
 
 /* Empty the map. Each element must be a block of mem_alloc that begins with its link, and is no smaller

@@ -43,26 +43,26 @@ static inline uint64_t stamp_new(uint64_t digest, bool is_strict)
     return (is_strict ? STAMP_STRICT : STAMP_ADOPTING) << STAMP_DIGEST_BITS | stamp_digest(digest);
 }
 
-/* 0: there is none. */
+/* Return the stamp in the last tag slot, or 0 if there is none. */
 static inline uint64_t stamp_among(const struct tags *t)
 {
     return t->count && stamp_is_valid(t->at[t->count - 1]) ? t->at[t->count - 1] : 0;
 }
 
-/* Append it, unless it is 0 or there is no room. */
+/* Append a stamp to the tags, unless it is 0 or there is no room. */
 static inline void stamp_append(struct tags *t, uint64_t stamp)
 {
     if (stamp && t->count < TAGS_MAX)
         t->at[t->count++] = stamp;
 }
 
-/* The tags of an error in an answer. Only a kept one has others. */
+/* Return tags that hold only this stamp, as those of an error in an answer do. Only a stored error has further tags. */
 static inline struct tags stamp_alone(uint64_t stamp)
 {
     return (struct tags){.count = stamp_is_valid(stamp), .at = {stamp}};
 }
 
-/* Is a result with these tags foreign to the definition with this stamp? */
+/* Return whether a result with these tags is foreign to the definition with this stamp. */
 static inline bool stamp_refuses(uint64_t stamp, const struct tags *t)
 {
     return stamp_among(t) ? stamp_among(t) != stamp : stamp_is_strict(stamp) && t->count < TAGS_MAX;
@@ -71,11 +71,11 @@ static inline bool stamp_refuses(uint64_t stamp, const struct tags *t)
 struct tallies;
 
 struct definitions {
-    struct map by_prefix;       /* those of functions by its hash, and the few others under 0 */
+    struct map by_prefix;       /* by the hash of `cache:function`; the few other prefixes are under 0 */
     struct siphash_key hash_key;
     struct tallies *tallies;    /* they learn of each refusal, which explains the key's next miss */
     uint64_t changes;
-    bool has_strict;            /* otherwise no entry without tags is foreign */
+    bool has_strict;            /* a strict stamp is registered; otherwise no entry without tags is foreign */
 };
 
 void definitions_init(struct definitions *, struct siphash_key, struct tallies *);
@@ -83,11 +83,11 @@ void definitions_deinit(struct definitions *);
 
 /* Register or replace the stamp of all keys that begin with `prefix`. False: out of memory. */
 bool definitions_add(struct definitions *, struct span prefix, uint64_t stamp);
-/* This process's stamp for a key. 0: it has none, and takes any result. */
+/* Return this process's stamp for a key. 0: it has none, and takes any result. */
 uint64_t definitions_stamp(const struct definitions *, struct span key);
-/* Is this result foreign? */
+/* Return whether a result with this key and these tags is foreign, and note the refusal if so. */
 bool definitions_refuse(struct definitions *, struct span key, const struct tags *);
-/* Has the key's definition refused one? */
+/* Return whether the key's definition has ever refused a result. */
 bool definitions_have_refused(const struct definitions *, struct span key);
 
 #endif

@@ -35,7 +35,8 @@ uint64_t ghosts_fit(struct ghosts *g, uint64_t entries, uint64_t bytes_free)
     return 0;
 }
 
-/* The high bits of a hash choose the line, and the low ones are the fingerprint. */
+/* Return a key's seats for one kind of ghost. The high bits of its hash choose the line, and the low ones
+ * are the fingerprint. */
 static struct seat *row_of(const struct ghosts *g, uint32_t hash, enum ghost_kind kind)
 {
     return g->lines[(uint64_t)hash * g->count >> 32].seats + rows[kind].first;

@@ -22,9 +22,9 @@ enum ghost_kind { GHOST_OF_WINDOW, GHOST_OF_MAIN, GHOST_OF_COPY };
 
 struct ghost {
     enum ghost_kind kind;
-    unsigned used_tick;         /* of the key's last use that counted */
+    unsigned used_tick;         /* the time of the key's last use that counted */
     bool on_probation;
-    uint64_t later;             /* from ghosts_find: about so many of its kind have come after it */
+    uint64_t later;             /* set by ghosts_find: about how many of its kind have come after it */
 };
 
 struct ghosts {                 /* all zero is a table that remembers nothing */
@@ -38,7 +38,7 @@ static inline uint64_t ghosts_bytes(const struct ghosts *g) { return g->lines ? 
  * grows by `bytes_free` at most. Returns the bytes that it lacks, or 0. */
 uint64_t ghosts_fit(struct ghosts *, uint64_t entries, uint64_t bytes_free);
 void ghosts_add(struct ghosts *, uint32_t hash, struct ghost);
-/* False: the key has no ghost of this kind. */
+/* Find the key's ghost of this kind. Returns false if it has none. */
 bool ghosts_find(const struct ghosts *, uint32_t hash, enum ghost_kind, struct ghost *out);
 void ghosts_forget(struct ghosts *, uint32_t hash, enum ghost_kind);
 

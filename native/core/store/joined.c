@@ -15,7 +15,7 @@ struct joined {
     struct joined_name name;    /* the spans of these two point into `tail` */
     struct joined_pieces pieces;
     unsigned parts_here;        /* how many of the manifest and the pieces this store had at the last hit */
-    uint64_t hit_ms, read_ms;   /* of the last hit, and of the last time that all pieces were read */
+    uint64_t hit_ms, read_ms;   /* when it was last hit, and when all its pieces were last read */
     bool has_been_hit;
     uint8_t tail[];
 };
@@ -84,7 +84,7 @@ static bool serves(const struct joined *j, bool is_readonly)
     return is_immutable || j->name.is_readonly == is_readonly;
 }
 
-/* Also drops the copies of the key's other versions. */
+/* Return the copy that serves this reader, or NULL. It also drops the copies of the key's other versions. */
 static struct joined *copy_for(struct store *s, const struct joined_name *name)
 {
     struct joined *found = NULL;
@@ -190,7 +190,7 @@ bool joined_replace(struct store *s, const struct joined_name *name, const struc
     return true;
 }
 
-/* Once a second. */
+/* The check that runs once a second. */
 
 static bool is_obsolete(struct store *s, const struct joined *j, uint64_t now_ms)
 {

@@ -38,20 +38,20 @@ struct joined_pieces {
 struct joined_found {
     void *object;               /* borrowed under the lock, or NULL */
     uint8_t value_type;
-    bool is_first_hit;          /* so this reader may try joined_replace */
+    bool is_first_hit;          /* the copy had no hit before, so this reader may try joined_replace */
 };
 
 struct joined_found joined_find(struct store *, const struct joined_name *, uint64_t now_ms);
 
-/* These two take the object if they return true. False: there is no room.
- * The first replaces the copy of another version, and may displace others. Call kept_trim afterwards. */
+/* Add a copy in place of that of another version. It may displace others, so call kept_trim afterwards.
+ * This function and the next take the object if they return true. False: there is no room. */
 bool joined_add(struct store *, const struct joined_name *, const struct joined_pieces *, const struct kept_object *,
                 uint64_t now_ms);
 /* Put the unpacked value in place of its bytes. It displaces nothing, or two hot values would take turns for ever. */
 bool joined_replace(struct store *, const struct joined_name *, const struct kept_object *);
 
-/* Call this about once a second, until it returns 0. It drops the copies whose values have gone, and writes a manifest
- * whose pieces must be read again. Returns its bytes. */
+/* Write a manifest whose pieces must be read again, and return its size. If there is none, drop the copies whose values
+ * have gone, and return 0. Call it about once a second, until it returns 0. */
 size_t joined_take_due(struct store *, uint64_t now_ms, uint8_t manifest[STORE_INLINE_BYTES_MAX]);
 
 /* For the store: drop the least recently used copy. False: there is none. */

@@ -16,7 +16,7 @@ struct kept {
     struct entry *entry;
     struct blob *holder;        /* has no bytes; it releases the object after the lock. NULL in a note */
     uint64_t bytes;
-    bool is_shared;             /* by readonly readers */
+    bool is_shared;             /* readonly readers share this object */
     bool visited;
 };
 
@@ -121,10 +121,10 @@ static struct kept *kept_for(const struct store *s, const struct entry *e, struc
     return NULL;
 }
 
-/* A counter would always pick the same keys of a loop. */
+/* Return true with a chance of 1 in `one_in`. A counter would always pick the same keys of a loop. */
 static bool draws(struct store *s, unsigned one_in) { return prng_next(&s->kept.draws) % one_in == 0; }
 
-/* Only a worker that is alone stores such a value whole. */
+/* Return whether the value is too large for a frame. Only a worker that is alone stores such a value whole. */
 static bool is_large(const struct entry *e) { return e->has_blob && blob_of(e)->bytes > FRAME_BYTES_MAX - HEAD_BYTES_MAX; }
 
 static bool wants(struct store *s, const struct entry *e, struct kept_reader reader)
@@ -154,7 +154,8 @@ struct kept_found kept_find(struct store *s, const struct store_hit *hit, struct
     return find(s, hit->entry, reader);
 }
 
-/* NULL: the key has another value by now. A reader gets a copy of a small value, so that is known by its bytes. */
+/* Return the entry from which a reader got its value, or NULL if the key has another value by now. A reader gets a copy of
+ * a small value, so that is recognized by its bytes. */
 static struct entry *entry_of(const struct store *s, const struct kept_source *source)
 {
     struct entry *e = store_find(s, source->key, (uint32_t)siphash_span(&s->hash_key, source->key));
@@ -183,7 +184,7 @@ static uint64_t charge_for(const struct kept_object *given)
     return given->object ? note_bytes + heap_bytes(sizeof(struct blob)) + heap_bytes(given->bytes) : note_bytes;
 }
 
-/* False: out of memory. */
+/* Put an object into a room, in place of the one that such a reader had. False: out of memory. */
 static bool enter(struct store *s, struct entry *e, struct kept_reader reader, const struct kept_object *given,
                   struct kept_room *room)
 {
@@ -196,7 +197,7 @@ static bool enter(struct store *s, struct entry *e, struct kept_reader reader, c
     }
     if (old)
         drop(s, old);
-    /* As visited, so that the hand passes all others before it can evict this one. */
+    /* The object begins as visited, so that the hand passes all others before it can evict this one. */
     *k = (struct kept){.room = room, .entry = e, .holder = holder, .bytes = charge_for(given),
                        .is_shared = is_shared_by(e, reader), .visited = true};
     map_add(&s->kept.by_entry, &k->link, (uintptr_t)e);

@@ -58,8 +58,8 @@ enum kept_verdict {
     KEPT_MISSED,                /* the key has another value by now, or memory ran out */
 };
 
-/* Small values are decoded as fast as they are copied. A readonly reader copies nothing, so it gains from all but
- * numbers. The others unpickle at each hit. */
+/* Return whether a kept object would make the hits of such a value faster. Small values are decoded as fast as they are
+ * copied. A readonly reader copies nothing, so it gains from all but numbers. Other readers unpickle at each hit. */
 static inline bool kept_is_worthwhile(uint8_t value_type, size_t bytes, struct kept_reader reader)
 {
     if (value_type == VALUE_STR)
@@ -69,16 +69,16 @@ static inline bool kept_is_worthwhile(uint8_t value_type, size_t bytes, struct k
     return value_type == VALUE_PLAIN && bytes > (reader.is_readonly ? 16 : 128);
 }
 
-/* These two are for values that are worthwhile. The second is for a hit from before the lock was last taken. */
+/* Find the reader's object for a value that is worthwhile. Use the second if the lock was released since the hit. */
 struct kept_found kept_find(struct store *, const struct store_hit *, struct kept_reader);
 struct kept_found kept_find_again(struct store *, const struct kept_source *, struct kept_reader);
 
-/* Replaces the object that such a reader had. Only KEPT_TAKEN takes the new one. Call kept_trim afterwards. */
+/* Keep an object in place of the one that such a reader had. Only KEPT_TAKEN takes it. Call kept_trim afterwards. */
 enum kept_verdict kept_add(struct store *, const struct kept_source *, struct kept_reader, const struct kept_object *);
 /* Evict from rooms that are overfull, one step. True: more is left, which is also a chore (chores.h). */
 bool kept_trim(struct store *);
 
-/* store_stats counts neither. The second includes joined copies. */
+/* The memory in the two rooms, which store_stats does not count. The spare room includes joined copies. */
 struct kept_stats {
     uint64_t bytes_beside, bytes_spare;
 };

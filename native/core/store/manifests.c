@@ -17,7 +17,8 @@ bool manifests_is_piece(struct span key)
     return at + 1 < key.bytes && key.at[at] == ':' && key.at[at + 1] == '=';
 }
 
-/* A touch or a repair stores the same manifest again. After a refresh, others still have copies of
+/* Return whether the pieces must stay although their manifest is replaced.
+ * A touch or a repair stores the same manifest again. After a refresh, others still have copies of
  * the old result, which is good until it expires. */
 static bool keeps_pieces(const struct entry *e, struct span manifest, const struct store_item *successor)
 {

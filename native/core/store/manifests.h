@@ -19,7 +19,7 @@ static inline bool manifest_is(uint8_t value_type, struct span value)
     return value_type == VALUE_PLAIN && value.bytes && value.at[0] == MANIFEST_TAG;
 }
 
-/* The key of a piece begins with `(`, the name of its cache, and `:=`. */
+/* Return whether a key is that of a piece, which begins with `(`, the name of its cache, and `:=`. */
 bool manifests_is_piece(struct span key);
 
 struct dropped_manifest {
@@ -28,10 +28,11 @@ struct dropped_manifest {
     uint8_t key[KEY_BYTES_MAX], at[STORE_INLINE_BYTES_MAX];
 };
 
-/* The caller frees it with mem_free. NULL: there is none. */
+/* Take a dropped manifest from the list, or return NULL if that is empty. The caller frees it with mem_free. */
 struct dropped_manifest *manifests_take(struct store *);
 
-/* For the store: this entry goes, because of a write or its age. `successor` may be NULL. */
+/* List the entry if it is a manifest whose pieces can go. The store calls this before it removes an entry for a write or
+ * for its age. `successor` may be NULL. */
 struct entry;
 void manifests_note(struct store *, const struct entry *, const struct store_item *successor);
 

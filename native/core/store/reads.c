@@ -18,7 +18,7 @@ bool store_take_read(struct store *s, struct span *key, uint64_t *channel_hash)
     return was_read;
 }
 
-/* A copy is noted once in a *round*. That lasts until a pass finds the list not full, so the hottest copies
+/* Note the read of a copy, once in a *round*. A round lasts until a pass finds the list not full, so the hottest copies
  * can't fill it again and again. */
 void store_note_copy_read(struct store *s, const struct store_hit *hit)
 {

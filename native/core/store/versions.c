@@ -29,7 +29,7 @@ static uint64_t consider_both(const struct store *s, struct last_write *last, ui
     return max_u64(lasting, consider(last, tombstones_find(&s->brief, hash, now_ms), false));
 }
 
-/* `e`: the key's entry, or NULL. */
+/* Return the last write that the tombstones or the key's entry `e` show. `e` may be NULL. */
 static struct last_write last_write_of(const struct store *s, uint64_t hash, const struct entry *e,
                                        uint64_t channel_hash, uint64_t now_ms)
 {
@@ -94,7 +94,7 @@ uint64_t store_last_buried(const struct store *s) { return s->last_buried; }
 bool store_bury(struct store *s, const struct tombstone *t, bool lasting, uint64_t now_ms)
 {
     uint64_t hash = siphash_span(&s->hash_key, t->name), before = s->keys.items;
-    struct entry *e = store_find(s, t->name, (uint32_t)hash);   /* of a channel: it may stand alone */
+    struct entry *e = store_find(s, t->name, (uint32_t)hash);   /* a channel's only key may have its name */
 
     s->last_buried = max_u64(s->last_buried, t->version);
     if (e && e->version < t->version) {

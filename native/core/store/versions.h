@@ -22,26 +22,27 @@ struct last_write {
     bool buried;                /* a lasting tombstone has this version */
 };
 
-/* Copies don't count: their owner may have forgotten the version, and loaded the key again. */
+/* Return the last known write of a key or its channel. Copies don't count: their owner may have forgotten the version,
+ * and loaded the key again. */
 struct last_write store_last_write(const struct store *, struct span key, uint64_t channel_hash,
                                    uint64_t now_ms);
-/* That and store_peek at once, for the key and channel of `name`. False: there is no entry, or it is gone. */
+/* Do store_last_write and store_peek at once, for the key and channel of `name`. False: there is no entry, or it is gone. */
 bool store_look_up(struct store *, const struct store_item *name, uint64_t now_ms, struct store_hit *,
                    struct last_write *);
 
 /* Remove the older entries of the key or channel, and remember the tombstone. True: there were some. */
 bool store_bury(struct store *, const struct tombstone *, bool lasting, uint64_t now_ms);
-/* The greatest version that store_bury has got. */
+/* Return the greatest version that store_bury has been given. */
 uint64_t store_last_buried(const struct store *);
-/* Remove the key's entry, all trace of that entry's version, and its lasting tombstone. */
+/* Remove the key's entry, any brief tombstone of that entry's version, and its lasting tombstone. */
 void store_forget(struct store *, struct span key);
 struct tombstones *store_tombstones(struct store *, bool lasting);
 
-/* Call back, with its key, version and time, just before a set value is evicted. NULL: no more. */
+/* Set the function that gets the key, version and time of a set value just before its eviction. NULL removes it. */
 typedef void store_evicted(void *context, const struct tombstone *);
 void store_watch_evictions(struct store *, store_evicted *, void *context);
 
-/* Until until_ms, entries that were written since since_ms leave a floor. */
+/* Make the entries that were written since since_ms leave a floor, if they go before until_ms. */
 void store_keep_floors(struct store *, uint64_t since_ms, uint64_t until_ms);
 
 #endif

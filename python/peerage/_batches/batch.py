@@ -49,7 +49,7 @@ _running: contextvars.ContextVar[tuple[Terms, ...]] = contextvars.ContextVar("pe
 
 
 class Partial(Protocol):
-    """The function with its other arguments."""
+    """One call of the function without its ids, which a batch completes for each run."""
 
     @property
     def has_tags(self) -> bool: ...
@@ -57,12 +57,13 @@ class Partial(Protocol):
     def given(self) -> object: ...
     def work(self, ids: list[Any]) -> Work: ...
     def note_run(self, ids: list[Any]) -> None: ...
-    def tags(self, one: Any) -> Sequence[str]: ...
+    def tags(self, id_: Any) -> Sequence[str]: ...
     def inputs(self, ids: Iterable[Any]) -> Mapping[Any, Inputs]: ...
 
 
 class Batch:
-    """`load` fills `entries`, by id. `places` has the key and channel of each id that may be cached."""
+    """Gets the entries of many ids. `load` fills `entries`, by id. `places` has the key and channel of each id
+    that may be cached."""
 
     def __init__(self, caller: Caller, terms: Terms, call: Partial, places: dict[Any, Place]) -> None:
         self._caller, self._node, self._terms, self._call, self._places = caller, caller.node, terms, call, places
@@ -77,8 +78,8 @@ class Batch:
         self._claim = CLAIM                 # the flags of step 1
 
     def _initial_patience_s(self) -> float:
-        """How long it waits for others before it runs their ids too. They may need the loads or the loop that it
-        blocks."""
+        """Return how long the batch waits for other callers before it runs their ids too. They may need the loads or
+        the loop that it blocks."""
         if not self._caller.is_async and in_loop():
             warn_of_loop(self._call.work([]).function)
             return 0.0
@@ -93,8 +94,8 @@ class Batch:
                 pending = pending[RUN_IDS_MAX:] + await self._acquire(await self._recall(part))
                 if self._has_work():
                     with attempt.isolation:
-                        await self._run([one for one in part if one in attempt.loads or one in self._unshared
-                                         or one in attempt.private])
+                        await self._run([id_ for id_ in part if id_ in attempt.loads or id_ in self._unshared
+                                         or id_ in attempt.private])
                     attempt.isolation = attempt.new_isolation()
         finally:
             attempt.give_up()
@@ -105,17 +106,17 @@ class Batch:
     async def _recall(self, ids: list[Any]) -> list[Any]:
         """Take what the caller's transactions have made. Returns the ids to ask the node for."""
         attempt = self._attempt
-        self._unshared.update(one for one in ids if one not in self._places)
-        ids = [one for one in ids if one in self._places] if self._unshared else ids
+        self._unshared.update(id_ for id_ in ids if id_ not in self._places)
+        ids = [id_ for id_ in ids if id_ in self._places] if self._unshared else ids
         if recalled := attempt.isolation.recall(ids):
-            failed = {one: Failure(found) for one, found in recalled.items() if isinstance(found, BaseException)}
+            failed = {id_: Failure(found) for id_, found in recalled.items() if isinstance(found, BaseException)}
             await self._read_failures(failed)
-            ids = [one for one in ids if one not in failed and not self._take(one, recalled.get(one))]
+            ids = [id_ for id_ in ids if id_ not in failed and not self._take(id_, recalled.get(id_))]
         if bypassed := attempt.isolation.bypassed(ids):
             attempt.private.update(bypassed)
             self._terms.usage.note("not_shared", len(bypassed))
             self._terms.usage.note("held", len(bypassed))
-        return [one for one in ids if one not in attempt.private] if attempt.private else ids
+        return [id_ for id_ in ids if id_ not in attempt.private] if attempt.private else ids
 
     # -- asking ----------------------------------------------------------------------------
 
@@ -147,7 +148,7 @@ class Batch:
                 if self._time_left_s <= self._patience_s:
                     raise
                 self._patience_s = 0.0
-            answers = [Verdict.HELD if one in queued else Verdict.LOADING for one in ids]
+            answers = [Verdict.HELD if id_ in queued else Verdict.LOADING for id_ in ids]
         finally:
             self._time_left_s -= time.monotonic() - begun
         return await self._sort(ids, answers, LOADS)
@@ -155,7 +156,7 @@ class Batch:
     async def _request(self, ids: list[Any], flags: int, timeout_s: float) -> list[Answer]:
         timeout_ms = 0 if timeout_s == math.inf else max(round(timeout_s * 1000), 1)
         common = Request.of(self._terms, flags)._replace(timeout_ms=timeout_ms)
-        places = [self._places[one] for one in ids]
+        places = [self._places[id_] for id_ in ids]
         return await self._caller.ask_batch(self._terms, places, common, self._attempt.claims)
 
     async def _ask(self, ids: list[Any], flags: int) -> list[Any]:
@@ -164,20 +165,20 @@ class Batch:
     async def _sort(self, ids: list[Any], answers: list[Answer], flags: int) -> list[Any]:
         """Act on the answer for each id. Returns the ids that others are loading."""
         attempt, loading, held, unreadable, failed = self._attempt, [], [], [], {}
-        for one, answer in zip(ids, answers, strict=True):
+        for id_, answer in zip(ids, answers, strict=True):
             if type(answer) is Load:
-                attempt.take(one, answer)
+                attempt.take(id_, answer)
             elif answer is Verdict.LOADING:
-                loading.append(one)
+                loading.append(id_)
             elif answer is Verdict.UNCACHED:
                 self._terms.usage.note("not_shared")
-                self._unshared.add(one)
+                self._unshared.add(id_)
             elif answer is Verdict.HELD:
-                held.append(one)
+                held.append(id_)
             elif type(answer) is Failure:
-                failed[one] = answer
-            elif not self._take(one, answer):
-                unreadable.append(one)
+                failed[id_] = answer
+            elif not self._take(id_, answer):
+                unreadable.append(id_)
                 if not flags & HERE:
                     self._terms.usage.note(cause_of(answer if type(answer) is Verdict else Verdict.UNREADABLE))
         attempt.claims.clear()
@@ -193,23 +194,23 @@ class Batch:
             self._queued.update(held)
             return held
         self._queued.difference_update(held)
-        alone = {one: None for one in held if self._attempt.stops_waiting(one)}
+        alone = {id_: None for id_ in held if self._attempt.stops_waiting(id_)}
         self._attempt.private.update(await self._ask(list(alone), CLAIM))
-        return [one for one in held if one not in alone]
+        return [id_ for id_ in held if id_ not in alone]
 
-    def _take(self, one: Any, answer: object) -> bool:
+    def _take(self, id_: Any, answer: object) -> bool:
         if type(answer) is not Hit or type(answer[0]) is not tuple:
             return False
-        self.entries[one], self.hits[one] = answer[0], answer
+        self.entries[id_], self.hits[id_] = answer[0], answer
         self._terms.usage.answers[answer[1]] += 1
-        self._attempt.private.discard(one)
+        self._attempt.private.discard(id_)
         return True
 
     async def _read_failures(self, failed: dict[Any, Failure]) -> None:
         """Raise the exception of an earlier run, unless stale results take its place."""
         alike: dict[bytes, list[Any]] = {}
-        for one, failure in failed.items():
-            alike.setdefault(failure.encoded, []).append(one)
+        for id_, failure in failed.items():
+            alike.setdefault(failure.encoded, []).append(id_)
         for ids in alike.values():
             if not await self._falls_back(ids, error := failed[ids[0]].error):
                 raise error
@@ -218,7 +219,7 @@ class Batch:
         """Take the stale results of these ids in place of the error. Returns False unless each has one."""
         if isinstance(error, Exception) and self._places.keys() >= {*ids} and self._attempt.falls_back(ids, error):
             answers = await self._request(ids, STALE | SKIP_LOADS, math.inf)
-            if all([self._take(one, answer) for one, answer in zip(ids, answers, strict=True)]):
+            if all([self._take(id_, answer) for id_, answer in zip(ids, answers, strict=True)]):
                 errors.log_hidden(self._terms.function_name, error)
                 return True
         return False
@@ -248,34 +249,34 @@ class Batch:
         ids = [*attempt.loads, *(attempt.private if attempt.isolation.wants_results else ())]
         items = self._pack(ids, made)
         if attempt.may_hold:
-            attempt.hold(by_id := {one: [item] for one, item in zip(ids, items, strict=True)})
-            items = [by_id[one][0] for one in attempt.loads]
+            attempt.hold(by_id := {id_: [item] for id_, item in zip(ids, items, strict=True)})
+            items = [by_id[id_][0] for id_ in attempt.loads]
         attempt.node.finish_batch(list(attempt.loads.values()), await attempt.in_pieces(items))
         attempt.loads.clear()
-        self.entries.update({one: entry if type(entry) is tuple else entry.value for one, entry in made.items()})
+        self.entries.update({id_: entry if type(entry) is tuple else entry.value for id_, entry in made.items()})
         self._terms.usage.answers["load"] += len(made)
 
     def _pack(self, ids: list[Any], made: dict[Any, Any]) -> list[Item]:
         native, terms, tags = self._node.native, self._terms, self._call.tags
-        if not self._call.has_tags and (items := terms.plain_items(native, [made[one] for one in ids])) is not None:
+        if not self._call.has_tags and (items := terms.plain_items(native, [made[id_] for id_ in ids])) is not None:
             return items
-        return [terms.items(native, made[one], tags(one))[0] for one in ids]
+        return [terms.items(native, made[id_], tags(id_))[0] for id_ in ids]
 
 
 def entries_of(terms: Terms, ids: list[Any], result: Any) -> dict[Any, Entry | Loaded[Entry]]:
-    """What the function's result says about each of these ids."""
+    """Turn the function's result into an entry for each of these ids."""
     name = terms.function_name
     if not isinstance(result, Mapping):
         raise TypeError(f"{name} must return a mapping from ids to values, such as a dict, not {checks.kind(result)}")
     made: dict[Any, Entry | Loaded[Entry]] = {}
-    for one in ids:
-        value = result.get(one, MISS)
+    for id_ in ids:
+        value = result.get(id_, MISS)
         if not isinstance(value, Loaded):
-            made[one] = () if value is MISS else (value,)
+            made[id_] = () if value is MISS else (value,)
         elif value.also:
             raise TypeError(f"{name}: cached_many does not support Loaded(also=...)")
         else:
-            made[one] = Loaded((value.value,), None, value.ttl, value.stale, value.tags, value.shared)
+            made[id_] = Loaded((value.value,), None, value.ttl, value.stale, value.tags, value.shared)
     if result and not any(made.values()) and type(next(iter(result))) not in set(map(type, ids)):
         warn_once(f"{name} returns ids of another type than it was given, so the given ones are cached as absent")
     return made

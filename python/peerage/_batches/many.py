@@ -1,5 +1,5 @@
-"""`cached_many`: a function of a list of ids. Its keys, tags and definition are those of a function of one id.
-`batch.py` loads what this process lacks."""
+"""Defines a `cached_many` function, which takes a list of ids. Its keys, tags and definition are those of a
+function of one id. `batch.py` loads what this process lacks."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def refuse_unsupported(options: dict[str, Any]) -> None:
 
 
 class ManyFunction:
-    """What `cached_many` returns. `many_types.py` describes it to type checkers."""
+    """The callable that `cached_many` returns. `types.py` describes it to type checkers."""
 
     definition: ManyDefinition
     __qualname__: str
@@ -49,7 +49,7 @@ class ManyFunction:
         return self.__qualname__
 
     def call_key(self, /, *args: Any, **kwargs: Any) -> bytes:
-        """With one id in place of the list."""
+        """Return the key of a call that has one id in place of the list."""
         return self.definition.signature.write(*args, **kwargs)
 
 
@@ -70,7 +70,7 @@ class ListCall:
     def _distinct(self, ids: Any) -> tuple[Any, ...]:
         called = self._definition.origin[1]
         if isinstance(ids, (str, bytes, bytearray)) or not isinstance(ids, Iterable):
-            raise TypeError(f"{called}(): {self._name!r} is a list of ids, not one {checks.kind(ids)}")
+            raise TypeError(f"{called}(): {self._name!r} is a list of ids, not one {checks.kind(ids)}; pass a list")
         listed = list(ids)
         try:
             return tuple(dict.fromkeys(listed))
@@ -78,7 +78,7 @@ class ListCall:
             raise TypeError(f"{called}(): the ids in {self._name!r} become the keys of a dict: {error}") from None
 
     def arguments(self, in_place: Any) -> Arguments:
-        """The same call with this in place of the list."""
+        """Return the call's arguments with `in_place` instead of the list of ids."""
         if self._at is None:
             return self._args, {**self._kwargs, self._name: in_place}
         return (*self._args[: self._at], in_place, *self._args[self._at + 1 :]), self._kwargs
@@ -92,17 +92,17 @@ class ListCall:
         return batch_keys(plan, (*self._args, *self._kwargs.values()), keywords, at, self.ids)
 
     def places(self, keys: dict[Any, bytes]) -> dict[Any, Place]:
-        """The key and channel of each id, except for those that run uncached."""
+        """Return the key and channel of each id, except for those that run uncached."""
         self._keys = keys
         if not self.has_tags and not bypassing.get() and is_readable(b"".join(keys.values())):
-            return {one: (key, b"") for one, key in keys.items()}
-        self._calls = {one: self._signature.call(key, *self.arguments(one), self._end) for one, key in keys.items()}
+            return {id_: (key, b"") for id_, key in keys.items()}
+        self._calls = {id_: self._signature.call(key, *self.arguments(id_), self._end) for id_, key in keys.items()}
         runs_uncached = self._definition.runs_uncached
-        return {one: (call.key, call.channel) for one, call in self._calls.items() if not runs_uncached(call)}
+        return {id_: (call.key, call.channel) for id_, call in self._calls.items() if not runs_uncached(call)}
 
     @property
     def has_tags(self) -> bool:
-        """In a channel, a variant has a hidden one."""
+        """Whether the results may have tags. In a channel, a variant has a hidden tag."""
         return self._signature.has_tags or self._signature.has_channel
 
     @property
@@ -110,11 +110,11 @@ class ListCall:
         """The function and its arguments, without the ids."""
         return self._definition.function, *self.arguments(None)
 
-    def tags(self, one: Any) -> Sequence[str]:
-        return self._calls[one].tags if self._calls else ()
+    def tags(self, id_: Any) -> Sequence[str]:
+        return self._calls[id_].tags if self._calls else ()
 
     def inputs(self, ids: Iterable[Any]) -> dict[Any, Inputs]:
-        """Those of each id that has any. Ids that are neither rows nor declared objects have theirs in common."""
+        """Return, by id, the arguments that may be older than the run. All plain ids have the same ones."""
         found: dict[Any, Inputs] = {}
         common: list[Inputs | None] = []
         for each in ids if self._calls or self._signature.ignored else ():
@@ -143,7 +143,7 @@ class ListCall:
 
 
 class ManyDefinition(Definition):
-    """One function of `cached_many`."""
+    """The definition of one `cached_many` function."""
 
     methods = "invalidate", "ainvalidate", "invalidate_all", "ainvalidate_all", "cache_info"
 
@@ -152,14 +152,15 @@ class ManyDefinition(Definition):
         self.readings.list_parameter = self.list_parameter[0]
 
     def _prefix(self, names: Names, version: int | str | None) -> bytes:
-        """Its entries are no results of a `cached` function with the same name."""
+        """Return the beginning of its keys, which differs from that of a `cached` function with the same name."""
         return names.prefix + b":" + named("a function", self.name + MANY_END, version)
 
     def _make_callable(self) -> Any:
         self.list_parameter = _find_list(self.function, self.signature.parameters)
         if self.list_parameter[0] in self.signature.ignored:
             raise ValueError(
-                f"{self.origin[1]}(): {self.list_parameter[0]!r} is the list of ids, which can't be ignored"
+                f"{self.origin[1]}(): {self.list_parameter[0]!r} is the list of ids, which can't be ignored; "
+                "remove it from ignore="
             )
         return ManyFunction()
 
@@ -201,7 +202,7 @@ class ManyDefinition(Definition):
 
     async def _load(self, call: ListCall, keys: list[bytes], entries: list[Any]) -> None:
         """Fill in the entries that are MISS."""
-        lacking = {one: key for one, key, entry in zip(call.ids, keys, entries, strict=True) if entry is MISS}
+        lacking = {id_: key for id_, key, entry in zip(call.ids, keys, entries, strict=True) if entry is MISS}
         with self._observed():
             self.readings.check_types(*call.arguments(next(iter(lacking))))
             batch = Batch(self._caller, self.terms, call, call.places(lacking))
@@ -216,8 +217,8 @@ class ManyDefinition(Definition):
         for part in (ids[at : at + RUN_IDS_MAX] for at in range(0, len(ids), RUN_IDS_MAX)):
             work = call.work(list(part))
             made = entries_of(self.terms, part, await work.acall() if self.is_async else work.call())
-            for one in part:
-                verifier(call.work([one]), hits[one], made[one])
+            for id_ in part:
+                verifier(call.work([id_]), hits[id_], made[id_])
 
     def invalidate(self, /, *args: Any, **kwargs: Any) -> Report:
         """Delete the results of these ids on every node."""
@@ -225,7 +226,7 @@ class ManyDefinition(Definition):
         return invalidate(self._node, self.terms, changes).report
 
     async def ainvalidate(self, /, *args: Any, **kwargs: Any) -> Report:
-        """`invalidate`, from an event loop."""
+        """Delete the results of these ids on every node, from an event loop."""
         changes = self._deletions(ListCall(self, args, kwargs), await self.versions.aothers())
         return (await ainvalidate(self._node, self.terms, changes)).report
 
@@ -234,7 +235,7 @@ class ManyDefinition(Definition):
 
 
 def _find_list(function: Callable[..., Any], parameters: list[Parameter]) -> tuple[str, int | None]:
-    """The name of the parameter that takes the ids, and its position if it has one."""
+    """Return the name of the parameter that takes the ids, and its position if it has one."""
     at = int(bool(parameters) and parameters[0].name in ("self", "cls"))
     if at == len(parameters) or parameters[at].kind in VARIABLE:
         raise TypeError(f"{function.__qualname__}(): cached_many needs a first parameter that takes the list of ids")
@@ -242,4 +243,4 @@ def _find_list(function: Callable[..., Any], parameters: list[Parameter]) -> tup
 
 
 def _present(ids: tuple[Any, ...], entries: list[Any]) -> dict[Any, Any]:
-    return {one: entry[0] for one, entry in zip(ids, entries, strict=True) if entry}
+    return {id_: entry[0] for id_, entry in zip(ids, entries, strict=True) if entry}

@@ -1,4 +1,4 @@
-"""`cached_many` for type checkers: a function keeps its signature. Nothing imports this at run time."""
+"""Describes `cached_many` to type checkers, so that a function keeps its signature. It is not imported at run time."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ from ..terms import Item
 from . import ends
 from .overtaken import Overtaken
 
-QUEUE_S = 0.5       # so long, callers go on waiting for a commit while transactions keep the results of runs
+QUEUE_S = 0.5       # how long callers go on waiting for a commit, while transactions keep the results of runs
 
 T = TypeVar("T")
 
@@ -34,9 +34,9 @@ async def run_blocking(is_async: bool, function: Callable[..., T], *arguments: A
 
 
 def ends_caller(error: BaseException) -> bool:
-    """Did this exception stop the caller, rather than the function fail? Then the next caller who waits runs the
-    function. `sys.exit()` in the function is a failure, or one bad key would end one process after the other. In a
-    signal handler it stops the caller."""
+    """Return whether this exception stops the caller, and is no failure of the function. The next caller who waits then
+    runs the function. `sys.exit()` in the function is a failure, or one bad key would end one process after the other.
+    In a signal handler it stops the caller."""
     if isinstance(error, Exception):
         return False
     if not isinstance(error, SystemExit):
@@ -50,7 +50,7 @@ class Attempt:
     the run. That must include packing the result, which may run a lazy query."""
 
     def __init__(self, node: Node, calls: Calls, inputs: Mapping[Hashable, Inputs], *, is_async: bool) -> None:
-        """`inputs`: of the calls whose arguments may be older than their run."""
+        """`inputs` has, for each call that has any, the arguments that may be older than its run."""
         self.node, self.calls, self.terms, self.is_async = node, calls, calls.terms, is_async
         self._inputs, self.may_hold = inputs, bool(inputs or calls.terms.transactions)
         self.isolation = self.new_isolation()

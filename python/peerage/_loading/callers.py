@@ -26,7 +26,7 @@ LINGER_S = 0.01
 
 
 class Caller:
-    """A thread or a greenlet."""
+    """Asks the node on behalf of a thread or a greenlet."""
 
     is_async = False
 
@@ -90,6 +90,8 @@ class Caller:
 
 
 class TaskCaller(Caller):
+    """Asks the node on behalf of a task of an event loop."""
+
     is_async = True
 
     async def _send_batch(self, places: list[Place], common: Request, claims: list[object]) -> None:
@@ -105,7 +107,7 @@ class TaskCaller(Caller):
 
 
 class _Requests:
-    """Those of one batch, through the client of an event loop or hub. `wake` ends a `sleep`."""
+    """Sends the requests of one batch through the client of an event loop or hub. `wake` ends a `sleep`."""
 
     def __init__(
         self,
@@ -160,7 +162,7 @@ class _Requests:
 
 
 class _Slot:
-    """Stands for a future, at a fraction of its cost."""
+    """Receives the answer to one request of a batch. It has a future's methods, at a fraction of its cost."""
 
     __slots__ = ("_at", "_requests")
 

@@ -13,7 +13,7 @@ from . import ends
 from .attempt import Attempt
 from .work import Work, loaded
 
-KEY = 0     # the only one of its calls
+KEY = 0     # an Attempt has a key for each call, and a single call has this one
 
 
 class Running(Attempt):

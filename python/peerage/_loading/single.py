@@ -1,4 +1,4 @@
-"""The miss of one key. `_batches/batch.py` has that of a list."""
+"""Handles the miss of one key, from the request to the result. `_batches/batch.py` does that for a list."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ log = logging.getLogger("peerage")
 
 UNREADABLE = "there is a value that can't be decoded here, and none was loaded in its place"
 UNCACHED = Verdict.UNCACHED
-UNCOUNTED = b":"        # as a loader's name, it tells the owner that the caller counts the miss (native/core/store/tallies.h)
+UNCOUNTED = b":"        # the label which tells the owner that the caller counts the miss (core/store/tallies.h)
 UNTRACED: contextlib.nullcontext[Callable[[Any], Any]] = contextlib.nullcontext(lambda hit: hit)
 
 

@@ -1,4 +1,4 @@
-"""When the response of a write waits until the application returns.
+"""Decides whether the response of a write waits until the application returns.
 
 A dependency may commit after the response, so pages must be deleted when the application returns. If the client has
 its response by then, it may already have had the page rendered again, and that rendering is lost. So the response
@@ -16,22 +16,22 @@ from collections.abc import Callable
 from ..asgi import Message, Scope
 
 HOLD_S = 0.02
-SHARED_S = 0.005        # responses within so long share a timer, which costs a third of what a small route does
+SHARED_S = 0.005        # responses within this time share a timer, which costs a third of what a small route does
 MESSAGES_MAX = 3        # the start, the body, and the empty end that `BaseHTTPMiddleware` adds
-PROMPT_RETURNS = 20     # in a row, after which the responses of a slow endpoint wait again
+PROMPT_RETURNS = 20     # after this many in a row, the responses of a slow endpoint wait again
 ENDPOINTS_MAX = 4096
 
 
 class Endpoints:
-    """Which endpoints return promptly after their response. Starlette names the endpoint in the scope. Elsewhere, the
-    whole application counts as one."""
+    """Remembers which endpoints return promptly after their response. Starlette names the endpoint in the scope.
+    Elsewhere, the whole application counts as one."""
 
     def __init__(self) -> None:
         self._owed: dict[int, int] = {}     # the prompt returns that each has yet to show
 
     def may_wait(self, scope: Scope, start: Message) -> bool | None:
-        """May this response wait? None: its endpoint has not answered before. A stream may not, since its client
-        expects each part at once."""
+        """Return whether this response may wait, or None if its endpoint has not answered before. A stream may not,
+        since its client expects each part at once."""
         headers = start.get("headers")
         if start["status"] != 204 and not (type(headers) is list and b"content-length" in dict(headers)):
             return False
@@ -39,7 +39,7 @@ class Endpoints:
         return None if owed is None else not owed
 
     def note(self, scope: Scope, seconds: float) -> None:
-        """The application has gone on for so long after the start of its response."""
+        """Note for how long the application has gone on after the start of its response."""
         endpoint = id(scope.get("endpoint"))
         if (owed := self._owed.get(endpoint)) is None and len(self._owed) >= ENDPOINTS_MAX:
             self._owed.clear()
@@ -47,7 +47,7 @@ class Endpoints:
 
 
 class Timer:
-    """After HOLD_S, it calls the functions that are still in `waiting`."""
+    """A timer that several responses share. After HOLD_S, it calls the functions that are still in `waiting`."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, now: float) -> None:
         self.waiting: set[Callable[[], None]] = set()

@@ -36,6 +36,8 @@ RENDER_S = 300      # a first rendering that takes longer is not stored
 
 
 class PathNotes:
+    """Reads and writes the notes of one cache."""
+
     def __init__(self, cache: Cache) -> None:
         self._cache = cache
         self._starts = (_integration_api.note_key(cache, b"rendered\n", copies=False),
@@ -54,7 +56,7 @@ class PathNotes:
     # -- for reads -------------------------------------------------------------------------------
 
     async def before_rendering(self, scope: Scope) -> str | None:
-        """The token, if one is needed."""
+        """Take the path's token before a page is rendered, and return it. Returns None if the request needs none."""
         if not scope["query_string"]:
             return None
         stored = await _integration_api.apeek(self._cache, self._stored(scope))
@@ -65,7 +67,7 @@ class PathNotes:
         return token
 
     async def was_written(self, scope: Scope, token: str | None) -> bool:
-        """Since the token was taken. Call `note_stored` first."""
+        """Return whether a write has come to the path since the token was taken. Call `note_stored` first."""
         if token is None:
             return False
         now = await _integration_api.apeek(self._cache, self._rendered(scope))
@@ -75,7 +77,8 @@ class PathNotes:
         await self._keep(self._stored(scope), seconds + RENDER_S, (path_of(scope),))
 
     def is_stored_here(self, scope: Scope) -> bool:
-        """Each hit asks, so that a full cache keeps the note as long as the response."""
+        """Return whether this worker has the note `stored`. Each hit asks, so that a full cache keeps the note
+        as long as the response."""
         return _integration_api.local_hit(self._cache, self._stored(scope)) is not MISS
 
     async def note_known(self, scope: Scope, seconds: float) -> None:
@@ -87,7 +90,7 @@ class PathNotes:
                 or await _integration_api.apeek(self._cache, key) is not MISS)
 
     async def _keep(self, key: Key, seconds: float, tags: tuple[str, ...]) -> None:
-        """Let the note last for at least so long. It gets twice that, so that the next response finds enough."""
+        """Make the note last for at least `seconds`. It gets twice that, so that the next response finds enough."""
         note = Loaded(True, ttl=2 * seconds, stale=0, tags=tags)
         found = await _integration_api.anote(self._cache, key, note)
         if found.ttl_ms is not None and found.ttl_ms < seconds * 1000:
@@ -96,13 +99,13 @@ class PathNotes:
     # -- for writes ------------------------------------------------------------------------------
 
     def keys(self, scope: Scope) -> list[bytes]:
-        """Those of `rendered` and `stored`, in the order in which a write looks for them."""
+        """Return the keys of `rendered` and `stored`, in the order in which a write looks for them."""
         if len(path := path_of(scope).encode(errors="surrogatepass")) >= 512:       # it may have to be shortened
             return [self._rendered(scope), self._stored(scope)]
         return [self._starts[0] + path, self._starts[1] + path]
 
     async def note_write(self, scope: Scope, seconds: float) -> bool:
-        """May the path have responses? It may if a lookup takes longer than `seconds`."""
+        """Delete the token, and return whether the path may have responses. It may if a lookup outlasts `seconds`."""
         try:
             if await _integration_api.apeek_within(self._cache, token := self._rendered(scope), seconds):
                 await self._cache.adelete(token)

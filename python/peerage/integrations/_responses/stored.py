@@ -28,7 +28,7 @@ SIGNPOST = b":signpost"
 
 
 class Response(NamedTuple):
-    """`varied`: the request's headers that it depends on, and what they were."""
+    """A stored response. `varied` has the names and values of the request's headers that it depends on."""
 
     status: int
     headers: Headers
@@ -42,15 +42,16 @@ class Response(NamedTuple):
 
     @property
     def is_usable(self) -> bool:
-        """Is its body whole, and its status one to share? Earlier releases have stored others."""
+        """Whether its body is whole, and its status is one to share. Earlier releases have stored others."""
         return self.status not in UNSTORED_STATUSES and self.is_whole
 
     def signpost(self) -> Response:
-        """An entry that only says what the responses of its URL vary on."""
+        """Return an entry that only says what the responses of its URL vary on."""
         return Response(200, [], b"", sorted([*self.varied, (SIGNPOST, b"yes")]))
 
     def messages(self, asked: Headers, stored_s: int = 0) -> tuple[Message, Message]:
-        """The response, or a 304 if the client has it. `stored_s`: for how long it has been in the cache."""
+        """Return the ASGI messages of the response, or of a 304 if the client has it. `stored_s` is its time in
+        the cache."""
         status, headers, body, _ = self
         age = stored_s + (stated_age(headers) if b"age" in dict(headers) else 0)
         if status == 200 and not CONDITIONS.isdisjoint(dict(asked)) and is_unmodified(asked, headers):
@@ -86,7 +87,7 @@ def path_of(scope: Scope) -> str:
 
 
 def paths_of(scope: Scope) -> tuple[str, str]:
-    """The whole path, and the route below the application's root."""
+    """Return the whole path, and the route below the application's root."""
     route = scope["path"].removeprefix(scope.get("root_path", "").rstrip("/"))
     return path_of(scope), route or "/"
 

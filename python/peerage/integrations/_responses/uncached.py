@@ -21,13 +21,13 @@ from .._http_caching import Headers, stated_lifetime
 from ..asgi import Message, Scope, Send
 from .stored import key_of
 
-UNCACHED = 8        # answers in a row
+UNCACHED = 8        # answers in a row, after which a URL takes the short way
 URLS_MAX = 16384
 FOR_GOOD = -1
 
 
 def url_of(scope: Scope) -> int:
-    """A hash of it. Two URLs with the same hash cost one rendering at most."""
+    """Return a hash of the request's URL. Two URLs with the same hash cost one rendering at most."""
     return hash((scope["path"], scope["query_string"], dict(scope["headers"]).get(b"host")))
 
 
@@ -44,14 +44,15 @@ def _has_lifetime(cache_control: bytes) -> bool:
 
 
 class UncachedUrls:
-    """Those of one `ResponseCache` in one worker. `is_personal` says whether a request passes by the cache anyway."""
+    """The URLs that one `ResponseCache` has found uncached in this worker. `is_personal` says whether a request
+    passes by the cache anyway."""
 
     def __init__(self, cache: Cache, is_personal: Callable[[Scope], bool]) -> None:
         self.cache, self.is_personal = cache, is_personal
         self.streaks: dict[int, int] = {}       # by `url_of`
 
     def note(self, url: int, is_uncached: bool) -> None:
-        """The URL has answered on the long way."""
+        """Note whether a URL's response on the long way was uncached."""
         if url not in self.streaks and not is_uncached:
             return
         if (streak := self.streaks.get(url, 0)) != FOR_GOOD:
@@ -61,7 +62,8 @@ class UncachedUrls:
 
 
 class ShortWay:
-    """One request on it. It is true if others could get its response, which is worked out only if somebody asks."""
+    """One request on the short way. It is true if others could get its response, which is worked out only if
+    somebody asks."""
 
     __slots__ = ("_asked", "_of", "_send")
 
@@ -81,7 +83,7 @@ class ShortWay:
         await self._send(message)
 
     async def _leave(self) -> None:
-        """The next request takes the long way, and stores its response."""
+        """Send the URL's next request the long way, so that its response is stored."""
         cache = self._of.cache
         self._of.note(url_of(self._asked), is_uncached=False)
         with contextlib.suppress(Error):

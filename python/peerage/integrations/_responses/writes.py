@@ -1,4 +1,4 @@
-"""A POST, PUT, PATCH or DELETE. If it succeeds, the responses of its path are deleted (RFC 9111, 4.4).
+"""Deletes the responses of a path after a successful POST, PUT, PATCH or DELETE (RFC 9111, 4.4).
 
 That happens before its response is sent, so that the client reads what it has written. It also happens when the
 application returns, because a dependency may commit after the response, and a page that was rendered in between has the
@@ -27,7 +27,7 @@ _finishing: set[asyncio.Task[None]] = set()     # an event loop keeps no task al
 
 
 class Writes:
-    """What the writes of one `ResponseCache` share."""
+    """The state that all writes of one `ResponseCache` share."""
 
     def __init__(self, cache: Cache, notes: PathNotes) -> None:
         self.cache, self.notes, self.endpoints = cache, notes, Endpoints()
@@ -43,7 +43,7 @@ class Writes:
 
 
 class Write:
-    """One request. `is_ignored`: it deletes only what the application invalidates."""
+    """One request that writes. If it `is_ignored`, it deletes only what the application invalidates."""
 
     _deletes_path = False
     _answered_at = 0.0                              # when the application began a response that a deletion follows
@@ -107,7 +107,7 @@ class Write:
             await self._send(message)
 
     async def _finish(self) -> None:
-        """The application has returned."""
+        """Delete the responses and send what was held back, now that the application has returned."""
         if self._answered_at:
             self._of.endpoints.note(self._scope, time.monotonic() - self._answered_at)
         held = self._take_held()
@@ -124,7 +124,7 @@ class Write:
         await self._delete_path()
 
     async def _delete_path(self) -> bool:
-        """False: there was nothing to delete."""
+        """Delete the responses of the request's path. Returns False if there was nothing to delete."""
         if not self._deletes_path:
             return False
         cache, notes, asked = self._of.cache, self._of.notes, self._asked
@@ -144,7 +144,9 @@ class Write:
         return True
 
     async def _has_unnoted(self, urls: tuple[Scope, ...]) -> bool:
-        """Workers before 0.5.0 leave no notes, and neither does a first rendering without a query. That may have read
+        """Return whether one of these URLs has a response without a note.
+
+        Workers before 0.5.0 leave no notes, and neither does a first rendering without a query. That may have read
         the old data, so it is kept from being stored."""
         cache = self._of.cache
         for url in urls:
