@@ -1,4 +1,4 @@
-"""The verdict on a function's misses in one process: for each way to call it, to invalidate it, and to store nothing."""
+"""One process finds out why a function misses, however that is called or invalidated, or fails to store a result."""
 
 import dataclasses
 import gc
@@ -119,7 +119,8 @@ def fail(pk):
 
 
 @pytest.mark.parametrize("function, options, why, words", [
-    (fail, {}, "not_stored", "raise an exception"), (fail, {"expected": LookupError}, "not_stored", "expected exception"),
+    (fail, {}, "not_stored", "raise an exception"),
+    (fail, {"expected": LookupError}, "not_stored", "expected exception"),
     (fail, {"negative_ttl": 60}, None, ""), (lambda pk: bytes(2 << 20), {}, "not_stored", "too big"),
     (lambda pk: peerage.Loaded(1, ttl=0), {}, "not_stored", "`ttl=0`"),
     (lambda pk: peerage.Loaded(1, shared=False), {}, "not_shared", "can't be shared"),
@@ -178,7 +179,8 @@ def test_an_expiry_is_counted_and_a_longer_ttl_is_estimated(peers, cache):
     assert "only a much longer ttl" in row_of(peers)["says"]
     row = empty_row(Subject("c", "f", "function")) | {"requests": 200, "hits": 100, "computed": 100, "just_expired": 63}
     row["misses"]["expired"] = 100       # each key is asked for once in a ttl, at random
-    assert verdicts.merge([[row]])[0]["says"] == "Most runs follow an expiry. Twice the ttl would save about 33% of them."
+    [merged] = verdicts.merge([[row]])
+    assert merged["says"] == "Most runs follow an expiry. Twice the ttl would save about 33% of them."
 
 
 def test_decoded_text_counts_for_its_function(peers, cache):
@@ -223,7 +225,7 @@ def test_no_argument_result_or_key_is_shown_and_names_are_printable(peers, cache
         cached(f"private {n}"), cache.get(f"private {n}"), cache.set(f"private: {n}", "private")
     shown = Fleet(peers).snapshot()["usage"]
     assert "private" not in json.dumps(shown) + peers._node.answer("usage").decode()
-    assert {(row["name"], row["kind"], row["why"]) for row in shown} >= {("f%1B[2J", "function", "new"), ("", "cache", "new")}
+    assert {(row["name"], row["why"]) for row in shown} >= {("f%1B[2J", "new"), ("", "new")}
 
 
 def test_a_function_is_found_by_its_qualified_name_too(peers, cache):

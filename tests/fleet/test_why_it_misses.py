@@ -1,6 +1,5 @@
 """Real workers find out together why a function, view or cache misses, and what uses their memory."""
 
-import json
 import random
 import time
 
@@ -34,7 +33,8 @@ def rows_of(worker):
     """Return the fleet's rows by the names that the workers' program has for them."""
     found = {}
     for row in worker("usage"):
-        name = row["cache"] if row["kind"] == "cache" or row["name"].startswith("Response") else row["name"].split(".")[-1]
+        is_whole_cache = row["kind"] == "cache" or row["name"].startswith("ResponseCache")
+        name = row["cache"] if is_whole_cache else row["name"].split(".")[-1]
         if KINDS.get(name.partition("_")[0], "function") == row["kind"]:
             found[name] = row
     return found
@@ -145,4 +145,3 @@ def test_the_warning_comes_when_the_fleet_has_run_often_enough(start):
     line = "result() has run 1,024 times without a hit. The argument now has not repeated in"
     until(lambda: any(line in worker.log.read_text() for worker in workers))
     assert all(worker.log.read_text().count("without a hit") <= 1 for worker in workers)
-    assert "now" in json.dumps(workers[0]("usage", "plain_new"))

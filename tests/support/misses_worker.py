@@ -24,6 +24,7 @@ cache = peerage.cache("shop", ttl="1h")
 CAUSES = ("new", "expired", "evicted", "invalidated", "not_shared", "not_stored", "healthy")
 BRIEF_S = 0.002
 BIG = 100_000
+requests = RequestFactory()
 subjects = {}       # by name: a function of the cause, an id and a time, which asks once and may return a coroutine
 invalidators = {}   # by name: a function of the id
 
@@ -56,13 +57,16 @@ def add_functions(cause):
     subjects[f"plain_{cause}"] = lambda cause, pk, now: plain(cause, now=now, pk=pk)
     subjects[f"list_{cause}"] = lambda cause, pk, now: many([pk, pk + 1], cause, now)
     invalidators.update({
-        f"plain_{cause}": lambda pk: plain.invalidate(cause, pk), f"async_{cause}": lambda pk: cache.invalidate_tag(f"{cause}:{pk}"),
-        f"stale_{cause}": lambda pk: stale.invalidate_all(), f"owner_{cause}": lambda pk: at_owner.invalidate(cause, pk),
+        f"plain_{cause}": lambda pk: plain.invalidate(cause, pk),
+        f"async_{cause}": lambda pk: cache.invalidate_tag(f"{cause}:{pk}"),
+        f"stale_{cause}": lambda pk: stale.invalidate_all(),
+        f"owner_{cause}": lambda pk: at_owner.invalidate(cause, pk),
         f"list_{cause}": lambda pk: many.invalidate([pk, pk + 1], cause)})
 
 
 def add_caches(cause):
-    loaded, kept = (peerage.cache(f"{kind}_{cause}", ttl=BRIEF_S if cause == "expired" else 3600) for kind in ("load", "set"))
+    ttl = BRIEF_S if cause == "expired" else 3600
+    loaded, kept = (peerage.cache(f"{kind}_{cause}", ttl=ttl) for kind in ("load", "set"))
 
     def get_or_set(cause, pk, now):
         key = f"{pk} {now}"
@@ -87,7 +91,7 @@ def add_django_views(cause):
     for kind, function in ("django", view), ("adjango", aview):
         function.__qualname__ = name = f"{kind}_{cause}"
         page = cache_page(BRIEF_S if cause == "expired" else 3600, tags=[name], vary=())(function)
-        subjects[name] = lambda cause, pk, now, page=page: page(RequestFactory().get(f"/{page.__qualname__}/{pk}?at={now}"))
+        subjects[name] = lambda cause, pk, now, page=page, name=name: page(requests.get(f"/{name}/{pk}?at={now}"))
         invalidators[name] = lambda pk, name=name: invalidate_tag(name)
 
 
@@ -103,7 +107,8 @@ def add_responses(cause):
         await send({"type": "http.response.body", "body": body})
 
     async def get(path, query):
-        scope = {"type": "http", "method": "GET", "path": path, "query_string": query.encode(), "headers": [(b"host", b"shop")]}
+        scope = {"type": "http", "method": "GET", "path": path, "query_string": query.encode(),
+                 "headers": [(b"host", b"shop")]}
         await pages(scope, asyncio.Event().wait, lambda message: asyncio.sleep(0))
 
     async def ask(cause, pk, now):
@@ -142,9 +147,9 @@ def call(function, ids):
 loop = asyncio.new_event_loop()
 
 
-def ask(*requests):
-    """Make each request, a name and an id, so that it misses for the cause in the name."""
-    for name, pk in requests:
+def ask(*calls):
+    """Make each call, a name and an id, so that it misses for the cause in the name."""
+    for name, pk in calls:
         cause = name.partition("_")[2]
         if cause == "invalidated":
             invalidators[name](pk)

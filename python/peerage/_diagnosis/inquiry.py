@@ -7,7 +7,7 @@ from typing import Protocol
 
 from .. import _native, greenlets
 from . import verdicts
-from .rows import Row, WorkerRow
+from .rows import Row, WorkerRow, subject_of
 
 NAME_BYTES_MAX = 1000       # a question has room for no more, and no name is so long
 
@@ -42,5 +42,5 @@ def ask_fleet(node: Worker, name: str = "") -> list[Row]:
     for at, row in enumerate(rows):
         if name and name == row["function"] != row["name"]:
             whole = verdicts.merge(ask_workers(node, True, row["name"]).values())
-            rows[at] = next((found for found in whole if (found["cache"], found["name"]) == (row["cache"], row["name"])), row)
+            rows[at] = next((found for found in whole if subject_of(found) == subject_of(row)), row)
     return rows

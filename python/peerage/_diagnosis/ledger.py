@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import weakref
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from .._native import Node
 from ..usage import NAMES_MAX, Usage
@@ -20,7 +20,8 @@ class Ledger:
     def __init__(self, native: Node, usages: Iterable[Usage]) -> None:
         """`usages`: those that exist already. What they have counted so far belongs to a fork's parent."""
         self._native = native
-        self._inherited = weakref.WeakKeyDictionary({usage: counts for usage in usages if (counts := _counts_of(usage))})
+        self._inherited = weakref.WeakKeyDictionary(
+            {usage: counts for usage in usages if (counts := _counts_of(usage))})
         self._last_seen: dict[weakref.ref[Usage], tuple[Subject, Counter[str]]] = {}
         self._of_collected: dict[Subject, Counter[str]] = {}
 
@@ -48,8 +49,8 @@ class Ledger:
 
         for tally_name, entries, size, just_expired, misses in self._native.tallies():
             if entries or size or any(misses):
-                counts = Counter(dict(zip(CAUSES, misses, strict=True)), entries=entries, bytes=size)
-                _add_counts(row_of(Subject.of(tally_name)), counts + Counter(just_expired=just_expired))
+                of_store = {"entries": entries, "bytes": size, "just_expired": just_expired}
+                _add_counts(row_of(Subject.of(tally_name)), of_store | dict(zip(CAUSES, misses, strict=True)))
         collected = [seen for reference, seen in list(self._last_seen.items()) if reference() is None]
         for subject, counts in (*list(self._of_collected.items()), *collected):
             _add_counts(row_of(subject), counts)
@@ -59,8 +60,8 @@ class Ledger:
                 row["function"] = usage.function
                 if usage.describe_samples is not None and usage.runs >= sampling.get(subject, usage).runs:
                     sampling[subject] = usage
-        named = {subject: row for subject, row in rows.items() if name in ("", row["name"], row["function"], row["cache"])}
-        chosen = _bounded(named)
+        chosen = _bounded({subject: row for subject, row in rows.items()
+                           if name in ("", row["name"], row["function"], row["cache"])})
         for subject in chosen.keys() & sampling.keys():
             describe = sampling[subject].describe_samples
             chosen[subject]["sampled"] = describe() if describe else None
@@ -83,7 +84,7 @@ def _counts_of(usage: Usage) -> Counter[str]:
     return +counts
 
 
-def _add_counts(row: WorkerRow, counts: Counter[str]) -> None:
+def _add_counts(row: WorkerRow, counts: Mapping[str, int]) -> None:
     for field, count in counts.items():
         if field in row["misses"]:
             row["misses"][field] += count
@@ -97,7 +98,7 @@ def _bounded(rows: dict[Subject, WorkerRow]) -> dict[Subject, WorkerRow]:
         return rows
     other = rows.pop(OTHER, None) or empty_row(OTHER)
     largest = sorted(rows, key=lambda subject: -rows[subject]["bytes"])
-    most_missed = sorted(rows, key=lambda subject: -max(rows[subject]["computed"], sum(rows[subject]["misses"].values())))
+    most_missed = sorted(rows, key=lambda subject: -rows[subject]["computed"] - sum(rows[subject]["misses"].values()))
     most_hit = sorted(rows, key=lambda subject: -rows[subject]["hits"])
     in_turn = dict.fromkeys(itertools.chain.from_iterable(zip(largest, most_missed, most_hit, strict=True)))
     kept = {subject: rows.pop(subject) for subject in itertools.islice(in_turn, ROWS_MAX)}

@@ -104,6 +104,11 @@ COUNTS = ("requests", "hits", "runs", "failed", "seconds", "entries", "bytes", "
           "just_expired")
 
 
+def subject_of(row: Row | WorkerRow) -> Subject:
+    """Return the function, view or cache that a row describes."""
+    return Subject(row["cache"], row["name"], row["kind"])
+
+
 def empty_row(subject: Subject) -> WorkerRow:
     """Return a row in which nothing is counted yet."""
     return WorkerRow(

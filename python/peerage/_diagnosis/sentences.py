@@ -67,7 +67,7 @@ def _of_unshared(total: WorkerRow) -> str:
         return ("make a result that others must not get: inside a transaction that has written, or from an outdated "
                 "argument. Call it outside the transaction, or after the commit.")
     if total["kind"] == "view":
-        return "make a response that can't be shared, such as a personal page or an error. Cache the view's data instead."
+        return "make a response that can't be shared, such as a personal page or an error. Cache its data instead."
     return ("make a result that can't be shared. The log names the reason: return plain values or declare their class, "
             "and pass arguments that have a key.")
 

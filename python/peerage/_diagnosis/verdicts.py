@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import Literal
 
 from . import sentences
-from .rows import CAUSES, OTHER, Row, Sampled, Subject, WorkerRow, add_row, empty_row
+from .rows import CAUSES, OTHER, Row, Sampled, Subject, WorkerRow, add_row, empty_row, subject_of
 
 GOOD_HIT_RATE = 0.8     # from here on, nothing is blamed
 MISSES_MIN = 20         # of one cause
@@ -27,10 +27,10 @@ def merge(workers: Iterable[Iterable[WorkerRow]]) -> list[Row]:
     found: dict[Subject, list[WorkerRow]] = {}
     for rows in workers:
         for row in rows:
-            found.setdefault(Subject(row["cache"], row["name"], row["kind"]), []).append(row)
+            found.setdefault(subject_of(row), []).append(row)
     merged = {subject: _judge(subject, rows) for subject, rows in found.items()}
     if len(merged) > ROWS_MAX:
-        ranked = sorted(merged.keys() - {OTHER}, key=lambda subject: (merged[subject]["why"] is None, *_order(merged[subject])))
+        ranked = sorted(merged.keys() - {OTHER}, key=lambda name: (merged[name]["why"] is None, *_order(merged[name])))
         rest = [row for subject in (OTHER, *ranked[ROWS_MAX:]) for row in found.get(subject, ())]
         merged = {subject: merged[subject] for subject in ranked[:ROWS_MAX]} | {OTHER: _judge(OTHER, rest)}
     return sorted(merged.values(), key=_order)

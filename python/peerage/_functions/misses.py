@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from .. import greenlets
 from .._diagnosis import inquiry
-from .._diagnosis.rows import Sampled, Subject
+from .._diagnosis.rows import Sampled, Subject, subject_of
 from .._diagnosis.samples import SAMPLE_EVERY, SAMPLES, Samples
 from .._native import Error
 from .._row_keys import has_row
@@ -64,8 +64,9 @@ class Misses:
             self._check_unhit()
 
     def _check_churn(self, call: Call) -> None:
-        usage = self._usage
-        if not usage.is_reported and self.churn and self.churn.is_too_many(call.text) and usage.totals().hits < self._runs:
+        """Report a function whose records or rows keep differing in something that is not among their fields."""
+        usage, churn = self._usage, self.churn
+        if not usage.is_reported and churn and churn.is_too_many(call.text) and usage.totals().hits < self._runs:
             usage.report(
                 f"{usage.label}() keeps running for the same row, because a column or attribute keeps changing. "
                 "If the result does not depend on that, pass the row's id, or give its class a __cache_key__()"
@@ -89,7 +90,7 @@ class Misses:
         usage, subject = self._usage, Subject.of(self._usage.tally)
         with contextlib.suppress(Error):
             for row in inquiry.ask_fleet(self._node, subject.name):
-                if (row["cache"], row["name"], row["kind"]) != subject:
+                if subject_of(row) != subject:
                     continue
                 self._is_hit_elsewhere = row["hits"] > 0
                 if not (row["hits"] or usage.is_reported) and max(row["runs"], self._runs) >= UNHIT_RUNS:
