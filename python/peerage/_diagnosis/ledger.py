@@ -77,8 +77,10 @@ def _counts_of(usage: Usage) -> Counter[str]:
     passed_on = counts.pop("passed_on", 0)      # the page under a URL only told the request which variant to ask for
     exempt_runs = counts.pop("exempt_runs", 0)
     runs = totals.runs - exempt_runs
+    # Only a function counts a request that ends with an exception.
+    requests = totals.requests if usage.function else max(totals.requests, totals.hits + totals.runs)
     counts.update({
-        "requests": totals.requests - passed_on - exempt_runs, "hits": totals.hits - passed_on, "runs": runs,
+        "requests": requests - passed_on - exempt_runs, "hits": totals.hits - passed_on, "runs": runs,
         "failed": totals.failed, "seconds": totals.seconds,      # type: ignore[dict-item]
         "computed": runs + counts.pop("further_ids", 0) + usage.misses})
     return +counts

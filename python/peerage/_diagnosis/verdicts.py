@@ -66,7 +66,7 @@ def _leave_out_exempt(total: WorkerRow) -> None:
         exempt = min(exempt, round(sum(misses.values()) * exempt / (exempt + total["computed"])))
     if total["kind"] == "cache" and not total["requests"]:
         misses.update(dict.fromkeys(CAUSES, 0))
-    for cause in "not_shared", "new":
+    for cause in "new", "not_shared":
         taken = min(exempt, misses[cause])
         misses[cause] -= taken
         exempt -= taken
