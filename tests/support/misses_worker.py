@@ -97,7 +97,7 @@ def add_django_views(cause):
 
 def add_responses(cause):
     async def app(scope, receive, send):
-        if cause == "not_stored":
+        if cause == "not_stored" and scope["path"] != "/uncached":
             raise LookupError(scope["path"])
         body = b"." * (BIG if cause == "evicted" else 100)
         headers = [(b"content-length", b"%d" % len(body))] + [(b"set-cookie", b"visitor=7")] * (cause == "not_shared")
