@@ -68,10 +68,9 @@ def test_each_kind_gets_the_right_verdict_for_each_cause(start):
     names.append("asgi_expired")
     assert verdicts(workers[1], names) == causes(names)
 
-    for name in names_for("evicted"):
-        for _ in range(3):
-            draw.choice(workers)("ask", *((name, 2 * pk + pk % 2) for pk in draw.sample(range(90), 80)))
-        names.append(name)
+    for pk in [*range(60)] * 2:     # five times as much as fits
+        draw.choice(workers)("ask", *((name, 3 * pk) for name in names_for("evicted")))
+    names += names_for("evicted")
     rows = rows_of(workers[2])
     assert verdicts(workers[2], names) == causes(names)
     assert max(rows[name]["runs"] for name in names) <= RUNS_MAX

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 from typing import Protocol
 
@@ -26,21 +27,27 @@ def of_worker(node: Worker) -> list[WorkerRow]:
     return rows
 
 
-def ask_workers(node: Worker, all_hosts: bool = False, name: str = "") -> dict[str, list[WorkerRow]]:
-    """Return the rows of each worker that answers, by its address, this one first. It blocks for up to PEER_TIMEOUT."""
+def ask_workers(
+    node: Worker, all_hosts: bool = False, name: str = "", *, has_greenlets: bool = True
+) -> dict[str, list[WorkerRow]]:
+    """Return the rows of each worker that answers, by its address, this one first. It blocks for up to PEER_TIMEOUT.
+
+    A thread of our own passes `has_greenlets=False`, or gevent would give it a hub that is never freed."""
     question = f"usage {name}" if name else "usage"
-    (own, _), *others = greenlets.run_blocking(node.native.inquire, question, b"", all_hosts)
+    ask = functools.partial(node.native.inquire, question, b"", all_hosts)
+    (own, _), *others = greenlets.run_blocking(ask) if has_greenlets else ask()
     return {address: json.loads(said) for address, said in [(own, node.answer(question)), *others] if said}
 
 
-def ask_fleet(node: Worker, name: str = "") -> list[Row]:
+def ask_fleet(node: Worker, name: str = "", *, has_greenlets: bool = True) -> list[Row]:
     """Return the rows of the fleet with their verdicts: all, or those of the function, view or cache with this name."""
     if not name.isprintable() or len(name.encode()) > NAME_BYTES_MAX:
         return []
-    rows = verdicts.merge(ask_workers(node, True, name).values())
+    ask = functools.partial(ask_workers, node, True, has_greenlets=has_greenlets)
+    rows = verdicts.merge(ask(name).values())
     # Only its callers know the qualified name of a function with `name=`. So its owners are asked by the latter.
     for at, row in enumerate(rows):
         if name and name == row["function"] != row["name"]:
-            whole = verdicts.merge(ask_workers(node, True, row["name"]).values())
+            whole = verdicts.merge(ask(row["name"]).values())
             rows[at] = next((found for found in whole if subject_of(found) == subject_of(row)), row)
     return rows

@@ -89,7 +89,7 @@ class Misses:
         """Log the fleet's verdict if no worker has had a hit."""
         usage, subject = self._usage, Subject.of(self._usage.tally)
         with contextlib.suppress(Error):
-            for row in inquiry.ask_fleet(self._node, subject.name):
+            for row in inquiry.ask_fleet(self._node, subject.name, has_greenlets=False):
                 if subject_of(row) != subject:
                     continue
                 self._is_hit_elsewhere = row["hits"] > 0
