@@ -139,8 +139,8 @@ unsigned tallies_report(struct store *s, struct tally_report *out, unsigned room
 
     if (room < count)
         return count;
-    for (uint16_t number = 0; number < count; number++) {
-        const struct tally *t = tally_numbered(&s->tallies, number);
+    for (unsigned number = 0; number < count; number++) {
+        const struct tally *t = tally_numbered(&s->tallies, (uint16_t)number);
         out[number].counts = t->counts;
         out[number].name_bytes = t->name.bytes;
         if (t->name.bytes)
