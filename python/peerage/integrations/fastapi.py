@@ -21,11 +21,13 @@ import peerage._release  # noqa: F401
 
 from .. import checks
 from ..checks import Seconds
+from .._suggestions import suggests_keywords
 from .responses import IS_SHARED
 
 CREDENTIALS = {b"authorization", b"x-api-key", b"cookie"}
 
 
+@suggests_keywords
 def shared(ttl: Seconds, *, stale: Seconds = 0) -> Callable[[Response], None]:
     """The response may be stored for `ttl`, and then used for another `stale` while a new one is made. Browsers ask
     each time, and get a 304 if nothing has changed. With `stale`, a browser may first show its own copy, if that is
@@ -47,5 +49,6 @@ def shared(ttl: Seconds, *, stale: Seconds = 0) -> Callable[[Response], None]:
 def _whole(what: str, given: Seconds) -> int:
     seconds = checks.seconds(what, given)
     if not 1 <= seconds < 2**31:
-        raise ValueError(f"{what}: at least a second, not {checks.shown(given)}")
+        limit = "" if seconds < 1 else ", and less than 68 years"
+        raise ValueError(f"pass another {what}: at least a second{limit}, not {checks.shown(given)}")
     return int(seconds)

@@ -6,11 +6,12 @@ from collections.abc import Callable
 from typing import Any, Protocol, TypeVar
 
 from .. import _native
+from .._config.environment import misspelling_of
 from .._native import SettingError, UnreachableError
 from ..cache import Cache
 from ..node import Node
 from ._postgres_names import stored_label, stored_name
-from ._postgres_server import Pool, PostgresServer
+from ._postgres_server import PostgresPool, PostgresServer
 from ._redis_server import RedisServer, is_cluster, run_script
 from ._turns import Turns
 from .arbiter import RefusedError
@@ -76,7 +77,8 @@ class SealedStore:
 
     def _check_secret(self) -> None:
         if not self._secret:
-            raise SettingError("PEER_SECRET: got nothing, but codes at PEER_ARBITER are sealed with it")
+            raise SettingError("PEER_SECRET: got nothing, but one-time codes at PEER_ARBITER are sealed with it; "
+                               "set it to the same secret in all workers" + misspelling_of("PEER_SECRET"))
 
 
 # The policies volatile-... evict keys that have a TTL. So a sorted set without one has the end of each key too, and each
@@ -98,7 +100,8 @@ REDIS_TAKE = "local value = redis.call('GET', KEYS[1]) redis.call('DEL', KEYS[1]
 
 class RedisStore:
     def __init__(self, url: str, prefix: str) -> None:
-        self._prefix, self._server = prefix, RedisServer(url, TIMEOUT_S, decodes=False, pings=True)
+        self._prefix = prefix
+        self._server = RedisServer(url, TIMEOUT_S, decodes=False, pings=True, keeps="a one-time code")
         self._turns = Turns(self._server.max_connections or CONNECTIONS, TIMEOUT_S)
 
     def put(self, name: str, value: bytes, ttl: float) -> None:
@@ -152,7 +155,7 @@ class PostgresStore:
     """Each question borrows a connection."""
 
     def __init__(self, url: str, label: str) -> None:
-        self._pool, self._label = Pool(PostgresServer(url), TIMEOUT_S), label
+        self._pool, self._label = PostgresPool(PostgresServer(url), TIMEOUT_S), label
         self._turns = Turns(CONNECTIONS, TIMEOUT_S)
 
     def put(self, name: str, value: bytes, ttl: float) -> None:
@@ -176,7 +179,7 @@ class PostgresStore:
 
 
 def _ask(
-    server: RedisServer | Pool, turns: Turns, request: Callable[[Any], T],
+    server: RedisServer | PostgresPool, turns: Turns, request: Callable[[Any], T],
     is_undone: Callable[[Exception], bool] = lambda error: False,
 ) -> T:
     """Raise errors of peerage in place of the drivers', and not chained to them: their frames have the password."""
@@ -188,7 +191,7 @@ def _ask(
     except Exception as error:
         reason = server.url.explain(error)
         outcome = "it has done nothing" if is_undone(error) else "it may have done what it was asked"
-    raise UnreachableError(f"the arbiter does not answer ({reason}): {outcome}")
+    raise UnreachableError(f"the arbiter does not answer a request for a one-time code ({reason}): {outcome}")
 
 
 def _ms(ttl: float) -> int:

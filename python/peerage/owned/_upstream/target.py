@@ -1,4 +1,4 @@
-"""Where a connection leads. Worker and holder connect in the same way."""
+"""Describes the server that a connection leads to, and connects to it. Worker and holder both use this module."""
 
 from __future__ import annotations
 
@@ -26,7 +26,9 @@ class Tls:
 
 
 @dataclass(frozen=True)
-class Target:
+class Endpoint:
+    """The address of a server, with the local address and the TLS settings for connecting to it."""
+
     host: str
     port: int
     source: str | None = None
@@ -38,32 +40,35 @@ class Target:
 
     def __post_init__(self) -> None:
         if not isinstance(self.host, str) or not self.host or not self.host.isprintable():
-            raise ValueError(f"host is a name or an address, not {self.host!r:.80}")
+            raise ValueError(f"the host {self.host!r:.80} is not valid; pass a name or an address")
         if not isinstance(self.port, int) or not 0 < self.port < 1 << 16:
-            raise ValueError(f"port is a number from 1 to 65535, not {self.port!r:.80}")
+            raise ValueError(f"the port {self.port!r:.80} is not valid; a port is a number from 1 to 65535")
         for name in ("source", "cafile", "certfile", "keyfile", "server_hostname"):
             if not isinstance(getattr(self, name), str | None):
-                raise TypeError(f"{name} is a str or None")
+                raise TypeError(f"{name} has the type {type(getattr(self, name)).__name__}; pass a str or None")
         if self.source is not None:
             ipaddress.ip_address(self.source)
 
     @classmethod
-    def of(cls, host: str, port: int, source: str | None, tls: bool | Tls) -> Target:
+    def of(cls, host: str, port: int, source: str | None, tls: bool | Tls) -> Endpoint:
         if isinstance(tls, bool):
             return cls(host, port, source, tls)
         if not isinstance(tls, Tls):
-            raise TypeError(f"tls is True, False or a peerage.Tls, not {type(tls).__name__}")
+            raise TypeError(f"tls has the type {type(tls).__name__}; pass True, False or a peerage.Tls")
         # The holder has another working directory.
         ca, cert, key = (os.path.abspath(path) if path else None for path in (tls.cafile, tls.certfile, tls.keyfile))
         return cls(host, port, source, True, ca, cert, key, tls.server_hostname)
 
     @property
     def route(self) -> tuple[object, ...]:
-        """What must stay the same for a connection to be resumed. Paths of files may change with each deploy."""
+        """The fields that must stay the same for a connection to be resumed. Paths may change with each deploy."""
         return self.host, self.port, self.source, self.tls, self.server_hostname
 
     async def connect(self, protocol: asyncio.Protocol) -> asyncio.Transport:
-        """Every failure is a ConnectionError. The timeouts are those of the kernel and of asyncio."""
+        """Connect to the server, and raise ConnectionError for every failure.
+
+        The timeouts are those of the kernel and of asyncio.
+        """
         options: dict[str, Any] = {"local_addr": self.source and (self.source, 0)}
         try:
             if self.tls:
@@ -81,7 +86,7 @@ class Target:
 
 @functools.lru_cache(maxsize=64)
 def _context(cafile: str | None, certfile: str | None, keyfile: str | None, _times: tuple[int, ...]) -> ssl.SSLContext:
-    """Shared until a file changes, because reading the system's authorities is slow."""
+    """Make a TLS context. It is shared until a file changes, because reading the system's authorities is slow."""
     context = ssl.create_default_context(cafile=cafile)
     if certfile:
         context.load_cert_chain(certfile, keyfile, password="")     # never prompt
