@@ -1,4 +1,5 @@
-/* For cached_many: the steps that are the same for each id of a list, without a step in Python. */
+/* Writes the keys, reads the local hits and finishes the loads of a cached_many call, without a step in Python
+ * for each id. */
 #include "binding.h"
 
 #include <limits.h>
@@ -73,7 +74,7 @@ PyObject *batches_peek(struct node_object *self, PyObject *args)
     return values;
 }
 
-/* False with an exception, and without a reference to any value. */
+/* Convert the ids of loads and their items. On failure, return false with an exception, and hold no reference. */
 static bool read_results(PyObject *load_ids, PyObject *items, uint64_t *ids, struct peerage_item *out)
 {
     for (Py_ssize_t i = 0; i < PyList_GET_SIZE(items); i++) {

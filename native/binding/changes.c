@@ -1,5 +1,5 @@
-/* Writes: Python's tuples and lists as the arguments of peerage_change and peerage_change_many, and
- * their reports as tuples. */
+/* Converts Python's tuples and lists into the arguments of peerage_change and peerage_change_many, and
+ * their reports into tuples. */
 #include "binding.h"
 
 /* Items. A batch has many, so these functions do without PyArg_ParseTuple and Py_BuildValue. */

@@ -1,8 +1,10 @@
-/* The process around a node: its role, and forks that Python does not know of. */
+/* Methods of Node that concern its process: its role, its counts, and forks that Python does not know of. */
 #include "process.h"
 
 #include <pthread.h>
 #include <unistd.h>
+
+#include "core/store/tallies.h"
 
 /* set_guest(is_guest) */
 PyObject *process_set_guest(struct node_object *self, PyObject *is_guest)
@@ -17,6 +19,37 @@ PyObject *process_set_guest(struct node_object *self, PyObject *is_guest)
     Py_END_ALLOW_THREADS
     node_leave(native);
     return rc < 0 ? errors_raise(rc, NULL) : Py_NewRef(Py_None);
+}
+
+static PyObject *tally_to_tuple(const struct tally_report *report)
+{
+    const struct tally_counts *c = &report->counts;
+
+    _Static_assert(MISS_CAUSES == 7, "the format below has a K for each cause");
+    return Py_BuildValue("y#KKK(KKKKKKK)", report->name, (Py_ssize_t)report->name_bytes, c->entries, c->bytes,
+                         c->just_expired, c->misses[0], c->misses[1], c->misses[2], c->misses[3], c->misses[4],
+                         c->misses[5], c->misses[6]);
+}
+
+/* tallies() -> [(name, entries, bytes, just expired, misses by cause)] */
+PyObject *process_tallies(struct node_object *self, PyObject *unused)
+{
+    struct native_node *native = node_native(self);
+    struct tally_report *reports = native ? PyMem_New(struct tally_report, TALLIES_MAX + 1) : NULL;
+
+    (void)unused;
+    if (!reports)
+        return native ? PyErr_NoMemory() : NULL;
+    unsigned count = stats_tallies(native->p, reports, TALLIES_MAX + 1);
+    PyObject *out = PyList_New(0);
+    for (unsigned i = 0; out && i < count; i++) {
+        PyObject *row = tally_to_tuple(&reports[i]);
+        if (!row || PyList_Append(out, row) < 0)
+            Py_CLEAR(out);
+        Py_XDECREF(row);
+    }
+    PyMem_Free(reports);
+    return out;
 }
 
 /* count_uncached() */
@@ -92,7 +125,8 @@ static void after_fork(void (*run_hooks)(void))
 static void in_parent(void) { after_fork(PyOS_AfterFork_Parent); }
 static void in_child(void) { after_fork(PyOS_AfterFork_Child); }
 
-/* guard_forks(before): once, on the thread that will fork. A node must have been made, so that
+/* guard_forks(before) makes the server's forks call `before` and Python's own hooks.
+ * Call it once, on the thread that will fork. A node must have been made, so that
  * `before` runs ahead of the shell's own handler, which blocks the closing of descriptors. */
 PyObject *process_guard_forks(PyObject *type, PyObject *before)
 {
