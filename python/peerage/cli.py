@@ -390,9 +390,9 @@ def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
         from .top import Top
     except ImportError as error:
         if not options.json:
-            raise Wrong(f"top needs Textual ({error}): pip install textual") from None
+            raise Wrong(f"top needs Textual, which can't be imported ({error}): pip install textual") from None
     if not options.json and not (sys.stdin.isatty() and sys.stderr.isatty()):      # Textual draws on standard error
-        raise Wrong("top needs a terminal; in a pipe, use top --json")
+        raise Wrong("top needs a terminal, but its input or output is redirected; use top --json")
     peers = join_fleet(env)
     try:
         if not others(peers):

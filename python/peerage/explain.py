@@ -167,7 +167,7 @@ def _ask_for_key(node: Node, words: Sequence[str], others: Sequence[bytes] = ())
     asked = {"words": list(words), "others": [one.decode("latin-1") for one in others]} if others else list(words)
     question = "key " + json.dumps(asked)
     if len(question) > QUESTION_BYTES_MAX:
-        raise Unknown("this key is too long to ask for")
+        raise Unknown(f"this key is too long to ask for (over {QUESTION_BYTES_MAX} bytes); pass it to Peers.explain in a script")
     for _, said in greenlets.run_blocking(node.native.inquire, question, b"", True)[1:]:
         found = json.loads(said) if said is not None else {}
         if "key" in found:

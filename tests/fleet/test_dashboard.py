@@ -89,7 +89,7 @@ def test_a_malformed_question_gets_one_line(peers):
     app = Dashboard(allow=lambda scope: True, peers=peers)
     for since in ("yesterday", "9" * 5000):
         assert ask(app, "/history", query=f"since={since}")[::2] == (
-            400, b"since: the number of the last step that you have\n")
+            400, b"since is not a number; pass the number of the last step that you have\n")
     assert ask(app, "/history", query="cache=%00%ed%a0%80" + "x" * 5000)[0] == 200
 
 
@@ -124,7 +124,7 @@ def test_keys_are_shown_on_request_and_never_those_of_sessions(peers):
 
     assert find("pages%3Dhome")["key"] == "pages=home"
     assert "sessions" in find("visitors%3Dann")["error"]
-    assert find("nobody." + "x" * 2000)["error"] == "this key is too long to ask for"
+    assert find("nobody." + "x" * 2000)["error"].startswith("this key is too long to ask for")
     assert "no function or cache" in find("%00%ff<b>")["error"] and "no function or cache" in find("")["error"]
     assert find("pagse%3Dhome")["error"] == "no function or cache 'pagse'; there is pages=KEY"
     assert b"home" not in ask(app, "/figures")[2] and b"ann" not in ask(app, "/figures")[2]

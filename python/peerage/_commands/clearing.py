@@ -18,14 +18,15 @@ from ..node import Node
 from ..typed_keys import Unknown
 from .patterns import is_of_django
 
-NAMES_MAX = 100     # in an error
+NAMES_MAX = 100     # an error message lists at most this many known names
 DJANGO_RESULTS = Names("django.results").prefix
 
+# Matches the start of a stored key: the cache, and the function if the key belongs to a result.
 _START = re.compile(rb"([^:=/\0]+)(?::([^:=/]+):|[=/])")
 
 
 class Meanings(NamedTuple):
-    """The prefixes that a name stands for, and all names that there are."""
+    """The key prefixes of the functions and caches that have a given name, and all known names for an error message."""
 
     functions: set[bytes]
     caches: set[bytes]
@@ -33,19 +34,25 @@ class Meanings(NamedTuple):
 
 
 def add_arguments(command: argparse.ArgumentParser) -> None:
+    """Add the arguments of `peerage clear` to its parser."""
     command.add_argument("name", metavar="NAME", help="a function, such as shop.price, or a cache")
     command.add_argument("--all", action="store_true",
-                         help="needed for a cache: its sessions and other set values go too")  # fmt: skip
+                         help="required for a cache, because its sessions and other set values are deleted too")  # fmt: skip
 
 
 def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]:
-    """Returns "function" or "cache", and the report. Raises Unknown before it changes anything."""
+    """Delete all results of the function `name`, or everything in the cache `name`.
+
+    Return "function" or "cache", and the report of the deletion. Raise Unknown, before anything is deleted, if the name
+    is unknown or if it is a cache and `with_set_values` is false.
+    """
     found = known.ask(node, name, "")
     meant = _meanings(name, found)
     if not meant.functions and not meant.caches:
         _add_stored(node, name, meant)
     if meant.caches and with_set_values:
-        if is_of_django(name) and not found.is_without_pages:       # as its `clear()` does. In doubt they run again
+        # Django's own `clear()` also drops cached pages. If no worker says otherwise, drop them: they are rendered again.
+        if is_of_django(name) and not found.is_without_pages:
             meant.caches.add(DJANGO_RESULTS)
         return "cache", change(node, *map(Change.mark, sorted(meant.caches))).report
     if meant.functions:
@@ -60,6 +67,7 @@ def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]
 
 
 def _meanings(name: str, found: known.Known) -> Meanings:
+    """Return the key prefixes that the workers' answer gives for `name`."""
     caches = {
         Names(name, version or None, copies=copies).prefix for version in found.versions for copies in (True, False)
     }
@@ -67,7 +75,11 @@ def _meanings(name: str, found: known.Known) -> Meanings:
 
 
 def _add_stored(node: Node, name: str, meant: Meanings) -> None:
-    """The keys tell what no worker can: all are stopped or of an older release, or only guests import the function."""
+    """Add the prefixes and names that occur in stored keys to `meant`.
+
+    This finds names that no worker can report: all workers are stopped or run an older release, or only guests import
+    the function.
+    """
     request = pages.ListRequest(b"", None, owned_only=False)
     starts = {start.groups() for source in pages.members(node) for page in pages.read(node, source, request)
               for start in map(_START.match, page) if start}
@@ -81,4 +93,5 @@ def _add_stored(node: Node, name: str, meant: Meanings) -> None:
 
 
 def _name_of(part: bytes) -> str:
+    """Return the name of a cache or function, given its part of a key."""
     return unquote(without_versions(part).removeprefix(b"("))

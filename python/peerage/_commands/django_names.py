@@ -1,7 +1,7 @@
 """Moves the values that f43e0bc stored in Redis under a Django LOCATION with a password to the name without it.
 
-A seal covers the value's name, so each is sealed anew. The old name goes in the same step: a second run must not bring
-back a session that has ended since the first.
+The encryption of a value authenticates its Redis name, so each value is sealed again under the new name. The old name is
+deleted in the same step, because a second migration must not bring back a session that has ended since the first.
 """
 
 from __future__ import annotations
@@ -19,8 +19,9 @@ from ..key_values import escaped
 DJANGO = b"(django."
 TAGGED, ID_BYTES = b"\2", 16        # docs/dev/PROTOCOL.md, "In Redis"
 
-# ARGV: the old value, the new one, its mark id, the old cache's tag. It judges the old value as a read would
-# (native/shell/redis/redis_scripts.h). The mark id stays, so that reads obey a clear under the new name.
+# This Lua script moves one value to its new name, unless a read would find it outdated
+# (native/shell/redis/redis_scripts.h). ARGV holds the old value, the new value, its mark id, and the old cache's tag.
+# The value keeps its mark id, so that a clear under the new name also applies to it.
 MOVE = """
 local old, new, gone, marks, epoch, written = unpack(KEYS)
 if redis.call('GET', old) ~= ARGV[1] then return end
@@ -42,6 +43,8 @@ redis.call('DEL', old)
 
 
 class DjangoNames:
+    """Renames the Redis values of Django caches whose name contains a password."""
+
     def __init__(self, client: Any, prefix: str, label: str, secret: str) -> None:
         self._client, self._prefix, self._label, self._secret = client, prefix, label, secret
         self._values = self._name("value") + b":"
@@ -51,16 +54,17 @@ class DjangoNames:
         self._sources = collections.Counter(self._renamed.values())
 
     def _name(self, kind: str) -> bytes:
+        """Return the Redis name, or the start of the names, of one kind of this fleet's data, such as "marks"."""
         return f"{self._prefix}:{kind}:{self._label}".encode()
 
     def _split(self, name: bytes) -> tuple[bytes, bytes]:
-        """The cache, and the rest of the key."""
+        """Split the Redis name of a value into its cache and the rest of its key."""
         key = name.removeprefix(self._values)
         cache = re.split(b"[:=/]", key, maxsplit=1)[0]
         return cache, key.removeprefix(cache)
 
     def move(self, name: bytes, stored: bytes, dry_run: bool) -> str | None:
-        """The outcome. None: the name stays."""
+        """Move one value to its new name, and return a key of `redis_values.OUTCOMES`, or None if it needs no new name."""
         cache, rest = self._split(name)
         if cache not in self._renamed:
             return None
@@ -82,6 +86,7 @@ class DjangoNames:
 
 
 def _present_name(cache: bytes) -> bytes:
+    """Return the name that this release gives to a Django cache: the stored name without the password."""
     location = unquote(cache.removeprefix(DJANGO))
     public = without_password(location)
     return cache if public == location else DJANGO + escaped(public)

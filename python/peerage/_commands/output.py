@@ -1,4 +1,4 @@
-"""What commands print. Visitors may choose keys, so no control character reaches the terminal."""
+"""Prints the output of commands. Control characters are escaped, because visitors may choose the text of keys."""
 
 from __future__ import annotations
 
@@ -11,16 +11,18 @@ from .._log_lines import printable
 
 
 def escape_what_the_locale_lacks() -> None:
-    """As Python does on standard error."""
+    """Make standard output escape characters that the locale can't encode, as Python does on standard error."""
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")
 
 
 def say(line: str, file: TextIO | None = None) -> None:
+    """Print one line, with its control characters escaped."""
     print(printable(line), file=file)
 
 
 def print_json(value: Any) -> None:
+    """Print a value as indented JSON, with every unprintable character as a JSON escape."""
     is_utf8 = (getattr(sys.stdout, "encoding", None) or "utf-8").lower() in ("utf-8", "utf8")
     for line in json.dumps(value, indent=2, ensure_ascii=not is_utf8).split("\n"):
         print(line if line.isprintable() else "".join(c if c.isprintable() else json.dumps(c)[1:-1] for c in line))

@@ -1,4 +1,4 @@
-"""The commands that take a key or a pattern: what the typed words mean, and listing and deleting by them."""
+"""Resolves the keys and patterns that an operator types, and lists or deletes the keys that they match."""
 
 from __future__ import annotations
 
@@ -29,11 +29,12 @@ CACHELIB = "cachelib"       # the cache of Flask-Caching, whose keys are stored 
 
 
 class _OfPlainKeys(bytes):
-    """A pattern for the keys of cachelib that have no prefix. In the others it would match the prefix."""
+    """A pattern that matches only cachelib keys without a prefix. In other keys it would wrongly match the prefix."""
 
 
 def add_arguments(command: argparse.ArgumentParser, *, needs_pattern: bool) -> None:
-    command.add_argument("cache", metavar="CACHE", help="its name, as `peerage top` shows it")
+    """Add the arguments of `peerage keys` or `peerage delete-pattern` to its parser."""
+    command.add_argument("cache", metavar="CACHE", help="the name of the cache, as `peerage top` shows it")
     command.add_argument("pattern", metavar="PATTERN", type=os.fsencode, nargs=None if needs_pattern else "?",
                          default="*", help="such as 'user:*'")  # fmt: skip
     command.add_argument("--cache-version", metavar="VERSION", help="the version, if the cache has one")
@@ -41,24 +42,29 @@ def add_arguments(command: argparse.ArgumentParser, *, needs_pattern: bool) -> N
 
 
 def _caches(peers: Peers, options: argparse.Namespace, varies: bool) -> list[Cache]:
-    """An operator need not know whether the cache has copies. Any function does for `vary`: all variants are meant."""
-    vary = (lambda: None) if varies else ()
+    """Return the named cache twice, with and without copies, so that an operator need not know which kind it is."""
+    vary = (lambda: None) if varies else ()     # any function will do, because the search covers all variants
     return [peers.cache(options.cache, version=options.cache_version, vary=vary, copies=copies)
             for copies in (True, False)]
 
 
 def _search(cache: Cache, pattern: str | bytes, channel: str | None) -> KeySearch:
+    """Return a search for the pattern in all variants of the cache."""
     without = SEPARATOR.encode() if isinstance(pattern, _OfPlainKeys) else b""
     return KeySearch(cache._node, cache._terms, pattern, channel, of_all_variants=True, without=without)
 
 
 def _matches(caches: list[Cache], pattern: str | bytes, channel: str | None) -> Iterator[str]:
+    """Yield the keys of the caches that match the pattern, as text."""
     pages = (page for cache in caches for page in _search(cache, pattern, channel).find())
     return (key if isinstance(key, str) else key.decode("utf-8", "backslashreplace") for page in pages for key in page)
 
 
-def _meant(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], list[str | bytes]]:
-    """The cache and the patterns. Raises Unknown rather than let a wrong name look like an empty cache."""
+def _resolve(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], list[str | bytes]]:
+    """Return the caches and the stored patterns that the typed cache name and pattern stand for.
+
+    Raise Unknown for an unknown cache, so that a misspelt name does not look like an empty cache.
+    """
     version, typed = options.cache_version or "", checked(options.pattern).decode(errors="surrogateescape")
     found = known.ask(peers._node, options.cache, typed)
     caches = _caches(peers, options, found.versions.get(version, False))
@@ -81,7 +87,7 @@ def _meant(peers: Peers, options: argparse.Namespace) -> tuple[list[Cache], list
 
 
 def _has_prefixes(peers: Peers, cache: str, found: known.Known | None) -> bool:
-    """Flask-Caching may have been given a cache of another name."""
+    """Return whether the cache holds the prefixed keys of Flask-Caching, which may use a cache of any name."""
     if cache == CACHELIB:
         return True
     if is_of_django(cache) or not (found and found.versions and known.ask(peers._node, MARKERS, "").versions):
@@ -90,13 +96,13 @@ def _has_prefixes(peers: Peers, cache: str, found: known.Known | None) -> bool:
 
 
 def _behind_prefixes(pattern: str) -> str:
-    """Behind any prefix, unless it has one in the form that `keys` prints."""
+    """Extend the pattern to match behind any prefix, unless it already has a prefix as `peerage keys` prints it."""
     pattern = pattern.replace(printable(SEPARATOR), SEPARATOR)
     return pattern if SEPARATOR in pattern else f"*{SEPARATOR}{pattern}"
 
 
 def _prefixed_keys(peers: Peers, options: argparse.Namespace, found: known.Known | None = None) -> list[str]:
-    """The values of Flask-Caching that CACHE=KEY stands for, in the same form."""
+    """Return the stored Flask-Caching keys that the typed CACHE=KEY stands for, each as CACHE=KEY with its prefix."""
     cache, _, raw = " ".join([options.key, *options.arguments]).partition("=")
     if not raw or not _has_prefixes(peers, cache, found):
         return []
@@ -106,24 +112,32 @@ def _prefixed_keys(peers: Peers, options: argparse.Namespace, found: known.Known
 
 
 def is_of_django(cache: str) -> bool:
+    """Return whether the name is that of a cache of Django's backend."""
     return cache.partition(".")[0] == "django"
 
 
 def _refuse_untranslated(caches: list[Cache], pattern: str, channel: str | None) -> None:
-    """Only a worker has the key function. Django's own puts a prefix and a version in front."""
+    """Raise Unknown if the pattern matches only behind Django's default prefix and version.
+
+    This is for the case that no worker can apply the application's key function to the pattern.
+    """
     if key := next(_matches(caches, f"*:*:{pattern}", channel), None):
-        raise Unknown(f"nothing has that name, but there is {checks.shown(key)}: give keys with their prefix")
+        raise Unknown(f"no key has that name, but there is {checks.shown(key)}: give keys with their prefix")
 
 
 def _only(meanings: Sequence[T]) -> T | None:
+    """Return the only item, or None if there is none. Raise Unknown if the typed key is ambiguous."""
     if len(meanings) > 1:
-        raise Unknown(f"several of Django's CACHES have that: give {' or '.join(map(str, meanings))}")
+        raise Unknown(f"several of Django's CACHES have such a key: give {' or '.join(map(str, meanings))}")
     return meanings[0] if meanings else None
 
 
 def find(peers: Peers, options: argparse.Namespace) -> list[explain.Place]:
-    """Where the key is. A key of Django may be typed as the application writes it, or as it is stored. If no worker has
-    a value under either name, Redis may, so these are both."""
+    """Locate each stored key that the typed words may stand for, the most likely one first.
+
+    A Django key may be typed as the application writes it, or as it is stored. If no worker has a value under either
+    name, both are returned, because Redis may have one.
+    """
     words = [options.key, *options.arguments]
     cache, _, raw = " ".join(words).partition("=")
     found = known.ask(peers._node, cache, raw) if "=" in options.key else None
@@ -144,25 +158,28 @@ def _has_value(place: explain.Place) -> bool:
 
 
 def list_keys(peers: Peers, options: argparse.Namespace) -> None:
-    caches, patterns = _meant(peers, options)
+    """Print the keys that match, for `peerage keys`."""
+    caches, patterns = _resolve(peers, options)
     keys: Iterable[str] = (key for pattern in patterns for key in _matches(caches, pattern, options.channel))
     if len(patterns) > 1:
         keys = dict.fromkeys(keys)
     if options.json:
         print_json({"keys": sorted(set(keys))})
         return
-    with contextlib.suppress(BrokenPipeError):      # as with `| head`
+    with contextlib.suppress(BrokenPipeError):      # the reader may stop early, as `head` does
         for key in keys:
             say(key)
 
 
 def delete_keys(peers: Peers, options: argparse.Namespace) -> None:
-    caches, patterns = _meant(peers, options)
+    """Delete the keys that match and print their number, for `peerage delete-pattern`."""
+    caches, patterns = _resolve(peers, options)
     count = sum(sum(_search(cache, pattern, options.channel).delete()) for pattern in patterns for cache in caches)
     print(json.dumps({"deleted": count}) if options.json else f"{count} {'key' if count == 1 else 'keys'} deleted")
 
 
 def delete_stored(peers: Peers, options: argparse.Namespace) -> None:
+    """Delete a key from the files of stopped workers, for `peerage delete`."""
     words = [options.key, *options.arguments]
     spellings = [words, *([key] for key in _prefixed_keys(peers, options))]
     keys = [key for spelling in spellings for key in stored.keys_of(peers._node, spelling)]

@@ -1,6 +1,6 @@
 """Rewrites the values that 12028b4 stored in Redis, in place, to the format that f43e0bc and later releases read.
 
-Both have the same names and the same 16 bytes in front of a value. 12028b4 differs in three ways: it sealed values only
+Both formats have the same Redis names, and the same 16 bytes in front of a value. 12028b4 differs in three ways: it sealed values only
 with PEER_ENCRYPTION, its seal also covered a version byte in front of the name, and value type 2 was JSON.
 """
 
@@ -21,6 +21,7 @@ VERSION = b"\1"
 JSON, ERROR = 2, 4
 UNSEALED = re.compile(rb"\x01[\0-\4]\0\0.{12}", re.DOTALL)
 
+# What can happen to a value, and the words that follow "N values" in the summary.
 OUTCOMES = {
     "migrated": "migrated",
     "current": "need no migration",
@@ -30,7 +31,7 @@ OUTCOMES = {
     "ambiguous": "belong to Django LOCATIONs that differ only in their login, and would be mixed",
 }
 
-# A value that changed or expired meanwhile stays as it is.
+# This Lua script replaces a value and keeps its expiry. It leaves a value alone that has changed or expired meanwhile.
 REPLACE = """
 if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 local left = redis.call('PTTL', KEYS[1])
@@ -41,16 +42,19 @@ return 1
 
 
 def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) -> dict[str, int]:
-    """How many of the fleet's values had each of the OUTCOMES. `given` are checked settings. It may be run again."""
+    """Convert the fleet's values in Redis, and return how many had each of the OUTCOMES.
+
+    `given` holds the checked settings. Running the migration again is safe.
+    """
     url, secret = settings.show(given.get("redis_url")), settings.show(given.get("secret"))
     if not secret:
-        raise _native.SettingError("PEER_SECRET: got nothing, takes the workers' secret")
+        raise _native.SettingError("PEER_SECRET is not set; set it to the workers' secret")
     if not url:
-        raise _native.SettingError("REDIS_URL: got nothing, takes the Redis that has the values")
+        raise _native.SettingError("REDIS_URL is not set; set it to the URL of the Redis that has the values")
     try:
         import redis
     except ImportError:
-        raise _native.SettingError("migrate needs the Redis client: pip install redis") from None
+        raise _native.SettingError("migrate needs the Redis client, which is not installed: pip install redis") from None
     start, label = given.get("redis_prefix", "peerage:v1"), given.get("label", "default")
     prefix = f"{start}:value:{label}:"
     counts: collections.Counter[str] = collections.Counter()
@@ -59,7 +63,8 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
     except ValueError:
         read = None
     if read is None or read.service:
-        raise _native.SettingError("REDIS_URL: migrate takes the primary's own URL, such as redis://...")
+        raise _native.SettingError(
+            "REDIS_URL is malformed or names a Sentinel service; migrate takes the primary's own URL, such as redis://...")
     read.options.update(decode_responses=False, socket_timeout=30)
     pool = redis.ConnectionPool(**read.options)
     client: Any = redis.Redis.from_pool(pool)
@@ -67,7 +72,7 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
         with client:
             django = DjangoNames(client, start, label, secret)
             for name in client.scan_iter(re.sub(r"[][*?\\]", r"\\\g<0>", prefix) + "*", 1000):
-                (stored,) = client.mget(name)       # None also for what is no string
+                (stored,) = client.mget(name)       # unlike GET, MGET returns None for a key that holds no string
                 if stored is None:
                     continue
                 if moved := django.move(name, stored, dry_run):
@@ -77,12 +82,16 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
                 if converted is None or dry_run or client.eval(REPLACE, 1, name, stored, converted):
                     counts[outcome] += 1
     except redis.RedisError as error:
-        raise _native.UnreachableError(f"Redis, after {counts.total()} values: {error}") from None
+        raise _native.UnreachableError(
+            f"Redis failed after {counts.total()} values, so run migrate again when it works: {error}") from None
     return {outcome: counts[outcome] for outcome in OUTCOMES}
 
 
 def _convert(secret: str, name: bytes, stored: bytes, trust_unsealed: bool) -> tuple[str, bytes | None]:
-    """The outcome, and what to store instead. A pickle is copied, never loaded."""
+    """Convert one value, and return its outcome and the bytes to store, or None to leave it.
+
+    A pickle is copied and never loaded, because loading it could run code.
+    """
     if not stored.startswith(VERSION) or _native.unseal(secret, name, stored) is not None:
         return "current", None
     opened = _native.unseal(secret, VERSION + name, stored)
@@ -92,7 +101,7 @@ def _convert(secret: str, name: bytes, stored: bytes, trust_unsealed: bool) -> t
     if opened is None and not trust_unsealed:
         return "unsealed", None
     value_type, value = clear[1], clear[HEAD_BYTES:]
-    if value_type == ERROR:     # a cached exception: the function runs again
+    if value_type == ERROR:     # a cached exception is left as it is, so its function runs again
         return "current", None
     try:
         if value_type == JSON:

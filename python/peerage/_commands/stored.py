@@ -1,5 +1,8 @@
-"""Reads `CACHE=KEY` while no worker runs. The stored keys tell what the application would: the cache's versions,
-whether it has copies, and whether it varies."""
+"""Turns a typed `CACHE=KEY` into stored keys while no worker runs.
+
+No worker can say how the cache is declared. So the stored keys are searched for the cache's versions, for whether it has
+copies, and for whether it varies.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from ..typed_keys import Unknown
 
 
 def keys_of(node: Node, words: Sequence[str]) -> Iterator[Key]:
-    """Each key that the words may stand for."""
+    """Yield each stored key that the typed words may stand for."""
     cache, _, raw = words[0].partition("=")
     if not cache or not raw:
         raise Unknown("only a running worker can make the key of a call: delete it from a script, or give CACHE=KEY")
@@ -30,4 +33,5 @@ def keys_of(node: Node, words: Sequence[str]) -> Iterator[Key]:
 
 
 def _starting_with(node: Node, prefix: bytes) -> Iterator[bytes]:
+    """Yield the keys in this process's store that start with the prefix."""
     return chain.from_iterable(pages.read(node, pages.HERE, pages.ListRequest(prefix, None, owned_only=False)))

@@ -63,7 +63,7 @@ def is_allowed(answer: Any) -> bool:
     if callable(answer) or inspect.isawaitable(answer):
         if inspect.iscoroutine(answer):
             answer.close()
-        raise TypeError("allow: return True or False. This returned a function or a coroutine, which was not called")
+        raise TypeError("allow returned a function or a coroutine, which was not called; return True or False")
     return bool(answer)
 
 
@@ -95,7 +95,7 @@ class Answers:
             try:
                 since = int(asked.get("since", "0"))
             except ValueError:
-                return _response(400, "text/plain", b"since: the number of the last step that you have\n")
+                return _response(400, "text/plain", b"since is not a number; pass the number of the last step that you have\n")
             return self._json(self._fleet.history(
                 since, asked.get("member"), asked.get("cache", ""), asked.get("function", "")))
         if name == "key":
