@@ -44,7 +44,7 @@ def main() -> None:
     options = parser.parse_args()
     errors: list[str] = []
     with ExitStack() as stack:
-        workers, url = start(stack, options.visits)
+        workers, url = start(stack, options.visits, "--bad-key")
         time.sleep(60 * options.minutes)
         chromium = stack.enter_context(sync_playwright()).chromium
         browser = chromium.launch(executable_path=shutil.which("chromium"))
@@ -59,7 +59,9 @@ def main() -> None:
             page.wait_for_timeout(3000)
             return page
 
-        take(open_page(**PHONE), options.folder / "dashboard-phone.png", whole=False)
+        phone = open_page(**PHONE)
+        phone.locator("#usage").evaluate("section => section.scrollIntoView({block: 'end'})")
+        take(phone, options.folder / "dashboard-phone.png", whole=False)
         light = open_page(**WIDE)
         light.get_by_label("Where is a key?").fill("shop.product 1")
         light.keyboard.press("Enter")

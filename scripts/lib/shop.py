@@ -1,10 +1,10 @@
 """A worker of a small shop with made-up visitors, which shows the dashboard at `/fleet/`: for scripts/dashboard.sh and
 its tests.
 
-    python scripts/lib/shop.py PORT [--visits N] [--steady]
+    python scripts/lib/shop.py PORT [--visits N] [--steady] [--bad-key]
 
-N visits a second (default 60); with `--steady` in even steps, for measurements. `/times` has the seconds that the visits
-since the last such request took, as JSON.
+N visits a second (default 60); with `--steady` in even steps, for measurements. With `--bad-key`, visitors also call a
+function that never hits. `/times` has the seconds that the visits since the last such request took, as JSON.
 """
 
 import argparse
@@ -57,6 +57,12 @@ def exchange_rate(currency: str) -> float:
     return 25.1
 
 
+@pages.cached
+def offers(category: str, now: float) -> str:
+    time.sleep(random.uniform(0.02, 0.05))
+    return f"<h1>Offers of {category}</h1>" + "." * 20_000
+
+
 def visit(visitor: int, steady: bool) -> None:
     sessions.get(f"visitor-{visitor}") or sessions.set(f"visitor-{visitor}", {"basket": []})
     [number] = random.choices(PRODUCTS, POPULAR)
@@ -64,6 +70,8 @@ def visit(visitor: int, steady: bool) -> None:
     price(number)
     if steady:
         return      # one visit in a hundred would run a slow function, and the p99 be that function's time
+    if options.bad_key and random.random() < 0.15:
+        offers(random.choice(WORDS), time.time())
     if random.random() < 0.1:
         search(" ".join(random.sample(WORDS, 2)))
     if random.random() < 0.05:
@@ -105,6 +113,7 @@ if __name__ == "__main__":
     parser.add_argument("port", type=int)
     parser.add_argument("--visits", type=float, default=60)
     parser.add_argument("--steady", action="store_true")
+    parser.add_argument("--bad-key", action="store_true")
     options = parser.parse_args()
     for _ in range(4 if options.visits else 0):
         threading.Thread(target=visits, args=(options.visits / 4, options.steady), daemon=True).start()

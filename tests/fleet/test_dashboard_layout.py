@@ -30,8 +30,11 @@ def figures(size, last):
               "horizon_seconds": size, "release": "0.1.0", **rates}
     function = {"cache": "pages", "name": "shop.price", "mean": size, "longest": size, "oldest": size, "running": size,
                 **rates}
+    usage = {"cache": "pages", "name": "shop.price", "kind": "function", "entries": size, "bytes": size * 2**20,
+             "saved_seconds": size, "misses": {"new": 5, "expired": size}, "why": "expired",
+             "says": f"Twice the `ttl` would save about {size} of them.", **rates}
     return {"version": str(last), "time": 1e9, "verdict": ["well", "One worker, and it is well"], "members": [member],
-            "functions": [function], "caches": [{"name": "pages", **rates}], "events": [],
+            "functions": [function], "caches": [{"name": "pages", **rates}], "events": [], "usage": [usage],
             "history": history(size, last)}
 
 
@@ -69,7 +72,7 @@ class Shown:
 def test_no_figure_moves_anything(open_page, peers, width):
     with open_page(viewport={"width": width, "height": 2400}) as page:
         shown = Shown(page, peers)
-        for table in "#workers", "#functions", "#caches":
+        for table in "#workers", "#functions", "#caches", "#usage":
             page.locator(f"{table} tr.row").click()
         shown.show(max(SIZES))      # the text of an open row takes the lines that it needs
         page.evaluate(WATCH)

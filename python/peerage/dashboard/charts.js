@@ -1,9 +1,9 @@
-/* A small chart of the last minutes: a line over its own area, and the value that it ends with. Point at it, and it
-   says what was there. */
+/* Draws a small area chart of the last minutes, with its latest value. Under the pointer, it shows the value of that
+   moment instead. */
 
 const SVG = "http://www.w3.org/2000/svg";
 const HEIGHT = 40;
-const NOW = 3;          // steps that make up the number beside the line
+const NOW = 3;          // the number above a chart is the average of this many steps
 
 function shape(name, kind, parent) {
   const made = document.createElementNS(SVG, name);
@@ -12,7 +12,7 @@ function shape(name, kind, parent) {
   return made;
 }
 
-/* The next round number that is not below `most`, so the scale seldom changes. */
+/* Returns the smallest round number that is not below `most`, so that the scale seldom changes. */
 export function ceiling(most) {
   if (!(most > 0)) return 1;
   const unit = 10 ** Math.floor(Math.log10(most));
@@ -20,7 +20,7 @@ export function ceiling(most) {
 }
 
 export class Chart {
-  /* `say(value)` gives [number, unit]. `top`: the end of the scale, if it is always the same. */
+  /* Makes an empty chart. `say(value)` returns [number, unit]. `top` fixes the end of the scale; 0 lets it follow the values. */
   constructor(title, say, top = 0) {
     this.title = title;
     this.say = say;
@@ -53,7 +53,7 @@ export class Chart {
     this.values = values;
     this.stepS = stepS;
     const known = values.filter((value) => value !== null);
-    /* The number is an average, or it would flicker. Nothing, if there are no figures now. */
+    /* The number is an average, so that it does not flicker. It is null if the last steps have no figures. */
     const last = values.slice(-NOW).filter((value) => value !== null);
     const now = this.now = last.length ? last.reduce((sum, value) => sum + value) / last.length : null;
     const most = Math.max(0, ...known);

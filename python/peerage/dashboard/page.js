@@ -1,4 +1,4 @@
-/* The page: asks for the figures again and again, and puts them into place. */
+/* The main module of the page. It polls the application for figures, and shows them. */
 
 import { Chart } from "./charts.js";
 import { bytes, clock, count, duration, part, rate, text } from "./say.js";
@@ -19,7 +19,7 @@ async function get(path, parameters = {}) {
 
 const KEEP = Symbol("a step that says nothing new, as the longest run where nothing ran");
 
-/* The steps of the fleet, or of one member, cache or function, and the charts that show them. */
+/* Holds the recent time steps of the fleet, or of one member, cache or function, and the charts that show them. */
 class History {
   constructor(parameters, charts) {
     this.parameters = parameters;
@@ -29,12 +29,12 @@ class History {
     this.element = make("div", { class: "charts" }, ...charts.map(({ chart }) => chart.element));
   }
 
-  /* The last steps are asked for again: a worker may have been late. */
+  /* Fetches the new steps. The last three are fetched again, because a worker may have reported them late. */
   async update() {
     this.take(await get("history", { ...this.parameters, since: Math.max(0, this.last - 3) }));
   }
 
-  /* Do these steps begin where the others end? */
+  /* Returns whether the given steps follow the stored ones without a gap. */
   continues({ steps }) { return this.last > 0 && steps.length > 0 && steps[0][0] <= this.last + 1; }
 
   take(found) {
@@ -72,9 +72,10 @@ function details(history, facts = () => "") {
 
 /* -- the tables ------------------------------------------------------------------------------------ */
 
-const TROUBLE = { busy: "care", silent: "bad", dead: "bad" };      // states of a worker
-const known = new Map();        // host, process and start of each worker: a dead one has no figures
+const TROUBLE = { busy: "care", silent: "bad", dead: "bad" };      // the colour of each state of a worker that needs attention
+const known = new Map();        // remembers each worker's host, process and start, because a dead worker reports none
 let hosts = new Set();
+let usage = null, usageAttempts = 0;        // the module usage.js, once it is loaded
 
 function number(say) {
   return (row, cell) => write(cell, row.requests === undefined ? "–" : say(row));
@@ -103,6 +104,7 @@ const workers = new Table(find("#workers"), {
   details: (row) => details(
     new History({ member: row.address }, [requests(), fromCache(), runs(), memory()]),
     (now) => [
+      now.says,
       now.host && `process ${now.pid} on ${now.host}`,
       now.entries !== undefined && `${count(now.entries)} entries in ${text(bytes(now.cache_bytes))} of ${text(bytes(now.cache_bytes_max))}`,
       now.evicted > 0 && `drops ${text(rate(now.evicted))} entries a second, because its memory is full`,
@@ -135,7 +137,7 @@ const functions = new Table(find("#functions"), {
   id: (row) => `${row.cache} ${row.name}`,
   empty: "No cached function has run.",
   columns: [
-    { title: "Function", cell: (row, cell) => { write(cell, row.name); cell.title = row.name; }, order: (row) => row.name },
+    { title: "Function", cell: (row, cell) => write(cell, row.name), order: (row) => row.name },
     { title: "Takes", cell: bar(slow, slowest, (value) => text(duration(value))), order: (row) => -slow(row) },
     { ...hitRatio, kind: "wide" },
     { title: "Runs", kind: "wide", cell: (row, cell) => write(cell, count(row.runs)), order: (row) => -row.runs },
@@ -158,11 +160,13 @@ const caches = new Table(find("#caches"), {
   id: (row) => row.name,
   empty: "No cache was used.",
   columns: [
-    { title: "Cache", cell: (row, cell) => { write(cell, row.name); cell.title = row.name; }, order: (row) => row.name },
+    { title: "Cache", cell: (row, cell) => write(cell, row.name), order: (row) => row.name },
     { title: "Requests/s", cell: bar((row) => row.requests, busiest, (value) => text(rate(value))), order: (row) => -row.requests },
     hitRatio,
   ],
-  details: (row) => details(new History({ cache: row.name }, [requests(), fromCache(), runs()])),
+  details: (row) => details(
+    new History({ cache: row.name }, [requests(), fromCache(), runs()]),
+    (now) => usage?.describeCache(now.name) ?? ""),
 });
 
 /* -- the line at the top ---------------------------------------------------------------------------- */
@@ -215,10 +219,17 @@ find("form").addEventListener("submit", async (event) => {
   }
 });
 
-/* -- again and again ------------------------------------------------------------------------------------ */
+/* -- polling -------------------------------------------------------------------------------------------- */
 
 const fleet = new History({}, [requests(), fromCache(), runs(), memory()]);
 find("#now").append(...fleet.charts.map(({ chart }) => chart.element));
+
+/* Loads usage.js, or leaves that to the next snapshot. During an upgrade, each of the page's files may come from a
+   worker of 0.5.0, which has neither that module nor its section. A static import would then fail the whole page. */
+async function loadUsage(seen) {
+  if (usage || !seen.usage || !find("#usage")) return;
+  usage = await import(`./usage.js?${new URLSearchParams({ attempt: ++usageAttempts })}`).catch(() => null);
+}
 
 function show(seen) {
   for (const row of seen.members) {
@@ -234,6 +245,7 @@ function show(seen) {
   caches.update(seen.caches);
   showSchedules(seen);
   showUncached(seen);
+  usage?.showUsage(seen);
   write(find("#crash"), seen.crash);
   showEvents(seen.events);
   say(...seen.verdict);
@@ -249,7 +261,7 @@ async function updateHistories({ history: found }) {
   await Promise.all(asks);
 }
 
-const AGAIN_MS = 500;           // a worker that dies is shown at once; most answers are empty
+const AGAIN_MS = 500;           // the polling interval. It is short so that a dead worker shows at once; most answers are empty
 let failed = 0, version = "";
 
 async function poll() {
@@ -257,6 +269,7 @@ async function poll() {
     const seen = await get("figures", { seen: version });
     if (seen) {
       version = seen.version;
+      await loadUsage(seen);
       show(seen);
       await updateHistories(seen);
     }

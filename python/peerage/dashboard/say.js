@@ -1,10 +1,10 @@
-/* Numbers in words. Each gives [number, unit], so that the unit can be quieter. */
+/* Formats numbers. Most functions return [number, unit], so that the page can show the unit in a lighter style. */
 
 const whole = new Intl.NumberFormat("en", { maximumFractionDigits: 0 });
 
 export const count = (value) => whole.format(value);
 
-/* Per second. The title says so, because a unit behind the number would move with it. */
+/* Formats a rate per second. The unit is left to the title, because behind the number it would move as the number changes. */
 export function rate(value) {
   return [value >= 9.95 ? count(value) : value < 0.05 ? "0" : value.toFixed(1)];
 }

@@ -1,4 +1,4 @@
-/* The table of schedules. A fleet without any does not show it. */
+/* The table of schedules. It is hidden if the fleet has no schedules. */
 
 import { duration, text } from "./say.js";
 import { Table, make, write, writeLines } from "./table.js";
@@ -25,7 +25,7 @@ const table = new Table(section, {
   first: (row) => row.overdue || row.result in TROUBLE,
   empty: "",
   columns: [
-    { title: "Schedule", cell: (row, cell) => { write(cell, row.name); cell.title = row.name; }, order: (row) => row.name },
+    { title: "Schedule", cell: (row, cell) => write(cell, row.name), order: (row) => row.name },
     { title: "When", kind: "word soft wide", cell: (row, cell) => { write(cell, row.when); cell.title = row.when; }, order: (row) => row.when },
     { title: "Last run", kind: "wide", order: (row) => -row.last_run,
       cell: (row, cell) => write(cell, row.last_run ? `${span(row.time - row.last_run)} ago` : "–") },
@@ -40,7 +40,7 @@ const table = new Table(section, {
   },
 });
 
-/* During an upgrade, a worker of an earlier release may answer. */
+/* Shows the schedules of a snapshot. A worker of an earlier release may answer during an upgrade, and send none. */
 export function showSchedules({ schedules = [], time }) {
   section.hidden = !schedules.length;
   table.update(schedules.map((row) => ({ ...row, time })));

@@ -1,5 +1,5 @@
-/* A table that holds still. Its numbers change in place. Rows keep their order until somebody sorts them, and while
-   somebody reads the page, none comes or goes. */
+/* A table whose layout stays stable while its numbers change. Rows keep their order until the reader sorts them, and no
+   row is added or removed while somebody reads the page. */
 
 const SHOWN = 12;
 const READS_MS = 5000;
@@ -9,7 +9,7 @@ for (const sign of ["pointermove", "scroll", "keydown"]) {
   addEventListener(sign, () => { moved = performance.now(); }, { capture: true, passive: true });
 }
 
-/* Has somebody just moved the pointer, scrolled or typed? */
+/* Returns whether somebody has moved the pointer, scrolled or typed in the last seconds. */
 export const isRead = () => performance.now() - moved < READS_MS;
 
 export function make(name, attributes = {}, ...children) {
@@ -32,11 +32,25 @@ export function writeLines(element, text) {
   write(element, text);
 }
 
+/* Writes text like writeLines, and shows the words between backticks as code. */
+function writeSentence(element, sentence) {
+  if (element.dataset.sentence === sentence) return;
+  element.dataset.sentence = sentence;
+  writeLines(element, "");
+  element.append(...sentence.split("`").map((words, at) => (at % 2 ? make("code", {}, words) : words)));
+}
+
+/* Returns the <tr> elements of an item: its figures, its note and its details, as far as it has them. */
+const linesOf = (item) => [item.line, item.note, item.extra].filter(Boolean);
+
 export class Table {
-  /* columns: [{title, cell(row, element), order(row), kind}]. The first one opens the row.
-     `details(row)` gives {element, update(row)}. `first(row)`: it is shown however long the table is. */
-  constructor(section, { columns, id, details, first = () => false, order = null, empty }) {
-    Object.assign(this, { columns, id, details, first, order });
+  /* Appends an empty table to `section`.
+     `columns` is a list of {title, cell(row, element), order(row), kind}. The first column has the button that opens a row.
+     `details(row)` returns {element, update(row)}, which an open row shows.
+     `first(row)` returns whether the row is shown even if it is below the first SHOWN rows.
+     `note(row)` returns a sentence to show below the row, or "". */
+  constructor(section, { columns, id, details, first = () => false, note = () => "", order = null, empty }) {
+    Object.assign(this, { columns, id, details, first, note, order });
     this.rows = new Map();
     this.all = false;
     this.heads = columns.map((column, at) => make("th", { scope: "col", class: column.kind ?? "" },
@@ -45,6 +59,7 @@ export class Table {
     this.empty = make("p", { class: "empty" }, empty);
     this.more = make("button", { type: "button", class: "all", hidden: "", onclick: () => this.toggle() });
     section.append(make("table", {}, make("thead", {}, make("tr", {}, ...this.heads)), this.body), this.empty, this.more);
+    addEventListener("resize", () => this.span());
   }
 
   sort(at) {
@@ -52,7 +67,7 @@ export class Table {
     const sorted = [...this.rows.values()].sort((a, b) => order(a.row) < order(b.row) ? -1 : order(a.row) > order(b.row) ? 1 : 0);
     this.rows = new Map(sorted.map((item) => [this.id(item.row), item]));
     this.heads.forEach((head, n) => { if (n === at) head.setAttribute("aria-sort", "other"); else head.removeAttribute("aria-sort"); });
-    for (const item of sorted) this.body.append(item.line, ...(item.extra ? [item.extra] : []));
+    for (const item of sorted) this.body.append(...linesOf(item));
     this.cut();
   }
 
@@ -61,12 +76,12 @@ export class Table {
     this.cut();
   }
 
-  /* Hide what is below the first rows, except for rows in trouble and open ones. */
+  /* Hides the rows below the first SHOWN, except for rows in trouble and open rows. */
   cut() {
     let at = 0;
     for (const item of this.rows.values()) {
       const hidden = !this.all && at++ >= SHOWN && !this.first(item.row) && !item.extra;
-      if (item.line.hidden !== hidden) item.line.hidden = hidden;
+      for (const line of linesOf(item)) if (line.hidden !== hidden) line.hidden = hidden;
     }
     this.more.hidden = this.rows.size <= SHOWN;
     write(this.more, this.all ? "Show fewer" : `Show all ${this.rows.size}`);
@@ -78,8 +93,7 @@ export class Table {
     if (!still) {
       for (const [id, item] of this.rows) {
         if (found.has(id)) continue;
-        item.line.remove();
-        item.extra?.remove();
+        for (const line of linesOf(item)) line.remove();
         this.rows.delete(id);
       }
     }
@@ -91,6 +105,8 @@ export class Table {
       }
       item.row = row;
       this.columns.forEach((column, at) => column.cell(row, item.cells[at]));
+      item.cells[0].title = item.cells[0].textContent;
+      this.showNote(item, still);
       item.line.className = row.state === "dead" || row.state === "left" ? "row gone" : "row";
       item.shown?.update(row);
     }
@@ -99,14 +115,32 @@ export class Table {
     this.span();
   }
 
-  /* Open rows reach over the columns that are shown: a phone shows fewer. */
-  span() {
+  /* Updates the sentence below a row. While the page is read, a sentence may change, but is not added or removed. */
+  showNote(item, still) {
+    const words = this.note(item.row);
+    if (words && !item.note && !still) {
+      item.note = make("tr", { class: "note" }, make("td", {}, make("p")));
+      item.line.after(item.note);
+      this.span([item]);
+    } else if (!words && item.note && !still) {
+      item.note.remove();
+      item.note = null;
+    }
+    if (item.note) writeSentence(item.note.querySelector("p"), words);
+  }
+
+  /* Fits notes and details to the table's width. They span the visible columns, of which a phone has fewer.
+     The details of a row begin with its full name if the first column cuts that name off. */
+  span(items = this.rows.values()) {
     const columns = this.heads.filter((head) => head.offsetParent).length;
-    for (const { extra } of this.rows.values()) if (extra) extra.firstChild.colSpan = columns;
+    for (const { note, extra, cells: [opener] } of items) {
+      for (const line of [note, extra]) if (line) line.firstChild.colSpan = columns;
+      if (extra) write(extra.querySelector(".name"), opener.scrollWidth > opener.clientWidth ? opener.textContent : "");
+    }
   }
 
   add(id, row) {
-    const item = { row, cells: [], extra: null, shown: null };
+    const item = { row, cells: [], note: null, extra: null, shown: null };
     const opener = make("button", { type: "button", "aria-expanded": "false" });
     item.cells = this.columns.map((column, at) => at === 0 ? opener : make("td", { class: column.kind ?? "" }));
     item.line = make("tr", { class: "row", onclick: () => this.open(item, opener) },
@@ -129,8 +163,8 @@ export class Table {
     opener.setAttribute("aria-expanded", String(opens));
     if (opens) {
       item.shown = this.details(item.row);
-      item.extra = make("tr", { class: "more" }, make("td", {}, item.shown.element));
-      item.line.after(item.extra);
+      item.extra = make("tr", { class: "more" }, make("td", {}, make("p", { class: "name" }), item.shown.element));
+      (item.note ?? item.line).after(item.extra);
       this.span();
     } else {
       item.extra.remove();

@@ -1,14 +1,14 @@
-/* The functions and views that get nothing from the cache, each with the reason and the cure. */
+/* Lists the functions and views that get nothing from the cache, each with the reason and the cure. */
 
 import { make } from "./table.js";
 
 const section = document.querySelector("#uncached");
 let shown = "";
 
-/* During an upgrade, a worker of an earlier release may answer. */
+/* Shows the list of a snapshot. A worker of an earlier release may answer during an upgrade, and send none. */
 export function showUncached({ uncached = [] }) {
   const lines = uncached.map((row) => row.why);
-  if (shown === lines.join("\n")) return;     /* or a selection would be lost */
+  if (shown === lines.join("\n")) return;     /* redrawing would clear the text that the reader has selected */
   shown = lines.join("\n");
   section.hidden = !lines.length;
   section.querySelector("ul").replaceChildren(...lines.map((line) => make("li", {}, line)));

@@ -1,0 +1,90 @@
+/* The table "Memory and misses": what each function, view and cache stores and saves, and why it misses. */
+
+import { bytes, count, duration, part, text } from "./say.js";
+import { Table, make, write, writeLines } from "./table.js";
+
+const section = document.querySelector("#usage");
+let rows = [];      // the rows of the latest snapshot
+
+/* The causes of a miss, in the order of the bar. page.css gives each a colour. */
+const CAUSES = {
+  new: "new key", expired: "expired", evicted: "evicted", invalidated: "invalidated",
+  code_changed: "code changed", not_shared: "not shared", not_stored: "not stored",
+};
+
+const nameOf = (row) => (row.kind === "other" ? "(all others)" : row.name || `${row.cache} (cache)`);
+const missesOf = (row) => Object.values(row.misses).reduce((sum, misses) => sum + misses, 0);
+
+/* Returns text such as "480 expired, 20 new key", with the most frequent cause first. */
+function describeMisses(row) {
+  const causes = Object.entries(row.misses).filter(([, misses]) => misses).sort(([, a], [, b]) => b - a);
+  return causes.map(([cause, misses]) => `${count(misses)} ${CAUSES[cause] ?? cause}`).join(", ") || "none";
+}
+
+/* Draws the bar as one gradient, so that no element moves when the shares change. */
+function showCauses(row, cell) {
+  if (!cell.firstChild) cell.append(make("div", { class: "causes", role: "img" }));
+  const bar = cell.firstChild, total = missesOf(row) || 1;
+  let end = 0;
+  const stops = Object.keys(CAUSES).map((cause) => `var(--${cause}) 0 ${(end += 100 * (row.misses[cause] ?? 0) / total).toFixed(1)}%`);
+  bar.style.backgroundImage = `linear-gradient(to right, ${stops.join(", ")}, transparent 0)`;
+  bar.title = `Misses: ${describeMisses(row)}`;
+  bar.setAttribute("aria-label", bar.title);
+}
+
+const hitRate = (row) => (row.requests ? text(part(row.hits / row.requests)) : "–");
+const timeSaved = (row) => (row.saved_seconds ? text(duration(row.saved_seconds)) : "–");
+
+const KINDS = {
+  cache: "the keys that the application sets or loads itself",
+  other: "all functions, views and caches that have no row of their own",
+};
+
+const facts = (row) => [
+  KINDS[row.kind] ?? `${row.kind} in the cache ${row.cache}`,
+  `${count(row.entries)} entries`, `${count(row.hits)} hits`, `${count(row.runs)} runs`,
+  row.requests > 0 && `${hitRate(row)} from cache`, row.saved_seconds > 0 && `${timeSaved(row)} saved`,
+  `misses: ${describeMisses(row)}`,
+].filter(Boolean).join(" · ");
+
+const table = new Table(section, {
+  id: (row) => JSON.stringify([row.cache, row.name, row.kind]),
+  first: (row) => Boolean(row.why),
+  note: (row) => row.says,
+  empty: "No worker has reported a function or cache yet.",
+  columns: [
+    { title: "Name", cell: (row, cell) => write(cell, nameOf(row)), order: nameOf },
+    { title: "Memory", cell: (row, cell) => write(cell, text(bytes(row.bytes))), order: (row) => -row.bytes },
+    { title: "From cache", kind: "wide", cell: (row, cell) => write(cell, hitRate(row)),
+      order: (row) => (row.requests ? row.hits / row.requests : 2) },
+    { title: "Time saved", kind: "wide", cell: (row, cell) => write(cell, timeSaved(row)), order: (row) => -row.saved_seconds },
+    { title: "Misses", kind: "wide", cell: (row, cell) => write(cell, count(missesOf(row))), order: (row) => -missesOf(row) },
+    { title: "Causes", kind: "word", cell: showCauses, order: (row) => row.why ?? "~" },
+  ],
+  details: (opened) => {
+    const element = make("p", { class: "facts" }, facts(opened));
+    return { element, update: (row) => writeLines(element, facts(row)) };
+  },
+});
+
+section.append(make("ul", { class: "legend", "aria-label": "The colours of the causes" },
+  ...Object.entries(CAUSES).map(([cause, words]) => {
+    const colour = make("i");
+    colour.style.background = `var(--${cause})`;
+    return make("li", {}, colour, words);
+  })));
+
+/* Shows the rows of a snapshot. During an upgrade, a worker of an earlier release may answer, which sends no `usage`.
+   The table then keeps its rows, or it would empty and fill as the load balancer picks one worker or another. */
+export function showUsage({ usage }) {
+  if (!usage) return;
+  rows = usage;
+  section.hidden = false;
+  table.update(rows);
+}
+
+/* Returns the totals of a cache, which include its functions and views. */
+export function describeCache(cache) {
+  const total = (field) => rows.reduce((sum, row) => sum + (row.cache === cache ? row[field] : 0), 0);
+  return `${count(total("entries"))} entries in ${text(bytes(total("bytes")))} · ${text(duration(total("saved_seconds")))} saved`;
+}
