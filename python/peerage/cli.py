@@ -3,6 +3,7 @@
     peerage keygen               print a new secret
     peerage status               list the members, those that see other members than the rest, and the schedules
     peerage top                  watch the workers, functions and caches
+    peerage explain NAME         report on a function, view or cache: its hits, its memory, and why it misses
     peerage explain KEY          say where a key is, and which worker would answer
     peerage delete KEY           delete a key on all workers
     peerage clear NAME           delete all results of a function; with --all, everything in a cache
@@ -37,8 +38,8 @@ from typing import Any
 from . import _native, _replica_health, explain as explaining, metrics
 from ._commands import redis_values
 from ._config import env_file, environment
-from ._commands import clearing, patterns
-from ._commands.output import escape_what_the_locale_lacks, print_json, say
+from ._commands import clearing, explaining as explain_command, patterns
+from ._commands.output import escape_what_the_locale_lacks, print_json, print_table, say
 from ._log_lines import printable
 from ._native import Error, SettingError
 from .asking import Report
@@ -61,31 +62,6 @@ STATES = (*LIVE, "dead", "left")
 
 class Wrong(Exception):
     """Wrong usage: its text goes to standard error, and the exit code is 2."""
-
-
-# -- what is printed -------------------------------------------------------------------------------
-
-
-def print_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-    """On a terminal, rich draws the table if it is installed. Otherwise these are plain columns, which awk
-    can read."""
-    rows = [[printable(cell) for cell in row] for row in rows]
-    if sys.stdout.isatty():
-        try:
-            from rich import box
-            from rich.console import Console
-            from rich.table import Table
-        except ImportError:
-            pass
-        else:
-            table = Table(*heads, box=box.SIMPLE_HEAD)
-            for row in rows:
-                table.add_row(*row)
-            Console(markup=False, highlight=False).print(table)
-            return
-    widths = [max(len(row[i]) for row in (heads, *rows)) for i in range(len(heads))]
-    for cells in (heads, *rows):
-        print("  ".join(cell.ljust(w) for cell, w in zip(cells, widths)).rstrip())
 
 
 # -- an observer of the fleet ----------------------------------------------------------------------
@@ -307,19 +283,15 @@ def explain(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     try:
         if not others(peers):
             return nobody(options.json)
-        found = find_key(options, peers)[0]
+        explanation = explain_command.ask(peers, options)
+    except (Unknown, ValueError) as error:
+        raise Wrong(str(error)) from None
     finally:
         peers.close(0)
     if options.json:
-        print_json(found.described())
-        return WELL
-    say(str(found.key))
-    print(f"{found.would}\n")
-    print_table(("WORKER", "ROLE", "VALUE", "AGE", "ENDS IN"), [
-        [one.address, one.role or "copy", f"{one.bytes} bytes" if one.has else "none",
-         span(one.age_s) if one.has else "", "" if not one.has else "never" if one.ttl_s is None else span(one.ttl_s)]
-        for one in found.workers
-    ])  # fmt: skip
+        print_json(explanation.described())
+    else:
+        explanation.show(span)
     return WELL
 
 
@@ -476,7 +448,7 @@ def parser() -> argparse.ArgumentParser:
         ("keygen", keygen, common, "print a new secret"),
         ("status", status, asking, "list the members, and those that see other members than the rest"),
         ("top", top, asking, "watch the workers, functions and caches; q ends it"),
-        ("explain", explain, asking, "say where a key is, and which worker would answer"),
+        ("explain", explain, asking, "say why a function, view or cache misses; or where a key is, and who would answer"),
         ("delete", delete, asking, "delete a key on all workers"),
         ("clear", clear, asking, "delete all results of a function, or everything in a cache"),
         ("keys", by_pattern, asking, "list the keys of a cache that match a pattern"),
@@ -499,7 +471,8 @@ def parser() -> argparse.ArgumentParser:
         if name == "owner":
             command.add_argument("channel", metavar="CHANNEL", help="the channel, as given to the cache")
         if name in ("explain", "delete"):
-            command.add_argument("key", metavar="KEY", help="a function, such as shop.price, or CACHE=KEY")
+            command.add_argument("key", metavar="KEY", help="a function, such as shop.price, or CACHE=KEY" + (
+                "; or the name of a view or cache" if name == "explain" else ""))
             command.add_argument("arguments", metavar="ARGUMENT", nargs="*", help="of the function: 7, or number=7")
             command.add_argument("--channel", help="the channel, if the cache's methods were given one")
     return made

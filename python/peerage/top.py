@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -14,7 +13,9 @@ from textual.binding import BindingType
 from textual.containers import Horizontal
 from textual.widgets import DataTable, Footer, Sparkline, Static
 
+from . import _usage_text
 from ._log_lines import printable
+from ._usage_text import duration, mib, part
 
 if TYPE_CHECKING:
     from .fleet import Fleet
@@ -29,39 +30,22 @@ def rate(value: float | None) -> str:
     return "-" if value is None else f"{value:,.0f}" if value >= 9.95 else f"{value:.1f}"
 
 
-def part(a: float | None, b: float | None) -> str:
-    return f"{100 * (a or 0) / b:.1f} %" if b else "-"
-
-
-def duration(seconds: float | None) -> str:
-    if seconds is None:
-        return "-"
-    if seconds < 1:
-        return f"{seconds * 1000:.0f} ms"
-    if seconds < 120:
-        return f"{seconds:.1f} s" if seconds < 10 else f"{seconds:.0f} s"
-    return f"{seconds / 60:.0f} min" if seconds < 7200 else f"{seconds / 3600:.0f} h"
-
-
-def mib(value: float | None) -> str:
-    if value is None:
-        return "-"
-    return f"{math.ceil(value / 1024)} KiB" if value <= 999 * 1024 else f"{value / 2**20:.1f} MiB"
-
-
 class Table(DataTable[Text]):
     """A table whose rows stay where they are while their figures change."""
 
-    def __init__(self, id: str, names: Callable[[Row], str], columns: Mapping[str, Callable[[Row], str]]) -> None:
+    def __init__(self, id: str, names: Callable[[Row], str], columns: Mapping[str, Callable[[Row], str]],
+                 name_width: int = 24) -> None:
         super().__init__(id=id, cursor_type="row", zebra_stripes=False)
-        self._names, self._columns = names, columns
+        self._names, self._columns, self._name_width = names, columns, name_width
+        self.shown: dict[str, Row] = {}
 
     def on_mount(self) -> None:
         for at, title in enumerate(self._columns):
-            self.add_column(Text(title, justify="right" if at else "left"), key=title, width=None if at else 24)
+            self.add_column(Text(title, justify="right" if at else "left"), key=title,
+                            width=None if at else self._name_width)
 
     def show(self, rows: Iterable[Row]) -> None:
-        found = {self._names(row): row for row in rows}
+        found = self.shown = {self._names(row): row for row in rows}
         for key in [key.value for key in self.rows if key.value not in found]:
             self.remove_row(str(key))
         for name, row in found.items():
@@ -89,7 +73,9 @@ class Top(App[None]):
     Horizontal { height: auto; max-height: 30%; margin-top: 1; }
     Horizontal DataTable { width: 1fr; max-height: 100%; }
     #functions { width: 1.3fr; }
-    #events { height: 1fr; padding: 1; color: $text-muted; }
+    #usage { max-height: 25%; margin-top: 1; }
+    #selected { dock: bottom; height: auto; max-height: 30%; margin-bottom: 1; padding: 0 1; background: $surface; }
+    #events { height: 1fr; min-height: 4; padding: 1; color: $text-muted; }
     """
 
     def __init__(self, fleet: Fleet) -> None:
@@ -121,6 +107,8 @@ class Top(App[None]):
                 "Cache": lambda row: str(row["name"]), "Requests/s": lambda row: rate(row["requests"]),
                 "From cache": lambda row: part(row["hits"], row["requests"]),
             })  # fmt: skip
+        yield Table("usage", _usage_text.identity, _usage_text.COLUMNS, name_width=32)
+        yield Static(id="selected")
         yield Static(id="events")
         yield Footer()
 
@@ -135,10 +123,28 @@ class Top(App[None]):
         """Enter shows the history of that row, and of all workers if pressed again."""
         name = str(event.row_key.value)
         cache, _, function = name.partition("\0")
+        if event.data_table.id == "usage":
+            row = self.query_one("#usage", Table).shown[name]
+            name, function = cache, row["function"] or row["name"]
         chosen = {"member": name} if event.data_table.id == "workers" else {"cache": cache, "function": function}
         self._chosen = {} if chosen == self._chosen else chosen
         of = (function or name) if self._chosen else "all workers"
         self.query_one("#chosen", Static).update(Text(f"Requests/s of {printable(of)}, in the last five minutes"))
+
+    def on_data_table_row_highlighted(self) -> None:
+        self.show_selected()
+
+    def on_descendant_focus(self) -> None:
+        self.show_selected()
+
+    def show_selected(self) -> None:
+        """Show the selected row's full name, which its column may cut off. Also show its advice, or that of the fleet."""
+        table, usage = self.focused, self.query_one("#usage", Table)
+        lines = _usage_text.advice(list(usage.shown.values()), _usage_text.ADVICE_SHOWN)
+        if isinstance(table, Table) and table.id != "workers" and table.is_valid_row_index(table.cursor_row):
+            row = table.shown[str(table.ordered_rows[table.cursor_row].key.value)]
+            lines = _usage_text.summary(row) if table is usage else [row["name"], *lines]
+        self.query_one("#selected", Static).update(Text("\n".join(map(printable, lines))))
 
     @work(thread=True, exclusive=True)
     def ask(self) -> None:
@@ -160,5 +166,7 @@ class Top(App[None]):
         self.query_one("#workers", Table).show(found["members"])
         self.query_one("#functions", Table).show(found["functions"])
         self.query_one("#caches", Table).show(found["caches"])
+        self.query_one("#usage", Table).show(found["usage"])
+        self.show_selected()
         lines = [f"{time.strftime('%H:%M:%S', time.localtime(one['time']))}  {one['text']}" for one in found["events"]]
         self.query_one("#events", Static).update(Text("\n".join(map(printable, lines))))

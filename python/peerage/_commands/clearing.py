@@ -37,7 +37,7 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
     """Add the arguments of `peerage clear` to its parser."""
     command.add_argument("name", metavar="NAME", help="a function, such as shop.price, or a cache")
     command.add_argument("--all", action="store_true",
-                         help="required for a cache, because its sessions and other set values are deleted too")  # fmt: skip
+                         help="required for a cache, because its sessions and other set values are deleted too")
 
 
 def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]:
@@ -51,7 +51,7 @@ def clear(node: Node, name: str, *, with_set_values: bool) -> tuple[str, Report]
     if not meant.functions and not meant.caches:
         _add_stored(node, name, meant)
     if meant.caches and with_set_values:
-        # Django's own `clear()` also drops cached pages. If no worker says otherwise, drop them: they are rendered again.
+        # Django's own `clear()` also drops cached pages. In doubt, drop them: they can be rendered again.
         if is_of_django(name) and not found.is_without_pages:
             meant.caches.add(DJANGO_RESULTS)
         return "cache", change(node, *map(Change.mark, sorted(meant.caches))).report

@@ -1,7 +1,7 @@
 """Moves the values that f43e0bc stored in Redis under a Django LOCATION with a password to the name without it.
 
-The encryption of a value authenticates its Redis name, so each value is sealed again under the new name. The old name is
-deleted in the same step, because a second migration must not bring back a session that has ended since the first.
+The encryption of a value authenticates its Redis name, so each value is sealed again under the new name. The old name
+is deleted in the same step, because a second migration must not bring back a session that has ended since the first.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class DjangoNames:
         return cache, key.removeprefix(cache)
 
     def move(self, name: bytes, stored: bytes, dry_run: bool) -> str | None:
-        """Move one value to its new name, and return a key of `redis_values.OUTCOMES`, or None if it needs no new name."""
+        """Move one value to its new name, and return its outcome, or None if it needs no new name."""
         cache, rest = self._split(name)
         if cache not in self._renamed:
             return None

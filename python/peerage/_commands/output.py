@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 import sys
+from collections.abc import Sequence
 from typing import Any, TextIO
 
 from .._log_lines import printable
@@ -19,6 +20,27 @@ def escape_what_the_locale_lacks() -> None:
 def say(line: str, file: TextIO | None = None) -> None:
     """Print one line, with its control characters escaped."""
     print(printable(line), file=file)
+
+
+def print_table(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
+    """Print a table as plain columns that awk can read. On a terminal, rich draws it, if rich is installed."""
+    rows = [[printable(cell) for cell in row] for row in rows]
+    if sys.stdout.isatty():
+        try:
+            from rich import box
+            from rich.console import Console
+            from rich.table import Column, Table
+        except ImportError:
+            pass
+        else:
+            table = Table(*(Column(head, overflow="fold") for head in heads), box=box.SIMPLE_HEAD)
+            for row in rows:
+                table.add_row(*row)
+            Console(markup=False, highlight=False).print(table)
+            return
+    widths = [max(len(row[i]) for row in (heads, *rows)) for i in range(len(heads))]
+    for cells in (heads, *rows):
+        print("  ".join(cell.ljust(width) for cell, width in zip(cells, widths, strict=True)).rstrip())
 
 
 def print_json(value: Any) -> None:

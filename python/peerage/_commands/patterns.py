@@ -21,7 +21,7 @@ from ..cache import Cache
 from ..integrations._cachelib_values import MARKERS, SEPARATOR
 from ..peers import Peers
 from ..typed_keys import Unknown
-from . import stored
+from . import stored, usage_report
 from .output import print_json, say
 
 T = TypeVar("T")
@@ -158,17 +158,27 @@ def _has_value(place: explain.Place) -> bool:
 
 
 def list_keys(peers: Peers, options: argparse.Namespace) -> None:
-    """Print the keys that match, for `peerage keys`."""
+    """Print the keys that match. Unless a pattern has selected some, also point to the cache's results."""
     caches, patterns = _resolve(peers, options)
     keys: Iterable[str] = (key for pattern in patterns for key in _matches(caches, pattern, options.channel))
     if len(patterns) > 1:
         keys = dict.fromkeys(keys)
-    if options.json:
-        print_json({"keys": sorted(set(keys))})
-        return
+    has_listed_keys = _print_keys(keys, as_json=options.json)
+    if options.pattern == b"*" or not has_listed_keys:
+        usage_report.point_to_results(peers._node, options.cache, has_listed_keys=has_listed_keys)
+
+
+def _print_keys(keys: Iterable[str], *, as_json: bool) -> bool:
+    """Print the keys on standard output, and return whether there were any."""
+    if as_json:
+        print_json({"keys": (listed := sorted(set(keys)))})
+        return bool(listed)
+    has_keys = False
     with contextlib.suppress(BrokenPipeError):      # the reader may stop early, as `head` does
         for key in keys:
+            has_keys = True
             say(key)
+    return has_keys
 
 
 def delete_keys(peers: Peers, options: argparse.Namespace) -> None:

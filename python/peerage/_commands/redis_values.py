@@ -1,7 +1,8 @@
 """Rewrites the values that 12028b4 stored in Redis, in place, to the format that f43e0bc and later releases read.
 
-Both formats have the same Redis names, and the same 16 bytes in front of a value. 12028b4 differs in three ways: it sealed values only
-with PEER_ENCRYPTION, its seal also covered a version byte in front of the name, and value type 2 was JSON.
+Both formats have the same Redis names, and the same 16 bytes in front of a value. 12028b4 differs in three ways:
+it sealed values only with PEER_ENCRYPTION, its seal also covered a version byte in front of the name, and value type 2
+was JSON.
 """
 
 from __future__ import annotations
@@ -54,7 +55,7 @@ def migrate(given: Mapping[str, Any], *, trust_unsealed: bool, dry_run: bool) ->
     try:
         import redis
     except ImportError:
-        raise _native.SettingError("migrate needs the Redis client, which is not installed: pip install redis") from None
+        raise _native.SettingError("migrate needs the Redis client, which is missing: pip install redis") from None
     start, label = given.get("redis_prefix", "peerage:v1"), given.get("label", "default")
     prefix = f"{start}:value:{label}:"
     counts: collections.Counter[str] = collections.Counter()

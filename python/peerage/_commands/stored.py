@@ -1,7 +1,7 @@
 """Turns a typed `CACHE=KEY` into stored keys while no worker runs.
 
-No worker can say how the cache is declared. So the stored keys are searched for the cache's versions, for whether it has
-copies, and for whether it varies.
+No worker can say how the cache is declared. So the stored keys are searched for the cache's versions, for whether it
+has copies, and for whether it varies.
 """
 
 from __future__ import annotations

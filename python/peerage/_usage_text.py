@@ -1,0 +1,118 @@
+"""Puts the usage of functions, views and caches into words, for `peerage top` and `peerage explain NAME`.
+
+The rows come from `_diagnosis`. The text is plain: whoever prints it escapes control characters.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+Row = Mapping[str, Any]
+
+BAR_WIDTH = 20
+ADVICE_SHOWN = 3        # `peerage top` has room for this many sentences of advice
+
+
+def part(share: float | None, whole: float | None) -> str:
+    """Format a share of a whole as a percentage."""
+    return f"{100 * (share or 0) / whole:.1f} %" if whole else "-"
+
+
+def duration(seconds: float | None) -> str:
+    """Format a duration in a unit that suits its size."""
+    if seconds is None:
+        return "-"
+    if seconds < 1:
+        return f"{seconds * 1000:.0f} ms"
+    if seconds < 120:
+        return f"{seconds:.1f} s" if seconds < 10 else f"{seconds:.0f} s"
+    return f"{seconds / 60:.0f} min" if seconds < 7200 else f"{seconds / 3600:.0f} h"
+
+
+def mib(size: float | None) -> str:
+    """Format a number of bytes in KiB or MiB."""
+    if size is None:
+        return "-"
+    return f"{math.ceil(size / 1024)} KiB" if size <= 999 * 1024 else f"{size / 2**20:.1f} MiB"
+
+
+def identity(row: Row) -> str:
+    """Return a text that no other row of the same list has."""
+    return f"{row['cache']}\0{row['name']}\0{row['kind']}"
+
+
+def short_name(row: Row) -> str:
+    """Return the name under which a table lists the row."""
+    return "(all others)" if row["kind"] == "other" else row["name"] or f"{row['cache']} (cache)"
+
+
+def title(row: Row) -> str:
+    """Return the row's name, together with its kind and its cache."""
+    if row["kind"] == "other":
+        return "All functions, views and caches that have no row of their own"
+    if row["kind"] == "cache":
+        return f"The keys that the application sets or loads itself in the cache {row['cache']}"
+    return f"{row['name']}, a {row['kind']} in the cache {row['cache']}"
+
+
+def _causes(row: Row) -> list[tuple[str, int]]:
+    """Return each cause that has occurred with its number of misses, the most frequent one first."""
+    return sorted(((cause, count) for cause, count in row["misses"].items() if count), key=lambda pair: -pair[1])
+
+
+def _misses(row: Row) -> int:
+    """Return the number of misses of all causes."""
+    return sum(count for _, count in _causes(row))
+
+
+def _main_causes(row: Row) -> str:
+    """Return the two most frequent causes with their shares, such as "96 % expired, 4 % new"."""
+    return ", ".join(f"{100 * count / _misses(row):.0f} % {cause}" for cause, count in _causes(row)[:2]) or "-"
+
+
+# The columns of a table of rows: each heading, and the function that makes the text of a cell.
+COLUMNS: dict[str, Callable[[Row], str]] = {
+    "Name": short_name,
+    "Memory": lambda row: mib(row["bytes"]),
+    "From cache": lambda row: part(row["hits"], row["requests"]),
+    "Time saved": lambda row: duration(row["saved_seconds"] or None),
+    "Misses": lambda row: f"{_misses(row):,}",
+    "Causes": _main_causes,
+}
+
+
+def summary(row: Row) -> list[str]:
+    """Return the full name, the figures and the advice of the row selected in `peerage top`."""
+    causes = ", ".join(f"{count:,} {cause}" for cause, count in _causes(row)) or "none"
+    figures = f"{row['entries']:,} entries, {row['hits']:,} hits, {row['runs']:,} runs; misses: {causes}"
+    return [title(row), figures, *filter(None, [row["says"]])]
+
+
+def advice(rows: Sequence[Row], most: int | None = None) -> list[str]:
+    """Return a line with the name and the advice of each row that has a verdict, the one with the most misses first."""
+    blamed = sorted((row for row in rows if row["says"]), key=lambda row: -_misses(row))
+    lines = [f"{short_name(row)}: {row['says']}" for row in blamed[:most]]
+    if len(lines) < len(blamed):
+        lines.append(f"{len(blamed) - len(lines)} more have advice: select a row of the table to read it.")
+    return lines
+
+
+def report(row: Row) -> list[str]:
+    """Return the lines of the full report on one row, with a bar for each cause of its misses."""
+    total = _misses(row)
+    figures = {
+        "requests": f"{row['requests']:,}",
+        "hits": f"{row['hits']:,}" + (f" ({part(row['hits'], row['requests'])})" if row["requests"] else ""),
+        "runs": f"{row['runs']:,}" + (f", {duration(row['seconds'] / row['runs'])} on average" if row["runs"] else "")
+                + (f"; {row['failed']:,} failed" if row["failed"] else ""),
+        "time saved": duration(row["saved_seconds"] or None),
+        "memory": f"{mib(row['bytes'])} in {row['entries']:,} {'entry' if row['entries'] == 1 else 'entries'}",
+        "misses": f"{total:,}",
+    }
+    lines = [title(row), *(f"  {name:<16}{figure}" for name, figure in figures.items())]
+    for cause, count in _causes(row):
+        bar = "#" * math.ceil(BAR_WIDTH * count / total)
+        lines.append(f"    {cause:<14}{count:<{len(figures['misses'])},}  {bar}")
+    return [*lines, "", row["says"]] if row["says"] else lines
