@@ -16,11 +16,13 @@ An application that uses OpenTelemetry's metrics needs none of this: it gets the
 
 Each name of `stats()` becomes `peerage_<name>`, and counters become `peerage_<name>_total`.
 docs/STATISTICS.md explains them. `peerage_up` is 0 for a worker that did not answer within `PEER_TIMEOUT`.
-Both functions may block for twice that long: in an event loop, call them with `asyncio.to_thread`.
+The metrics `peerage_function_*` have the labels `cache` and `function`, for at most 200 names in each worker.
+Both functions may block for a few times `PEER_TIMEOUT`: in an event loop, call them with `asyncio.to_thread`.
 """
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -29,6 +31,7 @@ import peerage._release  # noqa: F401
 from . import greenlets
 from ._compat import module_names
 from ._compat.renamed import STATISTICS
+from ._diagnosis import series
 from .help_texts import GAUGES, TEXTS
 from .leases import _schedule_status
 from .processes._told_stats import read as read
@@ -67,7 +70,8 @@ def families(peers: Peers) -> list[Family]:
             kind = "gauge" if name in GAUGES else "counter"
             family = Family(f"peerage_{name}", kind, TEXTS[name], [])
             found.setdefault(name, family).samples.append((port, numbers[name]))
-    return [up, info, *(found[name] for name in sorted(found)), *_schedule_families(peers), *_old_families(found, up)]
+    return [up, info, *(found[name] for name in sorted(found)), *_schedule_families(peers), *_function_families(peers),
+            *_old_families(found, up)]
 
 
 def _old_families(found: dict[str, Family], up: Family) -> Iterator[Family]:
@@ -82,6 +86,21 @@ def _schedule_families(peers: Peers) -> Iterator[Family]:
     for name, (meaning, value) in _schedule_status.METRICS.items():
         if samples := [({"schedule": row["name"]}, float(value(row))) for row in rows if value(row) is not None]:
             yield Family(f"peerage_schedule_{name}", "gauge", meaning, samples)
+
+
+def _function_families(peers: Peers) -> Iterator[Family]:
+    """Yield the metrics of each function, view and cache. Workers of 0.5.0 and earlier don't answer this question."""
+    node = peers._node
+    (own, _), *others = greenlets.run_blocking(node.native.inquire, "series", b"", False)
+    samples: dict[str, list[tuple[dict[str, str], float]]] = {name: [] for name in series.METRICS}
+    for address, said in sorted([(own, node.answer("series")), *others], key=lambda answer: answer[0]):
+        port = {"port": address.rpartition(":")[2]} if address else {}
+        for name, cache, function, cause, value, *_ in json.loads(said or b"[]"):
+            labels = {**port, "cache": cache, "function": function, **({"cause": cause} if cause else {})}
+            samples.get(name, []).append((labels, value))       # a newer release may have other metrics
+    for name, metric in series.METRICS.items():
+        if samples[name]:
+            yield Family(f"peerage_function_{name}", "counter" if metric.is_counter else "gauge", metric.help, samples[name])
 
 
 def text(peers: Peers) -> str:

@@ -34,6 +34,8 @@ def parsed(text, port=""):
         elif not line.startswith("# HELP "):
             name, labels, value = re.fullmatch(r"([a-z_]+)(?:\{(.*)\})? (\S+)", line).groups()
             labels = dict(re.findall(r'([a-z]+)="([^"]*)"', labels or ""))
+            if name.startswith("peerage_function_"):        # test_function_metrics.py tests these
+                continue
             assert labels.keys() <= {"port", "version"}
             if labels.get("port", "") == port:
                 assert name not in found

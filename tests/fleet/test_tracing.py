@@ -109,7 +109,8 @@ def test_all_statistics_are_metrics_with_a_text(telemetry):
         peers.cache("prices").get("key")
         scopes = [scope for resource in reader.get_metrics_data().resource_metrics for scope in resource.scope_metrics]
         found = {metric.name: metric for scope in scopes for metric in scope.metrics}
-        assert found.keys() == {f"peerage.{name}" for name in peers._node.native.stats()}
+        assert {name for name in found if not name.startswith("peerage.function.")} == {
+            f"peerage.{name}" for name in peers._node.native.stats()}
         assert found["peerage.misses"].description == TEXTS["misses"]
         assert sum(point.value for point in found["peerage.misses"].data.data_points) >= 1
 

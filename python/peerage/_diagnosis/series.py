@@ -1,0 +1,91 @@
+"""Turns one worker's rows into the time series `peerage_function_*`, for Prometheus and OpenTelemetry.
+
+A metrics server keeps every series that it has ever seen, and takes a counter that falls for a restart. So the series
+can't follow the rows that are the largest at the moment, as the dashboard does. Instead, the first NAMES_MAX names
+that a worker reports keep their labels until it ends, and all later names are added up under OTHER.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
+
+from .rows import CAUSES, WorkerRow
+
+NAMES_MAX = 200
+OTHER = ("(other)", "(other)")      # the labels `cache` and `function` of all names beyond NAMES_MAX
+
+
+class Metric(NamedTuple):
+    """The description of one metric."""
+
+    is_counter: bool
+    help: str
+
+
+METRICS = {
+    "hits": Metric(True, "Calls in this worker that were answered from the cache"),
+    "runs": Metric(True, "Runs of the function in this worker"),
+    "run_seconds": Metric(True, "The total duration of the runs in this worker"),
+    "misses": Metric(True, "Misses by their cause. The owner of a key counts them, so sum over all workers"),
+    "entries": Metric(False, "Entries in this worker's memory, including backups and copies"),
+    "bytes": Metric(False, "The memory that the entries take in this worker"),
+}
+
+
+class Point(NamedTuple):
+    """The present value of one series. Only the metric `misses` has a `cause`."""
+
+    metric: str
+    cache: str
+    function: str
+    cause: str
+    value: float
+
+
+class Series:
+    """The series of one worker since its start. `read_rows` returns all of its rows, however many they are."""
+
+    def __init__(self, read_rows: Callable[[], list[WorkerRow]]) -> None:
+        self._read_rows = read_rows
+        self._lock = threading.Lock()       # Prometheus and OpenTelemetry may read at the same time
+        self._labelled: set[tuple[str, str]] = set()
+        self._values: dict[tuple[str, str, str, str], float] = {}
+
+    def read(self) -> list[Point]:
+        """Return the present value of each series. A series that has appeared once is always returned."""
+        rows = self._read_rows()
+        with self._lock:
+            sums = dict.fromkeys(self._values, 0.0)
+            # If one reading finds more names than have room, those with the most memory and traffic come first.
+            for row in _by_importance(rows):
+                cache, function = self._labels_of(row)
+                for metric, cause, value in _values_of(row):
+                    series = metric, cache, function, cause
+                    sums[series] = sums.get(series, 0.0) + value
+            # Threads count without a lock, so a count can fall slightly. That must not look like a restart.
+            for series, value in sums.items():
+                is_counter = METRICS[series[0]].is_counter
+                self._values[series] = max(value, self._values.get(series, 0.0)) if is_counter else value
+            return [Point(*series, value) for series, value in self._values.items()]
+
+    def _labels_of(self, row: WorkerRow) -> tuple[str, str]:
+        """Return the labels `cache` and `function` of a row, and reserve them if there is room."""
+        labels = row["cache"], row["name"]
+        if row["kind"] != "other" and len(self._labelled) < NAMES_MAX:
+            self._labelled.add(labels)
+        return labels if labels in self._labelled else OTHER
+
+
+def _by_importance(rows: list[WorkerRow]) -> list[WorkerRow]:
+    """Sort the rows by their share of the worker's memory plus their share of its requests, the greatest first."""
+    size, requests = sum(row["bytes"] for row in rows) or 1, sum(row["requests"] for row in rows) or 1
+    return sorted(rows, key=lambda row: -row["bytes"] / size - row["requests"] / requests)
+
+
+def _values_of(row: WorkerRow) -> Iterable[tuple[str, str, float]]:
+    """Return (metric, cause, value) for each series of a row. A cause gets a series only once it has occurred."""
+    return [("hits", "", row["hits"]), ("runs", "", row["runs"]), ("run_seconds", "", row["seconds"]),
+            ("entries", "", row["entries"]), ("bytes", "", row["bytes"]),
+            *(("misses", cause, row["misses"][cause]) for cause in CAUSES if row["misses"][cause])]
