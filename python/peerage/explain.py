@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import re
 import zlib
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
@@ -138,7 +139,8 @@ def of_view(node: Node, name: str) -> Place:
 def _uncached(node: Node, is_meant: Callable[[dict[str, Any]], bool]) -> tuple[str, ...]:
     answers = greenlets.run_blocking(node.native.inquire, "uncached", b"", True)[1:]
     rows = node.figures.uncached.recent() + [row for _, said in answers if said for row in json.loads(said)]
-    return tuple(dict.fromkeys(row["why"] for row in rows if is_meant(row)))
+    # Each worker writes its own line, with the counts of that moment. Lines that differ only in numbers count once.
+    return tuple({re.sub(r"\b\d[\d,]*", "", row["why"]): row["why"] for row in rows if is_meant(row)}.values())
 
 
 def locate(node: Node, key: Key, channel: str | bytes | None) -> Place:

@@ -3,6 +3,7 @@
 from urllib.parse import urlsplit
 
 from peerage.dashboard.answers import Answers
+from peerage.explain import of_view
 
 
 def test_the_page_shows_the_reason_and_the_cure(open_page, peers):
@@ -15,9 +16,13 @@ def test_the_page_shows_the_reason_and_the_cure(open_page, peers):
         route.fulfill(status=status, headers=dict(headers), body=body)
 
     peers.cache().cached(name="<b>upload</b>")(lambda data: 1)(bytes(17 << 20))
+    for runs in "998", "1,035":
+        peers._node.figures.uncached.report("stamped", f"stamped() has not repeated in {runs} runs")
+    assert len(of_view(peers._node, "stamped").uncached) == 1
     with open_page() as page:
         page.route("**/*", answer)
         page.goto("http://127.0.0.1:7000/")
         page.locator("#uncached li").first.wait_for()
         shown = page.locator("#uncached").inner_text()
         assert "<b>upload</b>() runs uncached" in shown and "pickle=True" in shown and page.errors == []
+        assert shown.count("stamped()") == 1

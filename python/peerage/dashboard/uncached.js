@@ -7,7 +7,8 @@ let shown = "";
 
 /* Shows the list of a snapshot. A worker of an earlier release may answer during an upgrade, and send none. */
 export function showUncached({ uncached = [] }) {
-  const lines = uncached.map((row) => row.why);
+  /* Each worker writes its own line, with the counts of that moment. Lines that differ only in numbers are shown once. */
+  const lines = [...new Map(uncached.map(({ name, why }) => [`${name} ${why.replace(/\b\d[\d,]*/g, "")}`, why])).values()];
   if (shown === lines.join("\n")) return;     /* redrawing would clear the text that the reader has selected */
   shown = lines.join("\n");
   section.hidden = !lines.length;

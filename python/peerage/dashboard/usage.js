@@ -78,7 +78,7 @@ section.append(make("ul", { class: "legend", "aria-label": "The colours of the c
    The table then keeps its rows, or it would empty and fill as the load balancer picks one worker or another. */
 export function showUsage({ usage }) {
   if (!usage) return;
-  rows = usage;
+  rows = usage.filter((row) => row.bytes || row.requests || row.runs || missesOf(row));
   section.hidden = false;
   table.update(rows);
 }
