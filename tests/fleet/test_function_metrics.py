@@ -4,7 +4,7 @@ import collections
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
-from rig import output_of
+from rig import output_of, until
 
 import peerage.testing
 from peerage import metrics
@@ -31,16 +31,23 @@ def total(found, metric):
 def test_one_scrape_has_the_functions_of_all_workers():
     name = 'a"b\\c\nd}'
     with peerage.testing.fleet(2, timeout=10) as workers:
+
+        def settled():
+            """Return the series once both workers have each result. Until then, a call may not count as a hit."""
+            found = {labels: value for labels, value in scrape(workers[0]).items() if labels[2] == "shop"}
+            return total(found, "entries") == 20 and found
+
         for worker in workers:
             price = worker.cache("shop").cached(name=name)(lambda number, text: "private" * 1000)
             for number in range(30):
                 price(number % 10, "private")
+            until(settled)
         price.invalidate(0, "private")
         price(0, "private")
-        found = {labels: value for labels, value in scrape(workers[0]).items() if labels[2] == "shop"}
+        found = until(settled)
     assert {function for _, _, _, function, _ in found} == {name.replace("\n", "%0A")}
     assert len({port for _, port, *_ in found}) == 2
-    assert (total(found, "hits_total"), total(found, "runs_total"), total(found, "entries")) == (50, 11, 20)
+    assert (total(found, "hits_total"), total(found, "runs_total")) == (50, 11)
     assert total(found, "bytes") > 20 * 7000 and total(found, "run_seconds_total") > 0
     causes = collections.Counter()
     for (*_, cause), value in found.items():
