@@ -23,6 +23,7 @@ from typing import Any
 from . import _native
 from ._diagnosis.ledger import Ledger
 from ._diagnosis.rows import WorkerRow
+from ._diagnosis.series import Point, Series
 from .keys import Names
 from .terms import Terms
 from .usage import Totals, Uncached, Usage
@@ -95,6 +96,7 @@ class Figures:
         # A fork's child has the counts of its parent.
         self._before = weakref.WeakKeyDictionary({usage: usage.totals() for usage in self._live()})
         self._ledger = Ledger(self._native, self._live())
+        self._series = Series(lambda: self._ledger.rows(self._live(), is_bounded=False))
         self._evicted = 0.0
         self._losses = deque([dict.fromkeys(LOSSES, 0.0)], maxlen=STEPS)      # their counts at each step
         self._now = b""             # the answer to "figures", the same for a whole step
@@ -171,6 +173,8 @@ class Figures:
             return self._now
         if what == "usage":
             return _encoded(self.usage_rows(rest))
+        if what == "series":
+            return _encoded(self.read_series())
         if what == "uncached":
             return _encoded(self.uncached.recent())
         if what == "schedules":
@@ -180,6 +184,10 @@ class Figures:
     def usage_rows(self, name: str = "") -> list[WorkerRow]:
         """Return the hits, misses and memory of each function, view and cache in this worker, or of those with a name."""
         return self._ledger.rows(self._live(), name)
+
+    def read_series(self) -> list[Point]:
+        """Return the present values of the metrics `peerage_function_*` in this worker."""
+        return self._series.read()
 
     def now(self) -> dict[str, Any]:
         stats = self._native.stats()

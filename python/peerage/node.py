@@ -18,6 +18,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from . import _native, greenlets, settings, tracing
+from ._diagnosis import telemetry
 from ._native import ClosedError
 from .figures import Figures
 from .inboxes import Inboxes
@@ -146,6 +147,7 @@ class Node:
             self._threads.start()
             tracing.find_provider()
             tracing.export(self.native)
+            telemetry.export(self.figures, self.native)
             for function, arguments in list(self._at_start.values()) if self.runs_schedules else ():
                 function(*arguments)
         if self._in_greenlets:

@@ -10,4 +10,6 @@ and whoever wants a verdict adds these descriptions up:
     verdicts.py     the sum over the fleet, and the cause that stands out
     sentences.py    that cause and its cure in words
     inquiry.py      asks the other workers for their rows
+
+series.py turns one worker's rows into metrics, and telemetry.py gives these to OpenTelemetry.
 """

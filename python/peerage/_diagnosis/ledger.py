@@ -39,7 +39,7 @@ class Ledger:
                 subject = OTHER
             self._of_collected[subject] = self._of_collected.get(subject, Counter()) + counts
 
-    def rows(self, usages: list[Usage], name: str = "") -> list[WorkerRow]:
+    def rows(self, usages: list[Usage], name: str = "", *, is_bounded: bool = True) -> list[WorkerRow]:
         """Return this worker's rows. With a name, return only those of this function, view or cache."""
         rows: dict[Subject, WorkerRow] = {}
         sampling: dict[Subject, Usage] = {}
@@ -60,6 +60,8 @@ class Ledger:
                 row["function"] = usage.function
                 if usage.describe_samples is not None and usage.runs >= sampling.get(subject, usage).runs:
                     sampling[subject] = usage
+        if not is_bounded:      # series.py has a bound of its own
+            return list(rows.values())
         chosen = _bounded({subject: row for subject, row in rows.items()
                            if name in ("", row["name"], row["function"], row["cache"])})
         for subject in chosen.keys() & sampling.keys():
