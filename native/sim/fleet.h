@@ -27,6 +27,8 @@ struct fleet_config {
     unsigned extras;            /* further members, without a node. They answer a request with its
                                    echo, which is enough for a view to settle */
     uint32_t horizon_ms, broken_rules;     /* as in node_config */
+    uint32_t windows;           /* the nodes that use windows, as bits. The others are like release 0.5.0 */
+    uint32_t broken_window_rules;           /* enum windows_rule */
     uint64_t seed;
 };
 
@@ -45,6 +47,7 @@ struct fleet_ask {
     enum tier tier;
     uint64_t asked_ms, done_ms;
     uint64_t load_began_ms;     /* 0: this caller ran no function */
+    bool by_window;             /* the value was read from a window */
     char value[64];
 };
 
@@ -139,6 +142,8 @@ int64_t fleet_number(struct span value);
 
 /* How many requests all nodes have sent. */
 size_t fleet_requests(const struct fleet *);
+/* How many lookups of all nodes were answered from windows. */
+uint64_t fleet_window_hits(const struct fleet *);
 /* How many loads of the key began, and how many ended. */
 unsigned fleet_loads(const struct fleet *, const char *key);
 unsigned fleet_loads_ended(const struct fleet *, const char *key);

@@ -202,8 +202,13 @@ static void begin_ask(struct fleet *f, struct caller *a)
     effects_init(&fx);
     a->permitted = false;
     a->waiter.client = a;
+    const struct windows *windows = f->stations[a->node].windows;
+    uint64_t window_hits = windows ? windows->hits : 0;
     cache_ask(fleet_cache(f, a->node), &a->question, &a->waiter, f->now_ms, &answer, ranks, &count,
               &fx);
+    a->result.by_window = windows && windows->hits > window_hits;
+    if (a->result.by_window)
+        fleet_windows_check_hit(f, a->node, a->key, &answer);
     if (answer.outcome == OUTCOME_ASK) {
         a->load_id = answer.load_id;
         enum failover_step step = failover_begin(&a->failover, ranks, count, a->waiter.loads,

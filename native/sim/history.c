@@ -193,8 +193,8 @@ static bool binds(const struct inquiry *q, const struct op *write)
     if (write->period != reader->period || reader->period->level <= LEVEL_LOSS)
         return is_durable(write);
     /* GUARANTEES: "Until the repair, a read may miss the sets and deletes of that time", and in a
-     * partition "Each side serves alone". */
-    return is_durable(write) && reader->period->level < LEVEL_SPLIT && is_atomic(reader) &&
+     * partition "Each side serves alone". A read from windows gets no such excuse during a stall (cache/windows.h). */
+    return is_durable(write) && reader->period->level < LEVEL_SPLIT && (is_atomic(reader) || reader->by_window) &&
            !may_miss_mark(reader, write);
 }
 

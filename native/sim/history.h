@@ -65,6 +65,7 @@ struct op {
     int64_t value;              /* read or written; 0: none */
     int64_t offered;            /* what an add or incr stores if there is no value */
     uint32_t ttl_ms;            /* 0: longer than the run */
+    bool by_window;             /* a get that has read a neighbour's memory */
     bool confirmed;             /* by two nodes, and none was unreached */
     const struct fault_period *period;      /* the checker's: the one that the call overlaps */
     const struct op *consumer;              /* the checker's */

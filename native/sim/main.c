@@ -19,6 +19,8 @@ static const char usage[] =
     "            [--broken BITS]     without these rules of replication\n"
     "            [--broken-journal BITS]     or of the journal\n"
     "            [--journal] [--containers] [--redis] [--batches]   only sites with these\n"
+    "            [--windows]         workers of one host read each other's memory\n"
+    "            [--broken-windows BITS]     without these rules of windows\n"
     "peerage-sim --history < FILE                       the same checks of a recorded history\n"
     "peerage-sim --nodes N [--hosts H] [--crash K] [--loss P] [--seconds S] [--seeds M] [--json]\n"
     "            [--latency MS]      one way between hosts, and a tenth of it as jitter\n"
@@ -144,7 +146,7 @@ int main(int argc, char **argv)
 {
     enum { NODES = 256, HOSTS, CRASH, LOSS, SECONDS, SEED, SEEDS, JSON, JOIN, STALL, RUN, DEAF,
            LATENCY, PARTITION, CHAOS, CALM, MUTATIONS, TRACE, HOST_DOWN, VANISH, BUS, HOST_CHAOS,
-           WRITES, FAULT, BROKEN, HISTORY, JOURNAL, BATCHES, CONTAINERS, REDIS, BROKEN_JOURNAL };
+           WRITES, FAULT, BROKEN, HISTORY, JOURNAL, BATCHES, CONTAINERS, REDIS, BROKEN_JOURNAL, WINDOWS, BROKEN_WINDOWS };
     static const struct option options[] = {
         {"nodes", 1, NULL, NODES}, {"hosts", 1, NULL, HOSTS}, {"crash", 1, NULL, CRASH},
         {"loss", 1, NULL, LOSS}, {"seconds", 1, NULL, SECONDS}, {"seed", 1, NULL, SEED},
@@ -156,6 +158,7 @@ int main(int argc, char **argv)
         {"writes", 0, NULL, WRITES}, {"fault", 1, NULL, FAULT}, {"broken", 1, NULL, BROKEN},
         {"history", 0, NULL, HISTORY}, {"journal", 0, NULL, JOURNAL}, {"batches", 0, NULL, BATCHES},
         {"containers", 0, NULL, CONTAINERS}, {"redis", 0, NULL, REDIS}, {"broken-journal", 1, NULL, BROKEN_JOURNAL},
+        {"windows", 0, NULL, WINDOWS}, {"broken-windows", 1, NULL, BROKEN_WINDOWS},
         {"bus", 0, NULL, BUS}, {"host-down", 0, NULL, HOST_DOWN}, {"vanish", 0, NULL, VANISH}, {NULL, 0, NULL, 0},
     };
     struct scenario c = {.hosts = 1, .seconds = 60, .seed = 1};
@@ -195,6 +198,8 @@ int main(int argc, char **argv)
         case BROKEN_JOURNAL: writes.broken_journal_rules = (uint32_t)number; break;
         case JOURNAL: what = WRITES; writes.with_journal = true; break;
         case CONTAINERS: what = WRITES; writes.with_containers = true; break;
+        case WINDOWS: what = WRITES; writes.with_windows = true; break;
+        case BROKEN_WINDOWS: writes.broken_window_rules = (uint32_t)number; break;
         case REDIS: writes.with_redis = true; break;
         case BATCHES: writes.batches = true; break;
         case HISTORY: return history_check_file(stdin, stdout) ? 0 : 1;

@@ -22,6 +22,9 @@ struct write_options {
     bool with_redis;
     bool with_containers;
     bool batches;               /* most sets and deletes have several keys */
+    /* No seed draws windows by itself. */
+    bool with_windows;          /* on one host with three workers or more, and with more reads */
+    uint32_t broken_window_rules;       /* enum windows_rule */
 };
 
 /* True if every seed kept the promises. Prints a line for each that did not, and a summary. */

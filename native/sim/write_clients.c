@@ -128,6 +128,7 @@ static void record(struct write_run *r, const struct client_call *call)
         op.verb = call->read->load_began_ms ? OP_LOAD : OP_GET;
         op.end_ms = op.verb == OP_LOAD ? call->read->load_began_ms : call->read->done_ms;
         op.value = clients_value(call->read);
+        op.by_window = call->read->by_window;
     } else {
         op.result = call->write->said ? RESULT_YES : RESULT_NO;
         op.end_ms = call->write->done_ms;
@@ -206,6 +207,15 @@ void clients_rush(struct write_run *r, uint32_t nodes)
         clients_call(r, run_pick(r, nodes), key, OP_INCR);
 }
 
+/* A window shows only what was asked for before. So two nodes read the key, or else another one without copies. */
+static void read_again(struct write_run *r, unsigned key, uint32_t nodes)
+{
+    while (key_has_copies(span_text(r->keys[key].key)))
+        key = run_below(r, RUN_KEYS);
+    for (unsigned k = 0; k < 2 && r->call_count < RUN_CALLS_MAX / 2; k++)
+        clients_call(r, run_pick(r, nodes), key, OP_GET);
+}
+
 void clients_work(struct write_run *r, uint32_t ms)
 {
     unsigned key = run_below(r, RUN_KEYS);
@@ -219,6 +229,8 @@ void clients_work(struct write_run *r, uint32_t ms)
         if (serving && r->call_count < RUN_CALLS_MAX) {
             unsigned node = run_pick(r, serving);
             clients_call(r, node, key, choose_verb(r, key));
+            if (r->config.windows)
+                read_again(r, key, serving);
         }
         uint32_t pause_ms = run_below(r, races ? 8 * r->config.latency_ms : PAUSE_MS_MIN + edge_ms / 3);
         pause_ms = (uint32_t)min_u64(pause_ms, ms - spent_ms);

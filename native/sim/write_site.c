@@ -73,6 +73,18 @@ bool site_has(const struct write_run *r, enum site_need need)
     }
 }
 
+static bool suits_windows(const struct write_run *r, enum site_need need)
+{
+    return count_bits(r->workers) >= 3 && (r->host_count == 1 || need == NEEDS_HOSTS_AND_DISK);
+}
+
+/* At every fourth site, one worker is of a release without windows. */
+static void draw_windows(struct write_run *r)
+{
+    r->config.windows = run_below(r, 4) ? UINT32_MAX : ~(1u << run_pick(r, r->workers));
+    r->config.broken_window_rules = r->options->broken_window_rules;
+}
+
 void site_build(struct write_run *r, enum site_need need, FILE *trace)
 {
     const struct write_options *options = r->options;
@@ -84,7 +96,9 @@ void site_build(struct write_run *r, enum site_need need, FILE *trace)
         draw_nodes(r);
         draw_settings(r);
         draw_containers(r, need == NEEDS_CONTAINERS);
-    } while (!site_has(r, need));
+    } while (!site_has(r, need) || (options->with_windows && !suits_windows(r, need)));
+    if (options->with_windows)
+        draw_windows(r);
     r->config.tier |= options->with_redis;
     r->batches |= options->batches;
     r->timeline = (struct timeline){.skew_ms = r->config.skew_ms, .horizon_ms = RUN_HORIZON_MS,

@@ -133,6 +133,7 @@ struct message {
         uint64_t channel_hash;  /* PUSH: the channel's, whose text is not kept with its entries */
         uint64_t stamp;         /* ASK, PERMIT: of the sender's definition (store/definitions.h). RAISED,
                                    FAILED: of the one that has raised. 0: none */
+        uint64_t process_id;    /* HELLO, WELCOME: the sender's, if a window is to be passed; else 0 */
     };
     uint64_t chain[CHAIN_MAX];  /* question: hashes of the keys whose loads ask it. With a value:
                                    message_tags */

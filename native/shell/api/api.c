@@ -116,7 +116,10 @@ static int make_node(struct peerage *p)
     if (getentropy(&c.seed, sizeof c.seed) < 0 ||
         getentropy(c.cache.hash_key, sizeof c.cache.hash_key) < 0)
         return ERR_SYSTEM;
-    return node_new(&p->node, &c, clock_now_ms());
+    int rc = node_new(&p->node, &c, clock_now_ms());
+    if (rc == 0)
+        window_sharing_init(&p->windows, node_cache(p->node));
+    return rc;
 }
 
 static int make_bus(struct peerage *p)
@@ -348,8 +351,10 @@ void peerage_free(peerage *p)
         peerage_close(p, 0);
     client_free_all(p);
     keeper_free(p);
-    if (p->node)
+    if (p->node) {
+        window_sharing_deinit(&p->windows);
         node_free(p->node);
+    }
     snapshot_file_free(p->journal);
     bus_free(p->bus);
     effects_deinit(&p->outbox);

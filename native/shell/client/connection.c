@@ -162,6 +162,7 @@ struct stream *connection_dial(struct peerage *p, const struct addr *a, uint64_t
         return NULL;
     }
     c->node_id = node_id;
+    c->is_unix = near;
     c->intake = &p->intake;
     c->used_ms = clock_now_ms();
     c->busy_poll.max_ns = near ? p->settings.busy_poll_us * 1000 : 0;
@@ -218,8 +219,10 @@ static void greet(struct connection *k)
         count(&p->totals.replaced_peers);
         hint_membership(p, &k->addr, found_id);
         connection_end(k, CONNECTION_REPLACED);
-    } else if (stream_queue(k->stream, &hello, NULL, clock_wall_ms()) < 0) {
-        connection_end(k, CONNECTION_BROKEN);
+    } else {
+        window_sharing_request(p, k->stream, &hello);
+        if (stream_queue(k->stream, &hello, NULL, clock_wall_ms()) < 0)
+            connection_end(k, CONNECTION_BROKEN);
     }
     connection_trip_ms(k);
 }
@@ -301,10 +304,12 @@ struct stream *request_take_stream(struct request *r)
 static void welcome(struct connection *k, const struct message *m)
 {
     k->stream->proven = m->kind == MESSAGE_WELCOME;
-    if (k->stream->proven)
+    if (k->stream->proven) {
         totals_count_handshake(&k->in->peerage->totals, &k->stream->records);
-    else
+        window_sharing_accept(k->in->peerage, k->stream, m);
+    } else {
         connection_end(k, CONNECTION_BROKEN);
+    }
     LIST_FOREACH_SAFE(&k->requests, l) {
         if (!k->end && !send_on(k, CONTAINER_OF(l, struct request, of)))
             connection_end(k, CONNECTION_BROKEN);

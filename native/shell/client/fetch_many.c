@@ -108,7 +108,21 @@ static const struct request_kind fetches = {send_keys, take_answer, NULL, lose_c
 
 /* All of them. */
 
-/* Answer what is in the local store. For all other keys, find the first node to ask, with the id 0
+static bool read_window(struct cache *s, const struct peerage_ask *ask, uint64_t now_ms, struct peerage_answer *out)
+{
+    struct message lookup = {.key = key_of(ask), .channel = channel_of(ask)};
+    struct answer found;
+
+    if (!windows_answer(s, &lookup, now_ms, &found))
+        return false;
+    struct store_hit hit = {.bytes = blob_span(found.blob), .blob = found.blob, .value_type = found.value_type,
+                            .stored_ms = found.stored_ms, .expires_ms = found.expires_ms};
+    question_write_hit(out, &hit, now_ms);      /* the answer takes over the reference to the blob */
+    out->tier = PEERAGE_TIER_OWNER;
+    return true;
+}
+
+/* Answer what is in the local store or in windows. For all other keys, find the first node to ask, with the id 0
  * if that is this node. Returns store_copies_dropped. */
 static uint64_t look_here(struct client *c, const struct peerage_ask *asks,
                           struct peerage_answer *answers, unsigned count,
@@ -126,6 +140,8 @@ static uint64_t look_here(struct client *c, const struct peerage_ask *asks,
         if (cache_get(s, key_of(&asks[i]), t.now_ms, &hit)) {
             question_write_hit(&answers[i], &hit, t.now_ms);
             blob_ref(hit.blob);
+        } else if (read_window(s, &asks[i], t.now_ms, &answers[i])) {
+            continue;
         } else if (able && cache_ranks(s, channel_of(&asks[i]), SILENT_AVOIDED, t.now_ms, ranks) &&
                    !ranks[0].self) {
             owners[i] = ranks[0];

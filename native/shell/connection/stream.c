@@ -117,6 +117,7 @@ struct stream *stream_new(int fd, const struct addr *peer, const struct seal *se
         return NULL;
     }
     c->fd = fd;
+    c->descriptor_in = c->descriptor_out = -1;
     c->in = in;
     c->peer = *peer;
     c->reading = server ? STREAM_HEAD : STREAM_CHALLENGE;
@@ -153,6 +154,7 @@ void stream_free(struct stream *c)
     end_value(c);
     blob_unref(c->value);
     record_layer_deinit(&c->records);
+    fork_close(c->descriptor_in);
     fork_close(c->fd);
     mem_free(c->in);
     mem_free(c);
@@ -168,6 +170,26 @@ bool stream_is_closed_by_peer(const struct stream *c)
     struct pollfd fd = {.fd = c->fd};
 #endif
     return poll(&fd, 1, 0) > 0;
+}
+
+int stream_take_descriptor(struct stream *c)
+{
+    int fd = c->descriptor_in;
+
+    c->accepts_descriptor = false;
+    c->descriptor_in = -1;
+    return fd;
+}
+
+static ssize_t read_socket(struct stream *c, struct iovec *to, int count)
+{
+    if (c->accepts_descriptor && c->descriptor_in < 0) {
+        ssize_t n = sockets_receive_descriptor(c->fd, to, count, &c->descriptor_in);
+        if (n >= 0 || errno == EAGAIN || errno == EINTR)
+            return n;
+        c->accepts_descriptor = false;      /* a system call filter may refuse only that call */
+    }
+    return count == 1 ? recv(c->fd, to[0].iov_base, to[0].iov_len, 0) : readv(c->fd, to, count);
 }
 
 int stream_fill(struct stream *c)
@@ -196,7 +218,7 @@ int stream_fill(struct stream *c)
 
     ssize_t n;
     do {
-        n = count == 1 ? recv(c->fd, to[0].iov_base, to[0].iov_len, 0) : readv(c->fd, to, count);
+        n = read_socket(c, to, count);
     } while (n < 0 && errno == EINTR);
     if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK)) {
         c->drained = true;
@@ -423,6 +445,21 @@ static int gather(struct stream *c, struct iovec *out)
     return count;
 }
 
+/* The system may refuse a descriptor, for example if too many are in flight. The bytes then leave without it. */
+static ssize_t write_socket(struct stream *c, struct iovec *from, int count)
+{
+    struct msghdr header = {.msg_iov = from};
+
+    header.msg_iovlen = (size_t)count;
+    if (c->descriptor_out >= 0) {
+        ssize_t n = sockets_send_descriptor(c->fd, from, count, c->descriptor_out);
+        c->descriptor_out = -1;
+        if (n >= 0)
+            return n;
+    }
+    return count == 1 ? send(c->fd, from[0].iov_base, from[0].iov_len, MSG_NOSIGNAL) : sendmsg(c->fd, &header, MSG_NOSIGNAL);
+}
+
 /* The system copies the values, which takes a third of an owner's time for 56 KB. With vmsplice() and
  * splice() it would send their pages instead. But then a member that reads late sees what the process
  * keeps in these pages next, for example a password. */
@@ -430,11 +467,7 @@ int stream_flush(struct stream *c)
 {
     while (stream_wants_write(c)) {
         struct iovec from[IOVS_MAX];
-        struct msghdr h = {.msg_iov = from};
-        h.msg_iovlen = (size_t)gather(c, from);
-        ssize_t n = h.msg_iovlen == 1
-                        ? send(c->fd, from[0].iov_base, from[0].iov_len, MSG_NOSIGNAL)
-                        : sendmsg(c->fd, &h, MSG_NOSIGNAL);
+        ssize_t n = write_socket(c, from, gather(c, from));
         if (n < 0 && errno == EINTR)
             continue;
         if (n < 0)

@@ -26,6 +26,7 @@ struct intake {
 
 struct stream {
     int fd;
+    bool is_unix;                   /* the socket is a Unix socket, so the peer is on this host */
     struct intake *intake;          /* NULL: not counted */
     struct record_layer records;
     struct addr peer;               /* the address that connected, or was dialled */
@@ -49,7 +50,10 @@ struct stream {
     struct blob *value;             /* STREAM_VALUE: being filled */
     size_t value_at, value_wire_bytes;
     size_t opened;                  /* so much of it is checked and decrypted */
+    bool accepts_descriptor;        /* stream_fill keeps the next descriptor that the peer passes */
+    int descriptor_in;              /* that descriptor, until stream_take_descriptor; or -1 */
     /* Writing. */
+    int descriptor_out;             /* borrowed; the next bytes pass it to the peer, if the system allows. Or -1 */
     struct list chunks;
     size_t queued_bytes;
     uint64_t frames_in, frames_out, bytes_in, bytes_out;
@@ -68,6 +72,9 @@ bool stream_is_closed_by_peer(const struct stream *);
 /* Read once from the socket. 1: something came; 0: nothing there now; -1: the connection has ended.
  * stream_next still returns the frames that came before. */
 int stream_fill(struct stream *);
+
+/* Accept no descriptor any more, and return the one that has come, or -1. The caller closes it with fork_close. */
+int stream_take_descriptor(struct stream *);
 
 enum stream_next {
     STREAM_MORE,        /* nothing complete yet: stream_fill, or wait */

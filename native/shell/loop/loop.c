@@ -103,6 +103,7 @@ static void timer_fired(struct ev_loop *ev, ev_timer *timer, int events)
         server_sweep(loop, now_ms);
         pool_sweep(&p->pool, now_ms);
         relays_sweep(p, now_ms);
+        window_sharing_sweep(p);
         losses_log(p, &loop->losses, now_ms);
     }
     loop->due_ms = 0;           /* before_sleep() sets it again */
@@ -216,11 +217,13 @@ void *loop_run(void *argument)
 {
     struct loop *loop = argument;
 
+    window_sharing_start(loop->peerage);
     while (!loop->stopped) {
         bool appends = atomic_load_explicit(&loop->peerage->journaling.append_due, memory_order_relaxed);
         ev_run(loop->ev, is_polling(loop) || appends ? EVRUN_NOWAIT : EVRUN_ONCE);
         appends_run(loop);
     }
     appends_end(loop);
+    window_sharing_stop(loop->peerage);
     return NULL;
 }

@@ -38,7 +38,6 @@ struct inbound {
     ev_io io;
     uint64_t id;
     uint64_t since_ms;              /* accepted */
-    bool near;                      /* over the Unix socket */
     struct pace reading, writing;
     bool proven;
     bool emptied;                   /* nothing waited to be written, since the last sweep */
@@ -154,10 +153,12 @@ void server_answer(struct loop *loop, uint64_t conn_id, struct message *m, struc
     mark_dirty(i);
 }
 
-static void welcome(struct inbound *i, uint64_t request_id)
+static void welcome(struct inbound *i, const struct message *hello)
 {
-    struct message m = {.kind = MESSAGE_WELCOME, .request_id = request_id};
+    struct message m = {.kind = MESSAGE_WELCOME, .request_id = hello->request_id};
 
+    if (!i->proven)
+        window_sharing_offer(i->loop->peerage, i->c, hello, &m);
     i->proven = true;
     unlink_unproven(&i->loop->server, i);
     if (stream_queue(i->c, &m, NULL, clock_wall_ms()) < 0)
@@ -208,7 +209,7 @@ static void take_frame(struct inbound *i, const struct message *m, struct blob *
     struct locked t;
 
     if (m->kind == MESSAGE_HELLO) {
-        welcome(i, m->request_id);
+        welcome(i, m);
     } else if (!i->proven) {
         i->dead = true;
     } else if (m->kind == MESSAGE_DELETE && stream_is_closed_by_peer(i->c)) {
@@ -232,7 +233,7 @@ static void take_frame(struct inbound *i, const struct message *m, struct blob *
             node_table(p->node, i->id, m, value, clock_now_ms(), &effects);
         loop_carry(loop, &effects);
     } else {
-        loop->asked += i->near && (m->kind == MESSAGE_ASK || m->kind == MESSAGE_WRITE || m->kind == MESSAGE_REPLICATE);
+        loop->asked += i->c->is_unix && (m->kind == MESSAGE_ASK || m->kind == MESSAGE_WRITE || m->kind == MESSAGE_REPLICATE);
         loop_locked_begin(loop, &t);
         bool is_funnelled = m->kind == MESSAGE_HANDOFF && m->ttl_ms;
         if (is_funnelled)
@@ -392,7 +393,7 @@ static bool make_room(struct loop *loop, const struct addr *peer, bool near)
 
     LIST_FOREACH(&s->unproven, l) {
         struct inbound *i = CONTAINER_OF(l, struct inbound, of_unproven);
-        if (!near && !i->near && addr_same_host(&i->c->peer, peer) && same++ == 0)
+        if (!near && !i->c->is_unix && addr_same_host(&i->c->peer, peer) && same++ == 0)
             oldest = i;
     }
     if (same < min_size(UNPROVEN_PER_ADDRESS_MAX, unproven_most / 2))
@@ -431,7 +432,7 @@ static void admit(struct loop *loop, int fd, const struct addr *peer, bool near)
     }
     i->c->intake = &p->intake;
     i->loop = loop;
-    i->near = near;
+    i->c->is_unix = near;
     i->id = s->next_id++;
     i->since_ms = i->reading.since_ms = i->writing.since_ms = clock_now_ms();
     list_init(&i->of_dirty);

@@ -167,6 +167,7 @@ static void wake_clients(struct locked *t)
 
 void locked_end(struct peerage *p, struct locked *t)
 {
+    window_sharing_follow(&p->windows, t->on_loop ? t->now_ms : 0);
     bool wake_loop = deliver(p, t);
 
     if (p->journal)

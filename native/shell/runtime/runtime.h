@@ -27,6 +27,7 @@
 #include "shell/runtime/rostering.h"
 #include "shell/runtime/settings.h"
 #include "shell/runtime/totals.h"
+#include "shell/runtime/window_sharing.h"
 
 #define OWN_HOSTS_MAX 64u
 #define CATCH_UP_MS_MAX 2000u       /* requests wait no longer for peerage_caught_up */
@@ -60,6 +61,7 @@ struct peerage {
     struct journaling journaling;
     struct rostering *rostering;    /* NULL: it has no state directory. Changes under `life` and the lock */
     struct overdraft overdraft;
+    struct window_sharing windows;
     bool catches_up;                /* the application calls peerage_caught_up */
     uint64_t paused_epoch;          /* of the list in which the last worker had left this guest */
     atomic_bool restored;           /* it has merged a snapshot */

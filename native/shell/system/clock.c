@@ -1,7 +1,9 @@
 /* Reading the system's clocks (see clock.h). Without Linux, the monotonic clock replaces both. */
 #include "shell/system/clock.h"
 
+#include <errno.h>
 #include <stdatomic.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #ifdef __linux__
@@ -50,6 +52,16 @@ uint64_t clock_now_ms(void)
     if (calls++ % 16 == 0)
         atomic_store_explicit(&ahead_ms, now - read_ms(COARSE), memory_order_relaxed);
     return now;
+}
+
+/* A kernel without time namespaces has the folder, but not this entry. */
+uint64_t clock_namespace(void)
+{
+    struct stat status;
+
+    if (stat("/proc/self/ns/time", &status) == 0)
+        return status.st_ino;
+    return errno == ENOENT && stat("/proc/self/ns", &status) == 0;
 }
 
 uint64_t clock_real_ms(void)

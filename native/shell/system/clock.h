@@ -21,4 +21,7 @@ uint64_t clock_coarse_ms(void);
 void clock_advance(uint64_t ms);
 uint64_t clock_advanced_ms(void);       /* all such steps together */
 
+/* Return a number that is equal in processes of this host whose clock_real_ms is the same clock. 0: it is unknown. */
+uint64_t clock_namespace(void);
+
 #endif

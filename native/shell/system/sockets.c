@@ -392,6 +392,81 @@ int sockets_connect_unix(const struct addr *known_as)
     return fd;
 }
 
+#ifdef __linux__
+uint64_t sockets_peer_process(int fd)
+{
+    struct ucred peer = {0};
+    socklen_t bytes = sizeof peer;
+
+    return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &bytes) == 0 && peer.pid > 0 ? (uint64_t)peer.pid : 0;
+}
+
+union descriptor_message {
+    struct cmsghdr header;
+    char bytes[CMSG_SPACE(sizeof(int))];
+};
+
+/* The control buffer has no padding, so that the kernel puts at most one descriptor into it. */
+static struct msghdr with_descriptor(struct iovec *parts, int count, union descriptor_message *control)
+{
+    struct msghdr message = {.msg_iov = parts, .msg_control = control, .msg_controllen = CMSG_LEN(sizeof(int))};
+
+    message.msg_iovlen = (size_t)count;
+    memset(control, 0, sizeof *control);
+    return message;
+}
+
+ssize_t sockets_send_descriptor(int fd, struct iovec *from, int count, int passed)
+{
+    union descriptor_message control;
+    struct msghdr message = with_descriptor(from, count, &control);
+
+    control.header.cmsg_level = SOL_SOCKET;
+    control.header.cmsg_type = SCM_RIGHTS;
+    control.header.cmsg_len = CMSG_LEN(sizeof passed);
+    memcpy(control.bytes + CMSG_LEN(0), &passed, sizeof passed);
+    return sendmsg(fd, &message, MSG_NOSIGNAL);
+}
+
+ssize_t sockets_receive_descriptor(int fd, struct iovec *to, int count, int *passed)
+{
+    union descriptor_message control;
+    struct msghdr message = with_descriptor(to, count, &control);
+
+    fork_hold();
+    ssize_t n = recvmsg(fd, &message, MSG_CMSG_CLOEXEC);
+    int why = errno;
+    if (n >= 0 && control.header.cmsg_level == SOL_SOCKET && control.header.cmsg_type == SCM_RIGHTS &&
+        control.header.cmsg_len == CMSG_LEN(sizeof *passed)) {
+        memcpy(passed, control.bytes + CMSG_LEN(0), sizeof *passed);
+        *passed = fork_keep(*passed);
+    }
+    fork_release();
+    errno = why;
+    return n;
+}
+#else
+uint64_t sockets_peer_process(int fd)
+{
+    (void)fd;
+    return 0;
+}
+
+ssize_t sockets_send_descriptor(int fd, struct iovec *from, int count, int passed)
+{
+    (void)fd, (void)from, (void)count, (void)passed;
+    errno = ENOSYS;
+    return -1;
+}
+
+ssize_t sockets_receive_descriptor(int fd, struct iovec *to, int count, int *passed)
+{
+    (void)fd, (void)to, (void)count, (void)passed;
+    errno = ENOSYS;
+    return -1;
+}
+#endif
+
 /* Connecting a UDP socket sends nothing, but chooses the route. */
 bool sockets_source_towards(const struct addr *to, struct addr *out)
 {

@@ -4,6 +4,7 @@
 #define PEERAGE_SHELL_SYSTEM_SOCKETS_H
 
 #include <sys/socket.h>
+#include <sys/uio.h>
 
 #include "core/base/address.h"
 
@@ -42,6 +43,13 @@ void sockets_unlink_unix(const struct addr *known_as);
 bool sockets_lacks_unix(const struct addr *known_as);
 /* Connect to the node's Unix socket. -1: there is none; use TCP. */
 int sockets_connect_unix(const struct addr *known_as);
+
+/* Return the id of the process at the other end of a Unix socket, in this process's PID namespace. 0: it is unknown. */
+uint64_t sockets_peer_process(int fd);
+/* Write like writev, and pass a descriptor with the first byte. Only on Linux; elsewhere it fails with ENOSYS. */
+ssize_t sockets_send_descriptor(int fd, struct iovec *from, int count, int passed);
+/* Read like readv. If a descriptor comes with the bytes, *passed gets it, kept for fork. Only on Linux, as above. */
+ssize_t sockets_receive_descriptor(int fd, struct iovec *to, int count, int *passed);
 
 /* The local address from which the system reaches `to`. False: there is no route. */
 bool sockets_source_towards(const struct addr *to, struct addr *out);

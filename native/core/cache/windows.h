@@ -1,0 +1,121 @@
+/* Windows: a worker reads a session from its neighbour's memory, without a request.
+ *
+ * A key without copies is kept only by its two replicas, so each read costs a request that wakes the owner. To save
+ * that, every worker mirrors such keys into a *window*: shared memory that only it can write, and that the other
+ * processes of its host can read (store/window.h has the format, store/mirror.h says what is shown).
+ *
+ *     reader --- reads ---> the owner's window      version 7, "logged in"
+ *            `-- reads ---> the backup's window     version 7                   they agree: a hit
+ *
+ * A window may always lack a key, and a reader may always lack a window. The reader then sends its request as usual.
+ * So everything below only has to show that a *hit* is right: a logout must hold.
+ *
+ * The danger is that memory answers where its process would not. A request to an owner that is stopped, killed or out of
+ * descriptors fails, and the reader turns to the backup. The window of that owner would go on showing the old value.
+ *
+ * 1. A value counts only while both replicas show the same version of it.
+ *
+ *      a. A store hides a key's record in the locked section that changes the entry, so before it confirms the change.
+ *      b. A write that goes around one replica has changed the other before it returns.
+ *      c. A store never goes back to an older version (replication/merge.c).
+ *
+ *    So after a write has returned, one of the two windows lacks the old version for good. This rests on no timeout, and
+ *    asks nothing of the writer, which may be of an older release or in another container.
+ *
+ *    "Both replicas" needs agreement on who they are. A node shows records only while its view is settled, names its
+ *    placement in the window, and empties the window when that changes. The reader compares both placements with its
+ *    own. A new owner writes only after the former replicas have given the key up or have failed to answer (view.h).
+ *
+ * 2. Windows are used only while the fleet has one host and one zone. Otherwise a host or a zone can be cut off or stall
+ *    as a whole, and each side goes on writing.
+ *
+ * The next two rules are for a write that goes around both replicas. docs/GUARANTEES.md counts that as a partition, in
+ * which a request may get an old value too. But a window must not answer where neither replica would.
+ *
+ * 3. At least one replica has run within its lease: WINDOWS_LEASE_MS, or the PEER_TIMEOUT of that replica or of the
+ *    reader if that is less. A writer waits longer than that before it gives up a stalled replica. No timer renews a
+ *    lease. When it is over, the next read sends a request, and the loop thread that answers renews it.
+ *
+ * 4. Neither replica has ended, or is suspect, silent or unreachable for the reader. A writer goes around killed
+ *    replicas at once, so no lease would help. The operating system marks the window of a process that ends, and does
+ *    so before it closes that process's sockets (shell/system/shared_memory.h).
+ *
+ * 5. The reader applies its own marks and tombstones, as it does to an owner's answer. A clear is confirmed by whoever
+ *    answers, so it may have reached the reader and neither replica. A replica empties its window at a clear. Entries with
+ *    tags are never shown, so a tag's invalidation needs nothing.
+ *
+ * 6. No miss is shown. Whether a key is missing depends on loads that run, on handoffs, on the journal and on Redis.
+ *
+ * 7. A window is a sealed memfd that only its owner can write. Its descriptor travels in the greeting on the Unix socket,
+ *    so only a process that has proven the secret gets it (shell/runtime/window_sharing.h).
+ *
+ * 8. A reader trusts only windows of its own clock, which means of its own time namespace. Leases and expiry are times
+ *    on the writer's clock.
+ *
+ * Only `get` and `get_many` use windows. Atomic writes, `add` too, always go to the owner. Eviction sees no read in a
+ * window, so the mirror lets a read through to the owner from time to time (store/mirror.c).
+ *
+ * This file has rules 1 to 6 and 8, for the shell and the simulator alike. Call these functions under the node's lock.
+ */
+#ifndef PEERAGE_CACHE_WINDOWS_H
+#define PEERAGE_CACHE_WINDOWS_H
+
+#include "core/cache/cache.h"
+#include "core/store/window.h"
+
+#define WINDOWS_LEASE_MS 250u
+#define WINDOWS_NEIGHBOURS_MAX 1024u
+
+/* The tests take these rules out, one at a time, to show that each is needed. */
+enum windows_rule {
+    WINDOWS_RULE_BOTH_REPLICAS = 1,     /* rule 1 */
+    WINDOWS_RULE_ONE_HOST = 2,          /* rule 2 */
+    WINDOWS_RULE_LEASE = 4,             /* rule 3 */
+    WINDOWS_RULE_NOT_ENDED = 8,         /* rule 4 */
+    WINDOWS_RULE_HEALTHY = 16,          /* rule 4 */
+    WINDOWS_RULE_OWN_MARKS = 32,        /* rule 5 */
+};
+
+/* The window of another node, as this process has mapped it. */
+struct neighbour_window {
+    struct map_link of_node;
+    struct window window;
+};
+
+/* One node's own window, and those of its neighbours. The caller owns this struct and all shared memory. */
+struct windows {
+    struct cache *cache;
+    struct window own;          /* own.head is NULL while this node has none */
+    struct map neighbours;      /* struct neighbour_window by node id */
+    uint64_t clock_id;          /* 0: the clock is unknown, so no window is used */
+    uint64_t epoch;             /* of the member list that is_one_host describes */
+    bool is_one_host;
+    unsigned broken_rules;      /* enum windows_rule */
+    uint64_t hits;
+};
+
+/* Let the cache's lookups use these windows, of which there are none yet. Don't move the struct afterwards. */
+void windows_init(struct windows *, struct cache *);
+/* Free the table of neighbours. It does not use the cache, which may be gone. */
+void windows_deinit(struct windows *);
+
+/* Make this node's window in zeroed memory (see window_create). It stays empty until windows_follow. */
+void windows_create_own(struct windows *, void *memory, size_t bytes, uint64_t node_id);
+/* Mark this node's window as ended, and stop writing it. The caller may then unmap it. */
+void windows_end_own(struct windows *);
+/* Bring this node's window in line with its view. Call it after each step of the node, before the step's effects are carried
+ * out. `clock_id` names the node's clock. `ran_ms` is when the step began if the loop thread has run it, and else 0. */
+void windows_follow(struct windows *, uint64_t clock_id, uint64_t ran_ms);
+
+/* Return true if windows_attach would take a window of this node. */
+bool windows_lacks(const struct windows *, uint64_t node_id);
+/* Read from this memory from now on. Returns false if it is no window of that node, is not lacking, or memory is short. */
+bool windows_attach(struct windows *, const void *memory, size_t bytes, uint64_t node_id);
+/* Forget a window that has ended, or any window if `even_live`. Returns its memory for the caller to unmap, or NULL if
+ * there is no such window. */
+const void *windows_detach_next(struct windows *, bool even_live);
+
+/* Answer a lookup from its replicas' windows. Returns false, and leaves *out alone, if the caller must ask the owner. */
+bool windows_answer(struct cache *, const struct message *ask, uint64_t now_ms, struct answer *out);
+
+#endif

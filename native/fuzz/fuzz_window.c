@@ -1,0 +1,119 @@
+/* A reader of windows that hold arbitrary bytes (core/cache/windows.h).
+ *
+ * The target fills two valid windows, and the input then overwrites parts of them. Each edit has four bytes:
+ *
+ *     which window (the top bit) and the offset in it 2 | how many bytes 1 | the byte to write there 1
+ *
+ * After each edit the reader looks up every key. The windows are heap blocks, so the sanitizer sees any read beyond them.
+ */
+#include <stdlib.h>
+
+#include "core/base/bytes.h"
+#include "core/cache/windows.h"
+#include "core/protocol/frame.h"
+
+#define NOW_MS 1000000u
+#define CLOCK_ID 1u
+#define WINDOW_BYTES 8192u
+#define REPLICAS 2u
+#define EDITS_MAX 256u
+#define FILLS 30u               /* so often each key is shown, which makes the rings wrap */
+
+int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes);
+
+static const char *const keys[] = {"(a", "(sessions=ann", "(sessions=a-longer-key-than-the-others"};
+
+/* The members are the two replicas, with the ids 1 and 2, and this reader, which is a guest and owns nothing. */
+static struct cache *new_reader(uint64_t *due_ms)
+{
+    struct cache *reader = cache_new(&(struct cache_config){.label = span_text("x"), .cache_bytes = 1u << 16, .timeout_ms = 250,
+                                                            .load_timeout_ms = 10000, .due_ms = due_ms});
+    struct member_list *list = member_list_new(REPLICAS + 1);
+
+    if (!reader || !list)
+        abort();
+    for (uint16_t id = 1; id <= REPLICAS + 1; id++) {
+        struct addr addr = {.port = id};
+        list->members[list->count++] = (struct listed_member){.addr = addr, .node_id = id, .hash = cache_member_hash(reader, &addr),
+                                                              .speaks_max = FRAME_VERSION, .self = id > REPLICAS, .guest = id > REPLICAS};
+    }
+    list->epoch = 1;
+    list->phase = PHASE_READY;
+    member_list_finish(list);
+    view_follow(cache_view(reader), list, NOW_MS);
+    cache_view(reader)->settled = true;
+    return reader;
+}
+
+static uint8_t *new_window(struct cache *reader, uint64_t node_id)
+{
+    uint8_t *memory = calloc(1, WINDOW_BYTES);
+    struct window window;
+
+    if (!memory)
+        abort();
+    window_create(&window, memory, WINDOW_BYTES, node_id, (struct siphash_key){node_id, 0});
+    window.head->lease_ms = WINDOWS_LEASE_MS;
+    window.head->ran_ms = NOW_MS;
+    window.head->clock_id = CLOCK_ID;
+    window.head->placement = cache_members(reader)->placement;
+    for (size_t i = 0; i < FILLS * ARRAY_COUNT(keys); i++) {
+        struct span key = span_text(keys[i % ARRAY_COUNT(keys)]);
+        struct window_record record = {.version = 2, .channel_hash = cache_channel_hash(reader, key), .expires_ms = NEVER_MS,
+                                       .shown_ms = NOW_MS, .has_value = true};
+        window_show(&window, (uint32_t)siphash_span(&window.hash_key, key), record, key, span_text("in"));
+    }
+    return memory;
+}
+
+/* Return how many keys the windows have answered. */
+static size_t look_up_all(struct cache *reader)
+{
+    size_t hits = 0;
+
+    for (size_t i = 0; i < ARRAY_COUNT(keys); i++) {
+        struct answer answer;
+        if (!windows_answer(reader, &(struct message){.key = span_text(keys[i])}, NOW_MS, &answer))
+            continue;
+        if (answer.blob->bytes > WINDOW_BYTES || answer.value_type > VALUE_PICKLE || answer.expires_ms <= NOW_MS)
+            abort();
+        answer_deinit(&answer);
+        hits++;
+    }
+    return hits;
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *in, size_t bytes)
+{
+    struct reader edits = reader_of(span_of(in, min_size(bytes, 4 * EDITS_MAX)));
+    uint64_t due_ms = NEVER_MS;
+    struct cache *reader = new_reader(&due_ms);
+    uint8_t *memories[REPLICAS];
+    struct windows windows;
+
+    windows_init(&windows, reader);
+    windows_follow(&windows, CLOCK_ID, 0);
+    for (unsigned i = 0; i < REPLICAS; i++) {
+        memories[i] = new_window(reader, i + 1);
+        windows_attach(&windows, memories[i], WINDOW_BYTES, i + 1);
+    }
+    if (look_up_all(reader) != ARRAY_COUNT(keys))
+        abort();        /* the target would prove nothing */
+    while (reader_left(&edits) >= 4) {
+        unsigned place = take_u16(&edits), offset = place % WINDOW_BYTES;
+        size_t count = min_size(take_u8(&edits), WINDOW_BYTES - offset);
+        memset(memories[place >> 15] + offset, take_u8(&edits), count);
+        look_up_all(reader);
+    }
+    /* Now the reader meets the damaged heads for the first time. */
+    while (windows_detach_next(&windows, true))
+        ;
+    for (unsigned i = 0; i < REPLICAS; i++)
+        windows_attach(&windows, memories[i], WINDOW_BYTES, i + 1);
+    look_up_all(reader);
+    windows_deinit(&windows);
+    cache_free(reader);
+    for (unsigned i = 0; i < REPLICAS; i++)
+        free(memories[i]);
+    return 0;
+}

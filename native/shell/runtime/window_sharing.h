@@ -1,0 +1,48 @@
+/* How a node's window reaches its neighbours. core/cache/windows.h has the argument, of which this is rule 7.
+ *
+ * The descriptor travels in the greeting on the Unix socket:
+ *
+ *     client -- HELLO, its process id ----------------------> server     if the client lacks this node's window
+ *            <- WELCOME, its process id, and the descriptor --
+ *
+ * Both frames are sealed with the secret, and each side compares the id in the frame with the one that the kernel reports
+ * for the socket. So a process without the secret can't stand in between, to take a window or to pass one of its own. The ids
+ * also differ between PID namespaces, so containers share no windows. Releases up to 0.5.0 send no id and ignore ours.
+ *
+ * Whatever fails here, the node works without that window.
+ */
+#ifndef PEERAGE_SHELL_RUNTIME_WINDOW_SHARING_H
+#define PEERAGE_SHELL_RUNTIME_WINDOW_SHARING_H
+
+#include "core/cache/windows.h"
+#include "shell/connection/stream.h"
+
+struct peerage;
+
+struct window_sharing {
+    struct windows core;        /* under the node's lock */
+    uint64_t time_namespace;    /* under the node's lock. 0: it is unknown, or the loop thread does not run */
+    int fd;                     /* of this node's window, for the loop thread. -1: it has none */
+};
+
+/* Call these two when the node is made, and when no thread uses it any more. */
+void window_sharing_init(struct window_sharing *, struct cache *);
+void window_sharing_deinit(struct window_sharing *);
+
+/* Make this node's window, unless it is a guest or an observer. Call it first on the loop thread, whose end ends the window. */
+void window_sharing_start(struct peerage *);
+/* End this node's window, and use no others any more. Call it last on the loop thread. */
+void window_sharing_stop(struct peerage *);
+/* Call windows_follow with this process's clock, at the end of a locked section. */
+void window_sharing_follow(struct window_sharing *, uint64_t ran_ms);
+/* Unmap the windows of nodes that have ended. It takes the node's lock. */
+void window_sharing_sweep(struct peerage *);
+
+/* Ask for the server's window in a HELLO that is about to be queued. It takes the node's lock. */
+void window_sharing_request(struct peerage *, struct stream *, struct message *hello);
+/* Add this node's window to a WELCOME that is about to be queued, if the verified HELLO asks for it. */
+void window_sharing_offer(struct peerage *, struct stream *, const struct message *hello, struct message *welcome);
+/* Map the window that has come with a verified WELCOME, if there is one. It takes the node's lock. */
+void window_sharing_accept(struct peerage *, struct stream *, const struct message *welcome);
+
+#endif

@@ -1,0 +1,66 @@
+"""A worker (see write_worker.py) with commands for the tests of windows."""
+
+import ctypes
+import errno
+import os
+import struct
+import sys
+
+import peer_worker
+import write_worker
+from peer_worker import peers
+from rig.windows import windows_of
+
+sessions = write_worker.caches["sessions"]
+SYSTEM_CALLS = {"memfd_create": 319, "set_robust_list": 273, "recvmsg": 47}     # of x86-64
+
+
+def counts():
+    stats = peers.stats()
+    return stats.get("hits_window", 0), stats["requests_sent"]
+
+
+def counted(before, found):
+    """Return what a read has found, how many of its keys came from windows, and how many requests it sent."""
+    return [found, *(now - then for now, then in zip(counts(), before, strict=True))]
+
+
+def read(method, keys):
+    return counted(counts(), getattr(sessions, method)(keys))
+
+
+async def aread(method, keys):
+    return counted(counts(), await getattr(sessions, method)(keys))
+
+
+def owners(keys):
+    """Return the addresses of each key's owner and backup."""
+    roles = ({place.role: place.address for place in peers.explain(sessions.key(key)).workers} for key in keys)
+    return [[role["owner"], role["backup"]] for role in roles]
+
+
+def child_has_windows():
+    if not (pid := os.fork()):
+        os._exit(any(windows_of("self")))
+    return os.waitpid(pid, 0)[1] != 0
+
+
+def become_another_program():
+    os.execv(sys.executable, [sys.executable, "-c", "import sys; sys.stdin.read()"])
+
+
+def refuse(name):
+    """Install a seccomp filter under which this system call fails with EPERM, in all threads."""
+    load_number, jump_if_equal, give_back = 0x20, 0x15, 0x06
+    steps = [(load_number, 0, 0, 0), (jump_if_equal, 0, 1, SYSTEM_CALLS[name]),
+             (give_back, 0, 0, 0x50000 | errno.EPERM), (give_back, 0, 0, 0x7FFF0000)]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+    program = struct.pack("HP", len(steps), ctypes.addressof(code))
+    libc = ctypes.CDLL(None)
+    no_new_privileges, seccomp, set_filter, all_threads = 38, 317, 1, 1
+    return libc.prctl(no_new_privileges, 1, 0, 0, 0) == 0 and libc.syscall(seccomp, set_filter, all_threads, program) == 0
+
+
+def main():
+    commands = write_worker.call, read, aread, owners, child_has_windows, become_another_program, refuse
+    peer_worker.main({command.__name__: command for command in commands})
