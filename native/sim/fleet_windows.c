@@ -15,7 +15,7 @@ struct station_windows {
 
 void fleet_windows_start(struct fleet *f, unsigned i, bool is_guest)
 {
-    if (!(f->config.windows >> i & 1))
+    if (is_guest || !(f->config.windows >> i & 1))
         return;
     struct station_windows *fresh = calloc(1, sizeof *fresh);
     if (!fresh)
@@ -24,8 +24,7 @@ void fleet_windows_start(struct fleet *f, unsigned i, bool is_guest)
     f->latest_windows = fresh;
     windows_init(&fresh->core, fleet_cache(f, i));
     fresh->core.broken_rules = f->config.broken_window_rules;
-    if (!is_guest)
-        windows_create_own(&fresh->core, fresh->memory, sizeof fresh->memory, f->stations[i].node_id);
+    windows_create_own(&fresh->core, fresh->memory, sizeof fresh->memory, f->stations[i].node_id);
     f->stations[i].windows = &fresh->core;
 }
 
@@ -42,7 +41,7 @@ void fleet_windows_greet(struct fleet *f, const struct sim_connection *c)
 {
     const struct station *client = &f->stations[c->from], *server = &f->stations[c->to];
 
-    if (client->windows && server->windows && server->windows->own.head && addr_same_host(&client->addr, &server->addr))
+    if (client->windows && server->windows && addr_same_host(&client->addr, &server->addr))
         windows_attach(client->windows, server->windows->own.head, WINDOW_BYTES, c->to_id);
 }
 
@@ -51,7 +50,7 @@ void fleet_windows_end(struct fleet *f, unsigned i)
 {
     const struct windows *windows = f->stations[i].windows;
 
-    if (windows && windows->own.head)
+    if (windows)
         windows->own.head->life = WINDOW_ENDED;
 }
 

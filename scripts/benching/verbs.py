@@ -32,6 +32,8 @@ LIMITS = {
     "delete_many": (None, None, None),
     "delete_many_miss": (2.6, 6.0, 6.0),
 }
+# Reads come from a neighbour's memory, so they must beat the rival that is fastest at each, with any number of workers.
+READ_LIMITS = {"get": ("diskcache", (0.5, 0.6, 0.6)), "get_many": ("django-vcache", (0.7, 0.7, 0.7))}
 SOAK_STEPS = 30
 DISK = "/var/tmp"       # /tmp may be memory
 
@@ -86,6 +88,23 @@ def verbs(size: Size, workers: int) -> Iterator[Row]:
                 ours = medians.pop("ours")
                 yield Row(f"verbs_{workers}_{prefix}{verb}", "us", ours, medians, against, goal, note=note)
                 note = ""
+
+
+def neighbour_reads(size: Size, workers: int) -> Iterator[Row]:
+    """Compare `get` and `get_many` with their fastest rivals. The note says how many keys came from windows."""
+    names = django_backends.installed_rivals()
+    with (contextlib.closing(rivals.Redis()) as redis,
+          fleet(size, ["verbs_node"], workers,
+                CACHES=caches({who: django_backends.setting(who, redis) for who in names})) as (caller,)):
+        for verb, (rival, limits) in READ_LIMITS.items():
+            before = caller("stats")
+            timed = caller("time_verb", verb, False, size.calls(31, 1))
+            after = caller("stats")
+            in_windows, remote = (after[name] - before[name] for name in ("hits_window", "hits_owner"))
+            medians = {who: statistics.median(means) for who, means in timed.items()}
+            against, goal = (rival, limits[WORKERS.index(workers)]) if rival in names else ("django-redis", None)
+            yield Row(f"neighbour_reads_{workers}_{verb}", "us", medians.pop("ours"), medians, against, goal,
+                      note=f"{in_windows} of {remote} keys of other workers came from windows")
 
 
 def write_soak(size: Size) -> Iterator[Row]:

@@ -91,12 +91,14 @@ def test_neighbours_notice_the_end_of_a_window_however_its_process_ends(workers)
     until(lambda: windows_of(reader.pid)[0] == ["rw-s"], what="a window was not marked as ended")
 
 
-def test_a_guest_reads_windows_and_has_none(workers, worker):
+def test_a_guest_uses_no_windows(workers, worker):
     owner, backup = workers(2)
     (guest,) = started([worker(COMMAND, PEER_ROLE="guest")])
     until(lambda: len(guest("members")) == 3)
-    log_in(backup, owner, guest)
-    assert windows_of(guest.pid) == (["r--s", "r--s"], [])
+    key = key_of(owner, backup)
+    guest("call", "sessions", "set", key, "in")
+    assert_asks(guest, key, "in")
+    assert windows_of(guest.pid) == ([], [])
 
 
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="the filter has the numbers of x86-64")

@@ -62,5 +62,5 @@ def refuse(name):
 
 
 def main():
-    commands = write_worker.call, read, aread, owners, child_has_windows, become_another_program, refuse
+    commands = write_worker.call, write_worker.load, read, aread, owners, child_has_windows, become_another_program, refuse
     peer_worker.main({command.__name__: command for command in commands})

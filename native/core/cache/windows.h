@@ -2,7 +2,7 @@
  *
  * A key without copies is kept only by its two replicas, so each read costs a request that wakes the owner. To save
  * that, every worker mirrors such keys into a *window*: shared memory that only it can write, and that the other
- * processes of its host can read (store/window.h has the format, store/mirror.h says what is shown).
+ * workers of its host can read (store/window.h has the format, store/mirror.h says what is shown).
  *
  *     reader --- reads ---> the owner's window      version 7, "logged in"
  *            `-- reads ---> the backup's window     version 7                   they agree: a hit
@@ -52,8 +52,9 @@
  * 8. A reader trusts only windows of its own clock, which means of its own time namespace. Leases and expiry are times
  *    on the writer's clock.
  *
- * Only `get` and `get_many` use windows. Atomic writes, `add` too, always go to the owner. Eviction sees no read in a
- * window, so the mirror lets a read through to the owner from time to time (store/mirror.c).
+ * Only lookups use windows. Atomic writes, `add` too, always go to the owner. Guests use none, because beside workers
+ * their view never settles, and they may lack marks. Eviction sees no read in a window, so the mirror lets a read
+ * through to the owner from time to time (store/mirror.c).
  *
  * This file has rules 1 to 6 and 8, for the shell and the simulator alike. Call these functions under the node's lock.
  */

@@ -46,8 +46,9 @@ static struct window_head *create_watched(int *fd)
 void window_sharing_start(struct peerage *p)
 {
     const struct settings *settings = &p->settings;
-    uint64_t time_namespace = settings->enabled && settings->unix_sockets && !settings->observer ? clock_namespace() : 0;
-    struct window_head *head = time_namespace && !settings->guest ? create_watched(&p->windows.fd) : NULL;
+    bool takes_part = settings->enabled && settings->unix_sockets && !settings->observer && !settings->guest;
+    uint64_t time_namespace = takes_part ? clock_namespace() : 0;
+    struct window_head *head = time_namespace ? create_watched(&p->windows.fd) : NULL;
 
     pthread_mutex_lock(&p->lock);
     p->windows.time_namespace = time_namespace;

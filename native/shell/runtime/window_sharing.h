@@ -21,7 +21,7 @@ struct peerage;
 
 struct window_sharing {
     struct windows core;        /* under the node's lock */
-    uint64_t time_namespace;    /* under the node's lock. 0: it is unknown, or the loop thread does not run */
+    uint64_t time_namespace;    /* under the node's lock. 0: this node uses no windows now */
     int fd;                     /* of this node's window, for the loop thread. -1: it has none */
 };
 
@@ -29,7 +29,7 @@ struct window_sharing {
 void window_sharing_init(struct window_sharing *, struct cache *);
 void window_sharing_deinit(struct window_sharing *);
 
-/* Make this node's window, unless it is a guest or an observer. Call it first on the loop thread, whose end ends the window. */
+/* Make this node's window and accept others, if it is a worker. Call it first on the loop thread, whose end ends the window. */
 void window_sharing_start(struct peerage *);
 /* End this node's window, and use no others any more. Call it last on the loop thread. */
 void window_sharing_stop(struct peerage *);
