@@ -229,7 +229,9 @@ static void neither_replica_may_have_ended_or_be_in_doubt(void **state)
     assert_needs_rule(backup_is_unreachable, WINDOWS_RULE_HEALTHY);
 }
 
-/* Rule 5. The story needs a key whose replicas are not those that order the marks, so it tries several. */
+static bool has_mark(struct fleet *f, unsigned node) { return cache_last_mark(node_cache(fleet_node(f, node))); }
+
+/* Rule 5. Both replicas stall while the clear is on its way to them, so their leases still hold when the reader has it. */
 static bool clear_reaches_only_the_reader(unsigned broken_rules)
 {
     struct fleet_config config = usual;
@@ -237,22 +239,20 @@ static bool clear_reaches_only_the_reader(unsigned broken_rules)
 
     config.broken_window_rules = broken_rules;
     struct fleet *f = fleet_new(&config);
-    for (unsigned i = 0; i < 50; i++) {
+    struct cache *any = node_cache(fleet_node(f, 0));
+    const struct member_list *members = cache_members(any);
+    unsigned orders_marks = (unsigned)(member_list_owner(members, cache_channel_hash(any, MARKS_CHANNEL)) - members->members);
+    for (unsigned i = 0; i == 0 || fleet_rank(f, key, 2) != orders_marks; i++)
         snprintf(key, sizeof key, "(sessions=%u", i);
-        struct scene s = log_in(f, key, TTL_MS);
-        uint64_t last_mark = cache_last_mark(node_cache(fleet_node(f, s.reader)));
-        fleet_silence(f, s.owner, true);
-        fleet_silence(f, s.backup, true);
-        fleet_mark(f, s.writer, "(sessions");
-        fleet_run(f, 20);
-        if (cache_last_mark(node_cache(fleet_node(f, s.reader))) > last_mark)
-            return ends_with_hit(&s);
-        fleet_silence(f, s.owner, false);
-        fleet_silence(f, s.backup, false);
-        fleet_run(f, 2000);
-    }
-    fail_msg("a replica orders the marks of every key");
-    return false;
+    struct scene s = log_in(f, key, TTL_MS);
+    fleet_mark(f, orders_marks, "(sessions");
+    while (!has_mark(f, orders_marks))
+        fleet_run(f, 1);
+    fleet_silence(f, s.owner, true);
+    fleet_silence(f, s.backup, true);
+    fleet_run(f, 5);
+    assert_true(has_mark(f, s.reader) && !has_mark(f, s.owner) && !has_mark(f, s.backup));
+    return ends_with_hit(&s);
 }
 
 static bool reader_knows_a_later_delete(unsigned broken_rules)
