@@ -144,9 +144,11 @@ def one_host(arguments: argparse.Namespace, clients: Clients) -> Iterator[OneHos
         env = new_fleet(ports.base, PEER_TIMEOUT=arguments.timeout, PEER_PORT_RANGE=16, PEER_ROLE="worker")
         redis = None
         if arguments.redis:
-            redis = stack.enter_context(contextlib.closing(RedisServer(ports.base + ports.count - 1, folder, "--appendonly", "yes")))
+            redis = RedisServer(ports.base + ports.count - 1, folder, "--appendonly", "yes")
+            stack.callback(redis.close)
             env["REDIS_URL"] = redis.url
-        yield OneHostFaults(stack.enter_context(contextlib.closing(Cluster(env, folder))), clients, redis, arguments.beside)
+        cluster = stack.enter_context(contextlib.closing(Cluster(env, folder)))
+        yield OneHostFaults(cluster, clients, redis, arguments.beside)
 
 
 def main() -> int:
@@ -161,8 +163,9 @@ def main() -> int:
             broken += 1
     violations, window_hits = history.violations(checker), sum(faults.window_hits.values())
     broken += violations.count("FAILED") + faults.outlived
-    print(f"{violations}seed {arguments.seed}: {len(history.periods)} faults, {clients.made} calls, {window_hits} keys read "
-          f"from windows, {faults.outlived} sessions found after their logout, {broken} broken promises")
+    print(f"{violations}seed {arguments.seed}: {len(history.periods)} faults, {clients.made} calls, "
+          f"{window_hits} keys read from windows, {faults.outlived} sessions found after their logout, "
+          f"{broken} broken promises")
     return 1 if broken or violations or not window_hits else 0
 
 

@@ -4,7 +4,8 @@
  *
  *     which window (the top bit) and the offset in it 2 | how many bytes 1 | the byte to write there 1
  *
- * After each edit the reader looks up every key. The windows are heap blocks, so the sanitizer sees any read beyond them.
+ * After each edit the reader looks up every key. The windows are heap blocks, so the sanitizer sees any read beyond
+ * them.
  */
 #include <stdlib.h>
 
@@ -26,16 +27,17 @@ static const char *const keys[] = {"(a", "(sessions=ann", "(sessions=a-longer-ke
 /* The members are the two replicas, with the ids 1 and 2, and this reader, which is a guest and owns nothing. */
 static struct cache *new_reader(uint64_t *due_ms)
 {
-    struct cache *reader = cache_new(&(struct cache_config){.label = span_text("x"), .cache_bytes = 1u << 16, .timeout_ms = 250,
-                                                            .load_timeout_ms = 10000, .due_ms = due_ms});
+    struct cache *reader = cache_new(&(struct cache_config){
+        .label = span_text("x"), .cache_bytes = 1u << 16, .timeout_ms = 250, .due_ms = due_ms});
     struct member_list *list = member_list_new(REPLICAS + 1);
 
     if (!reader || !list)
         abort();
     for (uint16_t id = 1; id <= REPLICAS + 1; id++) {
         struct addr addr = {.port = id};
-        list->members[list->count++] = (struct listed_member){.addr = addr, .node_id = id, .hash = cache_member_hash(reader, &addr),
-                                                              .speaks_max = FRAME_VERSION, .self = id > REPLICAS, .guest = id > REPLICAS};
+        list->members[list->count++] = (struct listed_member){
+            .addr = addr, .node_id = id, .hash = cache_member_hash(reader, &addr),
+            .speaks_max = FRAME_VERSION, .self = id > REPLICAS, .guest = id > REPLICAS};
     }
     list->epoch = 1;
     list->phase = PHASE_READY;
@@ -59,8 +61,8 @@ static uint8_t *new_window(struct cache *reader, uint64_t node_id)
     window.head->placement = cache_members(reader)->placement;
     for (size_t i = 0; i < FILLS * ARRAY_COUNT(keys); i++) {
         struct span key = span_text(keys[i % ARRAY_COUNT(keys)]);
-        struct window_record record = {.version = 2, .channel_hash = cache_channel_hash(reader, key), .expires_ms = NEVER_MS,
-                                       .shown_ms = NOW_MS, .has_value = true};
+        struct window_record record = {.version = 2, .channel_hash = cache_channel_hash(reader, key),
+                                       .expires_ms = NEVER_MS, .shown_ms = NOW_MS, .has_value = true};
         window_show(&window, (uint32_t)siphash_span(&window.hash_key, key), record, key, span_text("in"));
     }
     return memory;

@@ -1,4 +1,4 @@
-"""Workers of one host read sessions from each other's shared memory. native/tests/cache/test_windows.c has the rules."""
+"""Workers of one host read sessions from each other's memory. native/tests/cache/test_windows.c has the rules."""
 
 import concurrent.futures
 import contextlib
@@ -73,7 +73,8 @@ def test_only_its_owner_can_write_a_window_and_no_child_inherits_it(workers):
     permissions, (descriptor,) = windows_of(reader.pid)
     assert permissions == ["r--s", "r--s", "rw-s"]
     with open(descriptor, "r+b", buffering=0) as reopened:
-        for change in lambda: reopened.write(b"x"), lambda: reopened.truncate(0), lambda: mmap.mmap(reopened.fileno(), 0):
+        fd = reopened.fileno()
+        for change in lambda: os.write(fd, b"x"), lambda: os.ftruncate(fd, 0), lambda: mmap.mmap(fd, 0):
             with pytest.raises(PermissionError):
                 change()
     assert not reader("child_has_windows")
@@ -113,23 +114,25 @@ def test_under_a_system_call_filter_reads_are_requests(worker, refused, role):
     assert_asks(reader, key, "in")
 
 
-@pytest.mark.parametrize("namespace", [["--time", "--boottime", "3600"], ["--pid", "--kill-child"]], ids=["time", "pid"])
+@pytest.mark.parametrize("namespace", [["--time", "--boottime", "3600"], ["--pid", "--kill-child"]],
+                         ids=["time", "pid"])
 def test_no_window_is_read_across_namespaces(worker, namespace):
     if subprocess.run(["sh", "-c", f"unshare {' '.join(namespace)} true"], capture_output=True, check=False).returncode:
         pytest.skip("no such namespace can be made")
-    owner, backup, reader = settled(started([worker(COMMAND), worker(COMMAND), worker(["unshare", *namespace, *COMMAND])]))
+    commands = COMMAND, COMMAND, ["unshare", *namespace, *COMMAND]
+    owner, backup, reader = settled(started([worker(command) for command in commands]))
     key = key_of(owner, backup)
     reader("call", "sessions", "set", key, "in")
     assert_asks(reader, key, "in")
 
 
 def pass_bytes_on(listener, path, stop):
-    """Stand between the clients of `listener` and the server at `path`. Returns the bytes and descriptors that have come."""
+    """Connect the clients of `listener` to the server at `path`. Returns the byte count and the descriptors seen."""
     other_end, bytes_count, descriptors = {}, 0, []
     with contextlib.ExitStack() as stack:
         while stop not in (ready := select.select([stop, listener, *other_end], [], [])[0]):
             if ready[0] is listener:
-                client, server = stack.enter_context(listener.accept()[0]), stack.enter_context(socket.socket(socket.AF_UNIX))
+                client, server = map(stack.enter_context, (listener.accept()[0], socket.socket(socket.AF_UNIX)))
                 server.connect(str(path))
                 other_end |= {client: server, server: client}
                 continue

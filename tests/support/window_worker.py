@@ -58,9 +58,11 @@ def refuse(name):
     program = struct.pack("HP", len(steps), ctypes.addressof(code))
     libc = ctypes.CDLL(None)
     no_new_privileges, seccomp, set_filter, all_threads = 38, 317, 1, 1
-    return libc.prctl(no_new_privileges, 1, 0, 0, 0) == 0 and libc.syscall(seccomp, set_filter, all_threads, program) == 0
+    libc.prctl(no_new_privileges, 1, 0, 0, 0)
+    return libc.syscall(seccomp, set_filter, all_threads, program) == 0
 
 
 def main():
-    commands = write_worker.call, write_worker.load, read, aread, owners, child_has_windows, become_another_program, refuse
+    commands = (write_worker.call, write_worker.load, read, aread, owners, child_has_windows, become_another_program,
+                refuse)
     peer_worker.main({command.__name__: command for command in commands})

@@ -33,8 +33,8 @@ static bool is_one_host(const struct member_list *list)
     return !list->has_zones;
 }
 
-/* Return true if this node may show its window and read those of others. It must know that it has missed no write, mark or
- * file, and that all members place keys as it does. Protocol 1 orders writes in another way. */
+/* Return true if this node may show its window and read those of others. It must know that it has missed no write, mark
+ * or file, and that all members place keys as it does. Protocol 1 orders writes in another way. */
 static bool may_use_windows(struct windows *all)
 {
     const struct view *view = &all->cache->view;
@@ -73,8 +73,8 @@ void windows_end_own(struct windows *all)
     all->own.head = NULL;
 }
 
-/* The window is emptied before the head changes, and a reader looks at the head first. So a new lease, placement or clock
- * never vouches for an old record. */
+/* The window is emptied before the head changes, and a reader looks at the head first. So a new lease, placement or
+ * clock never vouches for an old record. */
 void windows_follow(struct windows *all, uint64_t clock_id, uint64_t ran_ms)
 {
     struct window_head *head = all->own.head;
@@ -142,13 +142,16 @@ static const struct window *trusted_window(const struct windows *all, const stru
     const struct window *window = &CONTAINER_OF(link, struct neighbour_window, of_node)->window;
     if (window_has_ended(window) && applies(all, WINDOWS_RULE_NOT_ENDED))
         return NULL;
-    return window->head->placement == all->cache->view.list->placement && window->head->clock_id == all->clock_id ? window : NULL;
+    bool agrees = window->head->placement == all->cache->view.list->placement;
+    return agrees && window->head->clock_id == all->clock_id ? window : NULL;
 }
 
 /* Rule 3. */
 static bool has_lease(const struct windows *all, const struct window *window, uint64_t now_ms)
 {
-    return now_ms < window->head->ran_ms + min_u64(window->head->lease_ms, lease_ms(all)) || !applies(all, WINDOWS_RULE_LEASE);
+    uint64_t until_ms = window->head->ran_ms + min_u64(window->head->lease_ms, lease_ms(all));
+
+    return now_ms < until_ms || !applies(all, WINDOWS_RULE_LEASE);
 }
 
 /* Find the key's record, unless it has expired or its entry is in another channel. */
@@ -180,7 +183,8 @@ static bool is_outdated_here(struct cache *s, struct span key, const struct wind
 }
 
 /* Find a value that all rules allow. Returns the owner's window, with which to check a copy of the value, or NULL. */
-static const struct window *find_value(struct windows *all, const struct message *ask, uint64_t now_ms, struct window_hit *hit)
+static const struct window *find_value(struct windows *all, const struct message *ask, uint64_t now_ms,
+                                       struct window_hit *hit)
 {
     struct cache *s = all->cache;
     uint64_t channel_hash = cache_channel_hash(s, message_channel(ask));

@@ -10,8 +10,8 @@
  * A window may always lack a key, and a reader may always lack a window. The reader then sends its request as usual.
  * So everything below only has to show that a *hit* is right: a logout must hold.
  *
- * The danger is that memory answers where its process would not. A request to an owner that is stopped, killed or out of
- * descriptors fails, and the reader turns to the backup. The window of that owner would go on showing the old value.
+ * The danger is that memory answers where its process would not. A request to an owner that is stopped, killed or out
+ * of descriptors fails, and the reader turns to the backup. The window of that owner would go on showing the old value.
  *
  * 1. A value counts only while both replicas show the same version of it.
  *
@@ -19,15 +19,15 @@
  *      b. A write that goes around one replica has changed the other before it returns.
  *      c. A store never goes back to an older version (replication/merge.c).
  *
- *    So after a write has returned, one of the two windows lacks the old version for good. This rests on no timeout, and
- *    asks nothing of the writer, which may be of an older release or in another container.
+ *    So after a write has returned, one of the two windows lacks the old version for good. This rests on no timeout,
+ *    and asks nothing of the writer, which may be of an older release or in another container.
  *
  *    "Both replicas" needs agreement on who they are. A node shows records only while its view is settled, names its
  *    placement in the window, and empties the window when that changes. The reader compares both placements with its
  *    own. A new owner writes only after the former replicas have given the key up or have failed to answer (view.h).
  *
- * 2. Windows are used only while the fleet has one host and one zone. Otherwise a host or a zone can be cut off or stall
- *    as a whole, and each side goes on writing.
+ * 2. Windows are used only while the fleet has one host and one zone. Otherwise a host or a zone can be cut off or
+ *    stall as a whole, and each side goes on writing.
  *
  * The next two rules are for a write that goes around both replicas. docs/GUARANTEES.md counts that as a partition, in
  * which a request may get an old value too. But a window must not answer where neither replica would.
@@ -41,13 +41,13 @@
  *    so before it closes that process's sockets (shell/system/shared_memory.h).
  *
  * 5. The reader applies its own marks and tombstones, as it does to an owner's answer. A clear is confirmed by whoever
- *    answers, so it may have reached the reader and neither replica. A replica empties its window at a clear. Entries with
- *    tags are never shown, so a tag's invalidation needs nothing.
+ *    answers, so it may have reached the reader and neither replica. A replica empties its window at a clear. Entries
+ *    with tags are never shown, so a tag's invalidation needs nothing.
  *
  * 6. No miss is shown. Whether a key is missing depends on loads that run, on handoffs, on the journal and on Redis.
  *
- * 7. A window is a sealed memfd that only its owner can write. Its descriptor travels in the greeting on the Unix socket,
- *    so only a process that has proven the secret gets it (shell/runtime/window_sharing.h).
+ * 7. A window is a sealed memfd that only its owner can write. Its descriptor travels in the greeting on the Unix
+ *    socket, so only a process that has proven the secret gets it (shell/runtime/window_sharing.h).
  *
  * 8. A reader trusts only windows of its own clock, which means of its own time namespace. Leases and expiry are times
  *    on the writer's clock.
@@ -104,19 +104,22 @@ void windows_deinit(struct windows *);
 void windows_create_own(struct windows *, void *memory, size_t bytes, uint64_t node_id);
 /* Mark this node's window as ended, and stop writing it. The caller may then unmap it. */
 void windows_end_own(struct windows *);
-/* Bring this node's window in line with its view. Call it after each step of the node, before the step's effects are carried
- * out. `clock_id` names the node's clock. `ran_ms` is when the step began if the loop thread has run it, and else 0. */
+/* Bring this node's window in line with its view. Call it after each step of the node, before the step's effects are
+ * carried out. `clock_id` names the node's clock. `ran_ms` is when the step began if the loop thread has run it, and
+ * else 0. */
 void windows_follow(struct windows *, uint64_t clock_id, uint64_t ran_ms);
 
 /* Return true if windows_attach would take a window of this node. */
 bool windows_lacks(const struct windows *, uint64_t node_id);
-/* Read from this memory from now on. Returns false if it is no window of that node, is not lacking, or memory is short. */
+/* Read from this memory from now on. Returns false if it is no window of that node, is not lacking, or memory is
+ * short. */
 bool windows_attach(struct windows *, const void *memory, size_t bytes, uint64_t node_id);
 /* Forget a window that has ended, or any window if `even_live`. Returns its memory for the caller to unmap, or NULL if
  * there is no such window. */
 const void *windows_detach_next(struct windows *, bool even_live);
 
-/* Answer a lookup from its replicas' windows. Returns false, and leaves *out alone, if the caller must ask the owner. */
+/* Answer a lookup from its replicas' windows. Returns false, and leaves *out alone, if the caller must ask the
+ * owner. */
 bool windows_answer(struct cache *, const struct message *ask, uint64_t now_ms, struct answer *out);
 
 #endif

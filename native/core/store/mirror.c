@@ -30,8 +30,8 @@ void mirror_hide(struct store *s, const struct entry *e)
         window_hide(s->mirror.window, e->hash);
 }
 
-/* The mark of a tag has a cache, and drops only entries with tags. But if the table of marks is full, it may have widened
- * an older mark into one that drops every entry. */
+/* The mark of a tag has a cache, and drops only entries with tags. But if the table of marks is full, it may have
+ * widened an older mark into one that drops every entry. */
 void mirror_mark(struct store *s, struct mark mark)
 {
     if (!mark.cache || s->marks.all_id != s->mirror.all_mark_id)
@@ -51,7 +51,8 @@ static void show_version(struct store *s, const struct entry *e)
     window_show(s->mirror.window, e->hash, record, key_of(e), SPAN_NONE);
 }
 
-/* Return true if a mark or a definition drops the entry, or if a tag's mark could do so later without emptying the window. */
+/* Return true if a mark or a definition drops the entry, or if a tag's mark could do so later without emptying the
+ * window. */
 static bool is_dropped_or_tagged(struct store *s, const struct entry *e)
 {
     struct store_hit hit;
@@ -61,8 +62,9 @@ static bool is_dropped_or_tagged(struct store *s, const struct entry *e)
     return tags.count || marks_later(&s->marks, key_of(e), &tags, e->version);
 }
 
-/* Eviction does not see the reads in a window, and would take the hottest sessions for idle ones. So the window is emptied
- * many times before an entry's turn to go. The next read of each key then reaches the owner, which tells the backup. */
+/* Eviction does not see the reads in a window, and would take the hottest sessions for idle ones. So the window is
+ * emptied many times before an entry's turn to go. The next read of each key then reaches the owner, which tells the
+ * backup. */
 static void note_turnover(struct store *s, const struct entry *e)
 {
     if (!s->mirror.window || s->queues[SETS].bytes < s->bytes_max / AT_RISK_PARTS)
@@ -100,7 +102,8 @@ static bool shows_value(const struct window *window, struct span key, uint64_t n
 {
     struct window_hit shown;
 
-    return window_find(window, key, &shown) && shown.record.has_value && now_ms < shown.record.shown_ms + MIRROR_VALUE_MS;
+    return window_find(window, key, &shown) && shown.record.has_value &&
+           now_ms < shown.record.shown_ms + MIRROR_VALUE_MS;
 }
 
 void mirror_show_value(struct store *s, const struct store_hit *hit, uint64_t now_ms)

@@ -109,8 +109,8 @@ void window_show(struct window *window, uint32_t hash, struct window_record reco
     span_copy(key, &to);
     span_copy(value, &to);
     window_hide(window, hash);
-    atomic_store_explicit(oldest_slot(window, hash), tag_of(hash) << POSITION_BITS | (position / ALIGNMENT & POSITION_MASK),
-                          memory_order_release);
+    uint64_t slot = tag_of(hash) << POSITION_BITS | (position / ALIGNMENT & POSITION_MASK);
+    atomic_store_explicit(oldest_slot(window, hash), slot, memory_order_release);
 }
 
 /* Reading. */

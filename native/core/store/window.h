@@ -12,8 +12,8 @@
  * A key's hash selects four slots, of which one may have the position of its record.
  *
  * The writer raises the floor before it overwrites a record. A reader copies a record first, and compares its position
- * with the floor afterwards, as with a seqlock. So a reader writes nothing and never waits, and a writer that is stopped
- * or killed at any instruction leaves a valid window.
+ * with the floor afterwards, as with a seqlock. So a reader writes nothing and never waits, and a writer that is
+ * stopped or killed at any instruction leaves a valid window.
  *
  * A reader treats the memory as untrusted bytes that may change at any moment. It computes the layout from the size
  * that it has mapped, and checks each length on its own copy of the record.
@@ -77,7 +77,8 @@ struct window_hit {
 
 /* Make an empty window in zeroed memory. `bytes` is a power of two from WINDOW_BYTES_MIN to WINDOW_BYTES_MAX. */
 void window_create(struct window *, void *memory, size_t bytes, uint64_t node_id, struct siphash_key);
-/* Replace the key's record. `hash` is the key's under the window's hash key. A record above 1/64 of the ring is left out. */
+/* Replace the key's record. `hash` is the key's under the window's hash key. A record above 1/64 of the ring is left
+ * out. */
 void window_show(struct window *, uint32_t hash, struct window_record, struct span key, struct span value);
 /* Remove the record of the key with this hash. A record of another key may go with it. */
 void window_hide(struct window *, uint32_t hash);

@@ -113,7 +113,8 @@ void window_sharing_request(struct peerage *p, struct stream *stream, struct mes
         hello->process_id = (uint64_t)getpid();
 }
 
-void window_sharing_offer(struct peerage *p, struct stream *stream, const struct message *hello, struct message *welcome)
+void window_sharing_offer(struct peerage *p, struct stream *stream, const struct message *hello,
+                          struct message *welcome)
 {
     if (p->windows.fd < 0 || !stream->is_unix || !is_from_socket_peer(stream, hello))
         return;

@@ -5,9 +5,10 @@
  *     client -- HELLO, its process id ----------------------> server     if the client lacks this node's window
  *            <- WELCOME, its process id, and the descriptor --
  *
- * Both frames are sealed with the secret, and each side compares the id in the frame with the one that the kernel reports
- * for the socket. So a process without the secret can't stand in between, to take a window or to pass one of its own. The ids
- * also differ between PID namespaces, so containers share no windows. Releases up to 0.5.0 send no id and ignore ours.
+ * Both frames are sealed with the secret, and each side compares the id in the frame with the one that the kernel
+ * reports for the socket. So a process without the secret can't stand in between, to take a window or to pass one of
+ * its own. The ids also differ between PID namespaces, so containers share no windows. Releases up to 0.5.0 send no id
+ * and ignore ours.
  *
  * Whatever fails here, the node works without that window.
  */
@@ -29,7 +30,8 @@ struct window_sharing {
 void window_sharing_init(struct window_sharing *, struct cache *);
 void window_sharing_deinit(struct window_sharing *);
 
-/* Make this node's window and accept others, if it is a worker. Call it first on the loop thread, whose end ends the window. */
+/* Make this node's window and accept others, if it is a worker. Call it first on the loop thread, whose end ends the
+ * window. */
 void window_sharing_start(struct peerage *);
 /* End this node's window, and use no others any more. Call it last on the loop thread. */
 void window_sharing_stop(struct peerage *);

@@ -39,7 +39,8 @@ static void *map_for_this_process(int fd, size_t bytes, int protection)
 {
     fork_hold();        /* a child that is forked before the advice would keep the mapping */
     void *memory = mmap(NULL, bytes, protection, MAP_SHARED, fd, 0);
-    if (memory != MAP_FAILED && (madvise(memory, bytes, MADV_DONTFORK) < 0 || madvise(memory, bytes, MADV_DONTDUMP) < 0)) {
+    if (memory != MAP_FAILED &&
+        (madvise(memory, bytes, MADV_DONTFORK) < 0 || madvise(memory, bytes, MADV_DONTDUMP) < 0)) {
         munmap(memory, bytes);
         memory = MAP_FAILED;
     }

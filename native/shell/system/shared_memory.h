@@ -22,12 +22,12 @@ const void *shared_memory_map(int fd, size_t bytes);
 /* Unmap what either function has returned. NULL is fine. */
 void shared_memory_unmap(const void *, size_t bytes);
 
-/* Let the kernel set SHARED_MEMORY_ENDED in *life when the calling thread ends, for whatever reason. That happens before the
- * process's sockets close. `room` must be in the same shared memory. Returns false if the kernel refuses.
+/* Let the kernel set SHARED_MEMORY_ENDED in *life when the calling thread ends, for whatever reason. That happens
+ * before the process's sockets close. `room` must be in the same shared memory. Returns false if the kernel refuses.
  *
- * This is the robust futex on which robust mutexes are built. A pthread_mutex_t would not do, because a reader can't lock
- * memory that it can't write, and the place of its futex differs between C libraries. A thread has only one list of robust
- * futexes, so the calling thread must use no robust mutex. */
+ * This is the robust futex on which robust mutexes are built. A pthread_mutex_t would not do, because a reader can't
+ * lock memory that it can't write, and the place of its futex differs between C libraries. A thread has only one list
+ * of robust futexes, so the calling thread must use no robust mutex. */
 bool shared_memory_watch_thread(_Atomic uint32_t *life, uint64_t room[SHARED_MEMORY_WATCH_WORDS]);
 /* Undo shared_memory_watch_thread. Call it on the same thread, before the memory is unmapped. */
 void shared_memory_unwatch_thread(void);

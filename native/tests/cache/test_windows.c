@@ -52,7 +52,8 @@ static void await(const struct scene *s, const struct fleet_change *change)
 /* Set the key, and read it once by a request. */
 static struct scene log_in(struct fleet *f, const char *key, uint32_t ttl_ms)
 {
-    struct scene s = {f, key, fleet_rank(f, key, 0), fleet_rank(f, key, 1), fleet_rank(f, key, 2), fleet_rank(f, key, 3)};
+    struct scene s = {f, key, fleet_rank(f, key, 0), fleet_rank(f, key, 1),
+                      fleet_rank(f, key, 2), fleet_rank(f, key, 3)};
 
     await(&s, fleet_set(f, s.writer, key, "in", ttl_ms));
     const struct fleet_ask *first = get(&s);
@@ -202,7 +203,8 @@ static bool owner_is_silent(unsigned broken_rules)
 {
     struct scene s = logged_in(broken_rules);
 
-    cache_peer(node_cache(fleet_node(s.fleet, s.reader)), &as_reader_sees(&s, s.owner)->addr, PEER_SILENT, fleet_now_ms(s.fleet));
+    cache_peer(node_cache(fleet_node(s.fleet, s.reader)), &as_reader_sees(&s, s.owner)->addr, PEER_SILENT,
+               fleet_now_ms(s.fleet));
     return ends_with_hit(&s);
 }
 
@@ -231,7 +233,8 @@ static void neither_replica_may_have_ended_or_be_in_doubt(void **state)
 
 static bool has_mark(struct fleet *f, unsigned node) { return cache_last_mark(node_cache(fleet_node(f, node))); }
 
-/* Rule 5. Both replicas stall while the clear is on its way to them, so their leases still hold when the reader has it. */
+/* Rule 5. Both replicas stall while the clear is on its way to them, so their leases still hold when the reader has
+ * it. */
 static bool clear_reaches_only_the_reader(unsigned broken_rules)
 {
     struct fleet_config config = usual;
@@ -241,7 +244,8 @@ static bool clear_reaches_only_the_reader(unsigned broken_rules)
     struct fleet *f = fleet_new(&config);
     struct cache *any = node_cache(fleet_node(f, 0));
     const struct member_list *members = cache_members(any);
-    unsigned orders_marks = (unsigned)(member_list_owner(members, cache_channel_hash(any, MARKS_CHANNEL)) - members->members);
+    uint64_t marks_hash = cache_channel_hash(any, MARKS_CHANNEL);
+    unsigned orders_marks = (unsigned)(member_list_owner(members, marks_hash) - members->members);
     for (unsigned i = 0; i == 0 || fleet_rank(f, key, 2) != orders_marks; i++)
         snprintf(key, sizeof key, "(sessions=%u", i);
     struct scene s = log_in(f, key, TTL_MS);
@@ -422,8 +426,10 @@ static void a_value_that_is_read_in_windows_stays_while_memory_turns_over(void *
 
 static void the_promises_about_writes_hold_with_windows(void **state)
 {
+    struct write_options options = {.with_windows = true, .explains = true, .out = stdout};
+
     (void)state;
-    assert_true(write_chaos(1, SEEDS_OF(24u), &(struct write_options){.with_windows = true, .explains = true, .out = stdout}));
+    assert_true(write_chaos(1, SEEDS_OF(24u), &options));
 }
 
 int main(void)

@@ -26,11 +26,12 @@ static void write_number(peerage *node, uint64_t number)
 {
     uint64_t value[VALUE_WORDS];
     struct peerage_item item = {.at = value, .bytes = sizeof value, .ttl_ms = 600000};
+    struct peerage_change set = {.verb = PEERAGE_SET, .item = &item};
     struct peerage_report report;
 
     for (unsigned i = 0; i < VALUE_WORDS; i++)
         value[i] = number;
-    assert_int_equal(peerage_change(node, &session, &(struct peerage_change){.verb = PEERAGE_SET, .item = &item}, &report, NULL, NULL), 0);
+    assert_int_equal(peerage_change(node, &session, &set, &report, NULL, NULL), 0);
     peerage_report_free(&report);
     confirmed = number;
 }

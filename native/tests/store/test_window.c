@@ -37,8 +37,8 @@ static void show(const char *key, uint64_t version)
     uint8_t value[VALUE_BYTES];
 
     memset(value, (uint8_t)version, sizeof value);
-    window_show(&ends.writer, hash_of(key), (struct window_record){.version = version, .has_value = true}, span_text(key),
-                span_of(value, sizeof value));
+    window_show(&ends.writer, hash_of(key), (struct window_record){.version = version, .has_value = true},
+                span_text(key), span_of(value, sizeof value));
 }
 
 static uint64_t version_of(const char *key)
