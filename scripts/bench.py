@@ -58,6 +58,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "application_56k": partial(application.application, label="56k"),
     "application_1k": partial(application.application, label="1k"),
     **{f"verbs_{workers}": partial(verbs.verbs, workers=workers) for workers in verbs.WORKERS},
+    **{f"neighbour_reads_{workers}": partial(verbs.neighbour_reads, workers=workers) for workers in (4, 40)},
     "django_application": django_application.django_application,
     "write_soak": verbs.write_soak,
     "first_request": first_request.first_request,

@@ -314,6 +314,8 @@ void cache_ask(struct cache *s, const struct question *q, struct waiter *w, uint
         return;
     }
     s->stats.misses += !w->insists;
+    if (windows_answer(s, ask, now_ms, out))
+        return;
     if (is_discovering(s)) {
         list_add_tail(&s->parked, &w->link);
         return;

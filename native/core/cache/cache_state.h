@@ -4,7 +4,9 @@
 
 #include "core/base/limits.h"
 #include "core/cache/cache.h"
+#include "core/cache/windows.h"
 #include "core/store/bundled.h"
+#include "core/store/mirror.h"
 
 /* Ids of calls to other nodes. A peek has its flight's id. */
 #define CALL_PUSH (UINT64_C(1) << 62)
@@ -25,6 +27,7 @@ struct cache {
     struct store *store;
     struct flights *flights;
     struct view view;
+    struct windows *windows;        /* NULL: this node reads no shared memory (windows.h) */
     struct map early;               /* struct early by its key (early_refresh.c) */
     const uint64_t *clock_ahead_ms;     /* cache_set_clock */
     bool tier;                      /* there is a second tier */

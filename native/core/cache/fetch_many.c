@@ -107,6 +107,7 @@ struct blob *cache_fetch(struct cache *s, struct reader *keys, unsigned flags, u
         if (cache_find(s, key, now_ms, false, &hit) && hit.bytes.bytes <= VALUE_BYTES_MAX) {
             span_prefetch(hit.bytes);
             write_entry(number, &hit, now_ms, &w);
+            mirror_show_value(s->store, &hit, now_ms);
             s->stats.served_hits++;
         } else if (flags & MESSAGE_MISSES &&
                    cache_surely_misses(s, key, channel.bytes ? channel : key, now_ms)) {

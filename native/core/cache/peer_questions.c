@@ -153,6 +153,7 @@ static bool answer_hit(struct cache *s, uint64_t conn_id, const struct message *
     if (m->kind == MESSAGE_PEEK ? !store_get(s->store, m->key, now_ms, stale_too, &hit)
                                 : !cache_find(s, m->key, now_ms, stale_too, &hit))
         return false;
+    mirror_show_value(s->store, &hit, now_ms);
     fill_hit(&hit, now_ms, &a);
     if (a.outcome != OUTCOME_VALUE)
         return false;

@@ -72,6 +72,7 @@ void store_keep(struct store *s, struct span key)
     if (e->queue == SETS) {
         store_leave(s, e);
         store_enter(s, e, SETS, &s->queues[SETS].entries);
+        mirror_show_version(s, e);
     } else {
         store_note_use(s, e);
     }

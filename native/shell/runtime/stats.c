@@ -202,6 +202,7 @@ int peerage_stats(peerage *p, struct peerage_stat *out, int room)
     pthread_mutex_lock(&p->lock);
     const struct member_list *v = cache_members(node_cache(p->node));
     put_cache(&k, cache_stats(node_cache(p->node)), read_total(&p->hits_again));
+    put(&k, "hits_window", p->windows.core.hits);
     store_stats(cache_store(node_cache(p->node)), &store);
     struct kept_stats kept = kept_stats(cache_store(node_cache(p->node)));
     struct replication_stats replication = replication_stats(node_replication(p->node), clock_now_ms());
