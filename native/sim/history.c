@@ -1,4 +1,4 @@
-/* See history.h. */
+/* The checker of a key's history (see history.h). */
 #include "sim/history.h"
 
 #include <stdlib.h>
@@ -143,7 +143,7 @@ static bool attempt_may_leave(const struct op *write, int64_t state, const struc
 
 /* The promises. */
 
-/* Must the write outlast the fault during which it was made? */
+/* Return whether the write must outlast the fault during which it was made. */
 static bool is_durable(const struct op *write)
 {
     const struct fault_period *p = write->period;
@@ -179,7 +179,7 @@ static bool may_lag_at_guest(const struct inquiry *q, const struct op *write)
            write->node != q->reader->node && q->reader->begin_ms < write->end_ms + IN_FLIGHT_MS;
 }
 
-/* Must the reader see this write, or a later one? */
+/* Return whether the reader must see this write, or a later one. */
 static bool binds(const struct inquiry *q, const struct op *write)
 {
     const struct op *reader = q->reader;
@@ -198,7 +198,7 @@ static bool binds(const struct inquiry *q, const struct op *write)
            !may_miss_mark(reader, write);
 }
 
-/* Must `later` win over `earlier`? */
+/* Return whether the write `later` must win over `earlier`. */
 static bool outranks(const struct timeline *t, const struct op *later, const struct op *earlier)
 {
     enum fault_level level = share_a_side(later, earlier) ? LEVEL_CALM : later->period->level;
@@ -218,7 +218,7 @@ static bool outranks(const struct timeline *t, const struct op *later, const str
     return (is_in_order ? min_u64(earlier->deadline_ms, earlier->end_ms) : earlier->end_ms) + slack_ms < later->begin_ms;
 }
 
-/* May the value of this write be gone when the reader ends? */
+/* Return whether the value of this write may be gone when the reader ends. */
 static bool may_be_gone(const struct inquiry *q, const struct op *write)
 {
     for (const struct op *op = write; write->value && op < q->end; op++) {
@@ -242,7 +242,7 @@ static bool may_be_undone_in_tier(const struct inquiry *q, const struct op *writ
     return false;
 }
 
-/* The write that hides `source` from the reader, or NULL. A touch hides only an expiry time. */
+/* Return the write that hides `source` from the reader, or NULL. A touch hides only an expiry time. */
 static const struct op *superseder(const struct inquiry *q, const struct op *source, bool of_expiry)
 {
     for (const struct op *op = source + 1; op < q->end; op++) {
@@ -278,7 +278,7 @@ static bool has_expired(const struct inquiry *q, const struct op *source)
     return true;
 }
 
-/* Why can't the reader have its state from this source? */
+/* Return why the reader can't have got its state from this source, or no violation if it can. */
 static struct violation objection(const struct inquiry *q, const struct op *source, int64_t state)
 {
     const struct op *reader = q->reader, *later = superseder(q, source, state == NO_VALUE);
@@ -294,7 +294,8 @@ static struct violation objection(const struct inquiry *q, const struct op *sour
                               source};
 }
 
-/* `source` is the only one that the reader can have. */
+/* Note that the reader has consumed `source`, its only possible one. Returns a violation if another atomic change has
+ * too. */
 static struct violation consume(struct op *source, const struct op *reader)
 {
     const struct op *rival = source->consumer;

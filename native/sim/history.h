@@ -6,7 +6,7 @@
  * of its own, and incr adds 1, so a value names its source. A fault weakens "superseded" as far as
  * the promises allow. Two atomic changes must not consume the same source.
  *
- * Each excuse quotes its row or limit in a comment, behind the page's name and a colon. A test looks the
+ * Each exception to a promise quotes its row or limit in a comment, behind the page's name and a colon. A test looks the
  * quotes up, so none outlives its sentence.
  *
  * The simulator (write_chaos.c) and real processes (scripts/write_faults.py) share this checker.
@@ -18,10 +18,10 @@
 
 #include "core/base/base.h"
 
-#define HISTORY_VALUE_STEP 10000    /* written values are multiples of it; loaded ones negative */
+#define HISTORY_VALUE_STEP 10000    /* written values are multiples of this; loaded ones are negative */
 #define HISTORY_NAME_BYTES 48
 
-/* Each level allows what those before it do. */
+/* How far a fault weakens the promises. Each level allows what those before it do. */
 enum fault_level {
     LEVEL_CALM,         /* joins and graceful leaves at most */
     LEVEL_LOSS,         /* a node or a host ends: a call may be retried */
@@ -29,17 +29,17 @@ enum fault_level {
     LEVEL_SPLIT,        /* any call may lag or miss, unless the write was on its own side */
 };
 
-/* From the start of a fault until repair has had its time. Times that don't apply are 0. */
+/* The time from the start of a fault until the repair has had its time. Times that don't apply are 0. */
 struct fault_period {
     char name[HISTORY_NAME_BYTES];
     enum fault_level level;
     uint64_t begin_ms, healed_ms, end_ms;
-    uint64_t loss_ms;           /* a node or a host ended without a handoff */
-    uint64_t last_loss_ms;      /* and the last one, if there were several */
+    uint64_t loss_ms;           /* when a node or a host ended without a handoff */
+    uint64_t last_loss_ms;      /* when the last one did, if there were several */
     uint64_t apart_ms;          /* from then until healed_ms, each side had settled by itself */
     uint32_t sides[2];          /* nodes, as bits; all others are the third side */
     uint32_t may_empty;         /* the smaller sides, if the absence came near the horizon */
-    bool must_empty;            /* it went well beyond */
+    bool must_empty;            /* the absence went well beyond the horizon, so those sides must empty themselves */
     bool has_journal;
 };
 
@@ -51,7 +51,7 @@ enum op_verb {
     OP_VERBS
 };
 
-/* Whether there was a value; of add and incr, whether they wrote. */
+/* What a call has returned: whether there was a value, or for add and incr whether they wrote. */
 enum op_result { RESULT_NO, RESULT_YES, RESULT_UNKNOWN };
 
 struct op {
@@ -60,18 +60,18 @@ struct op {
     unsigned node;
     uint64_t begin_ms, end_ms;  /* a load ends when its function begins; a call with an unknown
                                    result when it can have no more effect */
-    uint64_t deadline_ms;       /* its caller has died, and no owner runs it later; or 0 */
-    uint64_t undone_ms;         /* a power loss may have taken it back then; or 0 */
+    uint64_t deadline_ms;       /* if its caller has died: the time after which no owner runs it; else 0 */
+    uint64_t undone_ms;         /* when a power loss may have taken it back; or 0 */
     int64_t value;              /* read or written; 0: none */
     int64_t offered;            /* what an add or incr stores if there is no value */
     uint32_t ttl_ms;            /* 0: longer than the run */
     bool by_window;             /* a get that has read a neighbour's memory */
-    bool confirmed;             /* by two nodes, and none was unreached */
-    const struct fault_period *period;      /* the checker's: the one that the call overlaps */
-    const struct op *consumer;              /* the checker's */
+    bool confirmed;             /* two nodes have confirmed it, and none was unreached */
+    const struct fault_period *period;      /* set by the checker: the fault that the call overlaps */
+    const struct op *consumer;              /* set by the checker: the atomic change that has consumed this write */
 };
 
-/* It begins with an OP_AGREED of no value. */
+/* All calls of one key. The first is an OP_AGREED of no value. */
 struct history {
     char key[HISTORY_NAME_BYTES];
     struct op *ops;
@@ -93,18 +93,18 @@ struct violation {
 };
 
 void history_add(struct history *, const struct op *);
-/* The writes since since_ms may be lost from at_ms on. */
+/* Note that the writes since `since_ms` may be lost from `at_ms` on. */
 void history_undo(struct history *, uint64_t since_ms, uint64_t at_ms);
 struct fault_period *timeline_add(struct timeline *);
-/* Checks the calls added since the last time, up to the first violation. None may be under way. */
+/* Check the calls that were added since the last check, and return the first violation. No call may be under way. */
 struct violation history_check(struct history *, const struct timeline *);
 
 /* history_text.c */
 
-/* The calls and faults that led to the violation. */
+/* Print the calls and faults that led to the violation. */
 void history_explain(const struct history *, const struct timeline *, const struct violation *,
                      FILE *);
-/* Check recorded histories, and explain the violations. False if there is one, or a bad line. */
+/* Check recorded histories, and explain their violations. Returns false if there is one, or a malformed line. */
 bool history_check_file(FILE *in, FILE *out);
 
 #endif

@@ -8,7 +8,7 @@
 
 #include "sim/history.h"
 
-#define WRITE_CHAOS_NO_FILES (1u << 31)     /* among the journal's broken rules: no node has one */
+#define WRITE_CHAOS_NO_FILES (1u << 31)     /* a bit among the journal's broken rules: no node has a journal */
 
 struct write_options {
     const char *fault;          /* NULL: all kinds */
@@ -17,7 +17,7 @@ struct write_options {
     bool explains;              /* print the history of an offending key */
     bool traces;                /* print membership's log, and each change of that key in a store */
     FILE *out;
-    /* A seed may draw each of these anyway. */
+    /* The following options force features of the site, which a seed may also draw by itself. */
     bool with_journal;          /* and one host */
     bool with_redis;
     bool with_containers;
@@ -27,7 +27,7 @@ struct write_options {
     uint32_t broken_window_rules;       /* enum windows_rule */
 };
 
-/* True if every seed kept the promises. Prints a line for each that did not, and a summary. */
+/* Run the seeds, and return whether all kept the promises. Prints a line for each that did not, and a summary. */
 bool write_chaos(uint64_t first_seed, uint64_t seeds, const struct write_options *);
 
 #endif

@@ -36,7 +36,8 @@ static void mark(struct write_run *r, struct client_call *call, unsigned key)
                              is_tagged(key) ? tags[cache_of(key)] + 1 : caches[cache_of(key)]);
 }
 
-/* Make it a batch. Like a mark, that of deletes does not tell whether a key had a value. */
+/* Turn a set or delete into a batch of several keys. Like a mark, a batch of deletes does not tell whether a key had
+ * a value. */
 static const char **widen(struct write_run *r, struct client_call *call, const char **names)
 {
     uint32_t keys = r->busy_keys;
@@ -140,7 +141,7 @@ static void record(struct write_run *r, const struct client_call *call)
         history_add(&r->keys[key], &op);
 }
 
-/* Returns how many calls must still return. */
+/* Record the calls that have a result, and return how many must still return. */
 static unsigned collect(struct write_run *r)
 {
     unsigned kept = 0, waiting = 0;

@@ -27,7 +27,8 @@ static void draw_settings(struct write_run *r)
 
 static void draw_nodes(struct write_run *r)
 {
-    /* Of six, two can recover a key for which three others have acted. */
+    /* The sizes of a lone host. Six is among them because then two can recover a key for which three others have
+     * acted. */
     static const unsigned sizes[] = {1, 1, 2, 3, 4, 6, 8};
     unsigned count = 0;
 
@@ -45,7 +46,7 @@ static void draw_nodes(struct write_run *r)
     r->config.nodes = count;
 }
 
-/* The later workers and the guest move into a second container. */
+/* Decide whether the site has containers, and if so move the later workers and the guest into a second one. */
 static void draw_containers(struct write_run *r, bool are_needed)
 {
     r->has_containers = site_has(r, NEEDS_JOURNAL) && site_has(r, NEEDS_PEERS) && (are_needed || r->config.seed % 5 == 4);
