@@ -26,9 +26,17 @@ def loop_of(frame: FrameType) -> asyncio.AbstractEventLoop | None:
     """Return the running event loop that a frame holds under one of the usual names."""
     for names in ("loop",), ("self",), ("self", "loop"), ("self", "_loop"):
         found = local(frame, *names) if names == ("loop",) or package_of(frame) in RUNNERS else None
-        if isinstance(found, asyncio.AbstractEventLoop) and found.is_running():
+        if isinstance(found, asyncio.AbstractEventLoop) and _is_running(found):
             return found
     return None
+
+
+def _is_running(loop: asyncio.AbstractEventLoop) -> bool:
+    """Return whether a loop runs. A loop that another thread is still constructing lacks its attributes."""
+    try:
+        return loop.is_running()
+    except AttributeError:
+        return False
 
 
 def task_frames(loop: asyncio.AbstractEventLoop) -> Iterator[FrameType]:
