@@ -21,9 +21,9 @@ from functools import reduce
 from typing import Any
 
 from . import _native
-from ._diagnosis.ledger import Ledger
+from ._diagnosis.ledger import UsageLedger
 from ._diagnosis.rows import WorkerRow
-from ._diagnosis.series import Point, Series
+from ._diagnosis.series import Point, MetricSeries
 from .keys import Names
 from .terms import Terms
 from .usage import Totals, Uncached, Usage
@@ -95,8 +95,8 @@ class Figures:
         self._steps: dict[Name, Steps] = {}
         # A fork's child has the counts of its parent.
         self._before = weakref.WeakKeyDictionary({usage: usage.totals() for usage in self._live()})
-        self._ledger = Ledger(self._native, self._live())
-        self._series = Series(lambda: self._ledger.rows(self._live(), is_bounded=False))
+        self._ledger = UsageLedger(self._native, self._live())
+        self._series = MetricSeries(lambda: self._ledger.rows(self._live(), is_bounded=False))
         self._evicted = 0.0
         self._losses = deque([dict.fromkeys(LOSSES, 0.0)], maxlen=STEPS)      # their counts at each step
         self._now = b""             # the answer to "figures", the same for a whole step

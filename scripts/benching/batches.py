@@ -19,7 +19,7 @@ RIVAL = "dogpile.cache"
 
 
 def rows(ids: Iterable[int]) -> dict[int, dict[str, Any]]:
-    return {one: {"id": one, "name": "Ada Lovelace", "active": True} for one in ids}
+    return {pk: {"id": pk, "name": "Ada Lovelace", "active": True} for pk in ids}
 
 
 def _ours(stack: contextlib.ExitStack, size: Size) -> Any:

@@ -45,7 +45,7 @@ def read(peers: peerage.Peers, seconds: float) -> dict[str, float]:
         stats = peers.stats()
         if stats["journal_state"] != 1:
             raise RuntimeError(f"journal_state has become {stats['journal_state']}")
-        fullest = max(fullest, stats, key=lambda one: one["journal_bytes"])
+        fullest = max(fullest, stats, key=lambda numbers: numbers["journal_bytes"])
     return {"longest_ms": longest_s * 1000, "reads": reads, "misses": misses,
             "bytes": fullest["journal_bytes"], "cap_bytes": fullest["journal_cap_bytes"]}
 

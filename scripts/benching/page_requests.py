@@ -78,7 +78,7 @@ def _django(renders: list[str]) -> Subjects:
     site: Any = get_wsgi_application()
     views = {"constant": view} | {name: cache_page(3600, **options)(view) for name, options in OPTIONS.items()}
     views["own"] = djangos_own(3600, cache="local")(view)
-    urls.urlpatterns = [path(name, one) for name, one in views.items()]
+    urls.urlpatterns = [path(name, view) for name, view in views.items()]
     environ = {f"HTTP_{name.upper().replace('-', '_')}": value for name, value in HEADERS.items()} | {
         "REQUEST_METHOD": "GET", "QUERY_STRING": "", "SERVER_NAME": "shop", "SERVER_PORT": "80",
         "REMOTE_ADDR": "127.0.0.1", "wsgi.url_scheme": "http"}

@@ -58,9 +58,9 @@ def repair(size: Size) -> Iterator[Row]:
     many, against = 10 * few, f"{few:,} entries"
     small, large = _repair(few), _repair(many)
     note = "; ".join(
-        f"{entries:,} entries in {one.seconds:.2f} s, meanwhile {len(one.reads_ms)} reads without a miss, "
-        f"median {one.reads_ms[len(one.reads_ms) // 2]:.2f} ms, slowest {one.reads_ms[-1]:.1f} ms"
-        for entries, one in ((few, small), (many, large))
+        f"{entries:,} entries in {repair.seconds:.2f} s, meanwhile {len(repair.reads_ms)} reads without a miss, "
+        f"median {repair.reads_ms[len(repair.reads_ms) // 2]:.2f} ms, slowest {repair.reads_ms[-1]:.1f} ms"
+        for entries, repair in ((few, small), (many, large))
     )
     yield Row("repair_time", "us per entry", large.seconds / many * 1e6, {against: small.seconds / few * 1e6},
               against, 1.5, note=note)  # fmt: skip

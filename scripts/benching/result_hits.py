@@ -44,7 +44,7 @@ class OfferModel(pydantic.BaseModel):
     labels: list[str]
 
 
-class Case(NamedTuple):
+class ResultCase(NamedTuple):
     result: Any
     copy_goal: float | None = None      # against unpickling; None: it is immutable
 
@@ -54,11 +54,11 @@ OFFERS: list[dict[str, Any]] = [
      "labels": [f"a{n}", f"b{n}"]} for n in range(50)]
 REDIRECTS = {f"/old/{n}": f"/new/{n}" for n in range(10_000)}
 CASES = {
-    "dicts": Case(OFFERS, 0.2), "dataclasses": Case([Offer(**one) for one in OFFERS], 0.25),
-    "models": Case([OfferModel(**one) for one in OFFERS], 0.3), "table": Case(REDIRECTS, 0.12),
-    "frozenset": Case(frozenset(f"10.0.{n}" for n in range(10_000))),
-    "tuples": Case(tuple((one["id"], one["name"], one["price"], one["made"]) for one in OFFERS)),
-    "text": Case("<p>Grüße – hello world</p>" * 1900),
+    "dicts": ResultCase(OFFERS, 0.2), "dataclasses": ResultCase([Offer(**offer) for offer in OFFERS], 0.25),
+    "models": ResultCase([OfferModel(**offer) for offer in OFFERS], 0.3), "table": ResultCase(REDIRECTS, 0.12),
+    "frozenset": ResultCase(frozenset(f"10.0.{n}" for n in range(10_000))),
+    "tuples": ResultCase(tuple((offer["id"], offer["name"], offer["price"], offer["made"]) for offer in OFFERS)),
+    "text": ResultCase("<p>Grüße – hello world</p>" * 1900),
 }
 
 
@@ -91,7 +91,7 @@ def _row(name: str, functions: dict[str, Function], goal: float, loops: int, siz
     return row
 
 
-def _rows_of(name: str, case: Case, cache: peerage.Cache, size: Size) -> Iterator[Row]:
+def _rows_of(name: str, case: ResultCase, cache: peerage.Cache, size: Size) -> Iterator[Row]:
     own = cache.cached(name=name)(_once(case.result))
     rivals = {"cachebox": _boxed(_once(case.result)), "cachetools": _tooled(_once(case.result))}
     if case.copy_goal is None:

@@ -96,7 +96,7 @@ def time_verb(loop: asyncio.AbstractEventLoop, verb: str, is_async: bool, rounds
     for who in backends:
         if caches[who].get_many(KEYS) != dict.fromkeys(KEYS, VALUE):
             raise RuntimeError(f"{who} has lost values during {verb}")
-    return {who: [one[who] for one in timed] for who in turns}
+    return {who: [times[who] for times in timed] for who in turns}
 
 
 def write_new_keys(seconds: float) -> float:

@@ -156,7 +156,7 @@ runs = []
 def squares(ids):
     runs.extend(ids)
     gevent.sleep(3600 if -1 in ids else 0.01)
-    return {one: one * one for one in ids}
+    return {pk: pk * pk for pk in ids}
 
 doomed = gevent.spawn(squares, [-1, 1, 2])
 while not runs:

@@ -16,7 +16,7 @@
 /* While it waits for a peer, an event loop sets its timer at most so far ahead. */
 #define ABSENCE_HEARTBEAT_MS 20u
 /* One wait for a peer is extended by at most so much absence. */
-#define ABSENCE_EXCUSED_MS_MAX 3000u
+#define ABSENCE_EXTENSION_MS_MAX 3000u
 /* After an absence of this length, a peer may have given up on the client's connection. */
 #define ABSENCE_LONG_MS 500u
 
@@ -28,8 +28,8 @@ struct absence {
 };
 
 /* The extension of one wait for a peer, which makes up for the client's absence. */
-struct excuse {
-    uint64_t seen_ms;           /* absence_total_ms at the last excuse_take */
+struct wait_extension {
+    uint64_t seen_ms;           /* absence_total_ms at the last wait_extension_take */
     uint64_t left_ms;           /* by how much the wait may still be extended */
 };
 
@@ -61,18 +61,18 @@ static inline bool absence_was_long(struct absence a, uint64_t now_ms)
 }
 
 /* Begin the extension of a new wait. */
-static inline struct excuse excuse_begin(const struct absence *a, uint64_t now_ms)
+static inline struct wait_extension wait_extension_begin(const struct absence *a, uint64_t now_ms)
 {
-    return (struct excuse){absence_total_ms(a, now_ms), ABSENCE_EXCUSED_MS_MAX};
+    return (struct wait_extension){absence_total_ms(a, now_ms), ABSENCE_EXTENSION_MS_MAX};
 }
 
 /* Return by how much to extend a wait: the absence since the last call, up to the limit. */
-static inline uint64_t excuse_take(struct excuse *e, const struct absence *a, uint64_t now_ms)
+static inline uint64_t wait_extension_take(struct wait_extension *e, const struct absence *a, uint64_t now_ms)
 {
     uint64_t total_ms = max_u64(absence_total_ms(a, now_ms), e->seen_ms);
     uint64_t ms = min_u64(total_ms - e->seen_ms, e->left_ms);
 
-    *e = (struct excuse){total_ms, e->left_ms - ms};
+    *e = (struct wait_extension){total_ms, e->left_ms - ms};
     return ms;
 }
 

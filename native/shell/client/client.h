@@ -71,7 +71,7 @@ struct client_question {
     /* While it leads, that is, asks other nodes for everybody who waits: */
     bool leads;
     struct failover failover;
-    struct excuse excuse;
+    struct wait_extension excuse;
     struct request request;
     uint64_t load_id, asked_ms;
     uint8_t last_kind;          /* of the messages that have come */

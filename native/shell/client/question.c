@@ -433,7 +433,7 @@ static void take_step(struct client_question *q, enum failover_step step)
         return;
     }
     uint64_t now_ms = clock_now_ms();
-    q->excuse = excuse_begin(&c->absence, now_ms);
+    q->excuse = wait_extension_begin(&c->absence, now_ms);
     client_awaits_peer(c, q->failover.due_ms, now_ms);
 }
 
@@ -451,7 +451,7 @@ static bool send_ask(struct request *r, struct stream *stream)
     forget_messages(q);
     m.request_id = r->id;
     failover_fill(&q->failover, q->asked_ms, &m);
-    q->excuse = excuse_begin(&q->client->absence, q->asked_ms);
+    q->excuse = wait_extension_begin(&q->client->absence, q->asked_ms);
     count(&q->client->peerage->totals.requests_sent);
     return stream_queue(stream, &m, NULL, clock_wall_ms()) == 0;
 }
@@ -484,7 +484,7 @@ static void take_answer(struct request *r, const struct message *m, struct blob 
 /* Move the peer's deadlines by the time in which this client did not run. */
 static void excuse_absence(struct client_question *q, uint64_t now_ms)
 {
-    failover_postpone(&q->failover, excuse_take(&q->excuse, &q->client->absence, now_ms));
+    failover_postpone(&q->failover, wait_extension_take(&q->excuse, &q->client->absence, now_ms));
 }
 
 static void note_progress(struct request *r)

@@ -13,7 +13,7 @@ from .rows import Row, WorkerRow, subject_of
 NAME_BYTES_MAX = 1000       # a question has room for no more, and no name is so long
 
 
-class Worker(Protocol):
+class AnsweringNode(Protocol):
     """The part of a Node that an inquiry needs."""
 
     @property
@@ -21,14 +21,14 @@ class Worker(Protocol):
     def answer(self, question: str) -> bytes | None: ...
 
 
-def of_worker(node: Worker) -> list[WorkerRow]:
+def of_worker(node: AnsweringNode) -> list[WorkerRow]:
     """Return the rows of this process, without blocking."""
     rows: list[WorkerRow] = json.loads(node.answer("usage") or b"[]")
     return rows
 
 
 def ask_workers(
-    node: Worker, all_hosts: bool = False, name: str = "", *, has_greenlets: bool = True
+    node: AnsweringNode, all_hosts: bool = False, name: str = "", *, has_greenlets: bool = True
 ) -> dict[str, list[WorkerRow]]:
     """Return the rows of each worker that answers, by its address, this one first. It blocks for up to PEER_TIMEOUT.
 
@@ -39,7 +39,7 @@ def ask_workers(
     return {address: json.loads(said) for address, said in [(own, node.answer(question)), *others] if said}
 
 
-def ask_fleet(node: Worker, name: str = "", *, has_greenlets: bool = True) -> list[Row]:
+def ask_fleet(node: AnsweringNode, name: str = "", *, has_greenlets: bool = True) -> list[Row]:
     """Return the rows of the fleet with their verdicts: all, or those of the function, view or cache with this name."""
     if not name.isprintable() or len(name.encode()) > NAME_BYTES_MAX:
         return []

@@ -14,7 +14,7 @@ from .rows import CAUSES, OTHER, Subject, WorkerRow, add_row, empty_row
 ROWS_MAX = 200      # that a worker sends, beside the row of all others
 
 
-class Ledger:
+class UsageLedger:
     """The counts of one node since its start. They outlive their Usage, so that they only grow."""
 
     def __init__(self, native: Node, usages: Iterable[Usage]) -> None:

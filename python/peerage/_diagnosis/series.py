@@ -44,7 +44,7 @@ class Point(NamedTuple):
     value: float
 
 
-class Series:
+class MetricSeries:
     """The series of one worker since its start. `read_rows` returns all of its rows, however many they are."""
 
     def __init__(self, read_rows: Callable[[], list[WorkerRow]]) -> None:
