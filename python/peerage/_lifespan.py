@@ -19,7 +19,9 @@ Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 
 class NodeLifespan:
-    """Wraps an ASGI application, which may handle lifespan events or not."""
+    """Starts this process's nodes before an ASGI application starts, and closes them at its shutdown.
+
+    The application need not handle lifespan events."""
 
     def __init__(self, app: Application) -> None:
         self.app = app

@@ -68,6 +68,7 @@ def main() -> None:
         light.locator("#found p").first.wait_for()
         light.get_by_label("Where is a key?").blur()
         take(light, options.folder / "dashboard-light.png")
+        light.locator("#usage").screenshot(path=options.folder / "dashboard-misses.png")        # for the README
 
         # The dark one shows what happens if a worker dies.
         dark = open_page(**WIDE, color_scheme="dark")

@@ -23,7 +23,8 @@ void windows_deinit(struct windows *all)
 
 /* The view. */
 
-/* Rule 2. An observer neither holds nor writes keys, so its host does not matter. */
+/* Return true if the fleet has one host and one zone (rule 2). An observer neither holds nor writes keys, so its host
+ * does not matter. */
 static bool is_one_host(const struct member_list *list)
 {
     for (unsigned i = 0; i < list->count; i++) {
@@ -146,7 +147,7 @@ static const struct window *trusted_window(const struct windows *all, const stru
     return agrees && window->head->clock_id == all->clock_id ? window : NULL;
 }
 
-/* Rule 3. */
+/* Return true if the window's node has run within its lease, so that it is not stalled (rule 3). */
 static bool has_lease(const struct windows *all, const struct window *window, uint64_t now_ms)
 {
     uint64_t until_ms = window->head->ran_ms + min_u64(window->head->lease_ms, lease_ms(all));
@@ -166,7 +167,7 @@ static bool has_usable_value(const struct window_record *record, uint64_t now_ms
     return record->has_value && record->value_type <= VALUE_PICKLE && now_ms < record->shown_ms + MIRROR_VALUE_MS;
 }
 
-/* Rule 1. */
+/* Return true if the backup's window shows the same version as the owner's record (rule 1). */
 static bool attests(const struct window *backup, struct span key, const struct window_record *record, uint64_t now_ms)
 {
     struct window_hit hit;
@@ -175,7 +176,7 @@ static bool attests(const struct window *backup, struct span key, const struct w
            window_is_intact(backup, &hit);
 }
 
-/* Rule 5. */
+/* Return true if this node knows of a clear or a write that is later than the record (rule 5). */
 static bool is_outdated_here(struct cache *s, struct span key, const struct window_record *record, uint64_t now_ms)
 {
     return marks_later(store_marks(s->store), key, &(struct tags){.mark_id = record->mark_id}, record->version) ||
@@ -205,7 +206,8 @@ static const struct window *find_value(struct windows *all, const struct message
     return owner;
 }
 
-/* A refresh skips every store, and the owner must compare a function's stamp with its entry (stamps.c). */
+/* Return true if a lookup must go to the owner. A refresh skips every store, and the owner must compare a function's
+ * stamp with its entry (stamps.c). */
 static bool needs_owner(struct cache *s, const struct message *ask)
 {
     return key_has_copies(ask->key) || is_fresh(ask) || cache_stamp(s, ask->key);

@@ -64,7 +64,8 @@ struct file_merge {
     uint64_t unreported_bytes;
 };
 
-/* Return whether the record is among the last writes of its file. Call it during `take`. */
+/* Return whether the record was written in the last TIER_REPEAT_MS of its file. Redis may lack such a write, so a
+ * recovery repeats it there. Call it during `take`. */
 static inline bool merge_files_is_recent(const struct file_merge *m, const struct replica *e)
 {
     return e->item.stored_ms + TIER_REPEAT_MS > m->file_ended_ms;

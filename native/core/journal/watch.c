@@ -379,8 +379,8 @@ static bool has_new_guests_orphan(const struct journal *j, struct port *port, co
            port->call->exists(port, names_path(&(struct file){FILE_HOLDER, .id = GUESTS_ORPHAN}).text);
 }
 
-/* If there are no files, remove what the last ones have left, and begin a lineage if this node `can_begin` one.
- * Returns true if the listing is out of date afterwards. */
+/* If the journal has no folder `live`, remove the leftovers of the last one, and begin a new journal (a lineage) if this
+ * node `can_begin` one. Returns true if the caller must list the files again. */
 static bool begin_if_missing(struct journal *j, struct port *port, const struct scan *s, bool can_begin)
 {
     lock(port);

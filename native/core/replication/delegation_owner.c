@@ -81,7 +81,8 @@ void delegation_offer(struct replication *r, struct run *w)
     await_caller(r, w, RUN_DELEGATED, r->now_ms + owner_budget_ms(r));
 }
 
-/* A caller that is only slow must not have to send the write again: it would take effect twice. */
+/* Keep a delegated write's result until its caller asks, and return whether it is kept. Otherwise a slow caller would send
+ * the write again, and it would take effect twice. */
 bool delegation_keeps_result(struct replication *r, struct run *w)
 {
     if (!w->delegation.id || w->asker.request_id)

@@ -59,7 +59,8 @@ enum kept_verdict {
 };
 
 /* Return whether a kept object would make the hits of such a value faster. Small values are decoded as fast as they are
- * copied. A readonly reader copies nothing, so it gains from all but numbers. Other readers unpickle at each hit. */
+ * copied. A readonly reader copies nothing, so it gains from all but numbers. Of a pickle, only a readonly reader
+ * gets a kept object, because every other reader needs a copy and must unpickle anyway. */
 static inline bool kept_is_worthwhile(uint8_t value_type, size_t bytes, struct kept_reader reader)
 {
     if (value_type == VALUE_STR)

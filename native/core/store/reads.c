@@ -18,8 +18,8 @@ bool store_take_read(struct store *s, struct span *key, uint64_t *channel_hash)
     return was_read;
 }
 
-/* Note the read of a copy, once in a *round*. A round lasts until a pass finds the list not full, so the hottest copies
- * can't fill it again and again. */
+/* List a copy as read, so that its replicas hear of the hit. A copy is listed once in a *round*, which lasts until a pass
+ * finds the list not full. So the hottest copies can't crowd out the others. */
 void store_note_copy_read(struct store *s, const struct store_hit *hit)
 {
     struct copy_reads *reads = &s->copy_reads;

@@ -76,7 +76,7 @@ def _is_declared(node: Node, name: str) -> bool:
 
 
 def _similar_views(node: Node, name: str) -> str:
-    """Return the end of an error message that offers views with a similar name, which the workers don't do."""
+    """Return a suffix for an error message that suggests views with a similar name, or "" if there are none."""
     views = {row["name"] for row in inquiry.ask_fleet(node) if row["kind"] == "view"}
     near = difflib.get_close_matches(name, views, NEAR)
     return f"; among the views there is {', '.join(near)}" if near else ""

@@ -213,7 +213,7 @@ class HeldReader:
             del self._open[id(value)]
 
     def _parts(self, value: Any, place: _Place) -> list[bytes]:
-        """Return the bytes of the parts that represent an object, apart from its class."""
+        """Return the byte strings that go into the digest of an object which a record holds, without its class."""
         cls: Any = type(value)
         if cls in CONTENTS and cls is not OrderedDict:
             return self._contents(value, place)

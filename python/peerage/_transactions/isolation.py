@@ -38,7 +38,7 @@ class Isolation(contextlib.nullcontext[None]):
     This base class serves a caller without transactions."""
 
     def recall(self, keys: Iterable[Hashable]) -> Mapping[Hashable, Hit | BaseException]:
-        """Return what the transactions have made for these keys already."""
+        """Return the results and exceptions for these keys that open transactions have computed and not yet shared."""
         return {}
 
     def bypassed(self, keys: Iterable[Hashable]) -> Collection[Hashable]:

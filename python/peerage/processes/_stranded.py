@@ -45,7 +45,7 @@ class StrandedWrites:
         return any(not (member.guest or member.observer) for member in self._native.members())
 
     def _lacks_workers(self) -> bool:
-        """Return whether a worker may yet answer. If only this host is named, its workers are known to be down."""
+        """Return whether this guest should wait for a worker: it knows none, but another host of PEERS may have one."""
         return not self._has_worker() and misses_hosts(self._native) and not self._stands_in()
 
     def note_write(self) -> None:
