@@ -63,6 +63,9 @@ TABLES = {
         for what, suffix in (("requests", ""), ("p99", "_p99"), ("loads in 10 s", "_loads"), ("memory", "_memory"))}),
     "django": Table("django_application", DJANGO | {"floor": "floor"}, {
         "requests": "django_application", "p99": "django_application_p99", "memory": "django_application_memory"}),
+    "neighbour_reads": Table("neighbour_reads", DJANGO | {"ratio": "ratio"}, {
+        f"`{verb}`, {workers} workers": f"neighbour_reads_{workers}_{verb}"
+        for verb in ("get", "get_many") for workers in (4, 40)}),
     "verbs": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", False)),
     "batches": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", True)),
     "forty": Table("verbs_40", DJANGO | {"floor": "floor"}, {
