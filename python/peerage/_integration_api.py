@@ -86,6 +86,11 @@ def peek(cache: Cache, key: str | bytes) -> Any:
     return asking.lookup(cache._node, cache._terms, *cache._names.place(key, None))
 
 
+def exempt_misses(cache: Cache, count: int) -> None:
+    """Leave so many misses out of the cache's figures, because an integration has made those lookups for itself."""
+    cache._terms.usage.note("exempt", count)
+
+
 async def apeek(cache: Cache, key: str | bytes, flags: int = 0) -> Any:
     return await asking.alookup(cache._node, cache._terms, *cache._names.place(key, None), flags)
 
@@ -127,9 +132,12 @@ def full_key(cache: Cache, key: bytes) -> bytes:
 
 
 def peek_many(cache: Cache, keys: list[Any]) -> dict[Any, Any]:
+    """Look many keys up, and return the values that were found. They count as no requests or misses."""
     uncounted = copy.copy(cache._terms)
     uncounted.usage = Usage(cache._names)
-    return asking.get_many(cache._node, uncounted, keys, cache._names.places(keys, None))
+    found = asking.get_many(cache._node, uncounted, keys, cache._names.places(keys, None))
+    exempt_misses(cache, len(keys) - len(found))
+    return found
 
 
 def view_terms(cache: Cache, view: str) -> Terms:
@@ -150,6 +158,13 @@ def _shared_view_terms(cache: Cache, view: str) -> Terms:
 
 def _page_work(terms: Terms, key: str, loader: Callable[[], Any]) -> Work:
     return Work(terms, loader, loader=terms.usage.owner_label, place=terms.names.place(key, None))
+
+
+def note_unshared_run(cache: Cache, view: str) -> None:
+    """Count a request whose view runs without asking the cache, because its page might be personal."""
+    usage = _shared_view_terms(cache, view).usage
+    usage.runs += 1
+    usage.note("not_shared")
 
 
 def note_passed_on(cache: Cache, view: str) -> None:

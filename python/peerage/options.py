@@ -58,6 +58,8 @@ def check(given: Options, standard: dict[str, Any], keywords: Iterable[str] = ()
             if name == "raises":
                 warn("raises=", "leave it out, since every exception keeps its class")
                 continue
+            if name in ("vary", "copies", "transactions"):
+                raise TypeError(f"there is no option {name!r} here; it belongs to the cache: peerage.cache({name}=...)")
             raise TypeError(f"there is no option {checks.shown(name)}" + advice(name, [*STANDARD, *keywords], "the options"))
         if name == "expected":
             found[name] = _exception_classes(value)

@@ -62,6 +62,14 @@ def test_the_argument_that_never_repeats_is_named(peers, cache, function, option
     row = row_of(peers)
     assert (row["why"], row["new_arguments"]) == ("new", named)
     assert "not repeated in 100 runs" in row["says"] and "still filling looks the same" in row["says"]
+    assert ("`ignore=`" in row["says"]) == (named not in (["self"], ["filters"])), "an object must not be ignored whole"
+
+
+def test_an_argument_that_has_had_hits_is_not_said_to_have_never_repeated(peers, cache):
+    cached = cache.cached(name="f")(search)
+    for n in [*range(250), *range(20)]:
+        cached(n)
+    assert "`query` has kept changing" in row_of(peers)["says"]
 
 
 def test_vary_is_suspected_if_all_arguments_repeat(peers):

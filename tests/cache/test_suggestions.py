@@ -111,3 +111,9 @@ def test_the_error_for_a_missing_arbiter_names_the_misspelt_variable(monkeypatch
 def test_an_error_says_what_was_wrong_and_what_to_do(peers, call, said):
     with pytest.raises(ValueError, match=said):
         call(peers.cache())
+
+
+@pytest.mark.parametrize("option", ["vary", "copies", "transactions"])
+def test_an_option_of_the_cache_is_not_taken_for_a_misspelt_one(cache, option):
+    with pytest.raises(TypeError, match=rf"belongs to the cache: peerage\.cache\({option}="):
+        cache.cached(**{option: True})

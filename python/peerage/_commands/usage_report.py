@@ -66,13 +66,13 @@ def ask(node: Node, name: str) -> UsageReport:
 
 
 def point_to_results(node: Node, cache: str, *, has_listed_keys: bool) -> None:
-    """Say on standard error where the results in a cache can be seen, because `peerage keys` does not list them.
+    """Say on standard error where the results in a cache can be seen, because `peerage keys` lists only plain keys.
 
     Workers of 0.5.0 can't say whether a cache has results. Beside them, the note is also printed if no key was listed.
     """
     report = ask(node, cache)
     if any(row["cache"] == report.name and row["name"] for row in report.rows):
-        say(f"peerage: the cache {checks.shown(cache)} holds results of functions or views, which keys does not list. "
-            f"To see them, run: peerage explain {shlex.quote(report.name)}", sys.stderr)
+        say(f"peerage: the cache {checks.shown(cache)} holds results of functions or views. "
+            f"To see their hits and memory, run: peerage explain {shlex.quote(report.name)}", sys.stderr)
     elif report.silent and not has_listed_keys:
         say("peerage: no key matches. Results of functions are not listed; peerage top shows the functions", sys.stderr)

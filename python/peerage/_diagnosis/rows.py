@@ -21,6 +21,8 @@ CAUSE_TEXTS = {
 }
 CAUSES = tuple(CAUSE_TEXTS)
 
+OWN_CACHES = ("peerage.", "peerage ")       # they hold leases and lists of versions, for which a miss is no fault
+
 Kind = Literal["function", "view", "cache", "other"]
 
 _RANDOM_END = re.compile(r"\.[0-9a-f]{16}$")        # a lambda or a closure has one in its name
@@ -60,6 +62,7 @@ class Sampled(TypedDict):
     parameters: int             # how many are in the key
     changing: list[str]         # no value of the earliest runs has come back in the latest
     unique: list[str]           # no value has appeared twice
+    objects: list[str]          # a value was a row, a record or a collection, of which only a part may be changing
     earlier: list[int]          # the hits and the runs during the first half of the samples
     later: list[int]            # the same from then until now
 
@@ -86,7 +89,7 @@ class WorkerRow(_Counted):
 
     computed: int               # keys for which a function ran, and lookups that found nothing
     held: int                   # results that a transaction or an outdated argument kept from others
-    exempt: int                 # misses that an owner has counted for responses that never asked to be stored
+    exempt: int                 # misses of our own lookups, and of responses that never asked to be stored
     just_expired: int           # misses less than one ttl after an expiry
     sampled: Sampled | None
 

@@ -10,17 +10,19 @@ from .rows import Sampled
 SAMPLES = 192           # the runs whose arguments are remembered
 SAMPLES_MIN = 12        # with fewer, any argument may seem new
 SAMPLE_EVERY = 32       # runs, after the first SAMPLES. So a miss pays little, and the samples span a longer time
+OBJECT_STARTS = (b"o", b"R=", b"(", b"l(", b"m(", b"S(")    # how an object, a row or a collection begins in a key
 MARK_EVERY = 4          # samples, between two readings of the hits
 
 
 class Samples:
     """The sampled runs of one function in one worker. `parameters` are those in its keys, in their order there."""
 
-    __slots__ = ("_hashes", "_marks", "_parameters", "_taken")
+    __slots__ = ("_hashes", "_marks", "_objects", "_parameters", "_taken")
 
     def __init__(self, parameters: Sequence[str]) -> None:
         self._parameters, self._taken = parameters, 0
         self._hashes = array("q")       # of each argument of each sample, the oldest first
+        self._objects: set[str] = set()         # the parameters whose first value was an object or a collection
         self._marks = array("q")        # the function's hits and runs so far, at every MARK_EVERY samples
 
     @property
@@ -38,6 +40,9 @@ class Samples:
         self._taken += 1
         width, parts = len(self._parameters), key_text.split(b"/")
         if 0 < width <= len(parts):
+            if not self._hashes:
+                named = zip(self._parameters, [parts[0].rpartition(b":")[2], *parts[1:]], strict=False)
+                self._objects = {name for name, part in named if part.startswith(OBJECT_STARTS)}
             self._hashes.extend([*map(hash, parts[:width])])        # in one step, because threads may meet
             del self._hashes[: -SAMPLES * width]
 
@@ -56,5 +61,6 @@ class Samples:
             runs=count, parameters=width,
             changing=[name for name, values in columns.items() if set(values[:third]).isdisjoint(values[-third:])],
             unique=[name for name, values in columns.items() if len(set(values)) == count],
+            objects=sorted(self._objects),
             earlier=[marks[middle] - marks[0], marks[middle + 1] - marks[1]],
             later=[hits - marks[middle], runs - marks[middle + 1]])

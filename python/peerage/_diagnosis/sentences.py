@@ -30,7 +30,8 @@ def explain(cause: str, total: WorkerRow, sampled: Sampled | None) -> str:
 
 def _of_new_keys(total: WorkerRow, sampled: Sampled | None) -> str:
     if total["kind"] == "cache":
-        return "Nearly all misses so far were for new keys. Check whether the keys contain a time or a random id."
+        return ("Nearly all misses so far were for keys that have never had a value. Check whether the keys contain a "
+                "time or a random id, or are read but never set.")
     if total["kind"] == "view":
         return ("Nearly all runs so far were for new pages. If a query parameter changes no page, name it in "
                 "`ignore_query=`. Otherwise check what the pages vary on.")
@@ -40,11 +41,16 @@ def _of_new_keys(total: WorkerRow, sampled: Sampled | None) -> str:
                 "Nearly all runs so far were for new keys. Check the arguments and `vary=`, and name those that don't "
                 "change the result in `ignore=`.")
     *first, last = (f"`{name}`" for name in sampled["changing"])
-    named, one = (f"arguments {', '.join(first)} and {last} have", "one") if first else (f"argument {last} has", "it")
-    observed = "not repeated" if set(sampled["changing"]) <= set(sampled["unique"]) else "kept changing"
-    return (f"The {named} {observed} in {sampled['runs']:,} runs. If {one} is a time, round it"
-            f"{'' if observed == 'not repeated' else ' more coarsely'}. If it does not change the result, name it in "
-            "`ignore=`.")
+    named = f"arguments {', '.join(first)} and {last} have" if first else f"argument {last} has"
+    subject = "one" if first else "it"
+    is_unique = set(sampled["changing"]) <= set(sampled["unique"])
+    observed = "not repeated" if is_unique and not total["hits"] else "kept changing"
+    observation = f"The {named} {observed} in {sampled['runs']:,} runs."
+    if not set(sampled["changing"]).isdisjoint(sampled["objects"]):     # to ignore it would mix up different objects
+        return (f"{observation} If {subject} holds a part that does not change the result, such as a timestamp, pass "
+                "only the other parts, or give its class a `__cache_key__()` without that part.")
+    return (f"{observation} If {subject} is a time, round it{'' if is_unique else ' more coarsely'}. If it does not "
+            "change the result, name it in `ignore=`.")
 
 
 def _of_longer_ttl(total: WorkerRow) -> str:
@@ -74,6 +80,7 @@ def _of_unshared(total: WorkerRow) -> str:
 
 def _of_unstored(total: WorkerRow) -> str:
     if 2 * total["failed"] >= total["runs"] > 0:
-        return "raise an exception, which is no result. Fix its cause, or remember it for a while with `negative_ttl=`."
+        return ("raise an exception, which is no result. Fix its cause, or remember it for a while by setting or "
+                "raising `negative_ttl=`.")
     return ("store nothing: the result is too big for `PEER_CACHE_BYTES` or has `ttl=0`, or the run is cancelled or "
             "raises an expected exception. Store less, or remember such exceptions with `negative_ttl=`.")

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
-from .rows import CAUSES, WorkerRow
+from .rows import CAUSES, OWN_CACHES, WorkerRow
 
 NAMES_MAX = 200
 OTHER = ("(other)", "(other)")      # the labels `cache` and `function` of all names beyond NAMES_MAX
@@ -86,6 +86,7 @@ def _by_importance(rows: list[WorkerRow]) -> list[WorkerRow]:
 
 def _values_of(row: WorkerRow) -> Iterable[tuple[str, str, float]]:
     """Return (metric, cause, value) for each series of a row. A cause gets a series only once it has occurred."""
+    causes = () if row["cache"].startswith(OWN_CACHES) else CAUSES
     return [("hits", "", row["hits"]), ("runs", "", row["runs"]), ("run_seconds", "", row["seconds"]),
             ("entries", "", row["entries"]), ("bytes", "", row["bytes"]),
-            *(("misses", cause, row["misses"][cause]) for cause in CAUSES if row["misses"][cause])]
+            *(("misses", cause, row["misses"][cause]) for cause in causes if row["misses"][cause])]

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import Literal
 
 from . import sentences
-from .rows import CAUSES, OTHER, Row, Sampled, Subject, WorkerRow, add_row, empty_row, subject_of
+from .rows import CAUSES, OTHER, OWN_CACHES, Row, Sampled, Subject, WorkerRow, add_row, empty_row, subject_of
 
 GOOD_HIT_RATE = 0.8     # from here on, nothing is blamed
 MISSES_MIN = 20         # of one cause
@@ -19,7 +19,6 @@ NEW_MISSES_MIN = 100    # after a start, every key is new
 MOSTLY = 0.9            # each key is new once, so a smaller share of new keys proves nothing
 RISING = 1.3            # while a cache warms up, its hits per run grow by more than this factor
 ROWS_MAX = 400
-OWN_CACHES = ("peerage.", "peerage ")       # they hold leases and lists of versions, for which a miss is no fault
 
 
 def merge(workers: Iterable[Iterable[WorkerRow]]) -> list[Row]:
@@ -83,6 +82,7 @@ def _agreed(workers: list[Sampled]) -> Sampled | None:
     return Sampled(
         runs=sum(sampled["runs"] for sampled in workers), parameters=max(sampled["parameters"] for sampled in workers),
         changing=in_all("changing"), unique=in_all("unique"), earlier=summed("earlier"), later=summed("later"),
+        objects=sorted({name for sampled in workers for name in sampled["objects"]}),
     ) if workers else None
 
 

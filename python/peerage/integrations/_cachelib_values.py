@@ -82,6 +82,7 @@ class Unprefixed:
             return None
         hit: Hit = _integration_api.peek(self._values, key)
         if hit is MISS:
+            _integration_api.exempt_misses(self._values, 1)
             return None
         clear = self._markers.lookup(self._closed(prefix))
         is_cleared = clear is not None and hit.age_ms + CLEAR_LAG_MS > clear.age_ms

@@ -228,11 +228,13 @@ class _Visit:
             self._stop_at(NEEDS_TOKENS)
         else:
             self.reports.unstored([BEFORE_CHECKS if is_whole_api(self.run.func) else CREDENTIALS])
+            _integration_api.note_unshared_run(results(), self.reports.name)
         return False
 
     def _stop_at(self, obstacle: Obstacle) -> None:
         """The cache is not asked. The first such request also looks for the view's other obstacles."""
         self.key = ""
+        _integration_api.note_unshared_run(results(), self.reports.name)
         if known := self.options.surveys.get((self.reports.name, obstacle)):
             self.reports.unstored(known)
         else:
