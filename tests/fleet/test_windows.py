@@ -119,7 +119,11 @@ def test_under_a_system_call_filter_reads_are_requests(worker, refused, role):
 def test_no_window_is_read_across_namespaces(worker, namespace):
     if subprocess.run(["sh", "-c", f"unshare {' '.join(namespace)} true"], capture_output=True, check=False).returncode:
         pytest.skip("no such namespace can be made")
-    commands = COMMAND, COMMAND, ["unshare", *namespace, *COMMAND]
+    # From there, the masters of other tests seem to have ended. So the worker must not find their journals.
+    hiding = ["unshare", "--mount", "sh", "-c",
+              'mkdir -p -m 700 "${0%/*}" "$0" && mount -t tmpfs own "$0" && exec "$@"',
+              f"/tmp/peerage-{os.geteuid()}/snapshots"]
+    commands = COMMAND, COMMAND, [*hiding, "unshare", *namespace, *COMMAND]
     owner, backup, reader = settled(started([worker(command) for command in commands]))
     key = key_of(owner, backup)
     reader("call", "sessions", "set", key, "in")
