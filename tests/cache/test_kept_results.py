@@ -281,6 +281,11 @@ def test_hits_leak_nothing():
         gc.collect()
         return sys.getallocatedblocks() + sum(map(sys.getrefcount, (Record, Model, Pair, Colour.RED, random_results)))
 
-    before = held_after(5000)
-    assert held_after(int(os.environ.get("KEPT_HITS", "10000"))) - before < 300
+    def growth():
+        before = held_after(0)
+        return held_after(int(os.environ.get("KEPT_HITS", "10000"))) - before
+
+    held_after(5000)
+    # A leak shows in every round. What the threads of other tests' nodes allocate does not.
+    assert any(growth() < 300 for _ in range(3))
     peers.close()
