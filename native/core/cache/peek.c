@@ -145,15 +145,19 @@ static bool is_current(const struct cache *s, const struct flight *f, const stru
     return hit->version >= f->delete_id && !(hit->updated && view_defers_to_tier(&s->view, hit->stored_ms));
 }
 
-/* Return whether the flight must pause before it misses, because the entry may yet be restored from a file. */
+/* Return whether the flight must pause, because the entry may yet be restored from a file. If both replicas have
+ * ended, a former one may have a value whose delete only the files know. So their successor uses no answer until it
+ * has read the files. */
 static bool must_wait(struct cache *s, const struct flight *f, uint64_t now_ms)
 {
     struct store_hit hit;
 
     if (!has_fresh(&f->peeked) && outage_awaits_successor(s, f, now_ms))
         return true;
-    if (has_fresh(&f->peeked) || !view_holds_miss(&s->view, now_ms))
+    if (!view_holds_miss(&s->view, now_ms))
         return false;
+    if (has_fresh(&f->peeked))
+        return s->view.waits == VIEW_ALL_WAIT && acts_as_owner(s);
     return s->view.waits == VIEW_ALL_WAIT || (!can_hurry(s, f) && !store_get(s->store, f->key, now_ms, false, &hit));
 }
 
@@ -224,13 +228,16 @@ void peek_end(struct cache *s, struct flight *f, uint64_t now_ms, struct effects
     f->peeked = (struct peeked){.waiting = 0};
     f->delete_id = max_u64(got.version,
                            store_last_write(s->store, f->key, f->channel_hash, now_ms).version);
-    if (!f->fresh && store_get(s->store, f->key, now_ms, false, &hit) && is_current(s, f, &hit)) {
+    /* After a pause, only a replica's own entry counts. The answers are old by then, and a node that has stopped being
+     * a replica has left the files to its successor. */
+    bool trusts_store = !got.pauses || view_keeps(&s->view, f->channel_hash, true);
+    if (!f->fresh && trusts_store && store_get(s->store, f->key, now_ms, false, &hit) && is_current(s, f, &hit)) {
         if (got.epoch && (hit.updated || !key_has_copies(f->key)))
             cache_retry_latecomers(s, f, true, now_ms, fx);
         fill_hit(&hit, now_ms, &own);
         end_with(s, f, &own, now_ms, fx);
         answer_deinit(&own);
-    } else if (!f->fresh && has_fresh(&got) && got.version == f->delete_id) {
+    } else if (!f->fresh && !got.pauses && has_fresh(&got) && got.version == f->delete_id) {
         s->stats.peeks_hit++;
         /* The value's ttl counts from the request on, or from the last WORKING. */
         finish_flight(s, f, &got.item, 1, got.version, TIER_BACKUP, f->started_ms, now_ms, fx);

@@ -1,0 +1,98 @@
+/* Tests that no outdated value is served or restored while the journal is being recovered. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "core/replication/replication_state.h"
+#include "sim/fleet_gossip.h"
+#include "sim/fleet_journal.h"
+#include "sim/fleet_state.h"
+
+#define KEY "(session"
+#define TTL_MS 600000u
+
+static struct fleet_config config_of(unsigned nodes, uint64_t seed)
+{
+    return (struct fleet_config){.nodes = nodes, .latency_ms = 1, .timeout_ms = 250, .load_timeout_ms = 10000,
+                                 .horizon_ms = 60000, .seed = seed};
+}
+
+static struct replication *replication_of(struct fleet *f, unsigned i) { return node_replication(fleet_node(f, i)); }
+
+static void set_waits(struct fleet *f, unsigned i, enum view_waits waits)
+{
+    wal_set_waits(replication_of(f, i), waits, fleet_now_ms(f));
+}
+
+/* Return a record of the key with the greatest version so far: an atomic write of `value`, or a delete if that is
+ * NULL. */
+static struct replica record_of(struct fleet *f, const char *value)
+{
+    uint64_t now_ms = fleet_now_ms(f);
+    struct replica e = {.item = {.key = span_text(KEY), .version = (fleet_wall_ms(f) + 1) << VERSION_TIME_SHIFT,
+                                 .bytes = span_text(value ? value : ""), .updated = value != NULL, .stored_ms = now_ms,
+                                 .expires_ms = now_ms + TTL_MS, .stale_until_ms = now_ms + TTL_MS},
+                        .has_value = value != NULL};
+
+    replica_name(replication_of(f, 0), &e, WRITE_SET);
+    return e;
+}
+
+/* Let node i recover one record, as if it had read that from the files. */
+static void recover(struct fleet *f, unsigned i, struct replica record)
+{
+    struct page page = {.blob = NULL};
+    uint8_t kind = PAGE_OF_REPLICAS;
+    struct effects fx;
+
+    page_put(&page, span_of(&kind, 1));
+    page_put_replica(&page, &record, fleet_now_ms(f));
+    struct blob *bytes = page_take(&page);
+    effects_init(&fx);
+    wal_recover(replication_of(f, i), &(struct wal_winners){.page = blob_span(bytes)}, fleet_now_ms(f), &fx);
+    fleet_apply(f, i, &fx);
+    effects_deinit(&fx);
+    blob_unref(bytes);
+}
+
+/* Node 1 has missed a delete, which only the files have. It leaves their recovery to node 0, which takes the key over.
+ * The read begins at node 1 before that change, or at node 0 after it. */
+static void a_value_that_a_former_owner_has_kept_waits_for_the_recovery(void **state)
+{
+    (void)state;
+    for (unsigned reader = 0; reader < 2; reader++) {
+        struct fleet_config config = config_of(2, 1);
+        struct fleet *f = fleet_new(&config);
+        fleet_set_members(f, 0, 3, 1);
+        fleet_set_members(f, 1, 3, 1);
+        fleet_run(f, 1000);
+        fleet_set(f, 1, KEY, "logged in", TTL_MS);
+        fleet_run(f, 1000);
+        set_waits(f, 0, VIEW_ALL_WAIT);
+        set_waits(f, 1, VIEW_ALL_WAIT);
+        const struct fleet_ask *read = reader == 1 ? fleet_ask(f, 1, KEY, 0, TTL_MS, 0) : NULL;
+        fleet_run(f, 10);
+        fleet_set_members(f, 0, 3, 2);
+        fleet_set_members(f, 1, 3, 2);
+        set_waits(f, 1, VIEW_NONE_WAIT);
+        read = read ? read : fleet_ask(f, 0, KEY, 0, TTL_MS, 0);
+        fleet_run(f, 100);
+        assert_false(read->done);
+        recover(f, 0, record_of(f, NULL));
+        set_waits(f, 0, VIEW_NONE_WAIT);
+        fleet_run(f, 1000);
+        assert_true(read->done);
+        assert_int_equal(read->outcome, OUTCOME_MISS);
+        fleet_free(f);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_value_that_a_former_owner_has_kept_waits_for_the_recovery),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
