@@ -168,7 +168,10 @@ static enum recovery read_files(struct reading *r, const struct scan *s)
         has_outsiders |= !p->is_insider;
     lock(port);
     replication_resume_clock(j->replication, m->clock, m->idle_ms, port->now_ms);
-    struct wal_files files = {m->idle_ms, m->away_ms, blob_span(m->side.bytes), m->side.age_ms, r->has_lost_power};
+    /* The ages count from before the files were read. An outage of Redis may have ended just after their last write,
+     * so that write must not look any later than it was (replication/tier.h). */
+    uint64_t idle_ms = m->idle_ms + port->now_ms - min_u64(m->at.boot_ms, port->now_ms);
+    struct wal_files files = {idle_ms, m->away_ms, blob_span(m->side.bytes), m->side.age_ms, r->has_lost_power};
     bool is_outdated = !wal_begin_recovery(j->replication, &files, scan_outsiders(s), port->now_ms);
     unlock(port);
     if (is_outdated && j->outsiders.are_in_doubt)

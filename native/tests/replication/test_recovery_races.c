@@ -89,10 +89,38 @@ static void a_value_that_a_former_owner_has_kept_waits_for_the_recovery(void **s
     }
 }
 
+/* Redis may have come back just after the last write, and its epoch rises only if that write is dated earlier. With
+ * some seeds, reading the files takes time. */
+static void a_slow_recovery_does_not_postdate_the_last_write(void **state)
+{
+    static const unsigned hosts[] = {0};
+
+    (void)state;
+    for (uint64_t seed = 1; seed <= 100; seed++) {
+        struct fleet_config config = config_of(1, seed);
+        struct fleet *f = fleet_on_hosts(&config, hosts, NULL);
+        fleet_journal_enable(f, &(struct fleet_journal_config){.nodes = 1});
+        fleet_boot(f, 1);
+        fleet_run(f, 8000);
+        fleet_set(f, 0, KEY, "opens the log", TTL_MS);
+        fleet_run(f, 1000);
+        const struct fleet_change *set = fleet_set(f, 0, KEY, "in", TTL_MS);
+        fleet_run(f, 100);
+        fleet_crash(f, 1);
+        fleet_boot(f, 1);
+        fleet_run(f, 8000);
+        struct tier_news news = tier_news(replication_of(f, 0));
+        assert_int_equal(news.restores, 1);
+        assert_in_range(news.files_written_ms, set->done_ms - 10, set->done_ms);
+        fleet_free(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_value_that_a_former_owner_has_kept_waits_for_the_recovery),
+        cmocka_unit_test(a_slow_recovery_does_not_postdate_the_last_write),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
