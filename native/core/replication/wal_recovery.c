@@ -52,14 +52,19 @@ static bool is_held(struct replication *r, const struct replica *e)
 
 /* Return whether a recovered atomic write must be ignored. An owner that was declared dead may run on, and record an
  * atomic write that its backup then refuses. If the key has been written since the last member went, the living nodes
- * have all that was confirmed. */
+ * have all that was confirmed.
+ *
+ * A node that has been absent can't tell who has gone since. A mere warning is no sign of that, because members also
+ * warn each other after each recovery. But then only an atomic write counts: a dead owner's set may arrive late. */
 static bool is_fenced(struct replication *r, const struct replica *e)
 {
     struct store_hit held;
 
-    return e->item.updated && r->wal.departed_ms && !r->view->doubts && keeps_rule(r, RULE_FILED_FENCE) &&
-           store_peek(r->store, e->item.key, r->now_ms, &held) && held.is_set && !held.is_copy &&
-           held.stored_ms > r->wal.departed_ms;
+    if (!e->item.updated || !r->wal.departed_ms || !keeps_rule(r, RULE_FILED_FENCE) ||
+        !store_peek(r->store, e->item.key, r->now_ms, &held))
+        return false;
+    bool is_trusted = !r->view->doubts || (r->is_only_warned && held.updated);
+    return is_trusted && held.is_set && !held.is_copy && held.stored_ms > r->wal.departed_ms;
 }
 
 void wal_recover(struct replication *r, const struct wal_winners *winners, uint64_t now_ms, struct effects *fx)

@@ -89,6 +89,45 @@ static void a_value_that_a_former_owner_has_kept_waits_for_the_recovery(void **s
     }
 }
 
+/* Return whether the new owner of a count keeps it, although the files have a record of its former owner with a greater
+ * version. Just before the recovery, the new owner `has_stalled`, or else another member warns it. */
+static bool keeps_its_count(bool has_stalled)
+{
+    struct fleet_config config = config_of(3, 1);
+    struct fleet *f = fleet_new(&config);
+    unsigned former = fleet_rank(f, KEY, 0), owner = fleet_rank(f, KEY, 1), other = fleet_rank(f, KEY, 2);
+    struct replication *r = replication_of(f, owner);
+    struct store_hit hit;
+
+    fleet_run(f, 1000);
+    fleet_kill(f, former);
+    fleet_set_all_members(f, 7 & ~(1u << former));
+    fleet_run(f, 1000);
+    fleet_update(f, owner, KEY, WRITE_INCR, 1, 7, TTL_MS);
+    fleet_run(f, 1000);
+    if (has_stalled) {
+        replication_doubt(r, true, fleet_now_ms(f));
+    } else {
+        partners_warn(replication_of(f, other), partners_find(replication_of(f, other), f->stations[owner].node_id));
+        fleet_set(f, other, "(wakes the node", "up", TTL_MS);
+    }
+    for (unsigned ms = 0; ms < 100 && !r->view->doubts; ms++)
+        fleet_run(f, 1);
+    assert_true(r->view->doubts);
+    recover(f, owner, record_of(f, "from the files"));
+    bool keeps = fleet_find(f, owner, KEY, &hit) && fleet_number(hit.bytes) == 7;
+    fleet_free(f);
+    return keeps;
+}
+
+/* A member warns the others after its own recovery, so such a warning often comes just before theirs. */
+static void a_warning_does_not_let_a_refused_write_in_through_the_files(void **state)
+{
+    (void)state;
+    assert_true(keeps_its_count(false));
+    assert_false(keeps_its_count(true));
+}
+
 /* Redis may have come back just after the last write, and its epoch rises only if that write is dated earlier. With
  * some seeds, reading the files takes time. */
 static void a_slow_recovery_does_not_postdate_the_last_write(void **state)
@@ -120,6 +159,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_value_that_a_former_owner_has_kept_waits_for_the_recovery),
+        cmocka_unit_test(a_warning_does_not_let_a_refused_write_in_through_the_files),
         cmocka_unit_test(a_slow_recovery_does_not_postdate_the_last_write),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
