@@ -77,11 +77,14 @@ int lineage_void(struct journal *j, struct port *port, bool keeps)
     if (keeps)
         port->call->remove(port, PATH_REJECTED);
     int rc = port->call->rename(port, PATH_LIVE, keeps ? PATH_REJECTED : trash.text);
-    /* A full disk may have no room for a name. Without its lineage, the rest counts for nothing. */
+    /* A full disk may have no room for a name. Without its lineage, the rest counts for nothing. The marker
+     * `whole` goes first, which tells the others that the lineage has not gone by accident (watch.c). */
     if (rc == PORT_FAILED || rc == PORT_SCARCE) {
         struct listing l = {.files = NULL};
-        if (names_list(port, 0, &l))
+        if (names_list(port, 0, &l)) {
+            lineage_remove(port, &(struct file){FILE_WHOLE, l.lineage, .place = PLACE_LIVE});
             lineage_remove(port, &(struct file){FILE_LINEAGE, l.lineage, .place = PLACE_LIVE});
+        }
         names_deinit(&l);
         rc = port->call->remove(port, PATH_LIVE);
         rc = rc == PORT_SCARCE ? PORT_FAILED : rc;

@@ -69,6 +69,16 @@ static bool lacks_file(const struct listing *l)
     return !l->lineage;
 }
 
+/* Return whether a process has begun to void the files one by one, because it could not rename them. */
+static bool is_half_removed(const struct listing *l)
+{
+    FOREACH_FILE(l, f) {
+        if (f->kind == FILE_LINEAGE || f->kind == FILE_WHOLE)
+            return false;
+    }
+    return true;
+}
+
 /* Make all candidates recover, by creating an orphan that was never a node. Returns whether that has worked. */
 static bool demand_recovery(struct journal *j, struct port *port)
 {
@@ -93,8 +103,9 @@ bool watch_void_if_spoiled(struct journal *j, struct port *port, struct scan *s)
             port->call->tell(port, NEWS_ROLLED_BACK);
     } else if (has_live && lacks_file(&s->files)) {
         uint64_t digest = s->files.digest;
-        if (names_list(port, 0, &s->files) && s->files.digest == digest && lineage_void(j, port, true) == 0)
-            port->call->tell(port, NEWS_FILE_MISSING);
+        bool is_damaged = !is_half_removed(&s->files);
+        if (names_list(port, 0, &s->files) && s->files.digest == digest && lineage_void(j, port, is_damaged) == 0)
+            port->call->tell(port, is_damaged ? NEWS_FILE_MISSING : NEWS_ROLLED_BACK);
     } else if (has_live && trouble == WAL_EMPTIED) {    /* the files have the writes of both sides */
         demand_recovery(j, port);
     } else if (has_live && trouble == WAL_LACKS_ENTRIES) {      /* a renamed lineage is not whole, so it is seeded again */

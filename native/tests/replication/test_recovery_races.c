@@ -155,12 +155,38 @@ static void a_slow_recovery_does_not_postdate_the_last_write(void **state)
     }
 }
 
+/* On a full disk, a worker may have to remove the files one by one, and the others then see only some of them. */
+static void files_that_a_worker_is_removing_are_not_reported_as_missing(void **state)
+{
+    static const unsigned hosts[] = {0, 0, 0, 0};
+
+    (void)state;
+    for (uint64_t seed = 1; seed <= 40; seed++) {
+        struct fleet_config config = config_of(4, seed);
+        struct fleet *f = fleet_on_hosts(&config, hosts, NULL);
+        fleet_journal_enable(f, &(struct fleet_journal_config){.nodes = 15});
+        fleet_boot(f, 15);
+        fleet_run(f, 8000);
+        fleet_set(f, 0, KEY, "opens the log", TTL_MS);
+        fleet_run(f, 2000);
+        unsigned owner = fleet_rank(f, KEY, 0);
+        fleet_journal_disk(f)->is_full = true;
+        fleet_journal_trap(f, 1u << owner, (unsigned)(seed % 5), 1500);
+        fleet_set(f, owner, KEY, "finds no room", TTL_MS);
+        fleet_run(f, 3000);
+        assert_int_not_equal(fleet_journal_news(f, NEWS_FAILED), 0);
+        assert_int_equal(fleet_journal_news(f, NEWS_FILE_MISSING), 0);
+        fleet_free(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_value_that_a_former_owner_has_kept_waits_for_the_recovery),
         cmocka_unit_test(a_warning_does_not_let_a_refused_write_in_through_the_files),
         cmocka_unit_test(a_slow_recovery_does_not_postdate_the_last_write),
+        cmocka_unit_test(files_that_a_worker_is_removing_are_not_reported_as_missing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
