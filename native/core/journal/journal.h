@@ -13,11 +13,11 @@
  *   3. When the logs have grown, one rename closes their *generation*. One node merges it into a base
  *      file of the next (compact.c).
  *   4. The files go, by one rename, when writes bypass them or a file with deletes is spoiled, but never on
- * The work is split into three *lanes*: appends, the watch of the files, and maintenance. Each lane runs on one
- * thread at a time, so that a slow step of one delays no other.
+ *      a suspicion. A new *lineage* begins when no write can bypass it, and is *whole* once each owner has
  *      written its entries into it (lineage.c, outsiders.c, seed.c).
  *
- * Three lanes do the work, each on one thread at a time, so that a slow step of one delays no other.
+ * The work is split into three *lanes*: appends, the watch of the files, and maintenance. Each lane runs on one
+ * thread at a time, so that a slow step of one delays no other.
  */
 #ifndef PEERAGE_JOURNAL_JOURNAL_H
 #define PEERAGE_JOURNAL_JOURNAL_H
