@@ -10,7 +10,8 @@
 #include <stdlib.h>
 
 #define HOSTS_MAX 4u
-#define CHECKED_MAX 12u         /* only so many nodes are checked at each step, or that would take most of the time */
+/* A run with more nodes than this skips the checks of each step, because they would take most of its time. */
+#define CHECKED_MAX 12u
 #define EPISODES 6u
 #define POLL_MS 100u
 #define LATE_MS_MAX 10000u

@@ -1,7 +1,8 @@
 /* The faults of write_chaos.h that need the journal: the rows "On one host" of docs/GUARANTEES.md. */
 #include "sim/write_state.h"
 
-#define WHOLE_MS_MAX 400000u    /* the journal must be whole by then; a node rests for long after faults of the disk */
+/* The journal must be whole within this time. It is long because a node rests longer after each fault of the disk. */
+#define WHOLE_MS_MAX 400000u
 #define TRAP_MS_MAX 1500u
 
 static uint32_t running(const struct write_run *r) { return fleet_running(r->fleet); }

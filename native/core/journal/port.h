@@ -79,7 +79,7 @@ struct port_calls {
      * takes for one of its own and removes. Without PEER_STATE_DIR it also goes when its server's master has ended. */
     bool (*has_sentinel)(struct port *);
     int (*post_sentinel)(struct port *);
-    /* Make has_sentinel false for good. This voids files that must go, but can't be removed. */
+    /* Void files that must go, but can't be removed. From now on, no sentinel vouches for these files. */
     void (*revoke)(struct port *);
 };
 

@@ -76,8 +76,8 @@ bool view_has_moved(const struct view *, uint64_t channel_hash);
 /* Return in how many of the placements since the view was settled the node `node_id` was a replica of the channel. */
 unsigned view_times_kept(const struct view *, uint64_t channel_hash, uint64_t node_id);
 
-/* Return whether this node must tell the member to wait for its recovery. A worker of the same host need not, since
- * it sees the files itself. */
+/* Return whether this node must tell the member to wait for its recovery. A worker of the same host need not be
+ * told, since it sees the files itself. */
 bool view_owes_files(const struct view *, uint64_t node_id, uint64_t now_ms);
 
 /* Return whether this node is a replica of the channel, and no other member can have a later version, whatever the

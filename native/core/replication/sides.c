@@ -18,7 +18,8 @@
 #define HEAD_BYTES 42u
 #define AGE_MS_MAX (UINT64_C(1) << 48)
 #define AWAY_MS 30000u          /* so long after its start, release 0.2.0 counts a restored node as returning */
-#define LATER_MS 2000           /* two starts are in a known order if they are further apart than this */
+/* Two starts are in a known order if they are further apart than this, which is longer than a SYNC is under way. */
+#define LATER_MS 2000
 #define GROWTH_MS 30000u        /* a side's growth counts after so long, when all sides of a healed partition have met */
 
 static void bring_up_to_date(struct replication *);
