@@ -149,7 +149,7 @@ def reads_as_duration(text: str) -> bool:
 
 def _read_seconds(what: str, text: str) -> float:
     if len(text) > DURATION_CHARS_MAX:
-        raise ValueError(f"{what}: the duration has {len(text):,} characters; pass at most {DURATION_CHARS_MAX}")
+        raise ValueError(f"{what}: the duration is too long; pass at most {DURATION_CHARS_MAX} characters, not {len(text):,}")
     parts = text.strip()
     if parts.replace(".", "", 1).isdigit():
         parts += "s"

@@ -295,7 +295,7 @@ def test_the_dashboard_counts_requests_and_runs():
     page = Page()
     for _ in range(3):
         asyncio.run(page.ask())
-    assert page.app.cache._usage.totals()[:3] == (3, 2, 1)      # requests, hits, runs
+    assert page.app._usage.totals()[:3] == (3, 2, 1)      # requests, hits, runs
 
 
 def test_pages_are_served_after_the_peer_layer_has_closed():

@@ -83,7 +83,7 @@ def _counts_of(usage: Usage) -> Counter[str]:
     requests = totals.requests if usage.function else max(totals.requests, totals.hits + totals.runs)
     counts.update({
         "requests": requests - passed_on - exempt_runs, "hits": totals.hits - passed_on, "runs": runs,
-        "failed": totals.failed, "seconds": totals.seconds,      # type: ignore[dict-item]
+        "failed": totals.failed, "seconds": totals.seconds,
         "computed": runs + counts.pop("further_ids", 0) + usage.misses})
     return +counts
 
