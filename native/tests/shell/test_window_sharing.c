@@ -91,7 +91,7 @@ static void no_read_is_torn_or_older_than_a_confirmed_write(void **state)
     for (int i = 0; i < COUNT; i++)
         pthread_join(readers[i], NULL);
     assert_int_equal(wrong_reads, 0);
-    assert_true(nodes_stats_of(nodes, COUNT, "hits_window") > WRITES / 10);
+    assert_true(nodes_stats_of(nodes, COUNT, "hits_window") > WRITES / 10.0);
     for (int i = 0; i < COUNT; i++)
         peerage_free(nodes[i]);
 }
