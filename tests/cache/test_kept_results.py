@@ -20,6 +20,7 @@ from random_results import Access, Colour, Frozen, Model, Pair, Point, Record, d
 from rig.environment import IS_FREE_THREADED
 
 import peerage
+from peerage._ages import own
 from peerage._native import decode, encode
 
 pytestmark = pytest.mark.quick
@@ -276,16 +277,12 @@ def test_hits_leak_nothing():
         for n in range(100):
             cached.invalidate(n)
         cached(0)
+        own.mine.set(None)      # a caller remembers its last 10,000 invalidations, if an earlier test has needed that
         # Python's cache of attributes holds on to some thousand names.
         (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
         gc.collect()
         return sys.getallocatedblocks() + sum(map(sys.getrefcount, (Record, Model, Pair, Colour.RED, random_results)))
 
-    def growth():
-        before = held_after(0)
-        return held_after(int(os.environ.get("KEPT_HITS", "10000"))) - before
-
-    held_after(5000)
-    # A leak shows in every round. What the threads of other tests' nodes allocate does not.
-    assert any(growth() < 300 for _ in range(3))
+    before = held_after(5000)
+    assert held_after(int(os.environ.get("KEPT_HITS", "10000"))) - before < 300
     peers.close()
