@@ -87,7 +87,7 @@ def peek(cache: Cache, key: str | bytes) -> Any:
 
 
 def exempt_misses(cache: Cache, count: int) -> None:
-    """Leave so many misses out of the cache's figures, because an integration has made those lookups for itself."""
+    """Leave `count` misses out of the cache's figures, because an integration has made those lookups for itself."""
     cache._terms.usage.note("exempt", count)
 
 

@@ -15,7 +15,7 @@ MARK_EVERY = 4          # samples, between two readings of the hits
 
 
 class Samples:
-    """The sampled runs of one function in one worker. `parameters` are those in its keys, in their order there."""
+    """Holds the sampled runs of one function in one worker. `parameters` names the parts of its keys, in order."""
 
     __slots__ = ("_hashes", "_marks", "_objects", "_parameters", "_taken")
 
@@ -41,10 +41,15 @@ class Samples:
         width, parts = len(self._parameters), key_text.split(b"/")
         if 0 < width <= len(parts):
             if not self._hashes:
-                named = zip(self._parameters, [parts[0].rpartition(b":")[2], *parts[1:]], strict=False)
-                self._objects = {name for name, part in named if part.startswith(OBJECT_STARTS)}
+                self._objects = self._find_objects(parts)
             self._hashes.extend([*map(hash, parts[:width])])        # in one step, because threads may meet
             del self._hashes[: -SAMPLES * width]
+
+    def _find_objects(self, parts: list[bytes]) -> set[str]:
+        """Return the parameters whose part of a key is an object, a row or a collection."""
+        first = parts[0].rpartition(b":")[2]        # without the names of the cache and the function
+        named = zip(self._parameters, [first, *parts[1:]], strict=False)
+        return {name for name, part in named if part.startswith(OBJECT_STARTS)}
 
     def describe(self, hits: int, runs: int) -> Sampled | None:
         """Return what the samples show, or None if they are too few. `hits` and `runs` are the counts of this moment.
