@@ -1,6 +1,7 @@
 """One host's set values across crashes. The simulator tries far more moments; these have real files and processes."""
 
 import functools
+import itertools
 import os
 import secrets
 import signal
@@ -10,6 +11,7 @@ import time
 from pathlib import Path
 
 import pytest
+from attacker import keys
 from restarting.web_servers import KINDS, serving
 from rig import until
 from rig.workers import stop
@@ -267,8 +269,11 @@ def test_a_lone_job_syncs_its_write_before_the_call_returns(start, command, stat
         assert is_synced(*set(logs(state)) - set(before))
 
 
-def test_the_journal_follows_a_rotation_of_the_secret(start, secret):
-    new_secret = secrets.token_hex(32)
+@pytest.mark.parametrize("has_same_id", [False, True])
+def test_the_journal_follows_a_rotation_of_the_secret(start, secret, has_same_id):
+    """Files are named by one byte of their secret's hash, which one new secret in 256 shares with the old one."""
+    candidates = (f"{n:064x}" for n in itertools.count(int(secret, 16) // 2))
+    new_secret = next(new for new in candidates if (keys(new)["id"] == keys(secret)["id"]) == has_same_id)
     (worker,) = start()
     fill(worker)
     kill(worker)

@@ -210,3 +210,15 @@ enum chunk_verdict chunks_begin(struct chunk_reader *c, int handle, uint64_t byt
         return CHUNKS_DAMAGED;
     return find_key(c, key_id);
 }
+
+bool chunks_need_second_secret(struct port *port, const char *path, uint64_t bytes, const struct seal *seal)
+{
+    struct chunk_reader reader;
+    int handle = chunks_init(&reader, port, seal, 0) ? port->call->open(port, path, PORT_READ) : PORT_SCARCE;
+    bool needs = handle >= 0 && chunks_begin(&reader, handle, bytes) == CHUNKS_OK && reader.key != reader.cipher.keys[0];
+
+    if (handle >= 0)
+        port->call->close(port, handle);
+    chunks_deinit(&reader);
+    return needs;
+}

@@ -93,5 +93,7 @@ void chunks_deinit(struct chunk_reader *);
 enum chunk_verdict chunks_begin(struct chunk_reader *, int handle, uint64_t bytes);
 /* Read the next chunk into `out`, whose page is valid until the next call. If `out` is NULL, skip the chunk. */
 enum chunk_verdict chunks_next(struct chunk_reader *, struct chunk *out);
+/* Return whether the first `bytes` of a file open with the second of two secrets, and not with the first. */
+bool chunks_need_second_secret(struct port *, const char *path, uint64_t bytes, const struct seal *);
 
 #endif

@@ -185,13 +185,23 @@ static void compact(struct journal *j, struct port *port, const struct scan *s, 
     lineage_remove(port, &partial);
 }
 
+/* Return whether the file is encrypted with an older secret. Its name has the secret's id, but that is only one byte.
+ * If both secrets of a rotation have the same id, the file itself must tell. */
+static bool has_older_secret(const struct seal *seal, struct port *port, const struct file *f)
+{
+    bool ids_collide = seal->key_count > 1 && seal->keys[0].id == seal->keys[1].id;
+
+    return f->detail != seal->keys[0].id ||
+           (ids_collide && chunks_need_second_secret(port, names_path(f).text, f->bytes, seal));
+}
+
 /* Return whether a base, or the log of a dead node, is encrypted with an older secret. During a rotation, such files
  * must be rewritten before that secret is dropped. */
-static bool has_other_key(const struct journal *j, const struct scan *s)
+static bool needs_rekeying(const struct journal *j, struct port *port, const struct scan *s)
 {
     FOREACH_FILE(&s->files, f) {
         if ((f->kind == FILE_BASE || (f->kind == FILE_LOG && !scan_peer(s, f->id))) &&
-            f->detail != j->config.seal->keys[0].id)
+            has_older_secret(j->config.seal, port, f))
             return true;
     }
     return false;
@@ -227,7 +237,7 @@ void compact_if_due(struct journal *j, struct port *port, struct scan *s)
     if (!l->has_live || !s->is_candidate || scan_has_dead(j, s) || s->now_ms < j->maintenance.compact_ms)
         return;
     uint64_t cap_bytes = room_cap(j, port, l);
-    bool rekeys = scan_leads(s) && !s->is_guest && s->now_ms >= j->maintenance.rekeyed_ms && has_other_key(j, s);
+    bool rekeys = scan_leads(s) && !s->is_guest && s->now_ms >= j->maintenance.rekeyed_ms && needs_rekeying(j, port, s);
     lock(port);
     bool is_due = !l->older && (j->must_compact || rekeys || room_wants_compaction(j, cap_bytes, l));
     j->must_compact = false;
