@@ -27,6 +27,7 @@ from typing import Any
 
 from .. import _native
 from ..settings import show
+from ._masters import has_ended, identity
 from ._servers import SERVERS
 
 ANY_MASTER = "any"
@@ -71,7 +72,7 @@ class SnapshotFiles:
             self.folder, self.master, self._fleets = Path(settings["state_dir"]), ANY_MASTER, [digest(label)]
         else:
             # All of a user's applications share this folder, and may have the same label.
-            self.folder, self.master = Path(f"/tmp/peerage-{os.geteuid()}/snapshots"), _identity(master_pid)
+            self.folder, self.master = Path(f"/tmp/peerage-{os.geteuid()}/snapshots"), identity(master_pid)
             self._fleets = [digest(f"{label}\0{secret.lower()}") for secret in show(settings["secret"]).split(",")]
         self.fleet = self._fleets[0]
 
@@ -79,7 +80,7 @@ class SnapshotFiles:
         """Return the master for which new files are named: the present one, or its successor if it has one."""
         if self.is_durable:
             return ANY_MASTER
-        return _identity(max(server.next_master(self._master_pid) for server in SERVERS)) or self.master
+        return identity(max(server.next_master(self._master_pid) for server in SERVERS)) or self.master
 
     @staticmethod
     def master_of(opened: Opened) -> str:
@@ -114,8 +115,7 @@ class SnapshotFiles:
     def _is_abandoned(self, path: Path) -> bool:
         master = path.name.split(".")[1]
         if not self.is_durable:
-            pid = master.partition("-")[0]
-            return not pid.isdecimal() or _identity(int(pid)) != master
+            return has_ended(master)
         with contextlib.suppress(FileNotFoundError):
             if master == ANY_MASTER and path.suffix == ".partial":
                 return time.time() - path.stat().st_mtime > ABANDONED_S
@@ -278,18 +278,3 @@ def _release(fd: int) -> None:
 
 def digest(text: str) -> str:
     return hashlib.blake2b(text.encode(), digest_size=8, person=b"peerage snapshot").hexdigest()
-
-
-def _identity(pid: int) -> str:
-    """Return a process's pid with its start time, since pids are reused, or an empty text if it has ended."""
-    if not pid:
-        return ""
-    try:
-        with contextlib.suppress(PermissionError):
-            os.kill(pid, 0)
-        fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
-    except ProcessLookupError:
-        return ""
-    except OSError:     # no /proc, or it hides the processes of other users
-        return str(pid)
-    return "" if fields[0] == b"Z" else f"{pid}-{int(fields[19])}"

@@ -1,0 +1,98 @@
+"""Names a web server's master process, and tells whether it has ended. Files in /tmp last as long as their master.
+
+A process can't see a master in another PID or time namespace, as when two containers share /tmp. So each worker
+vouches for its master by a lock on an empty file, which the system releases when the worker ends:
+
+    masters/MASTER.NAMESPACES
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import functools
+import os
+import stat
+from pathlib import Path
+
+
+def identity(pid: int) -> str:
+    """Return a process's pid with its start time, since pids are reused, or an empty text if it has ended."""
+    if not pid:
+        return ""
+    try:
+        with contextlib.suppress(PermissionError):
+            os.kill(pid, 0)
+        fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+    except ProcessLookupError:
+        return ""
+    except OSError:     # no /proc, or it hides the processes of other users
+        return str(pid)
+    return "" if fields[0] == b"Z" else f"{pid}-{int(fields[19])}"
+
+
+def has_ended(master: str) -> bool:
+    """Return whether this process does not see the master, and no worker in other namespaces vouches for it."""
+    pid = master.partition("-")[0]
+    if not pid.isdecimal():
+        return True
+    if identity(int(pid)) == master:
+        return False
+    with contextlib.suppress(OSError):
+        own = f"{master}.{_namespaces()}"
+        files = [path for path in private_folder("masters").iterdir() if path.stem == master and path.name != own]
+        return not any(map(_is_locked, files))
+    return True
+
+
+def vouch_for(master: str) -> None:
+    """Tell other namespaces that the master runs, until this process ends. Remove the files of ended masters."""
+    with contextlib.suppress(OSError):
+        folder = private_folder("masters")
+        _lock_for_life(folder / f"{master}.{_namespaces()}", os.getpid())
+        for path in folder.iterdir():
+            if has_ended(path.stem):
+                path.unlink(missing_ok=True)
+
+
+def private_folder(name: str) -> Path:
+    """Return a folder of this user in /tmp, which is made if need be. Raise OSError if others can reach it."""
+    parent = Path(f"/tmp/peerage-{os.geteuid()}")
+    parent.mkdir(0o700, exist_ok=True)
+    found = parent.lstat()
+    if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o077:
+        raise PermissionError(f"{parent} is not private")
+    (folder := parent / name).mkdir(exist_ok=True)
+    return folder
+
+
+def _namespaces() -> str:
+    """Return the ids of the namespaces on which a process's pid and start time depend."""
+    links = Path("/proc/self/ns/pid"), Path("/proc/self/ns/time")
+    return "-".join(str(link.stat().st_ino if link.exists() else 0) for link in links)
+
+
+@functools.cache
+def _lock_for_life(path: Path, pid: int) -> None:
+    """Lock this process's own byte of the file. Unlike with `flock`, a forked child does not keep the lock alive."""
+    while True:
+        fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+        try:
+            fcntl.lockf(fd, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, pid)
+        except OSError:
+            os.close(fd)
+            raise
+        if os.fstat(fd).st_nlink:       # else another namespace has removed the file before it was locked
+            return
+        os.close(fd)
+
+
+def _is_locked(path: Path) -> bool:
+    try:
+        with path.open("rb") as file:
+            fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except FileNotFoundError:
+        return False
+    except (BlockingIOError, PermissionError):      # POSIX allows either for a lock that is held
+        return True
+    return False
