@@ -101,6 +101,7 @@ static bool write_key(struct fleet *f, const struct effect *e, uint64_t version,
         struct loaded value = loaded_of(m, e->value);
         struct store_item item = store_item_of(&value, m->key, 0, issued_ms);
         item.version = version;
+        item.is_set |= e->kind == EFFECT_TIER_UPDATE;       /* the swap's script keeps the version too */
         item.updated = m->flags & MESSAGE_NO_COPY;
         store_put(store, &item, f->now_ms);
     }

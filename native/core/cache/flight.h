@@ -193,6 +193,7 @@ struct flight {
     struct list queue;          /* in the cache's queue of loads to take */
     enum tier_want wants;
     bool tiered;                /* has asked the second tier, which it does once */
+    bool heeds_tombstone;       /* a lasting tombstone of the key hides the tier's older value */
     bool fresh;                 /* a refresh: what others have is not wanted */
     bool joining;               /* begun while this node was joining */
     bool unaided;               /* no replica has answered, and this node is none */

@@ -1,7 +1,7 @@
 /* When the second tier (Redis) is asked.
  *
  * An owner's load never waits for it: the value is written there afterwards. A lookup that can't
- * load asks it on a miss, unless the key was deleted. The tier is asked before a load
+ * load asks it on a miss, unless it has seen the key's delete. The tier is asked before a load
  * if no owner decides who loads: by a caller that no other node could help and by a node
  * that is alone (for the value, or the lease to load it), and by a backup in place of a silent
  * owner (for the value). See second_tier.h for the rest.
@@ -47,8 +47,8 @@ bool tier_first(struct cache *s, struct flight *f, enum tier_want want, uint64_t
     if (!s->tier || want == TIER_WANT_NONE || f->tiered || f->fresh ||
         (!f->attached && can_load(s, f)))
         return false;
-    if (!lease && !cache_is_alone(s) &&
-        store_last_write(s->store, f->key, f->channel_hash, now_ms).buried)
+    f->heeds_tombstone = !lease && !cache_is_alone(s);
+    if (f->heeds_tombstone && tier_is_moot(&s->view, store_last_write(s->store, f->key, f->channel_hash, now_ms)))
         return false;
     list_remove(&f->queue);
     f->state = FLIGHT_TIER;
@@ -100,7 +100,9 @@ void cache_tier_value(struct cache *s, uint64_t load_id, const struct loaded *it
     version = !s->view.list || version >> 62 ? 0 : version;
     /* The tier may lack a mark that this node has recovered while its callers waited. */
     bool is_marked = s->view.list && marks_later(store_marks(s->store), f->key, &item->tags, version);
-    if (is_marked || tier_is_outdated(version, f->delete_id) || cache_is_foreign(s, f->key, &item->tags)) {
+    bool is_hidden = f->heeds_tombstone &&
+                     tier_is_hidden(store_last_write(s->store, f->key, f->channel_hash, now_ms), version);
+    if (is_marked || is_hidden || tier_is_outdated(version, f->delete_id) || cache_is_foreign(s, f->key, &item->tags)) {
         choose_loader(s, f, now_ms, fx);
         return;
     }

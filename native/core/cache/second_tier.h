@@ -22,6 +22,8 @@
 #include "core/base/base.h"
 #include "core/base/blob.h"
 #include "core/cache/flight.h"
+#include "core/ownership/view.h"
+#include "core/store/versions.h"
 
 #define TIER_LEASE_MS 3000u     /* if its holder is killed, the others wait so long */
 #define TIER_RENEW_MS (TIER_LEASE_MS / 3)
@@ -64,6 +66,18 @@ enum tier_step tier_due(struct tier_ask *, uint64_t now_ms);
 
 /* Is the value older than a write of its key that the reader knows? `version` is that of its set, or 0. */
 static inline bool tier_is_outdated(uint64_t version, uint64_t known) { return version && version < known; }
+
+/* Return whether a key's last write is a delete that this node has witnessed, so that the tier need not be asked.
+ *
+ * An inherited tombstone is not enough. A later write may have reached the tier, and its process may have been killed
+ * before it recorded that (replication/tier.h). A node that is alone finds such a value, so all must. */
+static inline bool tier_is_moot(const struct view *v, struct last_write last)
+{
+    return last.buried && last.at_ms >= v->witness_since_ms;
+}
+
+/* Return whether a tombstone hides the tier's value. Only that of a later write gets past it, and a result never. */
+static inline bool tier_is_hidden(struct last_write last, uint64_t version) { return last.buried && version <= last.version; }
 
 /* How long the server keeps such an entry. */
 static inline uint32_t tier_kept_ms(uint32_t ttl_ms)

@@ -13,7 +13,7 @@ void view_deinit(struct view *v)
 {
     forget_past(v);
     mem_free(v->list);
-    *v = (struct view){.settled = true, .directory = v->directory};
+    *v = (struct view){.settled = true, .witness_since_ms = v->witness_since_ms, .directory = v->directory};
 }
 
 void view_follow(struct view *v, struct member_list *list, uint64_t now_ms)

@@ -36,6 +36,7 @@ struct view {
     uint64_t paused_until_ms;       /* until then a snapshot may come, so writes and misses wait */
     uint64_t funnel_until_ms;       /* until then this node may hold the shares of workers that are still starting */
     uint64_t shares_tier_until_ms;  /* another process may write to the second tier until then; 0: none has */
+    uint64_t witness_since_ms;      /* when this node started, or last read files; it has inherited older tombstones */
     bool has_journal;               /* a journal has all set values */
     enum view_waits waits;
     uint64_t waits_until_ms;        /* from then on only atomic writes wait */

@@ -12,7 +12,7 @@ struct replication *replication_new(const struct replication_config *config, uin
     r->config = *config;
     r->store = config->store;
     r->view = config->view;
-    r->now_ms = now_ms;
+    r->now_ms = r->view->witness_since_ms = now_ms;
     r->ahead_ms = r->wall_ahead_ms = config->wall_ms - now_ms;
     r->partners_ms = r->finished.due_ms = NEVER_MS;
     prng_seed(&r->prng, config->seed);

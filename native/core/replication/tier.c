@@ -14,6 +14,7 @@ void tier_note_shared(struct replication *r, uint64_t now_ms) { r->view->shares_
 
 void tier_note_files(struct replication *r, uint64_t idle_ms, uint64_t now_ms)
 {
+    r->view->witness_since_ms = now_ms;
     r->tier.news.restores += keeps_rule(r, RULE_TIER_FILES);
     r->tier.news.files_written_ms = (int64_t)now_ms - (int64_t)min_u64(idle_ms, CLOCK_ERROR_MS_MAX);
 }
@@ -72,9 +73,9 @@ static void forget(struct replication *r, struct span key)
 
 /* Reading. */
 
-static bool is_buried(const struct replication *r, const struct replica *e)
+static struct last_write last_write_of(const struct replication *r, const struct replica *e)
 {
-    return store_last_write(r->store, e->item.key, e->item.channel_hash, r->now_ms).buried;
+    return store_last_write(r->store, e->item.key, e->item.channel_hash, r->now_ms);
 }
 
 static void keep_answer(struct run *w, const struct message *m, struct blob *value, uint64_t sent_ms)
@@ -102,7 +103,7 @@ static void merge_answer(struct replication *r, const struct run *w, uint64_t kn
         return;
     if (tier_decides(r) && e.item.version > known)
         e.item.is_set = true;
-    else if (here.has_value || is_buried(r, &here))
+    else if (here.has_value || tier_is_hidden(last_write_of(r, &here), e.item.version))
         return;
     e.item.version = max_u64(known, e.item.version);
     replica_merge(r, &e, FROM_PEER);
@@ -134,7 +135,7 @@ static void was_read(struct replication *r, const struct request_sent *q, const 
 bool tier_begin_read(struct replication *r, struct run *w, const struct replica *here)
 {
     if (!*r->config.has_tier || w->tier.stage != RUN_TIER_UNASKED ||
-        (!tier_decides(r) && (here->has_value || is_buried(r, here))))
+        (!tier_decides(r) && (here->has_value || tier_is_moot(r->view, last_write_of(r, here)))))
         return false;
     struct request_sent how = {.done = was_read, .owner = w, .tag = here->item.version};
     const struct request_sent *q = requests_open(r, &how, &w->requests);

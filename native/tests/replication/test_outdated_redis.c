@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "core/replication/tier.h"
 #include "core/store/versions.h"
 #include "sim/fleet.h"
 
@@ -13,22 +14,31 @@
 #define TTL_MS 60000u
 #define SETTLED_MS 2000u
 
-/* Return a fleet in which only Redis has the value 7. The nodes remember a write whose version is greater by
- * `later_by`. */
-static struct fleet *fleet_without_the_value(uint64_t later_by)
+/* The write that the nodes remember in place of the value. */
+struct memory {
+    int64_t later_by;           /* its version, less that of the value */
+    bool is_delete;             /* else they have only heard of a set */
+    bool is_inherited;          /* they have recovered it from files */
+};
+
+/* Return a fleet in which only Redis has the value 7, which was written with `verb`. */
+static struct fleet *fleet_remembering(enum write_verb verb, struct memory m)
 {
     struct fleet *f = fleet_new(&(struct fleet_config){.nodes = NODES, .latency_ms = 1, .timeout_ms = 250,
                                                        .load_timeout_ms = 10000, .tier = true, .seed = 1});
     struct store_hit hit;
 
-    fleet_write(f, 0, &(struct fleet_write){WRITE_SET, KEY, .number = 7, .ttl_ms = TTL_MS});
+    fleet_write(f, 0, &(struct fleet_write){verb, KEY, .number = 7, .ttl_ms = TTL_MS});
     fleet_run(f, SETTLED_MS);
     assert_true(fleet_find(f, fleet_rank(f, KEY, 0), KEY, &hit));
-    struct tombstone write = {.name = span_text(KEY), .version = hit.version + later_by, .at_ms = fleet_now_ms(f)};
+    struct tombstone write = {.name = span_text(KEY), .version = hit.version + (uint64_t)m.later_by,
+                              .at_ms = fleet_now_ms(f) - 1};
     for (unsigned i = 0; i < NODES; i++) {
         struct store *store = cache_store(node_cache(fleet_node(f, i)));
         store_forget(store, write.name);
-        store_bury(store, &write, false, write.at_ms);
+        store_bury(store, &write, m.is_delete, fleet_now_ms(f));
+        if (m.is_inherited)
+            tier_note_files(node_replication(fleet_node(f, i)), 0, fleet_now_ms(f));
     }
     return f;
 }
@@ -36,8 +46,8 @@ static struct fleet *fleet_without_the_value(uint64_t later_by)
 static void a_read_takes_only_the_value_of_the_last_write(void **state)
 {
     (void)state;
-    for (uint64_t later_by = 0; later_by <= 1; later_by++) {
-        struct fleet *f = fleet_without_the_value(later_by);
+    for (int64_t later_by = 0; later_by <= 1; later_by++) {
+        struct fleet *f = fleet_remembering(WRITE_SET, (struct memory){.later_by = later_by});
         const struct fleet_ask *read = fleet_ask(f, fleet_rank(f, KEY, 0), KEY, 0, 0, 0);
         fleet_run(f, SETTLED_MS);
         assert_true(read->done);
@@ -49,12 +59,44 @@ static void a_read_takes_only_the_value_of_the_last_write(void **state)
 static void an_increment_takes_only_the_value_of_the_last_write(void **state)
 {
     (void)state;
-    for (uint64_t later_by = 0; later_by <= 1; later_by++) {
-        struct fleet *f = fleet_without_the_value(later_by);
+    for (int64_t later_by = 0; later_by <= 1; later_by++) {
+        struct fleet *f = fleet_remembering(WRITE_SET, (struct memory){.later_by = later_by});
         const struct fleet_change *incr = fleet_update(f, 0, KEY, WRITE_INCR, 1, 100, TTL_MS);
         fleet_run(f, SETTLED_MS);
         assert_true(incr->done);
         assert_int_equal(incr->sum, later_by ? 100 : 8);
+        fleet_free(f);
+    }
+}
+
+/* A process may be killed when Redis has its write, and the journal has not. */
+static void only_a_later_write_gets_past_an_inherited_tombstone(void **state)
+{
+    static const struct {
+        enum write_verb verb;
+        struct memory memory;
+        bool is_found;
+    } cases[] = {
+        {WRITE_ADD, {-1, true, true}, true},
+        {WRITE_ADD, {1, true, true}, false},
+        {WRITE_SET, {-1, true, true}, true},
+        {WRITE_SET, {0, true, true}, false},
+        {WRITE_ADD, {-1, true, false}, false},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct fleet *f = fleet_remembering(cases[i].verb, cases[i].memory);
+        const struct fleet_ask *read = fleet_ask(f, fleet_rank(f, KEY, 2), KEY, 0, 0, 0);
+        fleet_run(f, SETTLED_MS);
+        assert_true(read->done);
+        assert_int_equal(read->outcome == OUTCOME_VALUE, cases[i].is_found);
+        fleet_free(f);
+
+        f = fleet_remembering(cases[i].verb, cases[i].memory);
+        const struct fleet_change *incr = fleet_update(f, 0, KEY, WRITE_INCR, 1, 100, TTL_MS);
+        fleet_run(f, SETTLED_MS);
+        assert_int_equal(incr->sum, cases[i].is_found ? 8 : 100);
         fleet_free(f);
     }
 }
@@ -64,6 +106,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_read_takes_only_the_value_of_the_last_write),
         cmocka_unit_test(an_increment_takes_only_the_value_of_the_last_write),
+        cmocka_unit_test(only_a_later_write_gets_past_an_inherited_tombstone),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
