@@ -34,6 +34,7 @@ struct fleet_tier {
     struct tier_client clients[FLEET_NODES_MAX];
     uint64_t clock;             /* the greatest version that was written */
     uint64_t down_ms;           /* when the outage began; 0: there is none */
+    uint64_t epoch_ms;          /* a set that was issued earlier counts as a delete, as in key_script */
     struct tier_outage last_outage;
 };
 
@@ -97,7 +98,7 @@ static bool write_key(struct fleet *f, const struct effect *e, uint64_t version,
     store_tombstones(store, false)->kept_ms = f->config.load_timeout_ms;
     store_delete(store, m->key);
     store_bury(store, &(struct tombstone){m->key, 0, version, f->now_ms, false}, false, f->now_ms);
-    if (e->value && f->now_ms < issued_ms + f->config.load_timeout_ms) {
+    if (e->value && issued_ms >= f->tier->epoch_ms && f->now_ms < issued_ms + f->config.load_timeout_ms) {
         struct loaded value = loaded_of(m, e->value);
         struct store_item item = store_item_of(&value, m->key, 0, issued_ms);
         item.version = version;
@@ -171,9 +172,12 @@ static bool must_raise_epoch(struct fleet *f, unsigned i)
     uint64_t members_epoch = list ? list->epoch : 0;
     struct tier_news news = tier_news(node_replication(fleet_node(f, i)));
     struct tier_outage gap = f->tier->last_outage;
-    bool must = news.times_emptied != c->news.times_emptied ||
-                (c->saw_outage && (!c->was_up || members_epoch != c->members_epoch));
+    bool saw_members_change = c->saw_outage && c->was_up && members_epoch != c->members_epoch;
+    bool must = news.times_emptied != c->news.times_emptied || (c->saw_outage && !c->was_up) || saw_members_change;
 
+    /* The epoch then rises to the last failed attempt to connect, and there is one at least with each heartbeat. */
+    if (saw_members_change)
+        f->tier->epoch_ms = gap.ended_ms - TIER_HEARTBEAT_MS;
     must |= news.vanished_ms != c->news.vanished_ms && tier_may_lack_writes(c->outage, news.vanished_ms);
     must |= news.restores != c->news.restores && news.files_written_ms > (int64_t)(gap.began_ms + TIER_GAP_MS) &&
             news.files_written_ms <= (int64_t)gap.ended_ms;

@@ -99,3 +99,31 @@ def test_a_survivor_raises_the_epoch_if_workers_die_while_redis_hangs(start, red
     finally:
         redis.go_on()
     until(lambda: survivor("peers.stats()['redis_epochs']") and not redis.values())
+
+
+def test_a_queued_set_does_not_outlive_the_clear_of_a_worker_that_dies_in_the_outage(start, redis):
+    survivor, other = start(2, PEER_JOURNAL="false", REDIS_URL=let_in(redis))
+    cut_off(redis)
+    until(lambda: survivor(REDIS) == "away")
+    survivor(f"sessions.set_many(dict.fromkeys({KEYS}, 1)); 0")
+    other("sessions.clear(); 0")
+    other.kill()
+    until(lambda: survivor("len(peers.members())") == 1)
+    refusals = until(lambda: redis("ACL", "LOG"))[0][1]
+    until(lambda: redis("ACL", "LOG")[0][1] >= refusals + 2)
+    let_in(redis)
+    until(lambda: survivor(REDIS) == "there")
+    survivor("sessions.set('last', 1); 0")
+    until(lambda: any(b"last" in name for name in redis.keys("*:value:*")))
+    assert len(redis.values()) == 1
+
+
+@pytest.mark.parametrize("count", [1, 2])
+def test_a_write_that_only_redis_has_wins_against_a_recovered_tombstone(start, shell, redis, count):
+    """The process without peers stands in for a worker that is killed between its write to Redis and its journal."""
+    [first] = start()
+    first("sessions.set_many({'read': 1, 'counted': 1, 'gone': 1}); sessions.delete_many(['read', 'counted', 'gone']); 0")
+    first.kill()
+    assert shell(ENABLE_PEERS="false", REDIS_URL=redis.url)("sessions.add('read', 2), sessions.add('counted', 2)")
+    worker = start(count)[-1]
+    assert worker("sessions.get('read'), sessions.incr('counted'), sessions.get('gone')") == (2, 3, None)
