@@ -13,12 +13,20 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 COMPARED_CHARS_MAX = 64
+SIMILARITY_MIN = 0.6        # difflib's default
+
+
+def nearest(wrong: object, known: Iterable[str], similarity_min: float) -> str | None:
+    """Return the known name that `wrong` most resembles, ignoring case, or None if difflib's ratio is too low."""
+    by_lower = {name.lower(): name for name in known}
+    found = difflib.get_close_matches(str(wrong)[:COMPARED_CHARS_MAX].lower(), by_lower, 1, similarity_min)
+    return by_lower[found[0]] if found else None
 
 
 def did_you_mean(wrong: object, known: Iterable[str]) -> str:
     """Return the end of an error message that suggests the nearest known name, or "" if none is near."""
-    near = difflib.get_close_matches(str(wrong)[:COMPARED_CHARS_MAX].lower(), list(known), 1)
-    return f"; did you mean {near[0]!r}?" if near else ""
+    right = nearest(wrong, known, SIMILARITY_MIN)
+    return f"; did you mean {right!r}?" if right else ""
 
 
 def advice(wrong: object, known: Collection[str], what: str) -> str:

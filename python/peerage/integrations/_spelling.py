@@ -7,21 +7,18 @@ peerage/_suggestions.py.
 
 from __future__ import annotations
 
-import difflib
 from collections.abc import Collection, Iterable
 
-from .. import checks
+from .. import _suggestions, checks
 from .._config.environment import warn_once
 
 SIMILARITY_MIN = 0.75       # difflib's ratio; two swapped letters in a word of four have this
 WARNING_SIMILARITY_MIN = 0.85       # stricter, because a warning about another library's option would mislead
 
 
-def nearest(name: object, known: Iterable[str], similarity_min: float = SIMILARITY_MIN) -> str | None:
-    """Return the known name that `name` most resembles, ignoring case, or None if none is similar."""
-    by_lower = {option.lower(): option for option in known}
-    found = difflib.get_close_matches(checks.line(str(name)).lower(), by_lower, 1, similarity_min)
-    return by_lower[found[0]] if found else None
+def nearest(name: object, known: Iterable[str]) -> str | None:
+    """Return the known option that `name` most resembles, or None if none is similar."""
+    return _suggestions.nearest(name, known, SIMILARITY_MIN)
 
 
 def with_suggestion(name: object, known: Iterable[str]) -> str:
@@ -33,5 +30,5 @@ def with_suggestion(name: object, known: Iterable[str]) -> str:
 def warn_of_misspelt(owner: str, given: Iterable[object], known: Collection[str]) -> None:
     """Log each given name that is unknown but resembles a known one. `owner` says what ignores that name."""
     for name in given:
-        if name not in known and nearest(name, known, WARNING_SIMILARITY_MIN):
+        if name not in known and _suggestions.nearest(name, known, WARNING_SIMILARITY_MIN):
             warn_once(f"Misspelt option: {owner} ignores {with_suggestion(name, known)}")
