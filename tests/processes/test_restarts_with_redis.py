@@ -122,7 +122,7 @@ def test_a_queued_set_does_not_outlive_the_clear_of_a_worker_that_dies_in_the_ou
 def test_a_write_that_only_redis_has_wins_against_a_recovered_tombstone(start, shell, redis, count):
     """The process without peers stands in for a worker that is killed between its write to Redis and its journal."""
     [first] = start()
-    first("sessions.set_many({'read': 1, 'counted': 1, 'gone': 1}); sessions.delete_many(['read', 'counted', 'gone']); 0")
+    first("old = {'read': 1, 'counted': 1, 'gone': 1}; sessions.set_many(old); sessions.delete_many(old); 0")
     first.kill()
     assert shell(ENABLE_PEERS="false", REDIS_URL=redis.url)("sessions.add('read', 2), sessions.add('counted', 2)")
     worker = start(count)[-1]

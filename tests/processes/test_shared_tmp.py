@@ -10,6 +10,8 @@ from restarting.web_servers import KINDS, serving
 from rig import until
 
 KEYS = 200
+BINDING = ["unshare", "--mount", "sh", "-c", 'mkdir -p -m 700 "$1" && mount --bind "$0" "$1" && shift && exec "$@"']
+NAMESPACES = {"pid": "--pid --kill-child --mount-proc", "time": "--time --boottime 3600"}
 
 
 @pytest.fixture
@@ -18,8 +20,7 @@ def gunicorn(tmp_path):
     tmp_path.chmod(0o700)
 
     def command(namespaces=""):
-        words = ["unshare", "--mount", "sh", "-c", 'mkdir -p -m 700 "$1" && mount --bind "$0" "$1" && shift && exec "$@"',
-                 str(tmp_path), f"/tmp/peerage-{os.geteuid()}", "unshare", *namespaces.split()]  # fmt: skip
+        words = [*BINDING, str(tmp_path), f"/tmp/peerage-{os.geteuid()}", "unshare", *namespaces.split()]
         if subprocess.run([*words, "true"], capture_output=True, check=False).returncode:
             pytest.skip("no such namespace can be made")
         return f"{shlex.join(words)} {KINDS['gunicorn'].command}"
@@ -27,7 +28,7 @@ def gunicorn(tmp_path):
     return command
 
 
-@pytest.mark.parametrize("namespaces", ["--pid --kill-child --mount-proc", "--time --boottime 3600"], ids=["pid", "time"])
+@pytest.mark.parametrize("namespaces", NAMESPACES.values(), ids=NAMESPACES)
 def test_a_server_removes_only_the_journals_of_ended_masters(gunicorn, tmp_path, namespaces):
     def journals():
         return set(tmp_path.glob("snapshots/*.journals/live/*.whole"))
