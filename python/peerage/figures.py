@@ -192,8 +192,8 @@ class Figures:
     def now(self) -> dict[str, Any]:
         stats = self._native.stats()
         recent, all_ = self._step - NOW_STEPS, self._step - STEPS
-        rates = {name: steps.sum(recent) for name, steps in list(self._steps.items())}
-        sums = {name: steps.sum(all_) for name, steps in list(self._steps.items()) if name[1]}
+        rates = {name: steps.sum(recent) for name, steps in self._steps.copy().items()}
+        sums = {name: steps.sum(all_) for name, steps in self._steps.copy().items() if name[1]}
         running: dict[Name, list[float]] = {}
         for usage in self._live():
             for run in list(usage.running):

@@ -208,5 +208,5 @@ class Uncached:
         """The lines that applied last."""
         rows: list[dict[str, Any]] = [
             {"name": name, "why": shown(line), "time": at, "about": about}
-            for name, lines in list(self._reasons.items()) for line, (at, about) in list(lines.items())]
+            for name, lines in self._reasons.copy().items() for line, (at, about) in lines.copy().items()]
         return sorted(rows, key=lambda row: -row["time"])[:most]

@@ -51,8 +51,8 @@ class UsageLedger:
             if entries or size or any(misses):
                 of_store = {"entries": entries, "bytes": size, "just_expired": just_expired}
                 _add_counts(row_of(Subject.of(tally_name)), of_store | dict(zip(CAUSES, misses, strict=True)))
-        collected = [seen for reference, seen in list(self._last_seen.items()) if reference() is None]
-        for subject, counts in (*list(self._of_collected.items()), *collected):
+        collected = [seen for reference, seen in self._last_seen.copy().items() if reference() is None]
+        for subject, counts in (*self._of_collected.copy().items(), *collected):
             _add_counts(row_of(subject), counts)
         for usage in usages:
             if counts := self._own_counts(usage):

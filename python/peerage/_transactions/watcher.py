@@ -146,7 +146,7 @@ class Watcher(Isolation):
     def hold(self, made: Mapping[Hashable, list[Item]], loads: Mapping[Hashable, int],
              sharer: Callable[[Hashable], Share | None]) -> Collection[Hashable]:
         self._note_unseen_queries()
-        read = {each: since for each, since in list(self._read.items()) if each.library in self._terms.transactions}
+        read = {each: since for each, since in self._read.copy().items() if each.library in self._terms.transactions}
         writers = {each for each in read if each.has_changes() and not each.has_committed and self._is_callers(each)}
         kept = []
         self._sessions.clear()      # the run may have opened one

@@ -99,13 +99,13 @@ class Schedules:
             atexit.register(self.close, DRAIN_S)        # the newest comes first: before the leases and the node end
 
     def _warn_of_due_runs(self) -> None:
-        for name, due in list(self._first_due.items()):
+        for name, due in self._first_due.copy().items():
             if due <= time.time():
                 del self._first_due[name]
                 log.warning("%s() is due, but can't run: %s", name, UNSTARTED)
 
     def _mine(self) -> list[Schedule]:
-        return [schedule for (pid, _), schedule in list(self._started.items()) if pid == os.getpid()]
+        return [schedule for (pid, _), schedule in self._started.copy().items() if pid == os.getpid()]
 
     def describe(self) -> list[dict[str, Any]]:
         return [schedule.describe() for schedule in self._mine()]

@@ -42,5 +42,5 @@ class Stamps:
     def define_again(self, release: str | None = None) -> None:
         """Repeat all definitions, because the native node is a new one, or settings have changed."""
         self._release = self._release if release is None else release
-        for start, (cache, description) in list(self._descriptions.items()):
+        for start, (cache, description) in self._descriptions.copy().items():
             self.define(cache, start, description)
