@@ -37,9 +37,13 @@ def test_a_full_owner_keeps_the_set_values_that_a_guest_reads_from_copies(releas
     owner("call", "copies", "set_many", hot)
     until(lambda: guest("read", "copies", list(hot)) == hot)
     for batch in range(5):
-        sent = guest("stats")["frames_out"]
-        assert guest("read", "copies", list(hot)) == hot
-        until(lambda sent=sent: guest("stats")["frames_out"] > sent)
+        for _ in range(2):      # another frame, such as a request for a lost copy, may pass for one report
+            sent = guest("stats")["frames_out"]
+            assert guest("read", "copies", list(hot)) == hot
+            until(lambda sent=sent: guest("stats")["frames_out"] > sent)
+        applied = guest("stats")["deletes_applied"] + 300
         owner("call", "copies", "set_many", {f"idle{batch}.{n}": "x" * 2000 for n in range(300)})
+        # The owner does not wait for a guest, whose late acknowledgement would pass for the next report.
+        until(lambda applied=applied: guest("stats")["deletes_applied"] >= applied, 20)
     assert owner("call", "copies", "get", "idle0.0") is None, "the cache was never full"
     assert owner("read", "copies", list(hot)) == hot
