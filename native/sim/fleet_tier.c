@@ -175,7 +175,7 @@ static bool must_raise_epoch(struct fleet *f, unsigned i)
     bool saw_members_change = c->saw_outage && c->was_up && members_epoch != c->members_epoch;
     bool must = news.times_emptied != c->news.times_emptied || (c->saw_outage && !c->was_up) || saw_members_change;
 
-    /* The epoch then rises to the last failed attempt to connect, and there is one at least with each heartbeat. */
+    /* The real epoch rises to the last failed attempt to connect, which is at most one heartbeat old. */
     if (saw_members_change)
         f->tier->epoch_ms = gap.ended_ms - TIER_HEARTBEAT_MS;
     must |= news.vanished_ms != c->news.vanished_ms && tier_may_lack_writes(c->outage, news.vanished_ms);

@@ -124,6 +124,7 @@ def test_a_write_that_only_redis_has_wins_against_a_recovered_tombstone(start, s
     [first] = start()
     first("old = {'read': 1, 'counted': 1, 'gone': 1}; sessions.set_many(old); sessions.delete_many(old); 0")
     first.kill()
-    assert shell(ENABLE_PEERS="false", REDIS_URL=redis.url)("sessions.add('read', 2), sessions.add('counted', 2)")
+    other = shell(ENABLE_PEERS="false", REDIS_URL=redis.url)
+    assert other("sessions.add('read', 2), sessions.add('counted', 2)") == (True, True)
     worker = start(count)[-1]
     assert worker("sessions.get('read'), sessions.incr('counted'), sessions.get('gone')") == (2, 3, None)

@@ -48,7 +48,7 @@ bool tier_first(struct cache *s, struct flight *f, enum tier_want want, uint64_t
         (!f->attached && can_load(s, f)))
         return false;
     f->heeds_tombstone = !lease && !cache_is_alone(s);
-    if (f->heeds_tombstone && tier_is_moot(&s->view, store_last_write(s->store, f->key, f->channel_hash, now_ms)))
+    if (f->heeds_tombstone && delete_is_witnessed(&s->view, store_last_write(s->store, f->key, f->channel_hash, now_ms)))
         return false;
     list_remove(&f->queue);
     f->state = FLIGHT_TIER;
@@ -101,7 +101,7 @@ void cache_tier_value(struct cache *s, uint64_t load_id, const struct loaded *it
     /* The tier may lack a mark that this node has recovered while its callers waited. */
     bool is_marked = s->view.list && marks_later(store_marks(s->store), f->key, &item->tags, version);
     bool is_hidden = f->heeds_tombstone &&
-                     tier_is_hidden(store_last_write(s->store, f->key, f->channel_hash, now_ms), version);
+                     tombstone_hides(store_last_write(s->store, f->key, f->channel_hash, now_ms), version);
     if (is_marked || is_hidden || tier_is_outdated(version, f->delete_id) || cache_is_foreign(s, f->key, &item->tags)) {
         choose_loader(s, f, now_ms, fx);
         return;

@@ -70,14 +70,14 @@ static inline bool tier_is_outdated(uint64_t version, uint64_t known) { return v
 /* Return whether a key's last write is a delete that this node has witnessed, so that the tier need not be asked.
  *
  * An inherited tombstone is not enough. A later write may have reached the tier, and its process may have been killed
- * before it recorded that (replication/tier.h). A node that is alone finds such a value, so all must. */
-static inline bool tier_is_moot(const struct view *v, struct last_write last)
+ * before it recorded that (replication/tier.h). A node that is alone finds such a value, so a fleet must too. */
+static inline bool delete_is_witnessed(const struct view *v, struct last_write last)
 {
     return last.buried && last.at_ms >= v->witness_since_ms;
 }
 
-/* Return whether a tombstone hides the tier's value. Only that of a later write gets past it, and a result never. */
-static inline bool tier_is_hidden(struct last_write last, uint64_t version) { return last.buried && version <= last.version; }
+/* Return whether a tombstone hides the tier's value: always, unless a later write has set that value. */
+static inline bool tombstone_hides(struct last_write last, uint64_t version) { return last.buried && version <= last.version; }
 
 /* How long the server keeps such an entry. */
 static inline uint32_t tier_kept_ms(uint32_t ttl_ms)

@@ -103,7 +103,7 @@ static void merge_answer(struct replication *r, const struct run *w, uint64_t kn
         return;
     if (tier_decides(r) && e.item.version > known)
         e.item.is_set = true;
-    else if (here.has_value || tier_is_hidden(last_write_of(r, &here), e.item.version))
+    else if (here.has_value || tombstone_hides(last_write_of(r, &here), e.item.version))
         return;
     e.item.version = max_u64(known, e.item.version);
     replica_merge(r, &e, FROM_PEER);
@@ -135,7 +135,7 @@ static void was_read(struct replication *r, const struct request_sent *q, const 
 bool tier_begin_read(struct replication *r, struct run *w, const struct replica *here)
 {
     if (!*r->config.has_tier || w->tier.stage != RUN_TIER_UNASKED ||
-        (!tier_decides(r) && (here->has_value || tier_is_moot(r->view, last_write_of(r, here)))))
+        (!tier_decides(r) && (here->has_value || delete_is_witnessed(r->view, last_write_of(r, here)))))
         return false;
     struct request_sent how = {.done = was_read, .owner = w, .tag = here->item.version};
     const struct request_sent *q = requests_open(r, &how, &w->requests);

@@ -12,7 +12,7 @@
  * it was stored (view_defers_to_tier). With the peer layer off, the tier alone counts, and nothing is stored.
  *
  * A process may be killed when the tier has its write, and the journal only an earlier tombstone of the key. So a node
- * asks the tier despite a tombstone that it has inherited (tier_is_moot).
+ * asks the tier despite a tombstone that it has inherited (delete_is_witnessed).
  *
  * A process may end with writes that the tier lacks, so that it keeps older values. Whoever remains makes up
  * for that:

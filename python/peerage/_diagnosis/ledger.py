@@ -51,6 +51,7 @@ class UsageLedger:
             if entries or size or any(misses):
                 of_store = {"entries": entries, "bytes": size, "just_expired": just_expired}
                 _add_counts(row_of(Subject.of(tally_name)), of_store | dict(zip(CAUSES, misses, strict=True)))
+        # Another thread may change these dicts. `copy` is one step, whereas `list(items())` may be interrupted.
         collected = [seen for reference, seen in self._last_seen.copy().items() if reference() is None]
         for subject, counts in (*self._of_collected.copy().items(), *collected):
             _add_counts(row_of(subject), counts)

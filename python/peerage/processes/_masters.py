@@ -32,7 +32,7 @@ def identity(pid: int) -> str:
 
 
 def has_ended(master: str) -> bool:
-    """Return whether this process does not see the master, and no worker in other namespaces vouches for it."""
+    """Return whether the master has ended: this process can't see it, and no worker elsewhere vouches for it."""
     pid = master.partition("-")[0]
     if not pid.isdecimal():
         return True
@@ -59,11 +59,16 @@ def private_folder(name: str) -> Path:
     """Return a folder of this user in /tmp, which is made if need be. Raise OSError if others can reach it."""
     parent = Path(f"/tmp/peerage-{os.geteuid()}")
     parent.mkdir(0o700, exist_ok=True)
-    found = parent.lstat()
-    if not stat.S_ISDIR(found.st_mode) or found.st_uid != os.geteuid() or found.st_mode & 0o077:
+    if not is_private_folder(parent):
         raise PermissionError(f"{parent} is not private")
     (folder := parent / name).mkdir(exist_ok=True)
     return folder
+
+
+def is_private_folder(path: Path) -> bool:
+    """Return whether the path is a folder, and not a link, that only this user can enter."""
+    found = path.lstat()
+    return stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid() and not found.st_mode & 0o077
 
 
 def _namespaces() -> str:
@@ -88,6 +93,7 @@ def _lock_for_life(path: Path, pid: int) -> None:
 
 
 def _is_locked(path: Path) -> bool:
+    """Return whether another process holds a lock on the file."""
     try:
         with path.open("rb") as file:
             fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB)

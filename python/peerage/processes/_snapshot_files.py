@@ -19,7 +19,6 @@ import hashlib
 import os
 import secrets
 import shutil
-import stat
 import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -27,7 +26,7 @@ from typing import Any
 
 from .. import _native
 from ..settings import show
-from ._masters import has_ended, identity
+from ._masters import has_ended, identity, is_private_folder
 from ._servers import SERVERS
 
 ANY_MASTER = "any"
@@ -130,11 +129,7 @@ class SnapshotFiles:
 
     def is_private(self) -> bool:
         """Return whether the folder exists and can be trusted. Another user may have made the one in /tmp first."""
-        return self.folder.is_dir() and (self.is_durable or self._has_private_parent())
-
-    def _has_private_parent(self) -> bool:
-        found = self.folder.parent.lstat()
-        return stat.S_ISDIR(found.st_mode) and found.st_uid == os.geteuid() and not found.st_mode & 0o077
+        return self.folder.is_dir() and (self.is_durable or is_private_folder(self.folder.parent))
 
     @contextlib.contextmanager
     def opened(self, exclusively: bool) -> Iterator[Opened]:
@@ -174,7 +169,7 @@ class SnapshotFiles:
     def make_folder(self) -> None:
         missing = [folder for folder in (self.folder, *self.folder.parents) if not os.path.exists(folder)]
         self.folder.parent.mkdir(0o755 if self.is_durable else 0o700, parents=True, exist_ok=True)
-        if not self.is_durable and not self._has_private_parent():
+        if not self.is_durable and not is_private_folder(self.folder.parent):
             raise PermissionError(f"{self.folder.parent} is open to other users")
         self.folder.mkdir(0o700, exist_ok=True)
         for made in missing if self.is_durable else ():
