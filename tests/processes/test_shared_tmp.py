@@ -1,5 +1,7 @@
 """Servers that share /tmp, but can't see each other's processes."""
 
+import contextlib
+import fcntl
 import os
 import shlex
 import signal
@@ -28,26 +30,58 @@ def gunicorn(tmp_path):
     return command
 
 
-@pytest.mark.parametrize("namespaces", NAMESPACES.values(), ids=NAMESPACES)
-def test_a_server_removes_only_the_journals_of_ended_masters(gunicorn, tmp_path, namespaces):
-    def journals():
-        return set(tmp_path.glob("snapshots/*.journals/live/*.whole"))
+def journals(folder):
+    return set(folder.glob("snapshots/*.journals/live/*.whole"))
 
+
+def kill(workers):
+    for number in signal.SIGSTOP, signal.SIGKILL:
+        for pid in workers:
+            os.kill(pid, number)
+
+
+@pytest.mark.parametrize("namespaces", NAMESPACES.values(), ids=NAMESPACES)
+@pytest.mark.parametrize("has_workers", [True, False])
+def test_a_server_removes_only_the_journals_of_ended_masters(gunicorn, tmp_path, namespaces, has_workers):
     with serving(gunicorn()) as server:
         server.fill(KEYS)
-        own = until(journals)
+        own = until(lambda: journals(tmp_path))
+        until(lambda: len(server.workers()) == 2)
+        server.process.send_signal(signal.SIGSTOP)      # so it replaces no worker
+        if not has_workers:
+            kill(server.workers())
         with serving(gunicorn(namespaces)) as neighbour:
             neighbour.fill(KEYS)
-            both = until(lambda: journals() - own) | own
-            workers = server.workers()
-            for number in signal.SIGSTOP, signal.SIGKILL:
-                for pid in workers:
-                    os.kill(pid, number)
+            both = until(lambda: journals(tmp_path) - own) | own
+            if has_workers:
+                kill(server.workers())
+            server.process.send_signal(signal.SIGCONT)
             assert server.check(KEYS) == (0, 0)
-            assert journals() == both
+            assert journals(tmp_path) == both
 
         def has_cleaned_up():
+            for path in tmp_path.glob("masters/*"):
+                with contextlib.suppress(FileNotFoundError):
+                    os.utime(path, (0, 0))      # as if they were last changed long ago
             server.reload()
-            return journals() == own and len(list(tmp_path.glob("masters/*"))) == 1
+            return journals(tmp_path) == own and len(list(tmp_path.glob("masters/*"))) == 1
 
         until(has_cleaned_up)
+
+
+def test_a_restarted_container_begins_without_its_old_journal(gunicorn, tmp_path):
+    with serving(gunicorn(NAMESPACES["pid"])) as server:
+        server.fill(KEYS)
+        old = until(lambda: journals(tmp_path))
+        server.kill()
+        until(lambda: not any(map(is_locked, tmp_path.glob("masters/*"))))
+        server.start()
+        assert server.check(KEYS) == (180, 0)
+        assert not journals(tmp_path) & old
+
+
+def is_locked(path):
+    with path.open("rb") as file, contextlib.suppress(OSError):
+        fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        return False
+    return True

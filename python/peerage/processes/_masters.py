@@ -1,9 +1,12 @@
 """Names a web server's master process, and tells whether it has ended. Files in /tmp last as long as their master.
 
 A process can't see a master in another PID or time namespace, as when two containers share /tmp. So each worker
-vouches for its master by a lock on an empty file, which the system releases when the worker ends:
+vouches for its master by a lock on a file, which the system releases when the worker ends:
 
     masters/MASTER.NAMESPACES
+
+A master also has no workers while it replaces them all. So the first process that finds the file unlocked extends it
+by a byte, and a new worker empties it. The file's time then says since when nobody has vouched.
 """
 
 from __future__ import annotations
@@ -13,7 +16,10 @@ import fcntl
 import functools
 import os
 import stat
+import time
 from pathlib import Path
+
+UNVOUCHED_S = 600.0     # how long a master in another namespace may be without workers, and still count as running
 
 
 def identity(pid: int) -> str:
@@ -31,8 +37,9 @@ def identity(pid: int) -> str:
     return "" if fields[0] == b"Z" else f"{pid}-{int(fields[19])}"
 
 
-def has_ended(master: str) -> bool:
-    """Return whether the master has ended: this process can't see it, and no worker elsewhere vouches for it."""
+def has_ended(master: str, patience_s: float = UNVOUCHED_S) -> bool:
+    """Return whether the master has ended: this process can't see it, and for `patience_s` no worker in another
+    namespace has vouched for it."""
     pid = master.partition("-")[0]
     if not pid.isdecimal():
         return True
@@ -41,7 +48,7 @@ def has_ended(master: str) -> bool:
     with contextlib.suppress(OSError):
         own = f"{master}.{_namespaces()}"
         files = [path for path in private_folder("masters").iterdir() if path.stem == master and path.name != own]
-        return not any(map(_is_locked, files))
+        return not any(_is_vouched_for(path, patience_s) for path in files)
     return True
 
 
@@ -88,17 +95,32 @@ def _lock_for_life(path: Path, pid: int) -> None:
             os.close(fd)
             raise
         if os.fstat(fd).st_nlink:       # else another namespace has removed the file before it was locked
+            os.ftruncate(fd, 0)
             return
         os.close(fd)
 
 
-def _is_locked(path: Path) -> bool:
-    """Return whether another process holds a lock on the file."""
+def _is_vouched_for(path: Path, patience_s: float) -> bool:
+    """Return whether another process locks the file, or it was first found unlocked less than `patience_s` ago."""
     try:
-        with path.open("rb") as file:
-            fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        fd = os.open(path, os.O_RDWR | os.O_NOFOLLOW)
     except FileNotFoundError:
         return False
+    try:
+        if _is_locked(fd):
+            os.ftruncate(fd, 0)
+            return True
+        if not os.fstat(fd).st_size:
+            os.ftruncate(fd, 1)
+        return abs(time.time() - os.fstat(fd).st_mtime) < patience_s
+    finally:
+        os.close(fd)
+
+
+def _is_locked(fd: int) -> bool:
+    """Return whether another process holds a lock on the file. It takes no lock, which would refuse a new worker's."""
+    try:
+        os.lockf(fd, os.F_TEST, 0)
     except (BlockingIOError, PermissionError):      # POSIX allows either for a lock that is held
         return True
     return False

@@ -112,19 +112,24 @@ class SnapshotFiles:
         return found
 
     def _is_abandoned(self, path: Path) -> bool:
-        master = path.name.split(".")[1]
-        if not self.is_durable:
-            return has_ended(master)
+        fleet, master = path.name.split(".")[:2]
+        if not self.is_durable:     # a restarted container must not restore its old files, but others' can wait
+            return has_ended(master, patience_s=0) if fleet in self._fleets else has_ended(master)
         with contextlib.suppress(FileNotFoundError):
             if master == ANY_MASTER and path.suffix == ".partial":
                 return time.time() - path.stat().st_mtime > ABANDONED_S
         return False
 
     def _abandon(self, path: Path) -> None:
-        """Remove an abandoned file. If it is a journal's last sentinel, remove that journal too."""
+        """Remove an abandoned file. If it is a sentinel, and no other master has one, remove its journal too."""
         path.unlink(missing_ok=True)
-        tag = path.name.split(".")[2]
-        if _is_sentinel(path) and tag.isalnum() and not any(self.folder.glob(f"*.*.{tag}.journal")):
+        master, tag = path.name.split(".")[1:3]
+        if not _is_sentinel(path) or not tag.isalnum():
+            return
+        sentinels = list(self.folder.glob(f"*.*.{tag}.journal"))
+        same_master = [other for other in sentinels if other.name.split(".")[1] == master]      # by rotated secrets
+        self.remove(same_master)
+        if sentinels == same_master:
             shutil.rmtree(self.folder / f"{tag}.journals", ignore_errors=True)
 
     def is_private(self) -> bool:
