@@ -22,7 +22,7 @@ pytestmark = pytest.mark.slow
 SEEDS = int(os.environ.get("PEERAGE_TEST_SEEDS", "12"))
 CANDIDATE = os.environ.get("PEERAGE_TEST_CANDIDATE", releases.PRESENT)
 KINDS = "declared ignored" + " undeclared" * (CANDIDATE == releases.PRESENT)
-READERS = 3
+WORKERS = READERS = 3
 TABLES = f"""DROP TABLE IF EXISTS race_product, race_stock;
     CREATE TABLE race_product AS SELECT generate_series(0, {SEEDS}) AS id, 1 AS price;
     CREATE TABLE race_stock AS SELECT id, 1 AS amount FROM race_product"""
@@ -38,7 +38,7 @@ def test_after_the_last_edit_each_answer_is_right(application, peer_env, servers
     env = peer_env(TEST_PORT=database.port, TEST_KINDS=KINDS, TEST_FOLDER=tmp_path,
                    PYTHONPATH=releases.built(CANDIDATE) / "python")
     site = spawn(
-        f"gunicorn -w 3 --preload -k {kind} -b 127.0.0.1:{{port}} "
+        f"gunicorn -w {WORKERS} --preload -k {kind} -b 127.0.0.1:{{port}} "
         f"-c python:peerage.integrations.gunicorn {application}",
         Server,
         port=ports.base + ports.count - 1,
@@ -52,7 +52,7 @@ def test_after_the_last_edit_each_answer_is_right(application, peer_env, servers
 
     site.await_page()
     until(lambda: all(get()["settled"] for _ in range(6)))
-    wrong, threads = [], stack.enter_context(ThreadPoolExecutor(READERS + 2))
+    wrong, reloaded, threads = [], [], stack.enter_context(ThreadPoolExecutor(READERS + 2))
     for seed in range(SEEDS):
         draw = random.Random(seed)
         if seed % 3:
@@ -74,12 +74,15 @@ def test_after_the_last_edit_each_answer_is_right(application, peer_env, servers
         )
         first, second = get(seed, 0, 0), get(seed, 0, 0)
         wrong += [(seed, name, value, own) for name, (value, _) in (*first.items(), *second.items()) if value != own]
-        assert "load" not in [tier for _, tier in second.values()], (seed, first, second)
+        reloaded += [name for name, (_, tier) in second.items() if tier == "load"]
     assert wrong == []
 
     edited, read = get(SEEDS, 1, 4), get(SEEDS, 0, 0)       # an editor that is alone stores its results
     assert [value for value, _ in (*edited.values(), *read.values())] == [[4, 4]] * 2 * len(read)
-    assert "load" not in [tier for _, tier in read.values()], (edited, read)
+    reloaded += [name for name, (_, tier) in read.items() if tier == "load"]
+    # Outside of a request that peerage knows, the first ignored row of a worker has no age, so its result is withheld.
+    allowed = ["ignored"] * WORKERS if application == "racing_sqlalchemy:asgi" else []
+    assert reloaded == allowed[:len(reloaded)]
 
 
 @pytest.mark.usefixtures("django_tables")
