@@ -8,6 +8,7 @@ import socket
 from rig import Process, await_port
 
 PROGRAM = shutil.which("redis-server") or shutil.which("valkey-server")
+ANSWER_S = 60       # some tests fill Redis by a script, which takes seconds on a busy machine
 
 
 class RedisServer:
@@ -39,7 +40,7 @@ class RedisServer:
 
     def __call__(self, *words, password=None):
         """Run a command. Returns its answer, or raises its error."""
-        with socket.create_connection(("127.0.0.1", self.port), 5) as connection:
+        with socket.create_connection(("127.0.0.1", self.port), ANSWER_S) as connection:
             with connection.makefile("rwb") as stream:
                 if password:
                     self._ask(stream, "AUTH", password)
