@@ -25,26 +25,26 @@ def pages_of(release):
             yield blocks
 
 
-def run_as_documented(test_file, constant, inputs):
+def run_as_documented(test_file, constant, inputs, folder):
     """With the runner that the release's own tests had for its examples."""
     (runner,) = [line.value.value for line in ast.parse(test_file.read_text()).body
                  if isinstance(line, ast.Assign) and line.targets[0].id == constant]
     assert len(inputs) >= 2
     for given in inputs:
         done = subprocess.run([sys.executable, "-c", runner], input=given, text=True, capture_output=True, check=False,
-                              env=clean_environment() | {"DJANGO_SETTINGS_MODULE": "documented"})
+                              env=clean_environment() | {"DJANGO_SETTINGS_MODULE": "documented"}, cwd=folder)
         assert done.returncode == 0, done.stderr
 
 
-def test_the_examples_of_the_first_release_run():
+def test_the_examples_of_the_first_release_run(tmp_path):
     blocks = [code for page in pages_of(FIRST) for _, _, code in page]
-    run_as_documented(source(FIRST) / "tests/test_docs.py", "PREAMBLE", blocks)
+    run_as_documented(source(FIRST) / "tests/test_docs.py", "PREAMBLE", blocks, tmp_path)
 
 
 @pytest.mark.parametrize("release", since(PROTOCOL_1))
-def test_the_examples_of_later_releases_run(release):
+def test_the_examples_of_later_releases_run(release, tmp_path):
     pages = [json.dumps(page) for page in pages_of(release)]
-    run_as_documented(source(release) / "tests/project/test_docs.py", "RUNNER", pages)
+    run_as_documented(source(release) / "tests/project/test_docs.py", "RUNNER", pages, tmp_path)
 
 
 @pytest.mark.parametrize("release", [FIRST, PRESENT])
