@@ -162,6 +162,7 @@ def elsewhere(function):
 @pytest.fixture
 def table(tmp_path):
     connection.settings_dict["NAME"] = connections.settings["default"]["NAME"] = str(tmp_path / "prices")
+    connection.close()      # an earlier test may have left it open, with another database
     with connection.cursor() as cursor:
         cursor.execute("CREATE TABLE price AS SELECT 1 AS amount")
     yield
