@@ -34,6 +34,14 @@ def journals(folder):
     return set(folder.glob("snapshots/*.journals/live/*.whole"))
 
 
+def end_the_wait(folder):
+    """Mark the file of each master as found unlocked long ago."""
+    for path in folder.glob("masters/*"):
+        with contextlib.suppress(FileNotFoundError):
+            os.truncate(path, 1)
+            os.utime(path, (0, 0))
+
+
 def kill(workers):
     for number in signal.SIGSTOP, signal.SIGKILL:
         for pid in workers:
@@ -48,7 +56,9 @@ def test_a_server_removes_only_the_journals_of_ended_masters(gunicorn, tmp_path,
         own = until(lambda: journals(tmp_path))
         until(lambda: len(server.workers()) == 2)
         server.process.send_signal(signal.SIGSTOP)      # so it replaces no worker
-        if not has_workers:
+        if has_workers:
+            end_the_wait(tmp_path)      # so only their locks protect the journal
+        else:
             kill(server.workers())
         with serving(gunicorn(namespaces)) as neighbour:
             neighbour.fill(KEYS)
@@ -60,9 +70,7 @@ def test_a_server_removes_only_the_journals_of_ended_masters(gunicorn, tmp_path,
             assert journals(tmp_path) == both
 
         def has_cleaned_up():
-            for path in tmp_path.glob("masters/*"):
-                with contextlib.suppress(FileNotFoundError):
-                    os.utime(path, (0, 0))      # as if they were last changed long ago
+            end_the_wait(tmp_path)
             server.reload()
             return journals(tmp_path) == own and len(list(tmp_path.glob("masters/*"))) == 1
 

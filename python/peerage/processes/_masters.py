@@ -5,8 +5,9 @@ vouches for its master by a lock on a file, which the system releases when the w
 
     masters/MASTER.NAMESPACES
 
-A master also has no workers while it replaces them all. So the first process that finds the file unlocked extends it
-by a byte, and a new worker empties it. The file's time then says since when nobody has vouched.
+An unlocked file does not prove that the master has ended, since the master may be replacing all of its workers. So
+the first process that finds the file unlocked extends it by a byte, and the wait for a new worker counts from that
+modification time. A new worker empties the file again.
 """
 
 from __future__ import annotations
@@ -118,7 +119,7 @@ def _is_vouched_for(path: Path, patience_s: float) -> bool:
 
 
 def _is_locked(fd: int) -> bool:
-    """Return whether another process holds a lock on the file. It takes no lock, which would refuse a new worker's."""
+    """Return whether another process holds a lock on the file. A test by locking could block a new worker."""
     try:
         os.lockf(fd, os.F_TEST, 0)
     except (BlockingIOError, PermissionError):      # POSIX allows either for a lock that is held

@@ -113,7 +113,7 @@ class SnapshotFiles:
 
     def _is_abandoned(self, path: Path) -> bool:
         fleet, master = path.name.split(".")[:2]
-        if not self.is_durable:     # a restarted container must not restore its old files, but others' can wait
+        if not self.is_durable:     # no wait for this fleet's files, or a restarted container would restore them
             return has_ended(master, patience_s=0) if fleet in self._fleets else has_ended(master)
         with contextlib.suppress(FileNotFoundError):
             if master == ANY_MASTER and path.suffix == ".partial":
@@ -127,7 +127,8 @@ class SnapshotFiles:
         if not _is_sentinel(path) or not tag.isalnum():
             return
         sentinels = list(self.folder.glob(f"*.*.{tag}.journal"))
-        same_master = [other for other in sentinels if other.name.split(".")[1] == master]      # by rotated secrets
+        # After a rotation, one master has a sentinel for each secret.
+        same_master = [other for other in sentinels if other.name.split(".")[1] == master]
         self.remove(same_master)
         if sentinels == same_master:
             shutil.rmtree(self.folder / f"{tag}.journals", ignore_errors=True)
