@@ -17,7 +17,7 @@ PyObject *key_value_text(PyObject *module, PyObject *value);
 
 /* key_plans.c */
 
-/* The ways in which an object stands in a key, as in python/peerage/_values/layouts.py. */
+/* The ways in which an object stands in a key, as in python/peerage/_keys/layouts.py. */
 enum key_form { KEY_FORM_OTHER, KEY_FORM_DECLARED, KEY_FORM_ENUM, KEY_FORM_FLAG, KEY_FORM_RECORD };
 
 /* How a class and its objects stand in keys. It borrows from the result of key_values.plan_of(). */

@@ -73,7 +73,7 @@ static bool take(struct file_merge *m, struct replica *e, bool is_of_other_boot)
 
 static enum chunk_verdict merge(enum file_kind kind, uint64_t boot_id)
 {
-    static const struct merge_calls calls = {goes_on, take, take_counts};
+    static const struct merge_calls calls = {.goes_on = goes_on, .take = take, .take_counts = take_counts};
     struct file file = {kind, 1, .place = PLACE_CURRENT, .bytes = world.file.bytes};
     struct file_merge m = {.call = &calls};
 

@@ -36,6 +36,7 @@ static void take_news(void *ctx, uint32_t i, uint32_t news)
         fleet_tell_members(f, i, node_member_list(node));
     else if (news & SWIM_NEWS_SUSPECTS)
         node_mark_suspects(node);
+    fleet_windows_follow(f, i);
 }
 
 struct fleet *fleet_on_hosts(const struct fleet_config *config, const unsigned *hosts, FILE *trace)
@@ -131,15 +132,21 @@ static void end_nodes(struct fleet *f, uint32_t nodes, void (*how)(struct sim *,
 void fleet_crash(struct fleet *f, uint32_t nodes) { end_nodes(f, nodes, sim_crash); }
 void fleet_vanish(struct fleet *f, uint32_t nodes) { end_nodes(f, nodes, sim_vanish); }
 
-void fleet_stall(struct fleet *f, uint32_t nodes, uint32_t ms)
+void fleet_stall_requests(struct fleet *f, uint32_t nodes, uint32_t ms)
 {
     f->gossip->stalled |= nodes;
     FLEET_EACH(i, nodes) {
         f->gossip->stalled_ms[i] = f->now_ms;
         f->gossip->wakes_ms[i] = f->now_ms + ms;
-        sim_stall(&f->gossip->sim, i, ms);
         fleet_silence(f, i, true);
     }
+}
+
+void fleet_stall(struct fleet *f, uint32_t nodes, uint32_t ms)
+{
+    fleet_stall_requests(f, nodes, ms);
+    FLEET_EACH(i, nodes)
+        sim_stall(&f->gossip->sim, i, ms);
 }
 
 void fleet_stall_gossip(struct fleet *f, unsigned node, uint32_t ms)
@@ -175,9 +182,11 @@ static void wake(struct fleet *f, unsigned i)
 {
     f->gossip->stalled &= ~(1u << i);
     fleet_silence(f, i, false);
+    fleet_trap_release(f, i, true);
     fleet_journal_wake(f, i, f->gossip->stalled_ms[i]);
     if (f->now_ms - f->gossip->stalled_ms[i] >= STALL_NOTICED_MS)
         replication_doubt(node_replication(fleet_node(f, i)), true, f->now_ms);
+    fleet_windows_follow(f, i);
 }
 
 static void sweep(struct fleet *f)
@@ -185,8 +194,10 @@ static void sweep(struct fleet *f)
     uint32_t awake = fleet_running(f) & ~f->gossip->stalled;
 
     f->gossip->sweep_ms = f->now_ms + SWEEP_EVERY_MS;
-    FLEET_EACH(i, awake)
+    FLEET_EACH(i, awake) {
         cache_sweep(fleet_cache(f, i), f->now_ms, SWEEP_STEPS);
+        fleet_windows_follow(f, i);
+    }
 }
 
 uint64_t fleet_gossip_tick(struct fleet *f)

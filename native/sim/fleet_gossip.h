@@ -29,6 +29,14 @@ void fleet_crash(struct fleet *, uint32_t nodes);
 void fleet_vanish(struct fleet *, uint32_t nodes);
 /* Stop these nodes for `ms`, after which they go on by themselves. */
 void fleet_stall(struct fleet *, uint32_t nodes, uint32_t ms);
+/* Stall node i in the middle of a step (fleet_traps.c): the one that removes the entry of `key`, or if that is NULL,
+ * the one after `steps` others. Borrows the key. */
+void fleet_trap_step(struct fleet *, unsigned i, const char *key, unsigned steps, uint32_t stall_ms);
+/* Take the trap away. A node that it has caught stays stalled for its time. */
+void fleet_untrap_step(struct fleet *);
+bool fleet_is_mid_step(const struct fleet *, unsigned i);
+/* Stall all but their membership, as when they are out of descriptors. */
+void fleet_stall_requests(struct fleet *, uint32_t nodes, uint32_t ms);
 /* Stall only a node's membership, while all else goes on. */
 void fleet_stall_gossip(struct fleet *, unsigned node, uint32_t ms);
 /* Cut the network from one set of nodes to another, in that direction only. */

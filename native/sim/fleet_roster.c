@@ -107,6 +107,7 @@ uint64_t fleet_roster_tick(struct fleet *f)
             continue;
         if (f->roster->at[i].due_ms <= f->now_ms) {
             look(f, i);
+            fleet_windows_follow(f, i);
             fleet_journal_follow(f, i);
             tell_membership(f, i);
             next_ms = f->now_ms + 1;        /* come back at once for the datagrams that this has caused */

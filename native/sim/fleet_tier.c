@@ -90,7 +90,7 @@ static bool write_key(struct fleet *f, const struct effect *e, uint64_t version,
 
     f->tier->clock = max_u64(f->tier->clock, version);
     if (span_equal(m->channel, MARKS_CHANNEL)) {
-        store_mark(store, (struct mark){rendezvous_channel(&f->tier->hash, m->key), version, 0});
+        store_mark(store, marks_of_tag(store_marks(store), m->key, version));
         return false;
     }
     if (version < store_last_write(store, m->key, 0, f->now_ms).version)
@@ -197,6 +197,21 @@ static bool has_stranger(const struct fleet *f, unsigned i)
     return false;
 }
 
+/* Tell a node that connects the server's marks, as redis_values_go_on does. The fleet may have lost them in a restart,
+ * and the server hides a value whose writer did not know the last mark of its tags. */
+static void read_marks(struct fleet *f, unsigned i)
+{
+    const struct marks *marks = store_marks(f->tier->store);
+
+    if (!marks->last_id)
+        return;
+    struct blob *all = marks_write(marks, true);
+    if (!all)
+        abort();
+    store_read_marks(cache_store(fleet_cache(f, i)), blob_span(all), true);
+    blob_unref(all);
+}
+
 void fleet_tier_follow(struct fleet *f, unsigned i)
 {
     struct fleet_tier *t = f->tier;
@@ -214,8 +229,10 @@ void fleet_tier_follow(struct fleet *f, unsigned i)
     }
     if (has_stranger(f, i))
         tier_note_shared(node_replication(fleet_node(f, i)), f->now_ms);
-    if (!c->was_up)
+    if (!c->was_up) {
         replication_hear_clock(node_replication(fleet_node(f, i)), t->clock, f->now_ms);
+        read_marks(f, i);
+    }
     if (must_raise_epoch(f, i))
         store_clear(t->store);
     LIST_FOREACH_SAFE(&c->queue, l) {
@@ -264,6 +281,7 @@ void fleet_tier_carry(struct fleet *f, unsigned i, const struct effect *e)
         said->flags = write_key(f, e, e->message.delete_id, f->now_ms) ? MESSAGE_SET : 0;
     } else if (e->kind == EFFECT_TIER_UPDATE && e->value) {
         said->kind = swap_key(f, e) ? MESSAGE_DONE : MESSAGE_NOT_ME;
+        said->delete_id = store_last_write(f->tier->store, e->message.key, 0, f->now_ms).version;
     } else if ((e->kind == EFFECT_TIER_ASK && has_heard(f, &e->message)) || e->kind == EFFECT_TIER_UPDATE) {
         read_key(f, e->message.key, &answer.frame);
     }

@@ -26,7 +26,7 @@ enum fault_level {
     LEVEL_CALM,         /* joins and graceful leaves at most */
     LEVEL_LOSS,         /* a node or a host ends: a call may be retried */
     LEVEL_STALL,        /* a get may lag, and writes that are closer than the clock skew may be reordered */
-    LEVEL_SPLIT,        /* any call may lag or miss, unless the write was on its own side */
+    LEVEL_SPLIT,        /* any call may lag, and once the sides have parted also miss, unless the write was on its side */
 };
 
 /* The time from the start of a fault until the repair has had its time. Times that don't apply are 0. */
@@ -37,6 +37,7 @@ struct fault_period {
     uint64_t loss_ms;           /* when a node or a host ended without a handoff */
     uint64_t last_loss_ms;      /* when the last one did, if there were several */
     uint64_t apart_ms;          /* from then until healed_ms, each side had settled by itself */
+    uint64_t patient_until_ms;  /* until then, no living node counts as dead, and no read has waited PEER_LOAD_TIMEOUT */
     uint32_t sides[2];          /* nodes, as bits; all others are the third side */
     uint32_t may_empty;         /* the smaller sides, if the absence came near the horizon */
     bool must_empty;            /* the absence went well beyond the horizon, so those sides must empty themselves */
@@ -65,7 +66,7 @@ struct op {
     int64_t value;              /* read or written; 0: none */
     int64_t offered;            /* what an add or incr stores if there is no value */
     uint32_t ttl_ms;            /* 0: longer than the run */
-    bool by_window;             /* a get that has read a neighbour's memory */
+    bool by_window;             /* a get or a failed add that has read a neighbour's memory */
     bool confirmed;             /* two nodes have confirmed it, and none was unreached */
     const struct fault_period *period;      /* set by the checker: the fault that the call overlaps */
     const struct op *consumer;              /* set by the checker: the atomic change that has consumed this write */

@@ -61,6 +61,8 @@ static void print_op(const struct op *op, const struct violation *v, FILE *out)
         fprintf(out, ": %s", results[op->result]);
     if (!op->confirmed && (op->verb == OP_SET || op->verb == OP_DELETE || op->verb == OP_MARK))
         fputs(" (not confirmed)", out);
+    if (op->by_window)
+        fputs(" (from windows)", out);
     fputc('\n', out);
 }
 

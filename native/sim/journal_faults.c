@@ -79,10 +79,24 @@ static void shut_down(struct write_run *r, uint32_t nodes)
 
 /* Kills. */
 
+/* Start the workers one after the other, on a disk so slow that their recovery outlasts PEER_LOAD_TIMEOUT. */
+static void recover_slowly(struct write_run *r)
+{
+    r->journal->read_ms = r->config.load_timeout_ms / 5;
+    for (unsigned step = 0; step < 8; step++) {
+        boot(r, step < 2 ? some_of(r, r->workers) : r->workers);
+        clients_work(r, r->config.load_timeout_ms / 4);
+    }
+    r->journal->read_ms = 0;
+    clients_work(r, r->config.load_timeout_ms / 4);
+}
+
 static void kill_all(struct write_run *r, struct fault_period *p)
 {
     faults_crash_at_effect(r, p, running(r));
     work_a_while(r);
+    if (r->config.seed % 4 == 3)
+        recover_slowly(r);
 }
 
 static void kill_idle(struct write_run *r, struct fault_period *p)
@@ -190,6 +204,8 @@ static void stall_for(struct write_run *r, struct fault_period *p, uint32_t ms)
 
     if (running(r) & r->guest)      /* GUARANTEES: "A stall of both replicas counts as a partition." */
         p->level = LEVEL_SPLIT;
+    if (ms > RUN_HORIZON_MS)        /* the guest outlives the other workers, and is then the side without any */
+        p->may_empty = running(r) & r->guest;
     clients_work(r, (uint32_t)min_u64(ms / 2, 5000));
     for (int halving = 0; halving < 2; halving++)
         r->busy_keys &= run_below(r, RUN_ALL_KEYS);

@@ -174,6 +174,8 @@ static void restore_all(struct write_run *r, struct fault_period *p)
     p->sides[0] = host_among(r, running(r));
     save_and_stop(r, everybody(r), snapshots);
     faults_cut_sides(r, p);
+    /* GUARANTEES: "Each side serves alone". The first side starts without knowing of any other worker. */
+    p->patient_until_ms = now_ms(r);
     fleet_run(r->fleet, run_below(r, 2) ? short_ms(r) : long_ms(r));
     start_and_restore(r, p->sides[0], snapshots);
     clients_work(r, short_ms(r) / 2);

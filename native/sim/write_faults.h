@@ -1,4 +1,4 @@
-/* The helpers that write_faults.c and restart_faults.c share. */
+/* The helpers that write_faults.c, restart_faults.c and window_faults.c share. */
 #ifndef PEERAGE_SIM_WRITE_FAULTS_H
 #define PEERAGE_SIM_WRITE_FAULTS_H
 
@@ -48,6 +48,8 @@ static inline uint32_t third_side(const struct write_run *r, const struct fault_
 
 /* Let the clients work until the running nodes of this side agree on the members. */
 void faults_await_side(struct write_run *, uint32_t side);
+/* Kill these nodes, or end them together with their host. */
+void faults_lose(struct write_run *, struct fault_period *, uint32_t nodes, bool with_host);
 /* Note that only the nodes in `stays` are sure to keep their entries, and give up the promises about other values. */
 void faults_rely_on(struct write_run *, struct fault_period *, uint32_t stays);
 /* Note that an absence of `ms` begins, after which all sides but the largest may empty themselves. */

@@ -44,5 +44,7 @@ const char *err_text(int code);
 
 /* As the error of a load: it has not failed, but a transaction keeps its result. No release can make an exception of it. */
 #define ERROR_HELD "peerage: held"
+/* The same for a dependent result that an invalidation has overtaken (store/ledger.h). */
+#define ERROR_OUTDATED "peerage: outdated"
 
 #endif

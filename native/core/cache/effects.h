@@ -33,8 +33,9 @@ enum effect_kind {
     EFFECT_TIER_COUNTER,    /* count there: then node_counter_tier_answer, unless call_id is 0 */
     EFFECT_TIER_UPDATE, /* without a value, read the key there: VALUE or MISS, with the last mark as its clock,
                            and a request id for that state. With a value, swap it for the state of that id:
-                           DONE, or NOT_ME if the key has changed. Else BUSY (try again), UNSUPPORTED (it is
-                           unavailable) or LOST (nobody knows). The reply comes under call_id */
+                           DONE, with the version as its delete id if that has risen there, or NOT_ME if the key has
+                           changed. Else BUSY (try again), UNSUPPORTED (it is unavailable) or LOST (nobody knows).
+                           The reply comes under call_id */
     EFFECT_GONE,        /* node_id at addr is no live member any more: read its last answers, then
                            end every connection to it */
 };

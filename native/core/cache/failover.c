@@ -142,7 +142,7 @@ enum failover_step failover_frame(struct failover *q, uint8_t kind, uint64_t now
     case MESSAGE_WORKING:
         return accepted(q, now_ms);
     case MESSAGE_MISS:
-        if (q->no_wait)
+        if (q->no_wait && q->loads)
             return done(q, FAILOVER_LOAD);
         /* A caller with a loader asks the next node. Without a loader, the owner's answer is
          * final. */
@@ -275,10 +275,8 @@ static void note_verdict(struct cache *s, struct peer_health *h, enum peer_verdi
     if (verdict == PEER_BUSY) {
         h->busy_until_ms = now_ms + AVOID_MS;
     } else {
-        if (verdict == PEER_FINE && h->silent_until_ms) {
-            h->recovered_ms = now_ms;
-            s->outage.is_on = false;
-        }
+        if (verdict == PEER_FINE && h->silent_until_ms)
+            patience_note_progress(&s->view.patience, now_ms);
         h->silent_until_ms = verdict == PEER_SILENT ? now_ms + AVOID_MS : 0;
         h->probe_until_ms = 0;
     }

@@ -13,7 +13,8 @@ void view_deinit(struct view *v)
 {
     forget_past(v);
     mem_free(v->list);
-    *v = (struct view){.settled = true, .witness_since_ms = v->witness_since_ms, .directory = v->directory};
+    *v = (struct view){.settled = true, .witness_since_ms = v->witness_since_ms, .directory = v->directory,
+                       .patience = v->patience};
 }
 
 void view_follow(struct view *v, struct member_list *list, uint64_t now_ms)
@@ -89,13 +90,18 @@ unsigned view_times_kept(const struct view *v, uint64_t channel_hash, uint64_t n
 
 bool view_owes_files(const struct view *v, uint64_t node_id, uint64_t now_ms)
 {
-    if (now_ms >= v->files_until_ms)
+    if (now_ms >= v->files_until_ms && !(v->files_until_ms && view_is_recovering(v, now_ms)))
         return false;
     for (unsigned i = 0; v->list && v->list->self >= 0 && i < v->list->count; i++) {
         if (v->list->members[i].node_id == node_id)
             return v->list->members[i].guest || member_list_is_elsewhere(v->list, &v->list->members[i]);
     }
     return true;
+}
+
+bool view_may_stand_in(const struct view *v, uint64_t now_ms)
+{
+    return now_ms >= v->clock_until_ms || (v->list && v->list->self >= 0 && v->list->members[v->list->self].candidate);
 }
 
 bool view_is_calm(const struct view *v, uint64_t channel_hash)

@@ -71,6 +71,34 @@ uint64_t definitions_stamp(const struct definitions *all, struct span key)
     return d ? d->stamp : 0;
 }
 
+/* Return the position behind the version in brackets that begins at `at`, or `at` if none does. */
+static size_t skip_version(struct span prefix, size_t at)
+{
+    const uint8_t *end = at && at < prefix.bytes && prefix.at[at] == '(' ? memchr(prefix.at + at, ':', prefix.bytes - at) : NULL;
+
+    return end ? (size_t)(end - prefix.at) : at;
+}
+
+static bool differ_only_in_versions(struct span a, struct span b)
+{
+    for (size_t i = 0, k = 0;; i++, k++) {
+        i = skip_version(a, i);
+        k = skip_version(b, k);
+        if (i == a.bytes || k == b.bytes || a.at[i] != b.at[k])
+            return i == a.bytes && k == b.bytes;
+    }
+}
+
+bool definitions_have_version_of(const struct definitions *all, struct span prefix)
+{
+    for (const struct list *l = all->by_prefix.all.next; l != &all->by_prefix.all; l = l->next) {
+        const struct definition *d = MAP_ELEMENT(l, struct definition, link);
+        if (differ_only_in_versions(span_of(d->prefix, d->prefix_bytes), prefix))
+            return true;
+    }
+    return false;
+}
+
 bool definitions_refuse(struct definitions *all, struct span key, const struct tags *t)
 {
     struct definition *d = t->count || all->has_strict ? find_definition(all, key) : NULL;

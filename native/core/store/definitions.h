@@ -85,6 +85,8 @@ void definitions_deinit(struct definitions *);
 bool definitions_add(struct definitions *, struct span prefix, uint64_t stamp);
 /* Return this process's stamp for a key. 0: it has none, and takes any result. */
 uint64_t definitions_stamp(const struct definitions *, struct span key);
+/* Return whether a function is defined whose prefix equals this one, apart from the versions of function and cache. */
+bool definitions_have_version_of(const struct definitions *, struct span prefix);
 /* Return whether a result with this key and these tags is foreign, and note the refusal if so. */
 bool definitions_refuse(struct definitions *, struct span key, const struct tags *);
 /* Return whether the key's definition has ever refused a result. */

@@ -5,6 +5,7 @@
 #include "core/store/chores.h"
 #include "core/store/joined.h"
 #include "core/store/store_state.h"
+#include "core/store/uses.h"
 
 #define ONE_IN_ROOMY 8u
 #define ONE_IN_CROWDED 64u
@@ -104,9 +105,21 @@ bool kept_trim(struct store *s)
 
 /* Finding. */
 
+/* Return the value as its readers get it: that of a dependent result without its header. */
+static struct kept_source source_of(const struct entry *e)
+{
+    struct kept_source source = {.bytes = value_of(e), .value_type = (uint8_t)e->value_type};
+
+    if (e->has_uses)
+        uses_skip(&source.value_type, &source.bytes);
+    return source;
+}
+
+static bool is_text_entry(const struct entry *e) { return kept_is_text(source_of(e).value_type); }
+
 static bool is_shared_by(const struct entry *e, struct kept_reader reader)
 {
-    return reader.is_readonly && e->value_type != VALUE_STR;
+    return reader.is_readonly && !is_text_entry(e);
 }
 
 static struct kept *kept_for(const struct store *s, const struct entry *e, struct kept_reader reader)
@@ -130,7 +143,7 @@ static bool is_large(const struct entry *e) { return e->has_blob && blob_of(e)->
 static bool wants(struct store *s, const struct entry *e, struct kept_reader reader)
 {
     const unsigned text_growth_max = 5;     /* four bytes for each character, and its UTF-8 */
-    bool is_text = e->value_type == VALUE_STR;
+    bool is_text = is_text_entry(e);
 
     if (is_large(e) || (is_text && kept_fits_spare(s, text_growth_max * entry_bytes(e))))
         return true;
@@ -160,10 +173,11 @@ static struct entry *entry_of(const struct store *s, const struct kept_source *s
 {
     struct entry *e = store_find(s, source->key, (uint32_t)siphash_span(&s->hash_key, source->key));
 
-    if (!e || e->value_type != source->value_type)
+    if (!e)
         return NULL;
-    bool is_same = e->has_blob ? blob_of(e)->at == source->bytes.at
-                               : span_equal(span_of(key_at(e) + e->key_bytes, e->value_bytes), source->bytes);
+    struct kept_source held = source_of(e);
+    bool is_same = held.value_type == source->value_type &&
+                   (e->has_blob ? held.bytes.at == source->bytes.at : span_equal(held.bytes, source->bytes));
     return is_same ? e : NULL;
 }
 
@@ -216,7 +230,7 @@ enum kept_verdict kept_add(struct store *s, const struct kept_source *source, st
     if (!e)
         return KEPT_MISSED;
     bool fits_beside = charge_for(given) <= beside_bytes_max(s);
-    bool is_spare = (e->value_type == VALUE_STR || (is_large(e) && !fits_beside)) && kept_fits_spare(s, charge_for(given));
+    bool is_spare = (is_text_entry(e) || (is_large(e) && !fits_beside)) && kept_fits_spare(s, charge_for(given));
     if (is_spare || fits_beside)
         return enter(s, e, reader, given, is_spare ? &s->kept.spare : &s->kept.beside) ? KEPT_TAKEN : KEPT_MISSED;
     enter(s, e, reader, &(struct kept_object){.object = NULL}, &s->kept.beside);

@@ -58,6 +58,10 @@ enum kept_verdict {
     KEPT_MISSED,                /* the key has another value by now, or memory ran out */
 };
 
+/* Return whether values of this type are immutable. `bytes` need a kept object only in a dependent result, where a header
+ * stands in front of them. */
+static inline bool kept_is_text(uint8_t value_type) { return value_type == VALUE_STR || value_type == VALUE_BYTES; }
+
 /* Return whether a kept object would make the hits of such a value faster. Small values are decoded as fast as they are
  * copied. A readonly reader copies nothing, so it gains from all but numbers. Of a pickle, only a readonly reader
  * gets a kept object, because every other reader needs a copy and must unpickle anyway. */

@@ -9,6 +9,10 @@
  * to take them, or the time was up. */
 bool drain_to_owners(struct peerage *p, uint32_t drain_ms);
 
+/* Begin that handoff, and wait as long as it makes progress, but at most `ms_max`. It does not wait for loads, so
+ * drain_to_owners must follow. */
+void drain_while_progressing(struct peerage *p, uint32_t ms_max);
+
 /* Hand this node's entries off to workers, or to guests if no worker stays. This is for a node that will write no
  * snapshot. */
 void drain_to_anybody(struct peerage *p, uint32_t drain_ms);

@@ -1,5 +1,5 @@
 /* Log lines for values that were set and are lost. Unlike results of functions, nobody can load them
- * again.
+ * again. A read that gives up may miss such a value too.
  */
 #ifndef PEERAGE_SHELL_LOOP_LOSSES_H
 #define PEERAGE_SHELL_LOOP_LOSSES_H
@@ -10,7 +10,7 @@ struct peerage;
 
 /* The counts of lost values as of their last log line. All zero at first. */
 struct losses {
-    uint64_t evicted, evicted_ms, emptied, times_emptied, pairs;
+    uint64_t evicted, evicted_ms, emptied, times_emptied, pairs, unanswered, unanswered_ms;
 };
 
 /* Write a log line for each kind of loss that has grown since the last call. Takes the node's lock. */

@@ -157,13 +157,14 @@ static const char channel_script[] = TAKE_NAMES LATEST BEGIN_WRITE LOST_VERSION
     "redis.call('SREM', channel, '') " BURY("gone_channel")     /* a full server wants a removal first */
     "return {last == ARGV[4] and 0 or 1, 0, last}";
 
-/* ARGV[5] is the digest of the value to replace. */
+/* ARGV[5] is the digest of the value to replace. If the new value gets a greater version than ARGV[4], the answer is
+ * that version. */
 static const char swap_script[] = TAKE_NAMES LATEST BEGIN_WRITE LOST_VERSION
     "if refusal then return refusal end "
     "local v = redis.call('GET', value) "
     "if (v and redis.sha1hex(v):sub(1, 16) or '" MARK_OF_ALL "') ~= ARGV[5] then return 1 end "
     WRITE_VALUE "local id = latest(gone, version) " BURY("gone")
-    "redis.call('SET', version, id, 'PX', ARGV[2]) return 0";
+    "redis.call('SET', version, id, 'PX', ARGV[2]) return id ~= ARGV[4] and id or 0";
 
 /* ARGV[1] is a tag, ARGV[2] how long any value is kept, and ARGV[5] the tag's cache (0: a clear). If
  * there are too many tags, the epoch takes their place. A full server gets 1,024 more of them. */

@@ -42,6 +42,8 @@ static void was_swapped(struct redis *r, uint64_t call_id, const redisReply *got
         redis_heartbeat_soon(r);
     } else if (got->type == REDIS_REPLY_INTEGER) {
         m.kind = got->integer == WRITE_SUPERSEDED ? MESSAGE_NOT_ME : MESSAGE_DONE;
+    } else if (got->type == REDIS_REPLY_STRING) {
+        m = (struct message){.kind = MESSAGE_DONE, .delete_id = redis_read_id(got)};
     }
     tell(r, call_id, &m, NULL);
 }

@@ -454,6 +454,38 @@ static void test_copies_become_owned_with_their_key(void **state)
     fleet_free(f);
 }
 
+/* A caller with an old member list asks a node that is no replica. That node has only the notice of a set, and the
+ * owner does not answer its peek. A result would get the set's version, and so outlive the repair. */
+static void test_a_notice_is_not_loaded_over(void **state)
+{
+    (void)state;
+    for (unsigned is_set_during_peek = 0; is_set_during_peek < 2; is_set_during_peek++) {
+        struct fleet *f = fleet_new(&usual);
+        unsigned owner = fleet_rank(f, "k", 0), asked = fleet_rank(f, "k", 2), caller = fleet_rank(f, "k", 3);
+        if (is_set_during_peek) {
+            fleet_ask(f, owner, "k", FLEET_LOADS, TTL, 0);
+        } else {
+            fleet_set(f, owner, "k", "v", TTL);
+            fleet_run(f, 20);
+            fleet_silence(f, owner, true);
+        }
+        fleet_set_members(f, caller, 1u << asked | 1u << caller, 0);
+        const struct fleet_ask *ask = fleet_ask(f, caller, "k", FLEET_REGISTERED, TTL, 0);
+        fleet_run(f, 20);
+        if (is_set_during_peek) {
+            fleet_set(f, owner, "k", "v", TTL);
+            fleet_run(f, 20);
+            fleet_silence(f, owner, true);
+        }
+        fleet_run(f, 2000);
+        assert_true(ask->done);
+        assert_int_equal(ask->outcome, OUTCOME_VALUE);
+        assert_int_equal(fleet_stats(f, asked)->loads_started, 0);
+        assert_true(!fleet_holds(f, asked, "k") || fleet_holds_value(f, asked, "k", "v"));
+        fleet_free(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -471,6 +503,7 @@ int main(void)
         cmocka_unit_test(test_a_join_and_then_a_crash),
         cmocka_unit_test(test_two_acting_owners_peek_at_each_other),
         cmocka_unit_test(test_copies_become_owned_with_their_key),
+        cmocka_unit_test(test_a_notice_is_not_loaded_over),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

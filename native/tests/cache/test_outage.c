@@ -1,4 +1,4 @@
-/* Tests of reads while neither replica of a key answers (core/cache/outage.c), on simulated time. */
+/* Tests of reads and deletes while no replica knows whether a key exists (core/ownership/knowledge.h), on simulated time. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -124,7 +124,107 @@ static void loads_and_keys_with_copies_do_not_wait(void **state)
     fleet_free(s.f);
     s = begin("page");
     assert_true(read_for(&s, "page", 0, 1000)->done);
+    assert_int_equal(fleet_stats(s.f, s.reader)->reads_unanswered, 1);
     fleet_free(s.f);
+}
+
+static uint64_t unanswered(struct fleet *f, unsigned i)
+{
+    return fleet_stats(f, i)->reads_unanswered +
+           replication_stats(node_replication(fleet_node(f, i)), fleet_now_ms(f)).deletes_unanswered;
+}
+
+/* Begin a story in which the reader's node holds the key alone, and stalls just as both new replicas join. */
+static struct story begin_with_holder(void)
+{
+    struct story s = {.f = fleet_new(&usual)};
+
+    s.owner = fleet_rank(s.f, KEY, 0);
+    s.backup = fleet_rank(s.f, KEY, 1);
+    s.reader = 3 - s.owner - s.backup;
+    fleet_kill(s.f, s.owner);
+    fleet_kill(s.f, s.backup);
+    fleet_set_members(s.f, s.reader, 1u << s.reader, 0);
+    fleet_set(s.f, s.reader, KEY, "ann", TTL);
+    fleet_run(s.f, 1000);
+    fleet_start(s.f, s.owner);
+    fleet_start(s.f, s.backup);
+    fleet_set_all_members(s.f, 7);
+    fleet_silence(s.f, s.reader, true);
+    return s;
+}
+
+static void reads_wait_for_a_slow_holder(void **state)
+{
+    struct story s = begin_with_holder();
+
+    (void)state;
+    fleet_run(s.f, 4000);
+    const struct fleet_ask *at_owner = fleet_ask(s.f, s.owner, KEY, 0, TTL, 0), *at_backup = fleet_ask(s.f, s.backup, KEY, 0, TTL, 0);
+    fleet_run(s.f, 5000);
+    assert_false(at_owner->done || at_backup->done);
+    assert_false(cache_surely_misses(node_cache(fleet_node(s.f, s.owner)), span_text(KEY), span_text(KEY), fleet_now_ms(s.f)));
+    fleet_silence(s.f, s.reader, false);
+    fleet_run(s.f, 1000);
+    assert_string_equal(at_owner->value, "ann");
+    assert_string_equal(at_backup->value, "ann");
+    assert_int_equal(unanswered(s.f, s.owner) + unanswered(s.f, s.backup), 0);
+    fleet_free(s.f);
+}
+
+static void a_delete_waits_to_tell_whether_there_was_a_value(void **state)
+{
+    (void)state;
+    for (int at_owner = 0; at_owner < 2; at_owner++) {
+        struct story s = begin_with_holder();
+        const struct fleet_change *delete = fleet_delete(s.f, at_owner ? s.owner : s.backup, KEY);
+        fleet_run(s.f, 5000);
+        fleet_silence(s.f, s.reader, false);
+        fleet_run(s.f, 1000);
+        assert_true(delete->done && delete->said == WRITE_YES);
+        fleet_free(s.f);
+    }
+}
+
+static void callers_give_up_on_a_frozen_holder_and_are_counted(void **state)
+{
+    struct story s = begin_with_holder();
+
+    (void)state;
+    const struct fleet_ask *read = fleet_ask(s.f, s.backup, KEY, 0, TTL, 0);
+    const struct fleet_change *delete = fleet_delete(s.f, s.backup, KEY);
+    fleet_run(s.f, usual.load_timeout_ms - 100);
+    assert_false(read->done || delete->done);
+    fleet_run(s.f, 1300);       /* the last attempt asks the holder from both replicas */
+    assert_true(read->done && read->outcome == OUTCOME_MISS && delete->done && delete->said == WRITE_NO);
+    assert_int_equal(unanswered(s.f, s.backup), 2);
+    assert_int_equal(unanswered(s.f, s.owner), 0);
+    fleet_silence(s.f, s.reader, false);
+    fleet_run(s.f, 5000);
+    assert_false(fleet_holds(s.f, s.owner, KEY) || fleet_holds(s.f, s.backup, KEY));
+    fleet_free(s.f);
+}
+
+/* The key's backup dies while a third node is frozen, as when a host is lost and its workers go one by one. */
+static void a_replica_that_has_stayed_needs_no_frozen_member(void **state)
+{
+    struct fleet_config config = usual;
+
+    (void)state;
+    config.nodes = 4;
+    struct fleet *f = fleet_new(&config);
+    unsigned owner = fleet_rank(f, KEY, 0), backup = fleet_rank(f, KEY, 1), next = fleet_rank(f, KEY, 2);
+    fleet_run(f, 1000);
+    fleet_silence(f, 6 - owner - backup - next, true);
+    fleet_kill(f, backup);
+    fleet_set_all_members(f, 15 & ~(1u << backup));
+    fleet_run(f, 1000);
+    const struct fleet_ask *read = fleet_ask(f, next, KEY, 0, TTL, 0);
+    const struct fleet_change *delete = fleet_delete(f, next, KEY);
+    fleet_run(f, 100);
+    assert_true(read->done && read->outcome == OUTCOME_MISS && delete->done);
+    assert_int_equal(unanswered(f, next), 0);
+    fleet_free(f);
 }
 
 int main(void)
@@ -135,6 +235,10 @@ int main(void)
         cmocka_unit_test(a_read_that_ends_just_after_the_gap_asks_again),
         cmocka_unit_test(a_successor_ends_the_wait),
         cmocka_unit_test(loads_and_keys_with_copies_do_not_wait),
+        cmocka_unit_test(reads_wait_for_a_slow_holder),
+        cmocka_unit_test(a_delete_waits_to_tell_whether_there_was_a_value),
+        cmocka_unit_test(callers_give_up_on_a_frozen_holder_and_are_counted),
+        cmocka_unit_test(a_replica_that_has_stayed_needs_no_frozen_member),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

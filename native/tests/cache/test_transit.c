@@ -126,6 +126,37 @@ static void a_result_that_expires_on_its_way_is_not_for_those_who_ask_later(void
     fleet_free(f);
 }
 
+/* Deliver a PUSH that a former member sent `transit_ms` ago, and return whether the node of that rank keeps it. */
+static bool keeps_push(unsigned rank, uint32_t transit_ms)
+{
+    struct fleet *f = fleet_new(&usual);
+    unsigned node = fleet_rank(f, KEY, rank);
+    struct blob *value = blob_copy(span_text("result"));
+    struct effects fx;
+
+    fleet_run(f, 1000);
+    struct message push = {.kind = MESSAGE_PUSH, .key = span_text(KEY), .ttl_ms = TTL_MS, .sender_id = UINT64_MAX,
+                           .channel_hash = cache_channel_hash(node_cache(fleet_node(f, node)), span_text(KEY)),
+                           .clock = (fleet_wall_ms(f) - transit_ms) << VERSION_TIME_SHIFT};
+    effects_init(&fx);
+    node_frame(fleet_node(f, node), 1, &push, value, fleet_now_ms(f), &fx);
+    effects_deinit(&fx);
+    blob_unref(value);
+    bool holds = fleet_holds(f, node, KEY);
+    fleet_free(f);
+    return holds;
+}
+
+/* Any other node may have dropped its copies since, and forgotten the writes that replaced the result. */
+static void only_a_replica_keeps_a_result_that_is_pushed_late(void **state)
+{
+    (void)state;
+    for (unsigned rank = 0; rank < 3; rank++) {
+        assert_true(keeps_push(rank, usual.timeout_ms / 2));
+        assert_int_equal(keeps_push(rank, STALL_MS), rank < 2);
+    }
+}
+
 static void time_on_the_way_comes_off_the_ttl_and_then_off_the_stale_time(void **state)
 {
     static const struct {
@@ -153,6 +184,7 @@ int main(void)
         cmocka_unit_test(skewed_clocks_shorten_nothing),
         cmocka_unit_test(a_step_of_the_receivers_clock_shortens_nothing),
         cmocka_unit_test(a_result_that_expires_on_its_way_is_not_for_those_who_ask_later),
+        cmocka_unit_test(only_a_replica_keeps_a_result_that_is_pushed_late),
         cmocka_unit_test(time_on_the_way_comes_off_the_ttl_and_then_off_the_stale_time),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,9 +5,12 @@
 
 #include <cmocka.h>
 
+#include "core/replication/durability.h"
 #include "core/replication/tier.h"
+#include "core/replication/wal.h"
+#include "core/store/chores.h"
 #include "core/store/versions.h"
-#include "sim/fleet.h"
+#include "sim/fleet_state.h"
 
 #define NODES 3u
 #define KEY "visits"
@@ -101,12 +104,123 @@ static void only_a_later_write_gets_past_an_inherited_tombstone(void **state)
     }
 }
 
+/* End node 0's append after a stall so long that the waiting writes are left to the repair. */
+static void oversleep_append(struct fleet *f)
+{
+    struct replication *r = node_replication(fleet_node(f, 0));
+    struct wal_batch batch;
+    struct effects fx;
+
+    wal_take(r, &batch);
+    fleet_run(f, WAL_FRESH_MS);
+    replication_doubt(r, true, fleet_now_ms(f));
+    effects_init(&fx);
+    wal_done(r, batch.ticket, true, fleet_now_ms(f), &fx);
+    fleet_apply(f, 0, &fx);
+    effects_deinit(&fx);
+    wal_batch_deinit(&batch);
+    wal_set_mode(r, WAL_OFF);
+}
+
+static void a_write_that_stalls_in_the_journal_removes_the_older_value(void **state)
+{
+    static const char key[] = "pages=home+pages:news";
+    static const struct fleet_write writes[] = {
+        {WRITE_SET, key, .number = 8, .ttl_ms = TTL_MS},
+        {WRITE_DELETE, .key = key},
+        {WRITE_DELETE_CHANNEL, "pages:news", .is_mark = true},
+        {WRITE_DELETE, .key = "pages=other"},       /* after this one, the value stays */
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_COUNT(writes); i++) {
+        struct fleet *f = fleet_new(&(struct fleet_config){.nodes = 1, .latency_ms = 1, .timeout_ms = 250, .seed = 1,
+                                                           .load_timeout_ms = 4 * WAL_FRESH_MS, .tier = true});
+        struct store *store = cache_store(node_cache(fleet_node(f, 0)));
+        fleet_set(f, 0, key, "old", TTL_MS);
+        fleet_run(f, SETTLED_MS);
+        wal_set_mode(node_replication(fleet_node(f, 0)), WAL_ON);
+        const struct fleet_change *write = fleet_write(f, 0, &writes[i]);
+        oversleep_append(f);
+        assert_false(write->done);
+        fleet_leave_write(f, 0, write);     /* so that it is not sent again */
+        fleet_run(f, SETTLED_MS);
+
+        /* The node forgets the write, as after an eviction or beyond the horizon. */
+        store_clear(store);
+        store_clear_tombstones(store);
+        marks_forget_before(store_marks(store), UINT64_MAX);
+        const struct fleet_ask *read = fleet_ask(f, 0, key, 0, 0, 0);
+        fleet_run(f, SETTLED_MS);
+        assert_true(read->done);
+        assert_int_equal(read->outcome, i + 1 < ARRAY_COUNT(writes) ? OUTCOME_MISS : OUTCOME_VALUE);
+        fleet_free(f);
+    }
+}
+
+static void assert_counts_to(struct fleet *f, int64_t sum)
+{
+    const struct fleet_change *incr = fleet_update(f, 0, KEY, WRITE_INCR, 1, 100, TTL_MS);
+
+    fleet_run(f, SETTLED_MS);
+    assert_true(incr->done);
+    assert_int_equal(incr->sum, sum);
+}
+
+/* Redis gives a swap the version of a later delete, which only it remembers after a power loss. */
+static void an_increment_in_an_outage_outranks_the_swap_before_it(void **state)
+{
+    struct fleet *f = fleet_new(&(struct fleet_config){.nodes = 1, .latency_ms = 1, .timeout_ms = 250,
+                                                       .load_timeout_ms = 10000, .tier = true, .seed = 1});
+    struct effect delete = {.kind = EFFECT_TIER_DELETE, .message.key = span_text(KEY)};
+    struct store_hit hit;
+
+    (void)state;
+    fleet_write(f, 0, &(struct fleet_write){WRITE_SET, KEY, .number = 7, .ttl_ms = TTL_MS});
+    fleet_run(f, SETTLED_MS);
+    assert_true(fleet_find(f, 0, KEY, &hit));
+    delete.message.delete_id = hit.version + (UINT64_C(1000) << VERSION_TIME_SHIFT);
+    fleet_tier_carry(f, 0, &delete);
+
+    assert_counts_to(f, 8);
+    fleet_tier_fail(f, true);
+    assert_counts_to(f, 9);
+    fleet_tier_fail(f, false);
+    assert_counts_to(f, 10);
+    fleet_free(f);
+}
+
+static void a_mark_from_before_a_restart_hides_no_later_value(void **state)
+{
+    struct fleet *f = fleet_new(&(struct fleet_config){.nodes = 1, .latency_ms = 1, .timeout_ms = 250,
+                                                       .load_timeout_ms = 10000, .tier = true, .seed = 1});
+
+    (void)state;
+    fleet_mark(f, 0, KEY);
+    fleet_run(f, SETTLED_MS);
+    fleet_kill(f, 0);
+    fleet_start(f, 0);
+    fleet_set_all_members(f, 1);
+    fleet_run(f, SETTLED_MS);
+    fleet_set(f, 0, KEY, "later", TTL_MS);
+    fleet_run(f, SETTLED_MS);
+    fleet_evict(f, 0, KEY);
+
+    const struct fleet_ask *read = fleet_ask(f, 0, KEY, 0, 0, 0);
+    fleet_run(f, SETTLED_MS);
+    assert_string_equal(read->value, "later");
+    fleet_free(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_read_takes_only_the_value_of_the_last_write),
         cmocka_unit_test(an_increment_takes_only_the_value_of_the_last_write),
         cmocka_unit_test(only_a_later_write_gets_past_an_inherited_tombstone),
+        cmocka_unit_test(a_write_that_stalls_in_the_journal_removes_the_older_value),
+        cmocka_unit_test(an_increment_in_an_outage_outranks_the_swap_before_it),
+        cmocka_unit_test(a_mark_from_before_a_restart_hides_no_later_value),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

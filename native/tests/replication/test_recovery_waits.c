@@ -2,6 +2,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <stdio.h>
 
 #include <cmocka.h>
 
@@ -75,11 +76,265 @@ static void a_slow_disk_keeps_the_journal(void **state)
     fleet_free(f);
 }
 
+/* A crash of the owner would lose that value, and nothing would replace the copy. */
+static void nobody_copies_a_value_that_waits_for_its_record(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = one_worker(1, &journal);
+
+    (void)state;
+    fleet_boot_guests(f, GUEST);
+    fleet_run(f, SETTLE_MS);
+    fleet_set(f, 0, "filed", "old", TTL_MS);
+    fleet_set(f, 0, "unfiled", "old", TTL_MS);
+    fleet_run(f, 1000);
+    journal->slow_ms = 1000 * LOAD_TIMEOUT_MS;
+    const struct fleet_change *set = fleet_set(f, 0, "unfiled", "new", TTL_MS);
+    const struct fleet_ask *read = fleet_ask(f, 1, "unfiled", 0, TTL_MS, 0);
+    fleet_ask(f, 1, "filed", 0, TTL_MS, 0);
+    fleet_run(f, 100);
+    assert_false(set->done);
+    assert_string_equal(read->value, "new");
+    assert_false(fleet_holds(f, 1, "unfiled"));
+    assert_true(fleet_holds_copy(f, 1, "filed"));
+    fleet_free(f);
+}
+
+#define FOUR_WORKERS 15u
+#define SESSIONS 40u
+
+static const char *session(unsigned number)
+{
+    static char keys[SESSIONS][16];
+
+    snprintf(keys[number], sizeof keys[number], "(session%u", number);
+    return keys[number];
+}
+
+/* Make four workers whose sessions are older than PEER_LOAD_TIMEOUT. A fifth node can be their guest. */
+static struct fleet *four_workers(struct fleet_journal_config **journal)
+{
+    static const unsigned hosts[] = {0, 0, 0, 0, 0};
+    struct fleet_config config = {.nodes = 5, .latency_ms = 1, .load_ms = 1, .timeout_ms = 250,
+                                  .load_timeout_ms = LOAD_TIMEOUT_MS, .horizon_ms = 60000, .seed = 1};
+    struct fleet *f = fleet_on_hosts(&config, hosts, NULL);
+
+    *journal = fleet_journal_enable(f, &(struct fleet_journal_config){.nodes = 31});
+    fleet_boot(f, FOUR_WORKERS);
+    fleet_run(f, SETTLE_MS);
+    for (unsigned k = 0; k < SESSIONS; k++)
+        fleet_set(f, k % 4, session(k), "in", TTL_MS);
+    fleet_run(f, SETTLE_MS);
+    return f;
+}
+
+static struct replication_stats stats_of(struct fleet *f, unsigned i)
+{
+    return replication_stats(node_replication(fleet_node(f, i)), fleet_now_ms(f));
+}
+
+static void reads_and_deletes_wait_as_long_as_the_recovery_goes_on(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = four_workers(&journal);
+    const struct fleet_ask *reads[SESSIONS / 2];
+    const struct fleet_change *deletes[SESSIONS / 2];
+
+    (void)state;
+    fleet_set(f, 0, "has copies", "in", TTL_MS);
+    fleet_run(f, 100);
+    fleet_crash(f, FOUR_WORKERS);
+    journal->read_ms = LOAD_TIMEOUT_MS / 2;
+    fleet_boot(f, FOUR_WORKERS);
+    fleet_run(f, 2000);
+    fleet_boot_guests(f, 1u << 4);
+    for (unsigned k = 0; k < SESSIONS / 2; k++) {
+        reads[k] = fleet_ask(f, k % 5, session(2 * k), 0, TTL_MS, 0);
+        deletes[k] = fleet_delete(f, k % 5, session(2 * k + 1));
+    }
+    const struct fleet_change *set = fleet_set(f, 0, KEY, "new", TTL_MS);
+    const struct fleet_ask *load = fleet_ask(f, 0, "has copies", FLEET_LOADS, TTL_MS, 0);
+    fleet_run(f, 2 * LOAD_TIMEOUT_MS);
+    struct journal_stats stats = fleet_journal_stats(f, 0);
+    assert_true(stats.is_recovering && stats.unread_percent > 0 && stats.unread_percent < 100);
+    assert_true(set->done && set->said >= 0);
+    fleet_run(f, 4 * LOAD_TIMEOUT_MS);
+    for (unsigned k = 0; k < SESSIONS / 2; k++) {
+        assert_string_equal(reads[k]->value, "in");
+        assert_true(deletes[k]->done && deletes[k]->said == WRITE_YES);
+    }
+    assert_string_equal(load->value, "in");
+    assert_false(fleet_journal_stats(f, 0).is_recovering);
+    fleet_free(f);
+}
+
+/* The first worker owns all keys when the calls reach it. It has read its share long before the others have theirs. */
+static void a_former_owner_lets_no_function_run_while_the_replicas_recover(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = four_workers(&journal);
+    const struct fleet_ask *loads[SESSIONS];
+
+    (void)state;
+    fleet_crash(f, FOUR_WORKERS);
+    journal->read_ms = LOAD_TIMEOUT_MS / 5;
+    fleet_boot(f, WORKER);
+    fleet_run(f, 750);
+    fleet_boot(f, FOUR_WORKERS & ~WORKER);
+    fleet_run(f, 1000);
+    for (unsigned k = 0; k < SESSIONS; k++)
+        loads[k] = fleet_ask(f, k % 4, session(k), FLEET_LOADS, TTL_MS, 0);
+    fleet_run(f, 2 * SETTLE_MS);
+    for (unsigned k = 0; k < SESSIONS; k++)
+        assert_string_equal(loads[k]->value, "in");
+    fleet_free(f);
+}
+
+static void a_set_during_a_long_recovery_wins_although_the_clock_was_set_back(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = four_workers(&journal);
+
+    (void)state;
+    fleet_crash(f, FOUR_WORKERS);
+    fleet_step_clocks(f, FOUR_WORKERS, -3600000);
+    journal->read_ms = LOAD_TIMEOUT_MS / 3;
+    fleet_boot(f, FOUR_WORKERS);
+    fleet_run(f, 2000);
+    const struct fleet_change *set = fleet_set(f, 0, session(0), "new", TTL_MS);
+    fleet_run(f, LOAD_TIMEOUT_MS);
+    assert_true(set->done && set->said >= 0);
+    assert_true(fleet_journal_stats(f, 0).is_recovering);
+    journal->read_ms = 0;
+    fleet_run(f, SETTLE_MS);
+    const struct fleet_ask *read = fleet_ask(f, 1, session(0), 0, TTL_MS, 0);
+    fleet_run(f, 100);
+    assert_string_equal(read->value, "new");
+    fleet_free(f);
+}
+
+/* The only owner stalls before it has read the files, so the caller has heard their clock from nobody. */
+static void assert_newcomers_set_wins(void (*boot)(struct fleet *, uint32_t))
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = one_worker(1, &journal);
+
+    fleet_set(f, 0, KEY, "old", TTL_MS);
+    fleet_run(f, 1000);
+    fleet_crash(f, WORKER);
+    fleet_step_clocks(f, WORKER | GUEST, -3600000);
+    journal->read_ms = 1000;
+    fleet_boot(f, WORKER);
+    fleet_run(f, JOINING_MS + 100);
+    boot(f, 1u << 1);
+    fleet_run(f, 50);
+    fleet_stall(f, WORKER, 1500);
+    journal->read_ms = 0;
+    const struct fleet_change *set = fleet_set(f, 1, KEY, "new", TTL_MS);
+    fleet_run(f, SETTLE_MS);
+    assert_true(set->done && set->said >= 0);
+    const struct fleet_ask *read = fleet_ask(f, 0, KEY, 0, TTL_MS, 0);
+    fleet_run(f, 100);
+    assert_string_equal(read->value, "new");
+    fleet_free(f);
+}
+
+static void a_joining_worker_does_not_stand_in_without_the_clock_of_the_files(void **state)
+{
+    (void)state;
+    assert_newcomers_set_wins(fleet_boot);
+}
+
+static void a_new_guest_does_not_stand_in_without_the_clock_of_the_files(void **state)
+{
+    (void)state;
+    assert_newcomers_set_wins(fleet_boot_guests);
+}
+
+/* The limit holds once, although the read passes the owner, the backup and its own node. */
+static void reads_give_up_on_a_recovery_that_hangs(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = four_workers(&journal);
+    const struct fleet_ask *reads[SESSIONS];
+
+    (void)state;
+    fleet_crash(f, FOUR_WORKERS);
+    journal->read_ms = 1000 * LOAD_TIMEOUT_MS;
+    fleet_boot(f, FOUR_WORKERS);
+    fleet_run(f, 2000);
+    for (unsigned k = 0; k < SESSIONS; k++)
+        reads[k] = fleet_ask(f, 0, session(k), 0, TTL_MS, 0);
+    fleet_run(f, LOAD_TIMEOUT_MS + 200);
+    for (unsigned k = 0; k < SESSIONS; k++)
+        assert_true(reads[k]->done && reads[k]->outcome == OUTCOME_MISS);
+    assert_int_equal(fleet_stats(f, 0)->reads_unanswered, SESSIONS);
+    fleet_free(f);
+}
+
+static void reads_wait_while_the_files_cannot_be_listed(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = four_workers(&journal);
+    const struct fleet_ask *reads[SESSIONS];
+
+    (void)state;
+    journal->is_unlistable = true;
+    fleet_run(f, 2000);
+    fleet_crash(f, FOUR_WORKERS & ~1u);
+    for (unsigned k = 0; k < SESSIONS; k++)
+        reads[k] = fleet_ask(f, 0, session(k), 0, TTL_MS, 0);
+    fleet_run(f, LOAD_TIMEOUT_MS / 2);
+    journal->is_unlistable = false;
+    fleet_run(f, SETTLE_MS);
+    for (unsigned k = 0; k < SESSIONS; k++)
+        assert_string_equal(reads[k]->value, "in");
+    fleet_free(f);
+}
+
+/* Either one worker dies, or all do, and their successors join while the first of them reads. */
+static void nobody_hands_off_what_the_others_read(void **state)
+{
+    static const uint32_t victims[] = {8, FOUR_WORKERS};
+    struct fleet_journal_config *journal;
+
+    (void)state;
+    for (size_t v = 0; v < ARRAY_COUNT(victims); v++) {
+        struct fleet *f = four_workers(&journal);
+        journal->read_ms = 500;
+        fleet_crash(f, victims[v]);
+        FLEET_EACH(i, victims[v]) {
+            fleet_run(f, 400);
+            fleet_boot(f, 1u << i);
+        }
+        fleet_run(f, 2 * SETTLE_MS);
+        unsigned replicas = 0;
+        FLEET_EACH(i, FOUR_WORKERS) {
+            assert_false(stats_of(f, i).rebalancing);
+            if (victims[v] == FOUR_WORKERS)
+                assert_int_equal(stats_of(f, i).handed_off, 0);
+            for (unsigned k = 0; k < SESSIONS; k++)
+                replicas += fleet_holds(f, i, session(k));
+        }
+        assert_int_equal(replicas, 2 * SESSIONS);
+        fleet_free(f);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_guest_finds_its_own_set_while_a_new_worker_recovers),
         cmocka_unit_test(a_slow_disk_keeps_the_journal),
+        cmocka_unit_test(nobody_copies_a_value_that_waits_for_its_record),
+        cmocka_unit_test(reads_and_deletes_wait_as_long_as_the_recovery_goes_on),
+        cmocka_unit_test(a_former_owner_lets_no_function_run_while_the_replicas_recover),
+        cmocka_unit_test(a_set_during_a_long_recovery_wins_although_the_clock_was_set_back),
+        cmocka_unit_test(a_joining_worker_does_not_stand_in_without_the_clock_of_the_files),
+        cmocka_unit_test(a_new_guest_does_not_stand_in_without_the_clock_of_the_files),
+        cmocka_unit_test(reads_give_up_on_a_recovery_that_hangs),
+        cmocka_unit_test(reads_wait_while_the_files_cannot_be_listed),
+        cmocka_unit_test(nobody_hands_off_what_the_others_read),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

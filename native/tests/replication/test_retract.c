@@ -41,6 +41,36 @@ static void a_delete_outlasts_the_retraction_of_the_writes_that_followed_it(void
     }
 }
 
+static void a_set_outlasts_the_retraction_of_the_writes_that_followed_it(void **state)
+{
+    static const char *const keys[] = {"with copies", "(without"};
+
+    (void)state;
+    for (unsigned i = 0; i < 2 * ARRAY_COUNT(keys); i++) {
+        const char *key = keys[i % 2];
+        struct fleet *f = fleet_new(&(struct fleet_config){.nodes = 2, .latency_ms = 1, .timeout_ms = 250,
+                                                           .load_timeout_ms = 10000, .seed = 1});
+        unsigned owner = fleet_rank(f, key, 0), backup = 1 - owner;
+        fleet_set(f, owner, key, "old", TTL_MS);
+        fleet_run(f, 100);
+        fleet_silence(f, backup, true);
+        const struct fleet_change *set = fleet_set(f, owner, key, "new", TTL_MS);
+        fleet_run(f, 5000);
+        assert_true(set->done);
+        fleet_set_members(f, backup, 1u << backup, 0);
+        fleet_silence(f, backup, false);
+        fleet_run(f, 1000);
+        for (unsigned writes = 0; writes <= i / 2; writes++)
+            fleet_update(f, owner, key, WRITE_TOUCH, 0, 0, TTL_MS);
+        fleet_run(f, 15000);
+        assert_true(fleet_holds_value(f, backup, key, "old"));
+        fleet_set_all_members(f, 3);
+        fleet_run(f, 5000);
+        assert_true(fleet_holds_value(f, owner, key, "new") && fleet_holds_value(f, backup, key, "new"));
+        fleet_free(f);
+    }
+}
+
 /* Return the value that a recovery would take from these records. */
 static struct span winner_of(const struct wal_batch *batch)
 {
@@ -117,6 +147,7 @@ static void a_refused_write_leaves_nothing_in_redis(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_set_outlasts_the_retraction_of_the_writes_that_followed_it),
         cmocka_unit_test(a_delete_outlasts_the_retraction_of_the_writes_that_followed_it),
         cmocka_unit_test(a_retracted_write_neither_voids_the_journal_nor_wins_in_it),
         cmocka_unit_test(a_refused_write_leaves_nothing_in_redis),

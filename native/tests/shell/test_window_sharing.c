@@ -96,9 +96,92 @@ static void no_read_is_torn_or_older_than_a_confirmed_write(void **state)
         peerage_free(nodes[i]);
 }
 
+/* Misses and adds. */
+
+static atomic_uint_fast64_t begun;          /* the number of the last write that has begun */
+
+static bool changes(peerage *node, struct peerage_change change)
+{
+    struct peerage_report report;
+
+    assert_int_equal(peerage_change(node, &session, &change, &report, NULL, NULL), 0);
+    bool has_changed = report.changed;
+    peerage_report_free(&report);
+    return has_changed;
+}
+
+/* Each odd write adds the key, and each even one deletes it. A read between two writes must see what the first left. */
+static void check_presence(peerage *node)
+{
+    uint64_t last = confirmed;
+    struct peerage_answer answer;
+
+    peerage_ask(node, &session, &answer, NULL, NULL);
+    wrong_reads += begun == last && answer.kind != (last % 2 ? PEERAGE_VALUE : PEERAGE_MISS);
+    peerage_blob_free(answer.blob);
+}
+
+static void *keep_checking_presence(void *node)
+{
+    for (unsigned reads = 1; confirmed < WRITES; reads++) {
+        check_presence(node);
+        if (reads % 16 == 0)
+            nodes_sleep_ms(1);
+    }
+    return NULL;
+}
+
+static bool misses_in_windows(void)
+{
+    for (int i = 0; i < COUNT; i++)
+        check_presence(nodes[i]);
+    return nodes_stats_of(nodes, COUNT, "misses_window") > 0;
+}
+
+static void no_miss_is_false_and_no_add_wrong(void **state)
+{
+    struct peerage_item item = {.at = "in", .bytes = 2, .ttl_ms = 600000};
+    struct peerage_change add = {.verb = PEERAGE_ADD, .item = &item};
+    struct peerage_options options;
+    pthread_t readers[COUNT];
+
+    (void)state;
+#ifndef __linux__
+    skip();
+#endif
+    confirmed = 0;
+    wrong_reads = 0;
+    nodes_options(&options);
+    nodes_fleet(nodes, COUNT, &options);
+    NODES_UNTIL(misses_in_windows());
+    for (int i = 0; i < COUNT; i++)
+        assert_int_equal(pthread_create(&readers[i], NULL, keep_checking_presence, nodes[i]), 0);
+    for (uint64_t number = 1; number <= WRITES; number++) {
+        begun = number;
+        if (number % 2)
+            assert_true(changes(nodes[number % COUNT], add));
+        else
+            changes(nodes[number % COUNT], (struct peerage_change){.verb = PEERAGE_DELETE});
+        confirmed = number;
+        for (int i = 0; i < COUNT; i++) {
+            check_presence(nodes[i]);
+            assert_false(number % 2 && changes(nodes[i], add));
+        }
+    }
+    for (int i = 0; i < COUNT; i++)
+        pthread_join(readers[i], NULL);
+    assert_int_equal(wrong_reads, 0);
+    assert_true(nodes_stats_of(nodes, COUNT, "adds_window") > 0);
+    for (int i = 0; i < COUNT; i++)
+        peerage_free(nodes[i]);
+}
+
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(no_read_is_torn_or_older_than_a_confirmed_write)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(no_read_is_torn_or_older_than_a_confirmed_write),
+        cmocka_unit_test(no_miss_is_false_and_no_add_wrong),
+    };
 
     nodes_child_main(argc, argv);
     return cmocka_run_group_tests(tests, NULL, NULL);

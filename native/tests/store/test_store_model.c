@@ -1,5 +1,6 @@
 /* Random operations on the store and on a plain array, which must agree. The byte count is checked
  * by walking over all entries. */
+#include "core/store/uses.h"
 #include "tests/support/shelf.h"
 
 static void a_million_overwrites_keep_the_byte_count(void **state)
@@ -123,8 +124,11 @@ static void it_behaves_like_a_plain_array(void **state)
 
     (void)state;
     prng_seed(&p, 42);
-    for (size_t i = 0; i < sizeof pattern; i++)
+    for (size_t i = 0; i < sizeof pattern; i++) {
         pattern[i] = (uint8_t)prng_next(&p);
+        if (pattern[i] == USES_TAG)     /* only a dependent result begins with it */
+            pattern[i] = 0;
+    }
     for (unsigned step = 0; step < 60000; step++) {
         unsigned i = (unsigned)prng_below(&p, KEYS), op = (unsigned)prng_below(&p, 1000);
         struct model *m = &model[i];
