@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from ._changes import DELETE, Change, Place, Verb, new_tuple
+from .key_values import VARIED
 from .keys import Key, Names, channel_name, place, spellings
 
 Channel = str | bytes | None
@@ -21,7 +22,7 @@ def of_raw_keys(names: Names, keys: list[str | bytes], channel: Channel = None) 
     if names.vary is None and Key not in map(type, keys):
         places = [names.place(keys[0], channel)] if len(keys) == 1 else names.places(keys, channel)
         return [new_tuple(Change, (DELETE, places, [], 0))]
-    return of_keys(map(names.key, keys), channel)
+    return of_keys((names.key(key, VARIED) for key in keys), channel)       # it reaches all that `vary` tells apart
 
 
 def of_channel(channel: str | bytes) -> list[Change]:
@@ -39,6 +40,11 @@ def before_set(key: Key, channel: Channel) -> list[Change]:
     value.
     """
     return _deleting((key, *key.others) if key.is_variant and key.group else key.others, [key.group], channel)
+
+
+def of_group(key: Key) -> list[Change]:
+    """Return the change that deletes the variants which can't be listed, and the key if it is one of them."""
+    return of_keys([key]) if key.varies else _deleting([], [key.group], None)
 
 
 def after_refresh(key: Key) -> list[Change]:

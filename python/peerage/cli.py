@@ -50,7 +50,7 @@ from .fleet import Fleet
 from .leases import _schedule_status
 from .owned._upstream import command as hold
 from .peers import Peers
-from .processes._journal_folder import has_stored_entries
+from .processes._state.journal_folder import has_stored_entries
 from .typed_keys import Unknown
 
 WELL, NOT_WELL, WRONG = 0, 1, 2

@@ -35,8 +35,8 @@ from ._native import Error, SettingError
 from ._patches import reports
 from .health import REDIS
 from .peers import Member, Peers
-from .processes._journal_folder import why_unwritable
-from .processes._roster import Roster, find_mixed_workers
+from .processes._state.journal_folder import why_unwritable
+from .processes._state.roster import Roster, find_mixed_workers
 
 UNREACHED, SHUT, MUTE, FOREIGN, OTHER_LABEL, OTHER_MODE, REFUSED, PROVEN, OTHER_RELEASE = range(9)
 PROBE_MS = 4000         # enough for four round trips

@@ -4,6 +4,7 @@ descriptor. The first loop also runs the async functions that are loaded at thei
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import math
 import sys
 import traceback
@@ -17,7 +18,7 @@ from ._native import ClosedError, Load, LoopClient, Node
 class Loops:
     """The event loops of this process, as far as they ask this node or load for it."""
 
-    def __init__(self, node: Node, serve: Callable[[Load, bool], Any], has_first: Callable[[], Any]) -> None:
+    def __init__(self, node: Node, serve: Callable[[Load, bool], Any], has_first: Callable[[bool], Any]) -> None:
         self.node, self._serve, self._has_first = node, serve, has_first
         self.reset()
 
@@ -31,18 +32,20 @@ class Loops:
         client = self.node.loop_client(loop)
         if client is None:
             client = LoopClient(self.node, loop, weakly(self._load))
-            loop.add_reader(client.fileno(), client.run)
+            # The reader serves all requests, so it must not have the context of the first one.
+            contextvars.Context().run(loop.add_reader, client.fileno(), client.run)
         self.adopt(loop)
         return client
 
-    def adopt(self, loop: Any) -> None:
+    def adopt(self, loop: Any, is_startup: bool = False) -> None:
         """The first loop that starts or asks the node runs async functions for other nodes. When it is
-        closed, the next loop that does so takes its place."""
+        closed, the next loop that does so takes its place. `is_startup`: the caller starts the application, and is
+        no request."""
         if self.first() is None:
             self.first_is_temporary = _serves_one_call(loop)
             self._first = weakref.ref(loop)
             self.node.set_load_client(self.client(loop))
-            self._has_first()
+            self._has_first(is_startup)
 
     def first(self) -> Any:
         """The loop that runs async functions for nobody in particular, or None."""

@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from rich.cells import cell_len
 from rich.text import Text
 from textual import work
 from textual.app import App, ComposeResult
@@ -30,6 +31,16 @@ def rate(value: float | None) -> str:
     return "-" if value is None else f"{value:,.0f}" if value >= 9.95 else f"{value:.1f}"
 
 
+def end_of(name: str, width: int) -> str:
+    """Shorten a name at its start, because the end is the function itself."""
+    if cell_len(name) <= width:
+        return name
+    name = name[1 - width :]
+    while cell_len(name) >= width:
+        name = name[1:]
+    return f"…{name}"
+
+
 class Table(DataTable[Text]):
     """A table whose rows stay where they are while their figures change."""
 
@@ -50,8 +61,9 @@ class Table(DataTable[Text]):
             self.remove_row(str(key))
         for name, row in found.items():
             style = COLOURS.get(LEVELS.get(row.get("state", ""), ""), "")
-            cells = [Text(printable(say(row)), style=style, justify="right" if at else "left")
-                     for at, say in enumerate(self._columns.values())]  # fmt: skip
+            first, *others = (printable(say(row)) for say in self._columns.values())
+            cells = [Text(end_of(first, self._name_width), style=style, justify="left"),
+                     *(Text(text, style=style, justify="right") for text in others)]
             if name not in self.rows:
                 self.add_row(*cells, key=name)
                 continue
@@ -68,6 +80,7 @@ class Top(App[None]):
     CSS = """
     Screen { background: $background; }
     #state, #total, #chosen { height: 1; padding: 0 1; }
+    #state { height: auto; max-height: 3; }
     Sparkline { height: 2; margin: 0 1 1 1; }
     DataTable { height: auto; max-height: 40%; background: $background; }
     Horizontal { height: auto; max-height: 30%; margin-top: 1; }

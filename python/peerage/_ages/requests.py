@@ -6,16 +6,18 @@ import contextvars
 import functools
 import importlib
 import sys
+import weakref
 from collections.abc import Callable
 from typing import Any
 
 from .._patches import install
-from . import own
+from . import own, rows
 from .moments import Moments, moments
 from .support import listener_of
 from .withheld import Withheld
 
 _current: contextvars.ContextVar[RequestAge | None] = contextvars.ContextVar("peerage.request_age", default=None)
+_of_flask: weakref.WeakKeyDictionary[Any, RequestAge] = weakref.WeakKeyDictionary()     # by Flask's request object
 
 
 class RequestAge:
@@ -23,11 +25,12 @@ class RequestAge:
 
     A request within another, such as an eager task, is as old as the outer one."""
 
-    __slots__ = ("_notes", "_outer", "is_open", "results", "since")
+    __slots__ = ("_notes", "_outer", "is_open", "number", "results", "since")
 
     def __enter__(self) -> None:
         outer = self._outer = current()
         self.since: Moments = moments() if outer is None else outer.since
+        self.number: int = next(rows.numbers) if outer is None else outer.number
         self.results = Withheld()
         self.is_open, self._notes = True, own.mine.get()
         _current.set(self)
@@ -73,16 +76,16 @@ def _watch_flask() -> None:
 
 @listener_of("flask.requests")
 def _begin_in_flask(*_: Any, **__: Any) -> None:
-    """Begin a request, and keep its record in the WSGI environment.
+    """Begin a request, and remember which one its record belongs to.
 
     A request's context can be torn down without a start, or after the start of the next request."""
-    made = sys.modules["flask"].request.environ["peerage.request"] = RequestAge()
+    made = _of_flask[sys.modules["flask"].request._get_current_object()] = RequestAge()
     made.__enter__()
 
 
 @listener_of("flask.requests")
 def _end_in_flask(*_: Any, **__: Any) -> None:
-    if (made := sys.modules["flask"].request.environ.pop("peerage.request", None)) is not None:
+    if (made := _of_flask.pop(sys.modules["flask"].request._get_current_object(), None)) is not None:
         made.__exit__()
 
 

@@ -7,20 +7,22 @@ those of the rows that a function has been given as ignored arguments.
 from __future__ import annotations
 
 import importlib
+import itertools
 import sys
 import threading
 import weakref
 from typing import Any
 
+from .._keys.rows.models import ADAPTERS, model_of
 from .._patches import install
-from .._values.rows.models import ADAPTERS
 from .moments import Moments
 from .withheld import Withheld
 
 
 class Age:
-    """Holds when a row was loaded, and its withheld results. A row gets one when a function is first given it, and
-    another after it is loaded anew."""
+    """Holds when a row was loaded or a session began, and its withheld results.
+
+    A row gets one when a function is first given it, and another after it is loaded anew."""
 
     __slots__ = ("results", "since")
 
@@ -31,7 +33,10 @@ class Age:
 
 # The age of each row, by the library's state of that row. On the row itself, an age would be pickled with it.
 ages: weakref.WeakKeyDictionary[Any, Moments | Age] = weakref.WeakKeyDictionary()
-dated: weakref.WeakSet[type] = weakref.WeakSet()
+dated: weakref.WeakKeyDictionary[type, int] = weakref.WeakKeyDictionary()       # each class with its number
+# The generated columns that a save has outdated, by the state of their row.
+generated: weakref.WeakKeyDictionary[Any, set[str]] = weakref.WeakKeyDictionary()
+numbers = itertools.count()     # orders the dating of classes and the beginnings of requests
 
 _unwatched = dict(ADAPTERS)
 _adapters: list[Any] = []
@@ -57,9 +62,14 @@ def date(cls: type) -> None:
     """From now on, note the age of this class's rows."""
     with _lock:
         if cls not in dated:
-            dated.add(cls)
+            dated[cls] = next(numbers)
             for adapter in _adapters:
                 adapter.watch_rows(cls)
+
+
+def was_loaded_unseen(row: Any, *, may_predate: bool) -> bool:
+    """Return whether a row without an age came from the database before its class was dated, and so is no copy."""
+    return any(adapter.was_loaded_unseen(row, may_predate=may_predate) for adapter in _adapters)
 
 
 def age_of(state: Any) -> Age | None:
@@ -69,6 +79,12 @@ def age_of(state: Any) -> Age | None:
         return found
     made = ages[state] = Age(found)
     return made
+
+
+def awaits_refresh(row: Any) -> bool:
+    """Return whether the database has computed a column of this row, and the row has not read that value yet."""
+    model: Any = model_of(type(row))
+    return bool(model and (generated.get(model.state(row)) or model.holds_expression(row)))
 
 
 def forget_results(state: Any) -> None:

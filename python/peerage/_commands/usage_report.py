@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from .. import _usage_text, checks
 from .._diagnosis import inquiry
-from .._diagnosis.rows import Row
+from .._diagnosis.rows import Row, is_named
 from ..node import Node
 from ..usage import shown
 from .output import print_table, say
@@ -25,7 +25,8 @@ class UsageReport(NamedTuple):
 
     def show(self) -> None:
         """Print the full report on each function or view of this name, and a table for the cache of this name."""
-        detailed = [row for row in self.rows if self.name in (row["name"], row["function"]) or len(self.rows) == 1]
+        detailed = [row for row in self.rows
+                    if is_named(row["name"], self.name) or self.name == row["function"] or len(self.rows) == 1]
         of_cache = [row for row in self.rows if row["cache"] == self.name and len(self.rows) > 1]
         for at, row in enumerate(detailed):
             _say_paragraph(_usage_text.report(row), is_first=not at)
@@ -48,8 +49,9 @@ def _say_paragraph(lines: list[str], *, is_first: bool = False) -> None:
 def _show_cache(cache: str, rows: list[Row], *, is_first: bool) -> None:
     """Print the totals of a cache, a table of what it holds, and the advice for each row that has some."""
     size, entries = sum(row["bytes"] for row in rows), sum(row["entries"] for row in rows)
-    saved = _usage_text.duration(sum(row["saved_seconds"] for row in rows))
-    totals = f"The cache {cache} has {_usage_text.mib(size)} in {entries:,} entries, and has saved {saved}."
+    saved = sum(row["saved_seconds"] for row in rows)
+    balance = f"{'cost' if saved < 0 else 'saved'} {_usage_text.duration(abs(saved))}"
+    totals = f"The cache {cache} has {_usage_text.mib(size)} in {entries:,} entries, and has {balance}."
     _say_paragraph([totals, ""], is_first=is_first)
     columns = _usage_text.COLUMNS
     print_table([heading.upper() for heading in columns], [[cell(row) for cell in columns.values()] for row in rows])

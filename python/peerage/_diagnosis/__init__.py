@@ -6,10 +6,13 @@ and whoever wants a verdict adds these descriptions up:
 
     rows.py         the records that travel, and the names in them
     samples.py      hashes of the arguments of recent runs, which never leave the process
+    timings.py      how long the keys and copies of a few calls took
+    observer.py     samples a function's arguments, its cached callers, and the cost of its calls
     ledger.py       one worker's rows, from its callers' counts and its store's
-    verdicts.py     the sum over the fleet, and the cause that stands out
-    sentences.py    that cause and its cure in words
+    verdicts.py     the sum over the fleet, and the verdict
+    sentences.py    the verdict and its cure in words
     inquiry.py      asks the other workers for their rows
+    unhit.py        decides that a function or view never hits, so that the log says so
 
 series.py turns one worker's rows into metrics, and telemetry.py gives these to OpenTelemetry.
 """

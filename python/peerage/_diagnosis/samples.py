@@ -17,12 +17,13 @@ MARK_EVERY = 4          # samples, between two readings of the hits
 class Samples:
     """Holds the sampled runs of one function in one worker. `parameters` names the parts of its keys, in order."""
 
-    __slots__ = ("_hashes", "_marks", "_objects", "_parameters", "_taken")
+    __slots__ = ("_hashes", "_marks", "_objects", "_parameters", "_plain", "_taken")
 
     def __init__(self, parameters: Sequence[str]) -> None:
         self._parameters, self._taken = parameters, 0
         self._hashes = array("q")       # of each argument of each sample, the oldest first
-        self._objects: set[str] = set()         # the parameters whose first value was an object or a collection
+        self._objects: set[str] = set()         # the parameters that have had an object or a collection,
+        self._plain: set[str] = set()           # and those that have had another value
         self._marks = array("q")        # the function's hits and runs so far, at every MARK_EVERY samples
 
     @property
@@ -40,16 +41,20 @@ class Samples:
         self._taken += 1
         width, parts = len(self._parameters), key_text.split(b"/")
         if 0 < width <= len(parts):
-            if not self._hashes:
-                self._objects = self._find_objects(parts)
+            if self._taken <= SAMPLES_MIN or self._objects:
+                self._note_kinds(parts)
             self._hashes.extend([*map(hash, parts[:width])])        # in one step, because threads may meet
             del self._hashes[: -SAMPLES * width]
 
-    def _find_objects(self, parts: list[bytes]) -> set[str]:
-        """Return the parameters whose part of a key is an object, a row or a collection."""
+    def _note_kinds(self, parts: list[bytes]) -> None:
+        """Note for each parameter whether its part of a key is an object, a row or a collection."""
         first = parts[0].rpartition(b":")[2]        # without the names of the cache and the function
-        named = zip(self._parameters, [first, *parts[1:]], strict=False)
-        return {name for name, part in named if part.startswith(OBJECT_STARTS)}
+        for name, part in zip(self._parameters, [first, *parts[1:]], strict=False):
+            (self._objects if part.startswith(OBJECT_STARTS) else self._plain).add(name)
+
+    def kinds(self) -> tuple[set[str], set[str]]:
+        """Return the parameters that have had objects or collections, and those that have had other values."""
+        return set(self._objects), set(self._plain)
 
     def describe(self, hits: int, runs: int) -> Sampled | None:
         """Return what the samples show, or None if they are too few. `hits` and `runs` are the counts of this moment.

@@ -8,15 +8,16 @@ import inspect
 import logging
 import sys
 import typing
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextvars import ContextVar
 from inspect import Parameter
 from types import NoneType
 from typing import Any
 from uuid import UUID
 
 from .. import key_values
-from .._values.hints import evaluate
-from .._values.signatures import POSITIONAL
+from .._keys.hints import evaluate
+from .._keys.signatures import POSITIONAL
 from ..call_keys import VARIABLE, Arguments, Signature
 from .descriptions import UNIONS
 
@@ -24,6 +25,19 @@ log = logging.getLogger("peerage")
 
 # The key text of a value of these types begins with this letter.
 LETTERS = {int: b"i", str: b"s", UUID: b"u", NoneType: b"n"}
+
+
+_warns = ContextVar("peerage.warns", default=True)
+
+
+@contextlib.contextmanager
+def without_warnings() -> Iterator[None]:
+    """Log nothing about the arguments that the `with` block passes, because they are not the application's."""
+    token = _warns.set(False)
+    try:
+        yield
+    finally:
+        _warns.reset(token)
 
 
 class Readings:
@@ -35,6 +49,7 @@ class Readings:
         self._positional = [p.name for p in self._parameters if p.kind in POSITIONAL]
         # This is the name of the class that defines the function, if the function is a method.
         self._class = function.__qualname__.rpartition(".")[0] if self._positional[:1] in (["self"], ["cls"]) else ""
+        self._first_class: type | None = None       # of the first ignored object that has run the method
         self._warned: set[tuple[str, str]] = set()
         # The list of ids of `cached_many`: it is annotated as a list, but gets one id here.
         self.list_parameter = ""
@@ -58,6 +73,11 @@ class Readings:
     def ignores_object(self) -> bool:
         return bool(self._class) and self._positional[0] in self._signature.ignored
 
+    @property
+    def object_parameter(self) -> str:
+        """The `self` or `cls` of a method if it is part of the key, and else ""."""
+        return self._positional[0] if self._class and not self.ignores_object else ""
+
     def _lacks_object(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> bool:
         """Return whether the function is a method, and the arguments lack its `self` or `cls`.
 
@@ -75,6 +95,19 @@ class Readings:
             self._warn(self._positional[0], "object", (
                 f"got no {self._class} for {self._positional[0]!r}, so another call may be meant. If a decorator "
                 "stands above `cached`, put it below, or pass the object to invalidate, refresh, key and lookup"))
+
+    def check_class(self, args: tuple[Any, ...]) -> None:
+        """Warn if a method that ignores its object runs for a second class, since both share its results."""
+        if not (args and self.ignores_object) or self._lacks_object(args, {}):
+            return
+        cls = args[0] if isinstance(args[0], type) else type(args[0])
+        self._first_class = first = self._first_class or cls
+        if cls is not first:
+            name = self._positional[0]
+            self._warn(name, "classes", (
+                f"ignores {name}, so {first.__qualname__} and {cls.__qualname__} share its results. If theirs differ, "
+                f"don't ignore {name}" + (", and give the class a __cache_key__ that returns a constant"
+                                          if name == "self" else "")))
 
     def _omitted(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Parameter]:
         given = {*self._positional[: len(args)], *kwargs}
@@ -146,7 +179,7 @@ class Readings:
         return found
 
     def _warn(self, parameter: str, kind: str, text: str) -> None:
-        if (parameter, kind) not in self._warned:
+        if (parameter, kind) not in self._warned and _warns.get():
             self._warned.add((parameter, kind))
             log.warning("%s() %s", self.label, text)
 

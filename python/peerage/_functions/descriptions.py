@@ -17,8 +17,8 @@ from enum import Enum
 from hashlib import blake2b
 from typing import Any, NamedTuple
 
-from .._values.hints import evaluate
-from .._values.signatures import annotations_of
+from .._keys.hints import evaluate
+from .._keys.signatures import annotations_of
 from ..shapes import fields_of
 
 UNIONS = typing.Union, types.UnionType

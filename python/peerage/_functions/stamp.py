@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from ..node import Node
+from ..terms import Terms
 from .descriptions import describe_returned
 
 log = logging.getLogger("peerage")
@@ -23,10 +24,11 @@ class Stamp:
     """
 
     def __init__(
-        self, node: Node, prefix: bytes, function: Callable[..., Any], declared: list[Any] | None, *, is_private: bool
+        self, node: Node, prefix: bytes, function: Callable[..., Any], declared: list[Any] | None, *, is_private: bool,
+        terms: Terms,
     ) -> None:
         self._node, self._start, self._function, self._declared = node, prefix + b":", function, declared
-        self.is_defined = is_private
+        self.is_defined, self._terms = is_private, terms
         self._has_warned = False
 
     def digest(self) -> int | None:
@@ -55,6 +57,10 @@ class Stamp:
             if returned is None:
                 return
             description = [*self._declared, returned]
+        if self._terms.dependent:       # so that owners drop the results from before the option
+            description = ["dependent", description]
+        if self._terms.tables:
+            description = ["tables", list(self._terms.skip_tables), description]
         self.is_defined = self._node.stamps.define(self._start.partition(b":")[0], self._start, description)
 
     def warn_guest(self, label: str) -> None:

@@ -63,6 +63,18 @@ class Changes:
         options.pop("weak", None)
         self._undo_steps.append(lambda: signal.disconnect(receiver, **options))
 
+    def listen(self, target: Any, name: str, listener: Callable[..., None], *, is_first: bool = False) -> None:
+        """Add a raw listener to a mapper or class manager of SQLAlchemy, by replacing its list of listeners.
+
+        `event.listen` changes that list in place, so an event that is running in any thread would raise. The
+        listener is still registered, because SQLAlchemy can clear only a list whose members it knows."""
+        from sqlalchemy.event.registry import _EventKey
+
+        event = getattr(target.dispatch, name).for_modify(target.dispatch)
+        key, listeners = _EventKey(target, name, listener, target), event.listeners.copy()
+        (key.prepend_to_list if is_first else key.append_to_list)(event, listeners)
+        self.replace(event, "listeners", listeners)
+
     def undo(self) -> None:
         while self._undo_steps:
             with contextlib.suppress(Exception):

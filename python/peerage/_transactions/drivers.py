@@ -5,7 +5,7 @@ then succeeds, although the writes are gone.
 
 psycopg and sqlite3 report the state of their transaction, and that costs no message. The drivers of MySQL report one
 too, but an error does not update it. So there a statement asks the server, directly after the error: any later query
-would begin a new transaction, and hide the loss.
+would begin a new transaction, and hide the loss. That statement changes no state of the connection.
 """
 
 from __future__ import annotations
@@ -16,8 +16,11 @@ from collections.abc import Callable
 from typing import Any, NamedTuple
 
 LIBPQ_IDLE, LIBPQ_FAILED, LIBPQ_BROKEN = 0, 3, 4
-MYSQL_PROBE = "SET TRANSACTION READ WRITE"
-MYSQL_IS_INSIDE = 1568      # the error with which the probe fails inside a transaction, and only there
+MARIADB_PROBE = "SELECT @@in_transaction"
+# MySQL lacks that variable, and some of its drivers hide the status flag. So a setting gets the value that it has,
+# which MySQL refuses inside a transaction.
+MYSQL_PROBE = "SET SESSION session_track_gtids = @@SESSION.session_track_gtids"
+ER_UNKNOWN_SYSTEM_VARIABLE, ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1193, 1766
 
 
 class Fate(enum.Enum):
@@ -65,7 +68,19 @@ class Driver(NamedTuple):
     def _probe(self) -> Fate:
         try:
             with contextlib.closing(self.cursor()) as cursor:
-                cursor.execute(MYSQL_PROBE)
+                try:
+                    cursor.execute(MARIADB_PROBE)
+                except Exception as error:
+                    if not _has_code(error, ER_UNKNOWN_SYSTEM_VARIABLE):
+                        raise
+                    cursor.execute(MYSQL_PROBE)
+                    return Fate.UNDONE
+                [row] = cursor.fetchall()
+                [is_inside] = row.values() if isinstance(row, dict) else row
+                return Fate.INTACT if int(is_inside) else Fate.UNDONE
         except Exception as error:
-            return Fate.INTACT if MYSQL_IS_INSIDE in (getattr(error, "errno", None), *error.args[:1]) else Fate.UNKNOWN
-        return Fate.UNDONE
+            return Fate.INTACT if _has_code(error, ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION) else Fate.UNKNOWN
+
+
+def _has_code(error: Exception, code: int) -> bool:
+    return code in (getattr(error, "errno", None), *error.args[:1])

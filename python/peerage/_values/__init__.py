@@ -1,1 +1,1 @@
-"""Turns the arguments and results of an application into plain values that can stand in keys and be shared."""
+"""Turns the objects of an application into plain values that can be shared, and back."""

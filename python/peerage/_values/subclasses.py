@@ -41,6 +41,8 @@ def pack(value: Any) -> tuple[str, State]:
         contents, attributes = CONTENTS[base](value), attributes_of(value)
         if isinstance(value, defaultdict) and value.default_factory in FACTORIES.values():
             attributes["default_factory"] = attributes["default_factory"].__name__
+        elif isinstance(value, defaultdict) and (factory := getattr(value.default_factory, "__qualname__", None)):
+            raise TypeError(f"a defaultdict whose factory is {factory} can't be shared as it is: return a dict")
     return NAME, (cls.__module__, cls.__qualname__, _fields(cls), contents, attributes)
 
 

@@ -105,7 +105,7 @@ export class Table {
       }
       item.row = row;
       this.columns.forEach((column, at) => column.cell(row, item.cells[at]));
-      item.cells[0].title = item.cells[0].textContent;
+      item.cells[0].parentNode.title = item.cells[0].textContent;
       this.showNote(item, still);
       item.line.className = row.state === "dead" || row.state === "left" ? "row gone" : "row";
       item.shown?.update(row);
@@ -133,7 +133,7 @@ export class Table {
      The details of a row begin with its full name if the first column cuts that name off. */
   span(items = this.rows.values()) {
     const columns = this.heads.filter((head) => head.offsetParent).length;
-    for (const { note, extra, cells: [opener] } of items) {
+    for (const { note, extra, cells: [{ parentNode: opener }] } of items) {
       for (const line of [note, extra]) if (line) line.firstChild.colSpan = columns;
       if (extra) write(extra.querySelector(".name"), opener.scrollWidth > opener.clientWidth ? opener.textContent : "");
     }
@@ -141,8 +141,9 @@ export class Table {
 
   add(id, row) {
     const item = { row, cells: [], note: null, extra: null, shown: null };
-    const opener = make("button", { type: "button", "aria-expanded": "false" });
-    item.cells = this.columns.map((column, at) => at === 0 ? opener : make("td", { class: column.kind ?? "" }));
+    const name = make("bdi", { dir: "ltr" });
+    const opener = make("button", { type: "button", class: "tail", "aria-expanded": "false" }, name);
+    item.cells = this.columns.map((column, at) => at === 0 ? name : make("td", { class: column.kind ?? "" }));
     item.line = make("tr", { class: "row", onclick: () => this.open(item, opener) },
       make("td", {}, opener), ...item.cells.slice(1));
     const next = this.order && [...this.rows.values()].find((other) => this.order(row) < this.order(other.row));

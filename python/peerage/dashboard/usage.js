@@ -33,7 +33,10 @@ function showCauses(row, cell) {
 }
 
 const hitRate = (row) => (row.requests ? text(part(row.hits / row.requests)) : "–");
-const timeSaved = (row) => (row.saved_seconds ? text(duration(row.saved_seconds)) : "–");
+const LOSS_S = -0.001;      // a smaller loss is not shown
+const timeSaved = ({ saved_seconds: saved }) =>
+  (saved > 0 ? text(duration(saved)) : saved <= LOSS_S ? `−${text(duration(-saved))}` : "–");
+const balance = (saved) => `${text(duration(Math.abs(saved)))} ${saved <= LOSS_S ? "lost" : "saved"}`;
 
 const KINDS = {
   cache: "the keys that the application sets or loads itself",
@@ -43,8 +46,10 @@ const KINDS = {
 const facts = (row) => [
   KINDS[row.kind] ?? `${row.kind} in the cache ${row.cache}`,
   `${count(row.entries)} entries`, `${count(row.hits)} hits`, `${count(row.runs)} runs`,
-  row.requests > 0 && `${hitRate(row)} from cache`, row.saved_seconds > 0 && `${timeSaved(row)} saved`,
+  row.requests > 0 && `${hitRate(row)} from cache`,
+  (row.saved_seconds > 0 || row.saved_seconds <= LOSS_S) && balance(row.saved_seconds),
   `misses: ${describeMisses(row)}`,
+  row.tables?.length > 0 && `tables: ${row.tables.join(", ")}`,
 ].filter(Boolean).join(" · ");
 
 const table = new Table(section, {
@@ -86,5 +91,5 @@ export function showUsage({ usage }) {
 /* Returns the totals of a cache, which include its functions and views. */
 export function describeCache(cache) {
   const total = (field) => rows.reduce((sum, row) => sum + (row.cache === cache ? row[field] : 0), 0);
-  return `${count(total("entries"))} entries in ${text(bytes(total("bytes")))} · ${text(duration(total("saved_seconds")))} saved`;
+  return `${count(total("entries"))} entries in ${text(bytes(total("bytes")))} · ${balance(total("saved_seconds"))}`;
 }

@@ -10,7 +10,7 @@ import functools
 import hashlib
 import inspect
 import os
-from types import FrameType
+from types import FrameType, FunctionType
 from typing import Any
 
 from .._values.modules import module_name
@@ -71,7 +71,7 @@ def _place(function: Any) -> tuple[str, int]:
 def _parts(job: Any) -> Any:
     if isinstance(job, functools.partial):
         return _parts(job.func), job.args, job.keywords
-    if inspect.isfunction(job):
+    if type(job) is FunctionType:       # a cached function also has its cache
         captured = [_parts(cell.cell_contents) for cell in job.__closure__ or ()]
         return job.__code__, job.__defaults__, job.__kwdefaults__, captured
     return job

@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from .. import checks
-from .._values.signatures import signature_of
+from .._keys.signatures import signature_of
 from ..greenlets import Wakeup
 from ..node import Node
 from ..processes._connections import async_job_connections, job_connections

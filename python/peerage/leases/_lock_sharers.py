@@ -7,7 +7,7 @@ from pathlib import Path
 
 from .._native import ClosedError
 from ..node import Node
-from ..processes._roster import Roster
+from ..processes._state.roster import Roster
 
 
 class LockSharers:

@@ -4,7 +4,8 @@
     _recognition.py     what this process is; `_role.py` decides from that whether it is a worker or a guest
     _autostart.py       the start of a worker without hooks, once `_serving.py` says that it serves
     _exits.py           the end of a worker; `_shutdown.py` says how long it waits
-    _warm_restart.py    the journal and the snapshots, at a node's start and end
+    _reloader.py        the end of a development server's worker
+    _state/             the state directory: the journal and the snapshots, at a node's start and end
 
 `node.py` uses these modules, and they don't import it. docs/PROCESSES.md is the manual.
 """

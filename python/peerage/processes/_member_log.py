@@ -11,7 +11,7 @@ import math
 import time
 
 from .. import _native, greenlets
-from . import _roster
+from ._state import roster
 
 log = logging.getLogger("peerage")
 
@@ -61,7 +61,7 @@ class MemberLog:
 
     def _compare_state_dirs(self) -> None:
         with contextlib.suppress(_native.Error):
-            if said := _roster.find_mixed_workers(self._native):
+            if said := roster.find_mixed_workers(self._native):
                 self._has_warned = True
                 log.warning("Only some workers have PEER_STATE_DIR: %s", said)
 

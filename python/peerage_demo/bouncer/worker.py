@@ -16,10 +16,9 @@ import peerage
 from .config import Config
 from .connection import Connection
 from .irc import Message
-from .pace import Pace
 from .user import User
 
-PER_SECOND = 50     # new connections to the IRC server, of the whole fleet
+PER_SECOND = 50     # new connections to the IRC server, of all workers of this host
 LOG_IN_S = 10
 STARTED = time.strftime("%H:%M:%S")
 
@@ -27,7 +26,6 @@ config = Config()
 peers = peerage.Peers.from_env()
 users = peers.owned("users", names=config.names)
 kept = peers.cache("users", ttl="7d", copies=False)
-pace = Pace(peers.cache("pace", copies=False), PER_SECOND)
 here: dict[str, User] = {}
 upstreams: dict[str, peerage.Upstream] = {}
 
@@ -46,7 +44,7 @@ async def be_online(name: str, epoch: int) -> None:
     user = here[name] = User(name)
     try:
         async with users.upstream(name, config.irc_host, config.irc_port, tls=config.tls, source=config.source_of(name),
-                                  keepalive=("PING", "PONG"), pace=pace.wait) as upstream:  # fmt: skip
+                                  keepalive=("PING", "PONG"), rate=PER_SECOND) as upstream:  # fmt: skip
             server = Connection(upstream.reader, upstream.writer)
             if upstream.state:
                 user.resume(server, upstream.state)

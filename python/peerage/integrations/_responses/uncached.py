@@ -87,4 +87,4 @@ class ShortWay:
         cache = self._of.cache
         self._of.note(url_of(self._asked), is_uncached=False)
         with contextlib.suppress(Error):
-            await _integration_api.ashare_again(cache, key_of(cache, self._asked, []), None)
+            await _integration_api.ashare_again(cache, key_of(cache, self._asked, []), None, dependent=False)

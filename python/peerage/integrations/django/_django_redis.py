@@ -17,7 +17,7 @@ from ..._config.environment import warn_once
 from ..._listing.glob import checked, escape
 from ...cache import Cache
 from ._open_locks import OpenLocks
-from ._page_patterns import delete_pages
+from ._pages.patterns import delete_pages
 
 if TYPE_CHECKING:
     from ._lock import Lock
@@ -36,6 +36,10 @@ class DjangoRedisMethods(BaseCache):
     def _pattern(self, pattern: str, version: int | None, prefix: str | None = None) -> str:
         if isinstance(pattern, (str, bytes)):
             checked(pattern)        # before the key function copies it
+        if prefix is None and type(self).make_key is not BaseCache.make_key:        # it may add a tenant
+            before, found, after = str(self.make_key("\0", version)).partition("\0")
+            if found:
+                return f"{escape(before)}{pattern}{escape(after)}"
         prefix = self.key_prefix if prefix is None else prefix
         return str(self.key_func(pattern, escape(str(prefix)), self.version if version is None else version))
 

@@ -5,12 +5,19 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 from ...leases.lease import LeaseLost
 from .frames import VERSION, Framed, FrameKind, fields_of
 
 ANSWER_S = 10.0
+
+
+class HolderAddress(NamedTuple):
+    """The holder's socket, and the id of the user that must listen there. None stands for the worker's own user."""
+
+    path: str
+    uid: int | None
 
 
 class HolderClient(Framed):
@@ -21,11 +28,18 @@ class HolderClient(Framed):
         self._answers: asyncio.Queue[tuple[FrameKind, bytes] | None] = asyncio.Queue()
         self.error: Exception | None = None
 
-    async def request(self, path: str, kind: FrameKind, **fields: Any) -> None:
-        await asyncio.get_running_loop().create_unix_connection(lambda: self, path)
-        if not self.is_own_user():
+    async def request(self, address: HolderAddress, kind: FrameKind, **fields: Any) -> None:
+        path, uid = address
+        try:
+            await asyncio.get_running_loop().create_unix_connection(lambda: self, path)
+        except PermissionError as error:
+            raise PermissionError(error.errno, f"this worker's user may not use the holder at {path}; name that user "
+                                  "in the holder's --serve-user, and let it enter the socket's directory") from None
+        if not self.is_trusted(uid):
+            found = f"the holder at {path} belongs to another user ({self.other_uid})"
             self.transport.abort()
-            raise PermissionError(f"the holder at {path} belongs to another user; run it as this worker's user")
+            raise PermissionError(f"{found}; run it as this worker's user, or name its user in PEER_HOLDER_USER"
+                                  if uid is None else f"{found} than PEER_HOLDER_USER ({uid}); correct one of the two")
         self.send_fields(kind, version=VERSION, **fields)
 
     def frame_received(self, kind: FrameKind, body: bytes) -> None:
@@ -42,6 +56,11 @@ class HolderClient(Framed):
     def hang_up(self) -> None:
         if not self.transport.is_closing():
             self.transport.abort()
+
+    def check(self) -> None:
+        """Raise the error that has ended this request, if it has ended."""
+        if self.transport.is_closing():
+            raise self.error or ConnectionResetError("the holder has ended")
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._answers.put_nowait(None)

@@ -25,6 +25,8 @@ def options() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(add_help=False)
     parser.add_argument("--socket", required=True, metavar="PATH", type=_option(settings.socket_path),
                         help="where it listens; the workers' PEER_HOLDER")
+    parser.add_argument("--serve-user", metavar="USER", type=_option(settings.user_id),
+                        help="the only user whose workers it admits, by name or id (its own user)")
     parser.add_argument("--buffer", default="4MiB", metavar="SIZE", type=_option(settings.size),
                         help="for one connection without a worker (%(default)s)")
     parser.add_argument("--total-buffer", default="256MiB", metavar="SIZE", type=_option(settings.size),
@@ -36,5 +38,5 @@ def options() -> argparse.ArgumentParser:
 
 
 def run(given: argparse.Namespace, _env: Mapping[str, str]) -> int:
-    asyncio.run(hold(given.socket, Budget(given.buffer, given.total_buffer, given.detached)))
+    asyncio.run(hold(given.socket, Budget(given.buffer, given.total_buffer, given.detached), given.serve_user))
     return 0

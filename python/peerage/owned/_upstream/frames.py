@@ -74,8 +74,16 @@ class Framed(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
 
+    @property
+    def other_uid(self) -> int | None:
+        return peer_uid(self.transport.get_extra_info("socket"))
+
     def is_own_user(self) -> bool:
-        return peer_uid(self.transport.get_extra_info("socket")) == os.geteuid()
+        return self.other_uid == os.geteuid()
+
+    def is_trusted(self, named_uid: int | None) -> bool:
+        """Return whether the other end runs as the named user, or, if none is named, as this process's user."""
+        return self.is_own_user() if named_uid is None else self.other_uid == named_uid
 
     def data_received(self, data: bytes) -> None:
         self._received += data

@@ -19,6 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from .access import bind_for
 from .connection import Budget, HeldConnection, close_soon
 from .frames import VERSION, Framed, FrameKind, ProtocolError, fields_of
 from .target import Endpoint
@@ -82,17 +83,19 @@ class HeldConnections:
 class WorkerConnection(Framed):
     """Serves one request of a worker, on a Unix connection of its own. An error ends only that connection."""
 
-    def __init__(self, holder: HeldConnections) -> None:
+    def __init__(self, holder: HeldConnections, served_uid: int | None) -> None:
         super().__init__()
-        self._holder = holder
+        self._holder, self._served_uid = holder, served_uid
         self._held: HeldConnection | None = None
         self._opening: asyncio.Task[None] | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         super().connection_made(transport)
         self._deadline = asyncio.get_running_loop().call_later(REQUEST_S, self.fail, "protocol", "no request came")
-        if not self.is_own_user():
-            self.fail("user", "the holder serves only its own user, and this worker has another; run both as one user")
+        if not self.is_trusted(self._served_uid):
+            served = "its own user" if self._served_uid is None else f"the user {self._served_uid}"
+            self.fail("user", f"the holder serves only {served}, and this worker has another ({self.other_uid}); "
+                              "name the worker's user in the holder's --serve-user")
 
     def eof_received(self) -> None:
         self.fail("protocol", "the request has ended too early")
@@ -195,7 +198,7 @@ def _name_of(asked: dict[str, Any]) -> Name:
 
 
 @contextlib.contextmanager
-def _listener(path: Path) -> Iterator[socket.socket]:
+def _listener(path: Path, served_uid: int | None) -> Iterator[socket.socket]:
     """Bind the holder's Unix socket for the `with` block, and remove it afterwards.
 
     A lock file tells the socket of a running holder from one that a killed holder has left.
@@ -212,9 +215,8 @@ def _listener(path: Path) -> Iterator[socket.socket]:
         if probe.connect_ex(str(path)) == 0:
             raise FileExistsError(f"another program listens at {path}; choose another --socket")
         path.unlink(missing_ok=True)
-        listener.bind(str(path))
         try:
-            path.chmod(0o600)       # nobody can connect before it listens
+            bind_for(listener, path, served_uid)
             yield listener
         finally:
             path.unlink(missing_ok=True)
@@ -233,15 +235,16 @@ def _allow_descriptors() -> None:
                 return
 
 
-async def hold(path: str, budget: Budget) -> None:
-    """Serve workers at the Unix socket `path`, until SIGTERM or SIGINT."""
+async def hold(path: str, budget: Budget, served_uid: int | None) -> None:
+    """Serve one user's workers at the Unix socket `path`, until SIGTERM or SIGINT. None stands for its own user."""
     _allow_descriptors()
     loop, holder, stop = asyncio.get_running_loop(), HeldConnections(budget), asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     signal.signal(signal.SIGHUP, signal.SIG_IGN)        # a HUP may be meant for the workers of the same process group
-    with _listener(Path(path)) as listener:
-        server = await loop.create_unix_server(lambda: WorkerConnection(holder), sock=listener, backlog=ACCEPT_QUEUE)
+    with _listener(Path(path), served_uid) as listener:
+        server = await loop.create_unix_server(lambda: WorkerConnection(holder, served_uid), sock=listener,
+                                               backlog=ACCEPT_QUEUE)
         log.info("holding connections at %s, protocol version %d", path, VERSION)
         await stop.wait()
         server.close()

@@ -12,7 +12,7 @@ from typing import Any
 
 from ..._native import ClosedError
 from ..placement import Placement
-from .attachment import HolderClient
+from .attachment import HolderAddress, HolderClient
 from .frames import FrameKind, fields_of
 
 SWEEP_S = 2.0
@@ -23,8 +23,8 @@ LINGER_S = 3.0
 class Orphans:
     """Periodically tells the holder to close the connections of names that were removed or have left this host."""
 
-    def __init__(self, placement: Placement, path: str, group: str) -> None:
-        self._placement, self._path, self._group = placement, path, group
+    def __init__(self, placement: Placement, address: HolderAddress, group: str) -> None:
+        self._placement, self._address, self._group = placement, address, group
         self._task = placement.loop.create_task(self._watch())
         placement.task.add_done_callback(lambda _: self._task.cancel())
 
@@ -65,5 +65,5 @@ class Orphans:
 
     async def _ask(self, kind: FrameKind, **fields: Any) -> list[bytes]:
         client = HolderClient()
-        await client.request(self._path, kind, group=self._group, **fields)
+        await client.request(self._address, kind, group=self._group, **fields)
         return await client.rest()

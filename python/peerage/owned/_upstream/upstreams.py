@@ -8,24 +8,32 @@ import dataclasses
 import json
 import logging
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable
-from typing import Any
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from typing import Any, NamedTuple
 
 from ...leases.lease import LeaseLost
 from ..placement import Placement
-from .attachment import Attachment
+from .attachment import Attachment, HolderAddress
 from .frames import BODY_BYTES_MAX, FrameKind, fields_of
 from .orphans import Orphans
+from .rates import Rates
 from .target import Endpoint
 
 log = logging.getLogger("peerage")
 
-PACE_S = 0.02           # the pause between two new connections of a worker
+PACE_S = 0.02           # the pause between two new connections of a worker, without `rate` and `pace`
 HOLDER_START_S = 2.0    # how long a worker waits for a holder that is starting or restarting
 RETRY_S = 0.1
 OPEN_S = 300.0          # how long the holder may take to connect: longer than the kernel tries two addresses
 
 Pace = Callable[[], Awaitable[object]]
+
+
+class Pacing(NamedTuple):
+    """What a new connection waits for: the application's function, and then the interval of its server's rate."""
+
+    pace: Pace | None
+    interval_s: float | None
 
 
 class Upstream:
@@ -58,20 +66,23 @@ class Upstream:
 
 
 class Upstreams:
-    """Opens the connections of one set of owned names in this worker. `path` is the holder's socket."""
+    """Opens the connections of one set of owned names in this worker."""
 
-    def __init__(self, placement: Placement, path: str | None, group: str) -> None:
-        self._placement, self._path, self._group = placement, path, group
+    def __init__(self, placement: Placement, settings: Mapping[str, Any], title: str) -> None:
+        self._placement, self._group = placement, f"{settings.get('label', 'default')}/{title}"
+        path = settings.get("holder")
+        self._address = HolderAddress(path, settings.get("holder_user")) if path else None
+        self._rates = Rates(settings.get("state_dir"))
         self._pacing = asyncio.Lock()
         self._missed_at = math.inf      # since when the holder does not listen
         self._has_warned = False
-        self.orphans = Orphans(placement, path, group) if path else None
+        self.orphans = Orphans(placement, self._address, self._group) if self._address else None
 
     @contextlib.asynccontextmanager
     async def open(
-        self, name: str, key: str, target: Endpoint, keepalive: tuple[str, str], pace: Pace | None
+        self, name: str, key: str, target: Endpoint, keepalive: tuple[str, str], pacing: Pacing
     ) -> AsyncIterator[Upstream]:
-        placement, pace = self._placement, pace or self._pace
+        placement = self._placement
         work, is_interrupted = placement.works[name], False
 
         def is_moving() -> bool:
@@ -81,7 +92,7 @@ class Upstreams:
                                     pong=keepalive[1], **dataclasses.asdict(target))
         if holder is None:
             placement.board.announce_upstream(name, key, work.epoch)
-            await pace()
+            await self._wait_for_turn(target, pacing, lambda: None)
             upstream = await _connect_directly(target)
             with contextlib.closing(upstream.writer):
                 yield upstream
@@ -93,7 +104,7 @@ class Upstreams:
             upstream.resumed, upstream.gap, upstream.reason = said["resumed"], said["gap"], said["reason"]
             placement.board.announce_upstream(name, key, work.epoch)
             if not upstream.resumed:
-                await pace()
+                await self._wait_for_turn(target, pacing, holder.check)
                 holder.send(FrameKind.OPEN)
                 await holder.answer(FrameKind.OPEN, OPEN_S)
             holder.send(FrameKind.ATTACHED)
@@ -105,12 +116,12 @@ class Upstreams:
             await holder.end(is_moving())
 
     async def _attach(self, is_moving: Callable[[], bool], **fields: Any) -> Attachment | None:
-        if not self._path:
+        if not self._address:
             return None
         holder, loop = Attachment(is_moving), self._placement.loop
         while True:
             with contextlib.suppress(FileNotFoundError, ConnectionRefusedError):
-                await holder.request(self._path, FrameKind.ATTACH, group=self._group, **fields)
+                await holder.request(self._address, FrameKind.ATTACH, group=self._group, **fields)
                 self._missed_at, self._has_warned = math.inf, False
                 return holder
             self._missed_at = min(self._missed_at, loop.time())
@@ -119,12 +130,18 @@ class Upstreams:
             await asyncio.sleep(RETRY_S)
         if not self._has_warned:
             self._has_warned = True
-            log.warning("No holder listens at %s: new connections are direct, and end with this worker", self._path)
+            log.warning("No holder listens at %s: new connections are direct, and end with this worker",
+                        self._address.path)
         return None
 
-    async def _pace(self) -> None:
-        async with self._pacing:
-            await asyncio.sleep(PACE_S)
+    async def _wait_for_turn(self, target: Endpoint, pacing: Pacing, check: Callable[[], None]) -> None:
+        if pacing.pace:
+            await pacing.pace()
+        if pacing.interval_s is not None:
+            await self._rates.wait(target, pacing.interval_s, check)
+        elif not pacing.pace:
+            async with self._pacing:
+                await asyncio.sleep(PACE_S)
 
 
 def checked_keepalive(given: object) -> tuple[str, str]:

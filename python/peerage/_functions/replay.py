@@ -1,0 +1,69 @@
+"""Lets a refresh keep the old result while it runs, although it must delete a group that includes its own key.
+
+The function first runs as for any refresh. Then the group is deleted, and a second load stores the same result again.
+That result is older than its load, so it is withheld if anybody else has invalidated the call since the first began.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import functools
+import inspect
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from .._ages import own
+from .._ages.inputs import Inputs
+from .._ages.moments import moments
+from .._changes import Change
+from .._loading import single
+from .._loading.callers import Caller
+from .._loading.work import Work
+from .._native import FRESH, LOADS, MISS, Error
+from ..greenlets import restore
+from ..terms import Loaded
+
+
+class Replay:
+    """Records what the function of a work returns. Make it before the first load."""
+
+    def __init__(self, caller: Caller, work: Work) -> None:
+        self._caller, self._work, self._since = caller, work, moments()
+        self._result: Any = MISS
+        function = work.function
+
+        def run(*args: Any, **kwargs: Any) -> Any:
+            self._result = function(*args, **kwargs)
+            return self._result
+
+        async def arun(*args: Any, **kwargs: Any) -> Any:
+            result = function(*args, **kwargs)
+            self._result = await result if inspect.isawaitable(result) else result
+            return self._result
+
+        work.function = functools.update_wrapper(arun if caller.is_async else run, function, updated=())
+
+    async def after(self, changes: list[Change], carry_out: Callable[[list[Change]], Awaitable[None]]) -> None:
+        """Have the changes carried out, and store the result again."""
+        begun = own.begin(self._caller.node.native, changes)
+        await carry_out(changes)
+        if begun is None or self._result is MISS:
+            return
+        token = own.mine.set(None)      # an invalidation that the caller has made during the run counts too
+        try:
+            own.end(begun)
+            with contextlib.suppress(Error):        # the caller has its result
+                await single.load(self._caller, self._second_work(), LOADS | FRESH)
+        finally:
+            restore(token)
+
+    def _second_work(self) -> Work:
+        first, result = self._work, self._result
+        if isinstance(result, Loaded):      # its further entries are stored, and may have been deleted since
+            result = copy.copy(result)
+            result.also = None
+        function = functools.update_wrapper(lambda: result, first.function, updated=())
+        work = Work(first.terms, function, tags=first.tags, place=first.place)
+        work.is_refresh, work.inputs = True, Inputs.as_old_as(self._since)
+        return work

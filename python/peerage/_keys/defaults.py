@@ -1,0 +1,102 @@
+"""Writes the key text of a parameter's default that is or holds a proxy, as in `user=current_user`.
+
+Such a default stands for another object in each request, so it is read at each call, as if the caller had passed it.
+An object without a key, such as the one behind `current_app`, counts by its identity while its attributes stay the
+same. Only the first such object of a process does, because any further one may belong to a request.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import operator
+import os
+import secrets
+from collections.abc import Callable
+from typing import Any, NamedTuple
+
+from .._config.environment import warn_once
+from .rows.arguments import has_members, members_of
+from .rows.models import is_lazy
+from .rows.proxies import may_be_proxy, unwrapped
+from .variants import UncachedError
+
+
+class _Seen(NamedTuple):
+    """The objects behind a default's proxies, what they held in one process, and the text that stands for that."""
+
+    objects: list[Any]
+    members: list[Any]
+    pid: int
+    text: bytes
+
+
+class ProxyDefault:
+    """The default of one parameter, with the proxies that it holds."""
+
+    def __init__(self, called: str, name: str, value: Any, *, runs_here: bool) -> None:
+        self._called, self._name, self.value, self.proxies = called, name, value, _proxies_in(value)
+        self._runs_here = runs_here     # another process would not know what an identity stands for
+        self._first: _Seen | None = None
+
+    def may_differ(self) -> bool:
+        """Return whether each caller may have another object behind it. A wrapped function is the same for all."""
+        with contextlib.suppress(Exception):
+            return not all(map(inspect.isroutine, self.proxies))
+        return True
+
+    def text(self, write: Callable[[Any], bytes], fixed: bytes, *, is_certain: bool) -> bytes:
+        """Return the default's text for this call. Raise UncachedError if it has none.
+
+        `fixed` is the text for a default that is the same for all callers. Without `is_certain`, a decorator may pass
+        something else in the default's place.
+        """
+        with contextlib.suppress(Exception):        # the function may never read the proxy, so the call must not fail
+            if all(proxy.__class__ is type(proxy) or inspect.isroutine(proxy) for proxy in self.proxies):
+                return fixed        # each is unbound, or wraps a function
+            try:
+                found = write(self.value)
+            except TypeError:
+                if found := self._identity():
+                    return found
+            else:
+                if is_certain:
+                    return found
+        raise UncachedError(
+            f"the default of {self._name!r} is a proxy, and what it stands for has no key here. Pass an id instead. "
+            f"If the result does not depend on it, leave it out by ignore=({self._name!r},)")
+
+    def _identity(self) -> bytes:
+        """Return a text for the objects behind the proxies as they are now, or b"" unless they are the first ones."""
+        objects, seen = list(map(unwrapped, self.proxies)), self._first
+        if not self._runs_here or any(map(operator.is_, objects, self.proxies)):
+            return b""
+        if seen is not None and not _are_same(objects, seen.objects):
+            return b""
+        members = [member for found in objects for member in members_of(found)]
+        if seen is None or seen.pid != os.getpid() or not _are_same(members, seen.members):
+            seen = self._first = _Seen(objects, members, os.getpid(), b"default=" + secrets.token_hex(8).encode())
+            warn_once(
+                f"{self._called}() has results of its own in each process, and each invalidation deletes them all, "
+                f"because the default of {self._name!r} is a proxy of an object without a key. If all such objects "
+                f"give the same result, leave it out by ignore=({self._name!r},)")
+        return seen.text
+
+
+def _are_same(these: list[Any], those: list[Any]) -> bool:
+    return len(these) == len(those) and all(map(operator.is_, these, those))
+
+
+def _proxies_in(default: Any) -> list[Any]:
+    """Return the proxies in a value, without evaluating them. A lazy object of Django never changes, so it is none."""
+    found, waiting, seen = [], [default], set()
+    while waiting:
+        cls: Any = type(value := waiting.pop())
+        if id(value) in seen or is_lazy(cls):
+            continue
+        seen.add(id(value))
+        if has_members(cls):
+            waiting += members_of(value)
+        elif may_be_proxy(cls) and any("__class__" in vars(base) for base in cls.__mro__[:-1]):
+            found.append(value)
+    return found

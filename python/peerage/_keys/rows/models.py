@@ -1,0 +1,147 @@
+"""Defines what the rules for rows need from a database library, and finds the adapter for a class."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import importlib
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from ..._values.modules import module_name
+from ..._values.plain import CONTENTS, attributes_of, base_of, slots_of
+from ..arguments import field_names
+
+# Names the adapter of each library, by a module that is imported once the library can have rows.
+ADAPTERS = {"django.db.models.base": "django", "sqlalchemy.orm": "sqlalchemy"}
+DATABASE, IS_NEW = "(database)", "(is new)"     # entries of `Model.loaded`; no attribute has these names
+RELATED = "."       # begins the entry of a row that a foreign key of Django leads to
+
+
+class Model:
+    """Describes one class of rows. Each database library has a subclass."""
+
+    has_related_fields = False      # true if the class is a record with a relationship among its fields
+
+    def __init__(self, cls: Any, table: str, columns: frozenset[str]) -> None:
+        """Describe `cls`.
+
+        `table` is the same for all classes that show the same rows. `columns` are attribute names.
+        """
+        self.cls, self.table, self.columns = cls, table, columns
+        self.name = f"{module_name(cls)}.{cls.__qualname__} {table}"
+        self.is_record = hasattr(cls, "model_extra") or field_names(cls) is not None
+        self._has_slots = bool(slots_of(cls))
+
+    def primary_key(self, row: Any) -> list[Any]:
+        """Return the value of each column of the primary key, with None for one that an unsaved row lacks."""
+        raise NotImplementedError
+
+    def loaded(self, row: Any) -> dict[str, Any]:
+        """Return all that belongs in the row's version: its attributes, its related objects and its context.
+
+        Raise UncachedError if the row has no version at present.
+        """
+        return attributes_of(row) if self._has_slots else row.__dict__.copy()
+
+    def context(self, row: Any) -> dict[str, Any]:
+        """Return the entries of `loaded` that are no attributes: the database, and all that steers later loads."""
+        return self.loaded(row)
+
+    def has_only_columns(self, _row: Any) -> bool:
+        """Return whether the row holds all its columns, and has no relation that it could lack."""
+        return False
+
+    def unloaded(self, row: Any) -> frozenset[str]:
+        """Return the attributes that a run must not load, because an edit of them would change no key."""
+        return frozenset() if self.is_unsaved(row) else self.columns.difference(vars(row))
+
+    def stand_in(self, _value: Any) -> Any:
+        """Return the value that represents a library's own object inside a row, or NotImplemented for other objects."""
+        return NotImplemented
+
+    def state(self, _row: Any) -> Any:
+        """Return the library's state object for this row. It is hashed by identity, and allows weak references."""
+        return None
+
+    def related(self, _row: Any) -> list[Any]:
+        """Return the rows that this row has loaded through its relations."""
+        return []
+
+    def is_new(self, _row: Any) -> bool:
+        """Return whether the application has created the row, and not yet saved it."""
+        return False
+
+    def is_expired(self, _row: Any) -> bool:
+        """Return whether the row will load its columns again when one of them is read."""
+        return False
+
+    def holds_expression(self, _row: Any) -> bool:
+        """Return whether a column of the row holds an expression, whose value only the database knows."""
+        return False
+
+    def load_fields(self, _row: Any) -> list[str]:
+        """Make a row that is a record load its fields, and return the names of those that it can't load here.
+
+        Only this method may run a query, and it never flushes.
+        """
+        return []
+
+    def would_flush(self, _row: Any) -> bool:
+        """Return whether a query of the row would first write the unflushed changes of its session."""
+        return False
+
+    def is_empty_relation(self, _error: Exception) -> bool:
+        """Return whether this error from reading an attribute only means that no row is related."""
+        return False
+
+    def identity(self, row: Any) -> tuple[Any, ...]:
+        """Return the row's table and primary key.
+
+        A member of `TextChoices` counts as its text, as the database returns it.
+        """
+        return self.table, *[part if type(part) is int else _plain(part) for part in self.primary_key(row)]
+
+    def is_unsaved(self, row: Any) -> bool:
+        return any(part is None for part in self.primary_key(row))
+
+
+def _plain(value: Any) -> Any:
+    base = base_of(type(value))
+    return CONTENTS[base](value) if base in (str, int) else value
+
+
+def _adapters() -> list[Any]:
+    return [
+        importlib.import_module(f"{__package__}.{name}") for module, name in ADAPTERS.items() if module in sys.modules
+    ]
+
+
+def _model_of(cls: type) -> Model | None:
+    """Return the Model of a class of rows, or None for any other class or for an unsupported version of its library."""
+    with contextlib.suppress(Exception):
+        return next(filter(None, (adapter.model_of(cls) for adapter in _adapters())), None)
+    return None
+
+
+def _is_lazy(cls: type) -> bool:
+    """Return whether the class is Django's SimpleLazyObject, as that of `request.user` is, and declares no key."""
+    lazy = getattr(sys.modules.get("django.utils.functional"), "SimpleLazyObject", None)
+    return lazy is not None and issubclass(cls, lazy) and not hasattr(cls, "__cache_key__")
+
+
+model_of: Callable[[Any], Model | None] = functools.lru_cache(maxsize=4096)(_model_of)
+is_lazy: Callable[[Any], bool] = functools.lru_cache(maxsize=1024)(_is_lazy)
+
+
+def behind(value: Any, *, evaluates: bool = True) -> Any:
+    """Return the object behind a lazy object, or else the value itself.
+
+    Evaluating a lazy object may run a query. Without `evaluates`, one that was never used gives a bare `object()`.
+    """
+    while is_lazy(type(value)):
+        if evaluates:
+            value.__class__     # noqa: B018  (evaluates it)
+        value = vars(value)["_wrapped"]
+    return value

@@ -1,0 +1,12 @@
+"""Makes the rows of SQLAlchemy in a result behave on a hit as they did on the miss (docs/ROWS.md).
+
+A result with rows is an ordinary pickle, so each release reads it, and a reader without `session=` gets detached rows.
+
+    storing.py      which results may be stored, and the check that makes a row with other columns a miss
+    joining.py      puts the rows of a hit into the caller's session
+    renewal.py      lets the first query that finds such a row renew its columns
+    search.py       finds the rows of a value
+    columns.py      the `Row` of a query for columns, which is a plain value
+
+`_functions/sessions.py` has the option `session=`.
+"""

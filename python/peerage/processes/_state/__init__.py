@@ -1,0 +1,14 @@
+"""The state directory: the files by which a cache outlives its processes, and what a node does with them.
+
+    warm_restart.py     restores the cache at a node's start, and saves it at its end. Read it first
+    journal_folder.py   the folder of the journal; `snapshot_files.py` has the snapshots
+    roster.py           the folder in which the processes of one directory find each other
+    sites.py            which of two applications gets a directory
+    custody.py          the engine's status of the entries that this node is responsible for
+    successors.py       the handoff of a large cache at a reload
+    heartbeat_keeper.py keeps the server from killing a worker that waits for the cache
+    step_back.py        a worker that its server is about to kill
+    last_worker.py      the warning that set values are lost; `stranded.py` protects those of a guest
+
+docs/RESTARTS.md is the manual, and docs/dev/JOURNAL.md has the design.
+"""

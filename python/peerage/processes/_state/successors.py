@@ -1,0 +1,90 @@
+"""Lets a worker with a large cache hand its entries to the workers that replace it at a reload.
+
+gunicorn stops the old workers as soon as it has forked the new ones. If the old ones left then, the new ones would have
+to recover the journal, and reads would wait for that. During a handoff, reads go on.
+
+No server tells a worker that it reloads. So a worker counts as replaced if its master has lately started another one.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from ... import _native
+from .._shutdown import shutdown
+from .custody import JOURNAL_WHOLE, Custody
+from .heartbeat_keeper import KEPT_S_MAX
+
+LARGE_SETS = 50_000         # below both sizes a recovery takes a fraction of a second, less than a worker's boot
+LARGE_BYTES = 256 << 20
+RECENT_S = 60.0             # a successor has started at most so long ago: this worker's last requests came in between
+BOOT_S_MAX = 30.0           # a successor that has not joined by this age is not waited for
+POLL_S = 0.1
+PORT_RANGE = 16             # the default of PEER_PORT_RANGE
+
+
+class Successors:
+    """Finds the processes that a master has started since this object was made, at the start of a worker's node."""
+
+    def __init__(self, native: _native.Node, settings: Mapping[str, Any], master_pid: int) -> None:
+        self._native, self._master_pid = native, master_pid
+        self._ports: int = settings.get("port_range", PORT_RANGE)
+        self._since = _uptime()
+        self._others: set[str] = set()      # the pids that are no successors, so that each poll need not read them all
+
+    def hand_off(self) -> None:
+        """If the cache is large and this worker is being replaced, wait for the successors that boot, and then hand off
+        as long as that makes progress. The node's usual drain must follow."""
+        custody, stats = Custody.of(self._native), self._native.stats()
+        is_large = custody.sets >= LARGE_SETS or stats["cache_bytes"] >= LARGE_BYTES
+        if not is_large or stats["journal_recovering"] or not self._ages(RECENT_S):
+            return
+        until = time.monotonic() + _limit_s(has_journal=custody.journal == JOURNAL_WHOLE)
+        while self._are_booting() and time.monotonic() < until:
+            time.sleep(POLL_S)
+        self._native.hand_off(max(int((until - time.monotonic()) * 1000), 0))
+
+    def _are_booting(self) -> bool:
+        """Return whether some successors are no members yet, and can get a port of the range while this worker stays.
+
+        A member does not tell its pid, so they are counted."""
+        ages, host = self._ages(BOOT_S_MAX), self._native.address().rpartition(":")[0] + ":"
+        local = [member for member in self._native.members() if member.address.startswith(host)]
+        since_ms = (time.time() - max(ages, default=0)) * 1000
+        joined = sum(member.started_ms >= since_ms and not (member.self or member.guest or member.observer)
+                     for member in local)
+        return 0 < len(ages) - joined <= self._ports - len(local)
+
+    def _ages(self, age_s_max: float) -> list[float]:
+        """Return the age in seconds of each living successor that is younger than `age_s_max`."""
+        ages: list[float] = []
+        with contextlib.suppress(OSError):      # without /proc there are none
+            now, ticks_per_s = _uptime(), os.sysconf("SC_CLK_TCK")
+            for pid in set(filter(str.isdecimal, os.listdir("/proc"))) - self._others:
+                with contextlib.suppress(OSError, IndexError):      # it has just ended
+                    fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+                    started = int(fields[19]) / ticks_per_s
+                    if int(fields[1]) != self._master_pid or fields[0] == b"Z" or started <= self._since:
+                        self._others.add(pid)
+                    elif now - started < age_s_max:
+                        ages.append(now - started)
+        return ages
+
+
+def _limit_s(*, has_journal: bool) -> float:
+    """Return how long the wait and the handoff may take together.
+
+    Half of the server's graceful timeout is left for the rest of the shutdown, if the server then kills this worker.
+    Without a journal that holds for all servers, because one that is stopped meanwhile kills before the snapshot."""
+    grace = shutdown.grace
+    return KEPT_S_MAX / 2 if has_journal and not grace.ends_reload else grace.seconds / 2
+
+
+def _uptime() -> float:
+    """Return the time on the clock by which /proc gives the start of a process."""
+    return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
