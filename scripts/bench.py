@@ -30,7 +30,7 @@ from pathlib import Path
 from benching import (
     application, arenas, batches, bus, chart, django_application, figures, first_request, fleet, holder, invalidation,
     journal, kept, leases, local, lock, owner, page_hits, page_requests, patterns, pieces, redis_load, relays, repair,
-    restarts, row_arguments, tables, transactions, verbs,
+    restarts, row_arguments, sessions, tables, transactions, verbs, watched_tables,
 )  # fmt: skip
 from benching.measure import Row, Size
 from benching.rivals import Missing
@@ -65,6 +65,8 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "load_overhead": fleet.load_overhead,
     "cached_many": batches.cached_many,
     "transactions": transactions.transactions,
+    "tables_hit": watched_tables.tables_hit,
+    **{f"tables_commit_{count}": partial(watched_tables.tables_commit, workers=count) for count in watched_tables.WORKERS},
     "row_arguments": row_arguments.row_arguments,
     "hit_ratio": kept.hit_ratio,
     "hit_ratio_public": kept.hit_ratio_public,
@@ -77,6 +79,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "large_hit": pieces.large_hit,
     "arenas": arenas.arenas,
     "restart": restarts.restart,
+    "sessions": sessions.sessions,
     "snapshot": restarts.snapshot,
     "journal_set": journal.journal_set,
     "journal_recovery": journal.journal_recovery,

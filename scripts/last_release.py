@@ -13,7 +13,7 @@
 
 The tests come from git history. Those of the source tree are left out, and so is each test that reaches for a private
 name which is gone. scripts/lib/release_differences.txt lists the intended differences.
-Exit status: 0 if all others pass, and each listed one fails.
+Exit status: 0 if all others pass, and each listed one fails as that list says.
 """
 
 from __future__ import annotations

@@ -47,18 +47,30 @@ FIRST = (
     peerage.Cache, peerage.Options, peerage.Peers, peerage.Counter, peerage.Bus, peerage.Presence, peerage.Holder,
     peerage.Here, peerage.Lease, peerage.Held, peerage.Once, peerage.Owned)  # fmt: skip
 METHODS = {**dict.fromkeys((*FIRST, peerage.Upstream), ()), peerage.Subscription: ("close",)}      # (): all
+# These functions of the module call the method of `Peers` that has their name. Its docstring stands at the function.
+SHORTCUTS = ("bus", "cache", "counter", "cron", "every", "lease", "once", "owned", "presence")
+METHODS[peerage.Peers] = tuple(name for name in vars(peerage.Peers) if name not in SHORTCUTS)
 CONSTRUCTED = (peerage.Peers, peerage.Tls, peerage.Loaded)       # by the application itself
 MODULES = {
     testing: (testing.clean, testing.advance, testing.verify, testing.fleet),
     metrics: (metrics.text, metrics.Collector), health: (health.health,), asgi: (asgi.Lifespan,),
     responses: (responses.ResponseCache,), fastapi: (fastapi.shared,), gunicorn: (), celery: (celery.connect,),
     django: (django.PeerageCache, django.cache_page, django.cached, django.cached_many, django.invalidate_tag),
-    sqlalchemy: (sqlalchemy.Transactions,),
+    sqlalchemy: (sqlalchemy.Transactions, sqlalchemy.watch_tables),
     cachelib: (cachelib.PeerageCache,), dogpile: (dogpile.PeerageBackend,), limits: (limits.PeerageStorage,),
     dashboard: (dashboard.Dashboard,), flask_dashboard: (flask_dashboard.dashboard,),
     django_dashboard: (django_dashboard.dashboard,),
     channels: (channels.PeerageChannelLayer,), socketio: (socketio.AsyncPeerageManager, socketio.PeerageManager),
 }  # fmt: skip
+# A guide has all that the docstrings of these modules say, so the reference links to it and does not repeat them.
+GUIDES = {
+    metrics: "MONITORING.md#prometheus", gunicorn: "FRAMEWORKS.md#gunicorn",
+    asgi: "FRAMEWORKS.md#uvicorn-hypercorn-and-other-asgi-servers", responses: "RESPONSES.md", fastapi: "RESPONSES.md",
+    celery: "FRAMEWORKS.md#celery", sqlalchemy: "DATABASES.md", cachelib: "FRAMEWORKS.md#flask",
+    dogpile: "FRAMEWORKS.md#dogpilecache", limits: "FRAMEWORKS.md#rate-limits-slowapi-and-flask-limiter",
+    dashboard: "DASHBOARD.md", flask_dashboard: "DASHBOARD.md", django_dashboard: "DASHBOARD.md",
+    channels: "FRAMEWORKS.md#django-channels", socketio: "FRAMEWORKS.md#python-socketio-and-flask-socketio",
+}
 
 
 # -- docs/REFERENCE.md ------------------------------------------------------------------------------
@@ -69,16 +81,21 @@ def reference() -> str:
     errors = [thing for thing in public.values() if inspect.isclass(thing) and issubclass(thing, Exception)]
     classes = [thing for thing in public.values() if inspect.isclass(thing) and thing not in errors]
     parts = [OPENING, "## The module"]
-    parts += [entry(f"peerage.{name}", thing) for name, thing in public.items() if inspect.isfunction(thing)]
+    parts += [entry(f"peerage.{name}", vars(peerage.Peers)[name] if name in SHORTCUTS else thing)
+              for name, thing in public.items() if inspect.isfunction(thing)]
     for cls in sorted(classes, key=lambda cls: (FIRST.index(cls) if cls in FIRST else len(FIRST), cls.__name__)):
         parts += [f"## {cls.__name__}", *construction(cls), text_of(cls)]
         parts += methods(cls, names=METHODS[cls]) if cls in METHODS else ()
+        if cls is peerage.Peers:
+            parts += ["### The other methods\n" + ", ".join(f"`peers.{name}`" for name in SHORTCUTS)
+                      + " do for this node what the [functions of these names](#the-module) do."]
         if cls is peerage.Cache:
             parts += ["## Decorated functions", "A function that `cached` has decorated is called as before, and has "
                       "these methods:", *methods(functions.Definition, "function", functions.METHODS)]  # fmt: skip
     parts += ["## Exceptions", "| exception | meaning |\n|---|---|\n" + "\n".join(map(error, errors))]
     for module, things in MODULES.items():
-        parts += [f"## {module.__name__}", text_of(module), *(entry(thing.__name__, thing) for thing in things)]
+        opening = f"See [the guide]({GUIDES[module]})." if module in GUIDES else text_of(module)
+        parts += [f"## {module.__name__}", opening, *(entry(thing.__name__, thing) for thing in things)]
     return "\n\n".join(parts) + "\n"
 
 

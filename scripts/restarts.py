@@ -3,6 +3,8 @@
 Prints a table of what each has lost (docs/dev/CHECKS.md), in about five minutes.
 
     scripts/restarts.py [--only uWSGI] [--keys 22224]
+    scripts/restarts.py --sessions 200000       instead: kill all four workers, then reload, with so many sessions
+    scripts/restarts.py --sessions 1000000 --only gunicorn --busy 8     the same beside eight processes that spin
     scripts/restarts.py --uwsgi-starts 100      instead: start uWSGI so often on one core, with a lease at import
 
 It needs: pip install -e '.[test]'. Exit status: 0, or 1 if a value was lost or missed, or a deleted one came back.
@@ -11,6 +13,7 @@ It needs: pip install -e '.[test]'. Exit status: 0, or 1 if a value was lost or 
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 import random
 import subprocess
@@ -20,12 +23,14 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
+from restarting import large
 from restarting.web_servers import KINDS, ServerKind, SiteServer, serving
 from rig import Process
 
 READERS = 2
 READ_KEYS = 20      # the keys that one request reads
 CLEAN, ABSENT = "0 / 0 / 0", "n/a"
+WITH_SESSIONS = "gunicorn", "uvicorn", "granian", "uWSGI"
 AT_IMPORT = "CACHES[0].get('at import')\nwith peerage.lease('migrate').hold(): pass"
 
 Event = Callable[[SiteServer], tuple[int, int] | None]
@@ -98,6 +103,21 @@ def cells(kind: ServerKind, keys: int) -> Iterator[str]:
         yield observe(server, keys, restart)
 
 
+def restart_with_sessions(name: str, sessions: int, busy: int) -> bool:
+    """Print the server's rows of the table for `--sessions`. Return whether every read has found its session."""
+    command = KINDS[name].command + " --respawn-failed-workers" * (name == "granian")
+    is_clean = True
+    with large.filled(command, sessions) as server, contextlib.ExitStack() as spinning:
+        for _ in range(busy):
+            spinning.enter_context(Process([sys.executable, "-c", "while True: pass"]))
+        for event in large.EVENTS:
+            found = large.play(server, sessions, event)
+            print(f"| {name} | {event} | {found.missed} of {found.reads} | {found.lost} | {found.cpu_s:.1f} s "
+                  f"| {found.longest_read_s:.1f} s |", flush=True)
+            is_clean &= not (found.missed or found.lost)
+    return is_clean
+
+
 def start_uwsgi(times: int) -> None:
     os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
     for _ in range(times):
@@ -110,10 +130,18 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", action="append", choices=KINDS)
     parser.add_argument("--keys", type=int, default=22_224, help="a tenth of them is deleted, so 20,000 values stay")
+    parser.add_argument("--sessions", type=int)
+    parser.add_argument("--busy", type=int, default=0)
     parser.add_argument("--uwsgi-starts", type=int)
     options = parser.parse_args()
     if options.keys <= READ_KEYS:
         parser.error(f"--keys takes more than {READ_KEYS}")
+    if options.sessions is not None:
+        names = options.only or WITH_SESSIONS
+        if options.sessions < 1 or not all(KINDS[name].reloads for name in names):
+            parser.error("--sessions takes at least 1, and only servers that can reload")
+        print("| server | event | reads that missed | lost | CPU time | longest read |\n|---|---|---|---|---|---|")
+        return int(False in [restart_with_sessions(name, options.sessions, options.busy) for name in names])
     if options.uwsgi_starts:
         start_uwsgi(options.uwsgi_starts)
         return 0

@@ -1,7 +1,8 @@
 """The rows `row_*`: what database rows as arguments cost, in CPU time.
 
 A hit with a row of ten columns is compared with a hit by id. Invalidations and queries are compared with the same while
-peerage notes no ages, which is all that 0.5.0 did for them.
+peerage notes no ages, which is all that 0.5.0 did for them. A loop of hits over prefetched rows is compared with the
+same loop without a cache, where each row makes one query.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from .page_hits import set_up_django
 
 Subject = Callable[[int], None]
 LOADED = 20     # rows of one query
+SIBLINGS = 300  # prefetched rows of one parent
 
 
 def _values(pk: int) -> dict[str, Any]:
@@ -51,6 +53,13 @@ def _django_model(name: str, **members: Any) -> Any:
         "description": models.TextField(), "price": models.DecimalField(max_digits=8, decimal_places=2),
         "stock": models.IntegerField(), "weight": models.FloatField(), "is_sold": models.BooleanField(),
         "code": models.UUIDField(), "changed": models.DateTimeField(), "shop": models.IntegerField(), **members})
+
+
+@functools.cache
+def _foreign_key(model: Any) -> Any:
+    from django.db import models
+
+    return models.ForeignKey(model, models.CASCADE)
 
 
 def _mapped_class(name: str, **members: Any) -> Any:
@@ -120,11 +129,42 @@ def _of_django(size: Size) -> Iterator[Row]:
         schema.delete_model(product)
 
 
+def _prefetched(size: Size) -> Row:
+    from django.db import connection
+
+    from peerage.integrations.django import cached
+
+    parent = _django_model("Parent")
+    child = _django_model("Child", parent=_foreign_key(parent))
+    with connection.schema_editor() as schema:
+        schema.create_model(parent)
+        schema.create_model(child)
+    parent.objects.create(**_values(1))
+    child.objects.bulk_create(child(**_values(pk), parent_id=1) for pk in range(1, SIBLINGS + 1))
+
+    def rank(row: Any) -> Any:
+        return child.objects.filter(pk__lt=row.pk).count()
+
+    function = cached(name="prefetched")(rank)
+    function.invalidate_all()       # of an earlier run
+    for _ in range(2):
+        rows = list(parent.objects.prefetch_related("child_set").get().child_set.all())
+        list(map(function, rows))
+    subjects = {name: tight("list(map(function, rows))", function=each, rows=rows)
+                for name, each in (("ours", function), ("no cache", rank))}
+    timed = time_cpu(subjects, 1, size)
+    assert function.cache_info().load == SIBLINGS, "one request has warmed them all"
+    with connection.schema_editor() as schema:
+        schema.delete_model(child)
+        schema.delete_model(parent)
+    return row_of("row_prefetched", "ns", timed, "no cache", 0.5)
+
+
 def _of_sqlalchemy(cache: peerage.Cache, size: Size) -> Iterator[Row]:
+    from unittest import mock
+
     import sqlalchemy as sa
     from sqlalchemy import orm
-
-    from peerage._ages import sqlalchemy as adapter
 
     product, _ = _mapped_class("Product"), _mapped_class("Declared", __cache_key__=lambda row: row.id)
     engine = sa.create_engine("sqlite://")
@@ -135,16 +175,17 @@ def _of_sqlalchemy(cache: peerage.Cache, size: Size) -> Iterator[Row]:
         yield _hit("row_hit_sqlalchemy", cache.cached, db.get(product, 7), None, size)
 
         @contextlib.contextmanager
-        def without_listener() -> Iterator[None]:
-            sa.event.remove(*adapter.STATEMENTS)
-            yield
-            sa.event.listen(*adapter.STATEMENTS)
+        def without_patches() -> Iterator[None]:
+            with contextlib.ExitStack() as stack:
+                for owner, method in (orm.Session, "_connection_for_bind"), (orm.QueryContext, "__init__"):
+                    stack.enter_context(mock.patch.object(owner, method, getattr(owner, method).__wrapped__))
+                yield
 
         for name, statement in (
             ("row_get_sqlalchemy", "db.get(product, 7)"),
             ("row_query_sqlalchemy", "db.scalars(select(product)).all()"),
         ):
-            subjects = _switched(tight(statement, db=db, product=product, select=sa.select), without_listener)
+            subjects = _switched(tight(statement, db=db, product=product, select=sa.select), without_patches)
             yield row_of(name, "ns", time_cpu(subjects, size.calls(20, 2), size), "no ages", 1.03)
     engine.dispose()
 
@@ -154,5 +195,6 @@ def row_arguments(size: Size) -> Iterator[Row]:
     watched."""
     set_up_django()
     yield from _of_django(size)
+    yield _prefetched(size)
     with contextlib.closing(peerage.Peers()) as peers:
         yield from _of_sqlalchemy(peers.cache(), size)

@@ -11,7 +11,7 @@ from string import ascii_uppercase
 from typing import Any, NamedTuple
 
 from .figures import FILE, Figures, read
-from .verbs import LIMITS, WORKERS
+from .verbs import LIMITS, READ_LIMITS, WORKERS
 
 UNMEASURED = "–"
 UNITS = {"us": " µs", "us CPU": " µs", "us per entry": " µs", "ns": " ns", "ms": " ms", "ms more": " ms", "s": " s",
@@ -39,9 +39,13 @@ def remote_reads(client: str) -> dict[str, str]:
             **{who: who for who in (client, f"{client} Unix", f"{client} TLS", "ping-pong")}}
 
 
+def verb_label(verb: str) -> str:
+    method = verb.removesuffix("_miss").removesuffix("_existing")
+    return f"`{method}`" + {"": "", "_miss": ", missing", "_existing": ", existing"}[verb.removeprefix(method)]
+
+
 def verb_lines(prefix: str, batches: bool) -> dict[str, str]:
-    return {f"`{verb.removesuffix('_miss')}`" + ", missing" * verb.endswith("_miss"): prefix + verb
-            for verb in LIMITS if ("_many" in verb) == batches}
+    return {verb_label(verb): prefix + verb for verb in LIMITS if ("_many" in verb) == batches}
 
 
 BASELINE = {"peerage": "ours", "baseline": "against"}
@@ -64,8 +68,8 @@ TABLES = {
     "django": Table("django_application", DJANGO | {"floor": "floor"}, {
         "requests": "django_application", "p99": "django_application_p99", "memory": "django_application_memory"}),
     "neighbour_reads": Table("neighbour_reads", DJANGO | {"ratio": "ratio"}, {
-        f"`{verb}`, {workers} workers": f"neighbour_reads_{workers}_{verb}"
-        for verb in ("get", "get_many") for workers in (4, 40)}),
+        f"{verb_label(verb)}, {workers} workers": f"neighbour_reads_{workers}_{verb}"
+        for verb in READ_LIMITS for workers in (4, 40)}),
     "verbs": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", False)),
     "batches": Table("verbs_4", DJANGO | {"floor": "floor"}, verb_lines("verbs_4_", True)),
     "forty": Table("verbs_40", DJANGO | {"floor": "floor"}, {
@@ -104,6 +108,11 @@ TABLES = {
     "transactions": Table("transactions", BASELINE | {"ratio": "ratio"}, {
         "a hit outside a transaction": "transactions_hit", "a query by primary key": "transactions_query",
         "the same in a new session": "transactions_session"}),
+    "tables": Table("tables_hit tables_commit", BASELINE | {"no cache": "no cache"}, {
+        "a hit of a function with five queries": "tables_hit", "the same hit": "tables_hit_option",
+        "a SELECT": "tables_select", "an UPDATE in a transaction": "tables_update",
+        **{f"a commit of {what}, {workers} workers": f"tables_commit_{workers}_{count}"
+           for workers in (4, 40) for count, what in ((1, "one table"), (5, "five tables"))}}),
     "rows": Table("row_arguments", BASELINE | {"ratio": "ratio"}, {
         "Django: a hit": "row_hit", "`invalidate`": "row_invalidation", "`invalidate_tag`": "row_tag_invalidation",
         "a query for one row": "row_get", "a query for 20 rows": "row_query", "SQLAlchemy: a hit": "row_hit_sqlalchemy",
@@ -157,6 +166,11 @@ TABLES = {
         "reload": "restart_reload_{}:ours", "reload, peers off": "restart_reload_{}:layer off",
         "stop": "restart_stop_{}:ours", "stop, peers off": "restart_stop_{}:layer off"
     }, {name: name.lower() for name in ("gunicorn", "uWSGI", "hypercorn")}),
+    "sessions": Table("sessions", {
+        "CPU time": "sessions_{}_cpu:ours", "Redis, CPU time": "sessions_{}_cpu:Redis",
+        "longest read": "sessions_{}_read:ours", "Redis, restart": "sessions_{}_read:Redis",
+        "growth of CPU time": "sessions_{}_cpu_growth:ratio", "growth of memory": "sessions_{}_memory_growth:ratio"
+    }, {"SIGKILL": "kill", "SIGHUP": "reload"}),
     "snapshot": Table("snapshot", {"64 MiB": "ours", "640 MiB": "{}_tenfold:ours"}, {
         "save": "snapshot_save", "restore": "snapshot_restore"}),
     "journal_set": Table("journal_set", beside("no journal", "floor") | {"ratio": "ratio"}, {

@@ -33,7 +33,15 @@ LIMITS = {
     "delete_many_miss": (2.6, 6.0, 6.0),
 }
 # Reads come from a neighbour's memory, so they must beat the rival that is fastest at each, with any number of workers.
-READ_LIMITS = {"get": ("diskcache", (0.5, 0.6, 0.6)), "get_many": ("django-vcache", (0.7, 0.7, 0.7))}
+# None stands for the rival that turns out to be fastest.
+READ_LIMITS = {
+    "get": ("diskcache", (0.5, 0.6, 0.6)),
+    "get_many": ("django-vcache", (0.7, 0.7, 0.7)),
+    "get_miss": (None, (0.6, 0.6, 0.6)),
+    "get_many_miss": (None, (0.5, 0.7, 0.7)),
+    "add_existing": (None, (0.3, 0.3, 0.3)),
+}
+WINDOW_STATS = "hits_window", "misses_window", "adds_window"
 SOAK_STEPS = 30
 DISK = "/var/tmp"       # /tmp may be memory
 
@@ -91,20 +99,22 @@ def verbs(size: Size, workers: int) -> Iterator[Row]:
 
 
 def neighbour_reads(size: Size, workers: int) -> Iterator[Row]:
-    """Compare `get` and `get_many` with their fastest rivals. The note says how many keys came from windows."""
+    """Compare the calls that windows answer with their fastest rivals. The note says how many keys they answered."""
     names = django_backends.installed_rivals()
     with (contextlib.closing(rivals.Redis()) as redis,
           fleet(size, ["verbs_node"], workers,
                 CACHES=caches({who: django_backends.setting(who, redis) for who in names})) as (caller,)):
-        for verb, (rival, limits) in READ_LIMITS.items():
+        for verb, (named, limits) in READ_LIMITS.items():
             before = caller("stats")
             timed = caller("time_verb", verb, False, size.calls(31, 1))
             after = caller("stats")
-            in_windows, remote = (after[name] - before[name] for name in ("hits_window", "hits_owner"))
+            in_windows, requests = (sum(after[name] - before[name] for name in stats)
+                                    for stats in (WINDOW_STATS, ["requests_sent"]))
             medians = {who: statistics.median(means) for who, means in timed.items()}
+            rival = named or min(names, key=medians.__getitem__)
             against, goal = (rival, limits[WORKERS.index(workers)]) if rival in names else ("django-redis", None)
             yield Row(f"neighbour_reads_{workers}_{verb}", "us", medians.pop("ours"), medians, against, goal,
-                      note=f"{in_windows} of {remote} keys of other workers came from windows")
+                      note=f"windows answered {in_windows} keys, and lookups sent {requests} requests")
 
 
 def write_soak(size: Size) -> Iterator[Row]:

@@ -43,12 +43,13 @@ def stored(cache: BaseCache, keys: list[str]) -> list[str]:
     return keys
 
 
-# The arguments of the calls of one round. The name of the method is that of the verb, without `_miss`.
+# The arguments of the calls of one round. The name of the method is that of the verb, without `_miss` or `_existing`.
 ROUNDS: dict[str, Callable[[BaseCache], Calls]] = {
     "get": lambda _: [(key,) for key in KEYS],
     "get_miss": lambda _: [(key,) for key in ABSENT],
     "set": lambda _: [(key, VALUE) for key in KEYS],
     "add": lambda _: [(key, 0) for key in new_keys()],
+    "add_existing": lambda _: [(key, 0) for key in COUNTERS],
     "incr": lambda _: [(key,) for key in COUNTERS],
     "touch": lambda _: [(key,) for key in TOUCHED],
     "delete": lambda cache: [(key,) for key in stored(cache, new_keys())],
@@ -79,7 +80,7 @@ def time_verb(loop: asyncio.AbstractEventLoop, verb: str, is_async: bool, rounds
               floor_command: list[str] | None = None) -> dict[str, list[float]]:
     """For each backend, the mean microseconds of a call in each round. The backends take turns."""
     def turn(cache: BaseCache) -> float:
-        method, calls = verb.removesuffix("_miss"), ROUNDS[verb](cache)
+        method, calls = verb.removesuffix("_miss").removesuffix("_existing"), ROUNDS[verb](cache)
         if is_async:
             return loop.run_until_complete(amean_us(getattr(cache, "a" + method), calls))
         return mean_us(getattr(cache, method), calls)

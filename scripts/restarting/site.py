@@ -47,7 +47,8 @@ def role_of_child() -> str:
     return "guest" if os.waitpid(pid, 0)[1] else "worker"
 
 
-ACTIONS: dict[str, Callable[..., object]] = {"fill": fill, "check": check, "role": role, "child": role_of_child}
+ACTIONS: dict[str, Callable[..., object]] = {
+    "fill": fill, "check": check, "role": role, "child": role_of_child, "stats": lambda: peerage.get_peers().stats()}
 
 
 def respond(path: str) -> bytes:

@@ -43,6 +43,12 @@ class CanaryTests(TransactionTestCase):
             self.assertEqual(count(), 1)
             transaction.set_rollback(True)
         self.assertEqual(count(), 0)
+
+    def test_a_write_invalidates_its_table(self):
+        count = peerage.cache("tables", ttl="1h", tables=True).cached(name="rows")(lambda: Reporter.objects.count())
+        self.assertEqual((count(), count.lookup().tier), (0, "local"))
+        Reporter.objects.create(first_name="Ann")
+        self.assertEqual(count(), 1)
 TESTS
 
 DJANGO_SETTINGS_MODULE=peerage_settings "$PYTHON" "$root/scripts/suites/watching/compare.py" test_peerage_canary.py \

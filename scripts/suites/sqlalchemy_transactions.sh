@@ -30,6 +30,17 @@ class CanaryTest(fixtures.TestBase):
             session.execute(text("INSERT INTO note VALUES (1)"))
             assert (count(), session.rollback(), count()) == (1, None, 0)
         engine.dispose()
+
+    def test_a_write_invalidates_its_table(self):
+        engine = create_engine("sqlite://")
+        with Session(engine) as session:
+            count = peerage.cache("tables", ttl="1h", tables=True).cached(name="rows")(
+                lambda: session.scalar(text("SELECT count(*) FROM note")))
+            session.execute(text("CREATE TABLE note (id)")), session.commit()
+            assert (count(), count.lookup().tier) == (0, "local")
+            session.execute(text("INSERT INTO note VALUES (1)")), session.commit()
+            assert count() == 1
+        engine.dispose()
 TESTS
 
 "$PYTHON" "$root/scripts/suites/watching/compare.py" test/test_peerage_canary.py --dburi '{url}' --maxfail 0 \

@@ -17,7 +17,7 @@ ROOT = Path(__file__).resolve().parents[2]
 # The files outside docs/ that the site includes: the path in the repository, and the path in the site.
 IMPORTED = {
     "README.md": "index.md", "CONTRIBUTING.md": "dev/CONTRIBUTING.md", "tests/README.md": "dev/TESTS.md",
-    "LICENSE": "LICENSE.txt", "python/peerage/dashboard/icon.svg": "icon.svg",
+    "LICENSE": "LICENSE.txt", "python/peerage/dashboard/icon.svg": "icon.svg", "scripts/website/site.css": "site.css",
 }
 FENCE_OR_LINK = re.compile(r"^```.*?^```$|(?<=\]\()(?P<path>[^)#:\s]+)(?=[)#])", re.MULTILINE | re.DOTALL)
 TITLED_LINK = re.compile(r"\[([^\]]+)\]\(([^)#]+)\)")

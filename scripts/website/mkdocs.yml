@@ -7,6 +7,7 @@ site_dir: ../../build/site
 use_directory_urls: false
 strict: true
 hooks: [hooks.py]
+extra_css: [site.css]
 
 validation:
   omitted_files: warn
@@ -19,7 +20,7 @@ theme:
   font: false       # The site loads nothing from other hosts.
   logo: icon.svg
   favicon: icon.svg
-  features: [content.code.copy, navigation.footer, navigation.top, search.highlight]
+  features: [content.code.copy, navigation.footer, navigation.top, search.highlight, toc.integrate]
   palette:
     - media: "(prefers-color-scheme: light)"
       scheme: default

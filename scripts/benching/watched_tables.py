@@ -1,0 +1,61 @@
+"""What `tables=True` costs and saves in Django: a hit beside django-cachalot on Redis and beside no cache, a watched
+statement, and the invalidation of a commit in a fleet. Each contender is a process with SQLite in memory."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib.util
+from collections.abc import Iterator
+
+from . import nodes
+from .measure import Row, Size, row_of
+from .rivals import Missing, Redis
+
+NODE = "watched_tables_node"
+WORKERS = 4, 40
+
+
+def _rounds(contenders: dict[str, tuple[nodes.Process, str]], calls: int, size: Size) -> dict[str, list[float]]:
+    """Return the mean microseconds of each contender's subject in each round. A first round fills the caches."""
+    rounds = [{who: process("time", subject, calls) for who, (process, subject) in contenders.items()}
+              for _ in range(3 * size.rounds + 1)]
+    return {who: [each[who] for each in rounds[1:]] for who in contenders}
+
+
+def _with_limit(row: Row, more_us: float) -> Row:
+    """Give a row the goal of taking at most so much longer than its baseline."""
+    row.goal = 1 + more_us / row.others[row.against]
+    return row
+
+
+def tables_hit(size: Size) -> Iterator[Row]:
+    if importlib.util.find_spec("cachalot") is None:
+        raise Missing("django-cachalot is not installed")
+    with contextlib.ExitStack() as stack:
+        redis = stack.enter_context(contextlib.closing(Redis()))
+        ours, cachalot = (
+            stack.enter_context(contextlib.closing(nodes.Process({"ENABLE_PEERS": "0", **variables}, NODE)))
+            for variables in ({}, {"BENCH_CACHALOT": f"redis://127.0.0.1:{redis.port}"}))
+        contenders = {"ours": (ours, "followed"), "django-cachalot": (cachalot, "queries"),
+                      "no cache": (ours, "queries")}
+        yield row_of("tables_hit", "us", _rounds(contenders, size.calls(20, 2), size), "django-cachalot", 0.2)
+        timed = _rounds({"ours": (ours, "followed"), "without the option": (ours, "plain")}, size.calls(2000, 2), size)
+        yield _with_limit(row_of("tables_hit_option", "us", timed, "without the option", None), 2)
+        for name in "select", "update":
+            contenders = {"ours": (ours, name), "not watched": (ours, f"{name}_unwatched")}
+            timed = _rounds(contenders, size.calls(300, 2), size)
+            yield _with_limit(row_of(f"tables_{name}", "us", timed, "not watched", None), 10)
+
+
+def tables_commit(size: Size, workers: int) -> Iterator[Row]:
+    count = 2 if size.quick else workers
+    environment = {**nodes.defaults(count), "PEER_ROLE": "worker"}
+    fleet = nodes.join([nodes.Process(environment, NODE) for _ in range(count)])
+    try:
+        for tables in 1, 5:
+            subject = f"commit_{tables}"
+            contenders = {"ours": (fleet[0], subject), "not watched": (fleet[0], f"{subject}_unwatched")}
+            timed = _rounds(contenders, size.calls(20, 2), size)
+            yield row_of(f"tables_commit_{workers}_{tables}", "us", timed, "not watched", None)
+    finally:
+        nodes.close_all(fleet)
