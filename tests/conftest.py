@@ -14,6 +14,7 @@ import secrets
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import parts
@@ -120,6 +121,20 @@ def pytest_pyfunc_call(pyfuncitem):
                            cwd=ROOT, env=env | {"PEERAGE_TEST_APART": "1"}, capture_output=True, text=True)  # fmt: skip
     assert apart.returncode == 0, apart.stdout
     return True
+
+
+def clock_lead_s():
+    native = sys.modules.get("peerage._native")
+    return native.wall_ms() / 1000 - time.time() if native else 0
+
+
+@pytest.fixture(autouse=True)
+def keeps_the_clock(request):
+    """A node whose clock was moved can't join the workers of any later test, so the test that moved it fails."""
+    before = clock_lead_s()
+    yield
+    if request.node.get_closest_marker("moves_clock") is None:
+        assert clock_lead_s() < before + 5, "a test that calls advance() needs the marker moves_clock"
 
 
 @pytest.fixture(scope="session")

@@ -138,6 +138,7 @@ def test_invented_members_on_this_host_are_dropped(fleet, liar):
         until(lambda: fleet.live(fleet.honest) == fleet.live(fleet.victim) == 3)
 
 
+@pytest.mark.alone
 def test_many_counters_and_invented_members_do_not_delay_answers(tmp_path):
     """A node sends its counts in small steps and answers questions in between."""
     with Attacked(tmp_path) as fleet, Rogue(fleet.identity(), fleet.free_port()) as liar:

@@ -3,8 +3,10 @@
 import asyncio
 import concurrent.futures
 import gc
+import sys
 import threading
 import time
+import traceback
 import weakref
 
 import pytest
@@ -192,3 +194,51 @@ def test_loaders_may_ask_for_other_keys(cache):
 
     assert fib(7) == 13
     assert fib.cache_info().load == 8, "a key was loaded twice"
+
+
+def remote_text(error):
+    return str(rebuild(encode(error)).__cause__)[1:]
+
+
+def raise_chained(how):
+    try:
+        try:
+            raise KeyError(7)
+        except KeyError as first:
+            raise NotFound("shop") from {"cause": first, "hidden": None}[how]
+    except (NotFound, KeyError):
+        raise Gone
+
+
+@pytest.mark.parametrize("how", ["cause", "hidden", "neither"])
+def test_a_remote_traceback_reads_as_pythons_own(how):
+    with pytest.raises(Gone) as raised:
+        raise_chained(how)
+    assert remote_text(raised.value) == "".join(traceback.format_exception(raised.value))
+
+
+@pytest.mark.skipif(sys.version_info < (3, 11), reason="no groups")
+def test_a_remote_traceback_has_the_members_of_a_group():
+    error = NotFound()
+    error.__cause__ = ExceptionGroup("two", [KeyError("first"), Gone("second")])        # noqa: F821
+    assert all(word in remote_text(error) for word in ("two", "KeyError: 'first'", "Gone: second"))
+
+
+@pytest.mark.parametrize("wraps", [False, True])
+def test_an_error_in_a_recursion_has_each_line_formatted_once(cache, monkeypatch, wraps):
+    @cache.cached(name="ancestors", negative_ttl=60)
+    def ancestors(level):
+        try:
+            return ancestors(level - 1) if level else {}["parent"]
+        except KeyError as error:
+            if wraps:
+                raise KeyError(level) from error
+            raise
+
+    formatted, format_stack = [], traceback.StackSummary.format
+    monkeypatch.setattr(traceback.StackSummary, "format",
+                        lambda stack, **options: formatted.extend(stack) or format_stack(stack, **options))
+    for _ in range(2):
+        with pytest.raises(KeyError) as raised:
+            ancestors(60)
+    assert len(formatted) < 30 and "in ancestors" in str(raised.value.__cause__)

@@ -1,5 +1,6 @@
 """One process finds out why a function misses, however that is called or invalidated, or fails to store a result."""
 
+import asyncio
 import dataclasses
 import gc
 import itertools
@@ -8,9 +9,10 @@ import random
 import time
 
 import pytest
+from rig import until
 
 import peerage
-from peerage._diagnosis import inquiry, verdicts
+from peerage._diagnosis import inquiry, sentences, verdicts
 from peerage._diagnosis.rows import Subject, empty_row
 from peerage.fleet import Fleet
 
@@ -120,6 +122,120 @@ def test_each_invalidation_is_counted(peers, cache, invalidate, during_run):
         cached("a")
         invalidate(cache, cached)
     assert (row_of(peers)["why"], counted(row_of(peers))) == ("invalidated", {"new": 1, "invalidated": 20})
+
+
+@pytest.mark.parametrize("repeats, depth, inner_hits, why", [
+    (5, 1, False, "absorbed"), (5, 3, False, "absorbed"), (1, 1, False, "invalidated"), (5, 1, True, "invalidated")])
+def test_a_function_is_absorbed_only_if_it_has_no_hits_and_a_caller_has(peers, cache, repeats, depth, inner_hits, why):
+    inner = cache.cached(name="f", tags=["all"])(search)
+    caller = (lambda query: inner(query) + inner(query)) if inner_hits else inner
+    for level in range(depth):
+        caller = cache.cached(name=f"level {level}", tags=["all"], ignore=["below"])(
+            lambda query, below=caller: below(query))
+    for _ in range(30):
+        for _ in range(repeats):
+            caller("a")
+        cache.invalidate_tag("all")
+    row = row_of(peers)
+    assert row["why"] == why and (f"called by `level {depth - 1}`" in row["says"]) == (why == "absorbed")
+
+
+def test_a_task_that_outlives_a_run_is_not_below_it(peers, cache):
+    inner, tasks = cache.cached(name="f", tags=["all"])(search), []
+
+    async def later():
+        inner("a")
+
+    @cache.cached(name="caller", tags=["all"])
+    async def caller():
+        tasks.append(asyncio.create_task(later()))
+
+    async def main():
+        for _ in range(30):
+            for _ in range(5):
+                await caller()
+            await tasks.pop()
+            cache.invalidate_tag("all")
+
+    asyncio.run(main())
+    assert row_of(peers)["why"] == "invalidated"
+
+
+def costs_of(run, key, copy, **counts):
+    """Return the verdict on 100 requests with these costs in microseconds."""
+    row = empty_row(Subject("c", "f", "function")) | {
+        "requests": 100, "hits": 90, "runs": 10, "computed": 10, "seconds": 10e-6 * run, "timed": 50,
+        "key_seconds": 50e-6 * key, "copy_seconds": 50e-6 * copy} | counts
+    row["misses"]["invalidated"] = row["computed"]
+    return verdicts.merge([[row]])[0]
+
+
+def test_keys_and_copies_are_taken_from_the_time_saved():
+    assert costs_of(100, 20, 30)["saved_seconds"] == pytest.approx((90 * 100 - 100 * 50) * 1e-6)
+    assert [costs_of(*costs)["why"] for costs in [(100, 20, 30), (1, 2, 2), (100, 100, 100)]] == [None, None, "costly"]
+    says = costs_of(100, 20, 300)["says"]
+    assert "a hit takes 320 µs, most of it for copying the result, and a run only 100 µs" in says
+    assert costs_of(300_000, 20, 0, hits=0)["saved_seconds"] == 0
+    both = costs_of(10, 300, 0, hits=0, runs=100, computed=100)
+    assert both["why"] == "invalidated" and "Caching loses time" in both["says"] and both["saved_seconds"] < 0
+
+
+def test_timing_asks_the_application_for_nothing_and_ends_by_itself(peers):
+    asked = itertools.count()
+    cached = peers.cache("c", vary=lambda: next(asked) * 0).cached(name="f")(search)
+    cached("a")
+    before = next(asked)
+    for _ in range(1000):
+        cached("a")
+    assert next(asked) == before + 1001
+    for _ in range(20):     # each step of the figures has a few more calls timed
+        timings = cached.timings()
+        cached("a")
+        if cached.timings() == timings:
+            break
+    assert cached.timings() == timings and all(map(len, timings))
+
+
+def test_a_function_may_have_attributes_that_are_named_like_the_methods_for_timing(peers):
+    def profiled(): ...
+
+    profiled.timings, profiled.time_hits = [], True
+    cached = peers.cache("c").cached(name="f")(profiled)
+    cached()
+    assert row_of(peers)["runs"] == 1 and cached.timings is profiled.timings
+
+
+@pytest.mark.parametrize("decorator", ["cached", "cached_many"])
+def test_an_async_function_with_vary_is_timed_too(peers, decorator):
+    async def price(ids):
+        return dict.fromkeys(ids, 1)
+
+    async def main():
+        for _ in range(100):
+            await cached((1, 2))
+
+    cached = getattr(peers.cache("c", vary=int), decorator)(name="f")(price)
+    asyncio.run(main())
+    [row] = [row for row in inquiry.of_worker(peers._node) if row["name"] == "f"]
+    assert row["key_seconds"] > 0 and row["copy_seconds"] > 0
+
+
+def test_a_further_reason_needs_only_a_note_and_a_sentence(peers, cache, monkeypatch):
+    monkeypatch.setitem(sentences.UNSHARED, "moon", "happen at full moon.")
+    cached = cache.cached(name="f")(lambda: peerage.Loaded(1, shared=False))
+    for _ in range(30):
+        cached(), cached.definition.usage.note("moon")
+    assert row_of(peers)["says"] == "Most runs happen at full moon."
+
+
+def test_a_function_that_answers_404_is_told_of_expected(peers, cache):
+    cached = cache.cached(name="f")(fail)
+    for _ in range(30):
+        with pytest.raises(LookupError):
+            cached(1)
+    fleet = Fleet(peers)
+    until(lambda: fleet.snapshot()["verdict"][0] == "bad")
+    assert "expected=" in fleet.snapshot()["verdict"][1] and "`expected=`" in row_of(peers)["says"]
 
 
 def fail(pk):

@@ -6,6 +6,8 @@ import functools
 import os
 import pickle
 import time
+from collections import defaultdict
+from decimal import Decimal
 
 import pytest
 
@@ -70,6 +72,27 @@ def test_a_result_that_is_not_shared_names_a_cure_that_works(cache, caplog, func
     assert tiers == ["load", "load", "load", "local"]
     [line] = caplog.messages
     assert cure in line and "pickle=True" in line
+
+
+@quick
+@pytest.mark.parametrize("factory, named", [(Decimal, "Decimal"), (lambda: 0, "<lambda>"), (Point, "Point")])
+def test_the_factory_of_a_defaultdict_is_named_as_the_obstacle(cache, caplog, factory, named):
+    cache.cached(name="totals")(lambda: [defaultdict(factory)])()
+    assert f"a defaultdict whose factory is {named} can't be shared" in caplog.text
+
+
+@quick
+def test_a_tag_that_can_not_be_filled_is_named_by_the_error(cache):
+    class Detached:
+        __cache_key__ = int
+
+        @property
+        def shop(self):
+            raise LookupError("no session")
+
+    with pytest.raises(LookupError, match="no session") as raised:
+        cache.cached(name="label", tags=["shop:{product.shop.pk}"])(lambda product: 1)(Detached())
+    assert "{product.shop.pk}" in raised.value.__notes__[0]
 
 
 @quick

@@ -3,43 +3,15 @@
 import json
 import os
 import re
-import shutil
-import subprocess
 import sys
-import tempfile
-from pathlib import Path
 
 import pytest
-from rig import until
+from rig.ngircd import PROGRAM, running
 
 from peerage_demo.bouncer.config import Config
 
-NGIRCD = shutil.which("ngircd", path=f"{os.environ['PATH']}:/usr/sbin")
 USERS = int(os.environ.get("BOUNCER_TEST_USERS", "20"))
 NOTHING_LOST = {"upstream_reconnects": 0, "quits": 0, "lines_lost": 0, "lines_twice": 0}
-CONFIG = """
-[Global]
-Name = irc.test
-Info = test
-Listen = 127.0.0.1
-MotdPhrase = hello
-Ports = {plain}
-[Limits]
-MaxConnectionsIP = 0
-MaxPenaltyTime = 0
-PingTimeout = 5
-PongTimeout = 30
-[Options]
-DNS = no
-Ident = no
-PAM = no
-IncludeDir = {folder}/none
-[SSL]
-CertFile = {folder}/certificate.pem
-KeyFile = {folder}/key.pem
-DHFile = {folder}/dh.pem
-Ports = {port}
-"""
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -58,21 +30,7 @@ def check(spawn, peer_env, ports):
 
 @pytest.fixture
 def ngircd(spawn, ports):
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        for command in (
-            "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key.pem -out certificate.pem "
-            "-subj /CN=irc -addext subjectAltName=IP:127.0.0.1",
-            "genpkey -genparam -algorithm DH -pkeyopt group:ffdhe2048 -out dh.pem",
-        ):
-            subprocess.run(["openssl", *command.split()], cwd=folder, check=True, capture_output=True)
-        (folder / "none").mkdir()
-        (folder / "conf").write_text(CONFIG.format(folder=folder, plain=ports.base + 18, port=ports.base + 19))
-        for path in (folder, *folder.iterdir()):
-            path.chmod(0o755)       # started by root, it becomes another user
-        server = spawn([NGIRCD, "--nodaemon", "--passive", "--config", folder / "conf"])
-        server.address, server.certificate = f"127.0.0.1:{ports.base + 19}", folder / "certificate.pem"
-        until(lambda: "ready" in server.log.read_text())
+    with running(spawn, ports.base + 18) as server:
         yield server
 
 
@@ -80,7 +38,7 @@ def test_a_full_stop_loses_no_connection_and_no_line(check):
     assert check(1).items() >= NOTHING_LOST.items()
 
 
-@pytest.mark.skipif(NGIRCD is None, reason="no ngircd")
+@pytest.mark.skipif(PROGRAM is None, reason="no ngircd")
 def test_a_client_of_a_real_server_sees_no_quit(check, ngircd):
     found = check("--irc", ngircd.address, "--tls", "--sources", "127.0.0.2,127.0.0.3",
                   SSL_CERT_FILE=ngircd.certificate)

@@ -34,7 +34,7 @@ def test_one_scrape_has_the_functions_of_all_workers():
 
         def settled():
             """Return the series once both workers have each result. Until then, a call may not count as a hit."""
-            found = {labels: value for labels, value in scrape(workers[0]).items() if labels[2] == "shop"}
+            found = {labels: value for labels, value in scrape(workers[0]).items() if labels[2] == "shop" and labels[3]}
             return total(found, "entries") == 20 and found
 
         for worker in workers:
@@ -55,6 +55,22 @@ def test_one_scrape_has_the_functions_of_all_workers():
     assert +causes == {"new": 10, "invalidated": 1}
 
 
+def test_each_series_begins_at_zero_before_the_first_call(peers):
+    price = peers.cache("shop").cached(name="price")(lambda number: number)
+    before = scrape(peers)
+    price(1), price.invalidate_all(), price(1), price(1)
+    after = {labels: value for labels, value in scrape(peers).items() if labels[3] == "price"}
+    assert {labels: before.get(labels) for labels in after} == dict.fromkeys(after, 0)
+    assert after["misses_total", "", "shop", "price", "invalidated"] == 1
+
+
+def test_idle_functions_leave_room_for_busy_ones(peers):
+    functions = [peers.cache().cached(name=f"f{number}")(lambda: 1) for number in range(series.NAMES_MAX + 10)]
+    scrape(peers)
+    functions[-1]()
+    assert total({labels: value for labels, value in scrape(peers).items() if labels[3] == "f209"}, "runs_total") == 1
+
+
 def test_10000_names_make_a_bounded_number_of_series_whose_counters_never_fall(peers):
     caches, seen, before = [], set(), {}
     for batch, count in enumerate((300, 700, 9000)):
@@ -66,7 +82,7 @@ def test_10000_names_make_a_bounded_number_of_series_whose_counters_never_fall(p
         assert all(found[labels] >= value for labels, value in before.items() if labels[0].endswith("_total"))
         seen, before = seen | found.keys(), found
     assert len({(cache, function) for _, _, cache, function, _ in seen}) == series.NAMES_MAX + 1
-    assert len(seen) <= (series.NAMES_MAX + 1) * 6
+    assert len(seen) <= (series.NAMES_MAX + 1) * 12
     assert total(found, "hits_total") == 700 + 2 * 9000
     assert total(found, "bytes") == pytest.approx(peers.stats()["cache_bytes"], rel=0.15)
 
@@ -80,10 +96,11 @@ import peerage
 reader = InMemoryMetricReader()
 metrics.set_meter_provider(MeterProvider([reader]))
 
-def collect(name):
+def collect(name, cache="shop"):
     [resource] = reader.get_metrics_data().resource_metrics
     found = {metric.name: metric for scope in resource.scope_metrics for metric in scope.metrics}
-    return found[f"peerage.function.{name}"].data.data_points
+    points = found[f"peerage.function.{name}"].data.data_points
+    return [point for point in points if not cache or (point.value and point.attributes["peerage.cache"] == cache)]
 
 @peerage.cache("shop").cached(name="price")
 def price(number): return number
@@ -98,7 +115,7 @@ assert collect("hits")[0].value == 2 and collect("bytes")[0].value > 0
 caches = [peerage.cache(f"cache {number}") for number in range(500)]
 for cache in caches:
     cache.get("key")
-print(len(collect("hits")))
+print(len(collect("hits", cache="")))
 """
 
 

@@ -147,6 +147,7 @@ def test_too_many_invalidated_tags_cost_only_tagged_values_of_their_cache(start)
         worker("each", "pages", "invalidate_tag", [str(first + i) for i in range(6000)])
     assert read([worker]) == {"old"}
     assert [worker("call", cache, "get", "tagged") for cache in CACHES] == [None, "old"]
+    assert worker("stats")["tags_forgotten"] == 66_000 - 65_536
 
 
 def test_abandoned_sessions_are_evicted_before_new_ones(start):

@@ -115,7 +115,8 @@ os.rmdir(sys.argv[1])
 # That user may be unable to read Python or the checkout, so what a start imports is imported before.
 AS_OTHER_USER = ("import asyncio, concurrent.futures.thread, os, traceback, peer_worker; "
                  "import peerage.processes._private_cache, peerage.processes._member_log; "
-                 "import peerage.processes._stamps, peerage.processes._warm_restart; "
+                 "import peerage.processes._stamps, peerage.processes._state.warm_restart; "
+                 "import peerage.processes._reloader, peerage.processes._status_log; "
                  "os.setuid(12345); peer_worker.main()")
 
 

@@ -26,7 +26,7 @@ spare = peerage.cache("spare")
 @cache.cached
 def stamped(query, now): return {PRIVATE!r}
 @cache.cached
-def large(number): return bytes(200_000)
+def large(number): return time.sleep(0.001) or bytes(200_000)
 @cache.cached
 def menu(): return {PRIVATE!r}
 @cache.cached
@@ -40,6 +40,34 @@ def visit():
     for number in range(120):
         stamped({PRIVATE!r}, time.time()), large(number % 3), menu(), total(1), odd(1)
     sessions.set("ann", 1)
+"""
+ROWS = """
+import dataclasses, logging
+cache, logged = peerage.cache("c", ttl="1h"), []
+logging.getLogger("peerage").addFilter(lambda line: "shop." in line.getMessage() and logged.append(line.getMessage()))
+
+@dataclasses.dataclass
+class Product:
+    pk: int
+
+    @cache.cached
+    def price(self): return 1
+    @cache.cached
+    def taxed(self, currency): return 1
+    @cache.cached
+    @classmethod
+    def newest(cls): return 1
+
+@cache.cached
+def label(product): return 1
+@cache.cached
+def annotated(product: Product): return 1
+@cache.cached
+def either(product_or_id): return 1
+@cache.cached
+def by_id(pk: int): return 1
+
+def visit(): Product(7).price(), label(Product(7)), either(Product(7)), either(7)
 """
 VIEW = """
 import django, django.conf, django.http, django.test
@@ -110,6 +138,21 @@ def test_explain_reports_on_a_view(site):
     assert misspelt.returncode == 2 and misspelt.stderr.endswith("there is shop.article\n")
 
 
+def test_an_object_can_not_be_typed_and_the_workers_log_nothing_for_it(site):
+    site.start(ROWS, ROWS)
+    site.everywhere("visit()")
+    for name, *arguments in (["Product.price", "7"], ["Product.price"], ["Product.taxed", "EUR"], ["label", "7"],
+                             ["annotated", "7"], ["Product.newest", "7"]):
+        refused = site.command("delete", f"shop.{name}", *arguments)
+        assert refused.returncode == 2 and f"peerage clear shop.{name}" in refused.stderr, refused
+    assert site.command("explain", "shop.Product.price", "7").returncode == 2
+    assert "requests" in printed(site, "explain", "shop.Product.price")
+    assert ": deleted" in printed(site, "delete", "shop.either", "7")
+    assert "there was no value" in printed(site, "delete", "shop.either", "8")
+    printed(site, "delete", "shop.by_id", "seven")
+    assert site.everywhere("logged") == [[], []]
+
+
 def test_keys_points_to_results_and_keeps_its_output_for_pipes(site):
     [worker] = site.start(SHOP)
     worker("visit()")
@@ -153,6 +196,7 @@ def test_top_shows_advice_and_the_full_name_of_the_selected_row(observer):
             while not table.row_count:
                 await pilot.pause(0.05)
             assert [str(cell) for cell in table.get_row_at(0)][:2] == ["shop.large", "1.1 MiB"]
+            assert f"…{LONG[-31:]}" in [str(cell) for cell in table.get_column_at(0)]
             assert str(selected.render()).startswith("shop.stamped: The argument `now`")
             await pilot.press("shift+tab")
             said = []

@@ -83,6 +83,20 @@ def test_each_kind_gets_the_right_verdict_for_each_cause(start):
     until(lambda: any(row["why"] == "evicted" for row in workers[0]("snapshot")["usage"]))
 
 
+def test_a_decorator_that_can_go_gets_its_verdict(start):
+    workers, draw = settled(start(3)), random.Random(111)
+    for worker in workers:
+        worker("time_runs_by_cpu")
+    absorbed, costly = ([f"{kind}_{why}" for kind in ("plain", "async", "list")] for why in ("absorbed", "costly"))
+    drive(workers, draw, absorbed + costly, 40, keys=4, pause_s=0)
+    rows = rows_of(workers[0])
+    assert verdicts(workers[0], absorbed + costly) == causes(absorbed + costly)
+    for name in absorbed:
+        assert f"called by `caller of {name.partition('_')[0]}`" in rows[name]["says"]
+    for name in costly:
+        assert rows[name]["saved_seconds"] < 0 and "most of it for its key" in rows[name]["says"]
+
+
 def test_pages_and_pieces_count_for_their_view_and_function(start):
     workers = settled(start(3, PEER_CACHE_BYTES="64MiB"))
     names = ["django_evicted", "adjango_evicted", "asgi_evicted"]

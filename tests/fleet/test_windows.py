@@ -103,15 +103,26 @@ def test_a_guest_uses_no_windows(workers, worker):
 
 
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="the filter has the numbers of x86-64")
-@pytest.mark.parametrize(("refused", "role"), [("memfd_create", 0), ("set_robust_list", 1), ("recvmsg", 2)])
-def test_under_a_system_call_filter_reads_are_requests(worker, refused, role):
+@pytest.mark.parametrize(("refused", "verdict", "role"), [
+    ("memfd_create", "fail", 0), ("set_robust_list", "fail", 1), ("recvmsg", "fail", 2), ("memfd_create", "kill", 0),
+    ("memfd_create", "kill thread", 1), ("fallocate", "trap", 0)])
+def test_under_a_system_call_filter_reads_are_requests(worker, refused, verdict, role):
     owner, backup, reader = fleet = [worker(COMMAND) for _ in range(3)]
-    if not fleet[role]("refuse", refused):
+    if not fleet[role]("refuse", refused, verdict):
         pytest.skip("no seccomp filter can be installed")
     settled(started(fleet))
     key = key_of(owner, backup)
     reader("call", "sessions", "set", key, "in")
     assert_asks(reader, key, "in")
+
+
+@pytest.mark.skipif(platform.machine() != "x86_64", reason="the filter has the numbers of x86-64")
+def test_a_filter_that_kills_at_other_calls_leaves_a_worker_its_window(worker):
+    filtered = worker(COMMAND)
+    if not filtered("refuse", "reboot", "kill"):
+        pytest.skip("no seccomp filter can be installed")
+    started([filtered])
+    until(lambda: any(windows_of(filtered.pid)))
 
 
 @pytest.mark.parametrize("namespace", [["--time", "--boottime", "3600"], ["--pid", "--kill-child"]],

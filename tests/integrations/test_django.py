@@ -222,7 +222,8 @@ def test_invalidations_run_before_other_commit_hooks(table):
 
 @pytest.mark.parametrize(("meanwhile", "runs"), [
     (lambda: invalidate_tag("others"), 1), (lambda: invalidate_tag("prices"), 2), (price.invalidate, 2), (cache.clear, 2),
-    (lambda: peerage.testing.advance("11s"), 2)], ids=["other tag", "tag", "call", "clear", "late"])
+    pytest.param(lambda: peerage.testing.advance("11s"), 2, marks=pytest.mark.moves_clock)],
+    ids=["other tag", "tag", "call", "clear", "late"])
 def test_a_result_waits_for_the_commit_unless_it_is_outdated(table, meanwhile, runs):
     with transaction.atomic():
         change(2)

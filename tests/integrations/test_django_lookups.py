@@ -58,6 +58,15 @@ def test_reads_miss_while_the_function_runs(caches, nodes):
     until(lambda: not any(node.stats()["flights"] for node in nodes), 30)
 
 
+def test_a_sync_read_on_a_loop_takes_the_owners_miss(caches, nodes):
+    async def view(cache):
+        return [cache.get(key) for key in KEYS], cache.get_many(KEYS)
+
+    before = [node.stats()["reads_unanswered"] for node in nodes]
+    assert [asyncio.run(view(cache)) for cache in caches] == [([None] * len(KEYS), {})] * len(caches)
+    assert [node.stats()["reads_unanswered"] for node in nodes] == before
+
+
 @pytest.mark.parametrize("key", KEYS[:6])
 def test_the_function_may_use_its_own_key(caches, key):
     cache = caches[0]

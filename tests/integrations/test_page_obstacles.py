@@ -11,11 +11,15 @@ from django.contrib import messages
 from django.contrib.sessions.backends.signed_cookies import SessionStore
 from django.http import HttpResponse, StreamingHttpResponse
 from django.middleware.csrf import get_token
-from django.template import engines
+from django.template import Engine, RequestContext, engines
 from django.template.response import TemplateResponse
+from django.urls import ResolverMatch, path, re_path
 from django.utils.functional import SimpleLazyObject
+from django.views import View
 from test_page_options import cart, clean, decorated, renders, showing, visit  # noqa: F401
 
+import peerage
+from peerage._diagnosis import inquiry
 from peerage.integrations.django import cache_page
 
 pytestmark = pytest.mark.quick
@@ -114,6 +118,67 @@ def test_anonymous_is_not_advised_where_it_would_not_help(caplog, decorated, mid
     assert says in caplog.text and "anonymous=True" not in caplog.text
     view = decorated(showing(does), vary=vary, anonymous=True)
     assert renders(ask(view) for _ in range(2)) == 2
+
+
+@pytest.mark.parametrize("anonymous", [False, True])
+@pytest.mark.parametrize("name, says", [
+    ("user", ": middleware writes to the session when request.user is read"),
+    ("country", "or middleware does when the view reads request.country")])
+def test_a_write_of_lazy_middleware_is_not_blamed_on_the_view(caplog, anonymous, name, says):
+    def load():
+        request.session["is_guest"] = True
+        return None if anonymous else SimpleNamespace()
+
+    setattr(request := visit(), name, SimpleLazyObject(load))
+    cache_page(60, anonymous=anonymous)(showing(lambda request: bool(getattr(request, name))))(request)
+    assert says in caplog.text
+
+
+def test_a_write_of_the_view_is_blamed_on_it_although_it_has_loaded_the_user(caplog):
+    (request := visit()).user = SimpleLazyObject(SimpleNamespace)
+    cache_page(60)(showing(lambda request: request.session.update({"seen": bool(request.user)})))(request)
+    assert "the view writes to the session. Serve" in caplog.text
+
+
+def render_with_django(request, templates):
+    loaders = [("django.template.loaders.locmem.Loader", templates)]
+    return Engine(loaders=loaders).get_template("page.html").render(RequestContext(request))
+
+
+def render_with_jinja(request, templates):
+    jinja2 = pytest.importorskip("jinja2")
+    page = jinja2.Environment(loader=jinja2.DictLoader(templates)).get_template("page.html")
+    return page.render(csrf_token=SimpleLazyObject(lambda: get_token(request)))
+
+
+@pytest.mark.parametrize("render", [render_with_django, render_with_jinja])
+def test_the_template_that_asks_for_a_csrf_token_is_named(caplog, decorated, render):
+    templates = {"page.html": "{% include 'form.html' %}", "form.html": "<form>\n{{ csrf_token }}"}
+    decorated(showing(lambda request: render(request, templates)))(visit())
+    assert "makes a CSRF token in the template form.html, line 2. " in caplog.text
+
+
+class Text(View):
+    text = ""
+
+    def get(self, request):
+        return HttpResponse(f"{self.text} {get_token(request)}")
+
+
+def test_each_route_of_a_generic_view_has_its_own_name(caplog):
+    terms, about = (cache_page(60)(Text.as_view(text=text)) for text in "ab")
+    for route in path("terms/", terms), re_path("^about/$", about):
+        (request := visit()).resolver_match = route.resolve("terms/") or route.resolve("about/")
+        route.callback(request)
+    names = [f"{__name__}.Text at /{page}/" for page in ("about", "terms")]
+    assert sorted(row["name"] for row in inquiry.ask_fleet(peerage.get_peers()._node, f"{__name__}.Text")) == names
+    assert all(name in caplog.text and name in peerage.get_peers().explain(route.callback).would for name in names)
+
+
+@pytest.mark.parametrize("match", [ResolverMatch(Text, (), {}, url_name="terms"), SimpleNamespace(url_name="terms")])
+def test_a_generic_view_answers_a_request_whose_match_has_no_route(match):
+    (request := visit()).resolver_match = match
+    assert cache_page(60)(Text.as_view(text="terms"))(request).content.startswith(b"terms")
 
 
 def test_for_a_view_that_ignores_a_written_session_only_vary_is_advised(caplog):

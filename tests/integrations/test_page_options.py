@@ -27,9 +27,9 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 import peerage.testing
+from peerage._diagnosis.unhit import STREAK
 from peerage.integrations.django import cache_page, cached, invalidate_tag
 from peerage.integrations.django.results import results
-from peerage.usage import STREAK
 
 pytestmark = pytest.mark.quick
 TRACKING = ["utm_*", "gclid"]

@@ -2,16 +2,15 @@
 
 # ruff: noqa: F811
 import asyncio
-import time
+import contextvars
 
 import pytest
 from fastapi import BackgroundTasks, Depends, FastAPI, HTTPException, Request, Response
-from fastapi.responses import StreamingResponse
 from test_response_changes import SHARED, aask, app, ask, price  # noqa: F401
 
 import peerage
 from peerage import _integration_api
-from peerage.integrations._responses import held, writes
+from peerage.integrations._responses import writes
 from peerage.integrations._responses.uncached import UNCACHED
 from peerage.integrations.fastapi import shared
 from peerage.integrations.responses import ResponseCache
@@ -88,8 +87,7 @@ def test_a_url_that_was_stored_once_keeps_the_long_way(article, cache):
 
 @pytest.fixture
 def patient(monkeypatch):
-    """No response stops waiting because the machine is busy."""
-    monkeypatch.setattr(held, "HOLD_S", 60)
+    """No lookup is given up because the machine is busy."""
     monkeypatch.setattr(writes, "LOOKUP_S", 60)
 
 
@@ -104,8 +102,8 @@ async def post(site, path, on_message):
 
 @pytest.mark.parametrize("path, status", [("/news", 200), ("/news", 204), ("/edit", 200)])
 @pytest.mark.parametrize("has_middleware", [False, True])
-def test_a_client_that_reads_at_once_what_it_has_written_costs_one_render(cache, patient, path, status, has_middleware):
-    site, data, renders, read = FastAPI(), [0], [], []
+def test_a_page_that_is_read_before_a_late_commit_is_deleted_after_it(cache, patient, path, status, has_middleware):
+    site, data, read = FastAPI(), [0], []
 
     async def commits_late():
         yield
@@ -119,7 +117,7 @@ def test_a_client_that_reads_at_once_what_it_has_written_costs_one_render(cache,
 
     async def client(message):
         if message["type"] == "http.response.start":
-            read.append((await aask(site, "/news")).json())
+            await aask(site, "/news")
 
     async def main():
         await aask(site, "/news")
@@ -127,19 +125,19 @@ def test_a_client_that_reads_at_once_what_it_has_written_costs_one_render(cache,
             await post(site, path, client)
             read.append((await aask(site, "/news")).json())
 
-    site.get("/news", dependencies=SHARED)(lambda: renders.append(1) or data[0])
+    site.get("/news", dependencies=SHARED)(lambda: data[0])
     if has_middleware:
         site.middleware("http")(lambda request, call_next: call_next(request))
     site.add_middleware(ResponseCache, cache=cache)
     asyncio.run(main())
-    assert (read, len(renders)) == ([1, 1, 2, 2, 3, 3], 4)
+    assert read == [1, 2, 3]
 
 
-def test_a_write_to_an_uncached_route_looks_for_pages_once(app, patient, monkeypatch):
+def test_a_write_to_an_uncached_route_takes_only_the_quick_lookups(app, patient, monkeypatch):
     app.post("/orders")(lambda: 1)
     ask(app, "/orders", "POST")
     looks, careful = counting(monkeypatch, "are_absent"), counting(monkeypatch, "apeek_within")
-    assert [ask(app, "/orders", "POST").json() for _ in range(5)] == [1] * 5 and (len(looks), len(careful)) == (5, 0)
+    assert [ask(app, "/orders", "POST").json() for _ in range(5)] == [1] * 5 and (len(looks), len(careful)) == (10, 0)
 
 
 def test_a_response_does_not_wait_for_a_background_task_and_its_late_commit_counts(app, price):
@@ -167,76 +165,33 @@ def test_a_response_does_not_wait_for_a_background_task_and_its_late_commit_coun
     assert asyncio.run(main()) == 3
 
 
-@pytest.mark.parametrize("has_pages, late", [(False, 0), (True, 1)])
-def test_a_task_that_blocks_the_loop_delays_one_response_at_most(app, price, has_pages, late):
-    events = []
-
-    async def blocking():
-        time.sleep(2 * held.HOLD_S)     # noqa: ASYNC251
-        events.append("task")
-
-    async def client(message):
-        events.append(message["type"])
-
-    async def main():
-        for _ in range(3):
-            if has_pages:
-                await aask(app, "/price")
-            await post(app, "/price", client)
-
-    @app.post("/price")
-    async def edit(tasks: BackgroundTasks):
-        tasks.add_task(blocking)
-
-    asyncio.run(main())
-    assert len(events) == 9 and events[::3].count("task") == late
-
-
-def test_a_stream_does_not_wait(app, price, patient):
-    async def main():
-        arrived = asyncio.Event()
-
-        async def parts():
-            yield b"first"
-            await arrived.wait()
-
-        async def client(message):
-            if message.get("body") == b"first":
-                arrived.set()
-
-        app.post("/price")(lambda: StreamingResponse(parts()))
-        await aask(app, "/price")
-        await asyncio.wait_for(post(app, "/price", client), 30)
-        return arrived.is_set()
-
-    assert asyncio.run(main())
-
-
-@pytest.mark.parametrize("parts, error", [(1, ConnectionError), (5, None)])
-def test_a_response_that_has_waited_arrives_whole_and_in_order(cache, patient, parts, error):
-    messages = [{"type": "http.response.start", "status": 200, "headers": [(b"content-length", b"%d" % parts)]}]
-    messages += [{"type": "http.response.body", "body": b"%d" % at, "more_body": at < parts - 1} for at in range(parts)]
-    got = []
+@pytest.mark.parametrize("has_pages", [False, True])
+def test_each_response_is_sent_by_its_own_task_in_its_own_context(cache, has_pages):
+    visitor, seen = contextvars.ContextVar("visitor"), []
 
     async def site(scope, receive, send):
-        await cache.ainvalidate_tag("/news")
-        for message in messages:
-            await send(message)
-        if error:
-            raise error
+        control = [(b"cache-control", b"max-age=60")] if scope["method"] == "GET" else []
+        await send({"type": "http.response.start", "status": 200, "headers": [(b"content-length", b"2"), *control]})
+        await send({"type": "http.response.body", "body": b"ok"})
+        await asyncio.sleep(0.05 if visitor.get("") == "bob" else 0)        # a background task
 
-    async def client(message):
-        got.append(message)
+    async def visit(name):
+        async def outer_middleware(message):
+            seen.append((name, visitor.get(), asyncio.current_task() is task))
 
-    raised = asyncio.run(asyncio.wait_for(outcome(post(ResponseCache(site, cache), "/edit", client)), 30))
-    assert (got, raised) == (messages, error)
+        task = asyncio.current_task()
+        visitor.set(name)
+        await post(cached, "/orders", outer_middleware)
 
+    async def main():
+        for names in ["carol"], ["carol"], ["alice", "bob"]:
+            if has_pages:
+                await aask(cached, "/orders")
+            await asyncio.gather(*map(visit, names))
 
-async def outcome(call):
-    try:
-        await call
-    except ConnectionError as error:
-        return type(error)
+    cached = ResponseCache(site, cache)
+    asyncio.run(main())
+    assert sorted(seen) == [(name, name, True) for name in sorted(["alice", "bob", "carol", "carol"] * 2)]
 
 
 def test_a_write_is_answered_after_the_peer_layer_has_closed():

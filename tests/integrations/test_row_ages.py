@@ -557,9 +557,9 @@ def test_libraries_are_watched_only_for_the_functions_and_rows_that_need_it():
         from django.db import connection, models
 
         def watched():
-            wrapped = BaseHandler.get_response, models.query.ModelIterable.__iter__
-            listens = bool(sqlalchemy.orm.Session().dispatch.do_orm_execute)
-            return [*(hasattr(method, "__wrapped__") for method in wrapped), listens]
+            wrapped = (BaseHandler.get_response, models.query.ModelIterable.__iter__,
+                       sqlalchemy.orm.Session._connection_for_bind)
+            return [hasattr(method, "__wrapped__") for method in wrapped]
 
         class Product(models.Model):
             price = models.IntegerField(default=100)

@@ -80,8 +80,8 @@ def test_after_the_last_edit_each_answer_is_right(application, peer_env, servers
     edited, read = get(SEEDS, 1, 4), get(SEEDS, 0, 0)       # an editor that is alone stores its results
     assert [value for value, _ in (*edited.values(), *read.values())] == [[4, 4]] * 2 * len(read)
     reloaded += [name for name, (_, tier) in read.items() if tier == "load"]
-    # Outside of a request that peerage knows, the first ignored row of a worker has no age, so its result is withheld.
-    allowed = ["ignored"] * WORKERS if application == "racing_sqlalchemy:asgi" else []
+    # A worker's first ignored row has no age, so its result is withheld. A busy worker may get that row at any time.
+    allowed = ["ignored"] * WORKERS
     assert reloaded == allowed[:len(reloaded)]
 
 

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 import random_rows
-from django_rows import django_tables  # noqa: F401
+from django_rows import Product, Shop, django_tables  # noqa: F401
 from rig import clean_environment, output_of
 
 pytestmark = pytest.mark.usefixtures("django_tables")
@@ -19,7 +19,12 @@ def key(peers):
     return peers.cache().cached(name="key")(lambda row: None).key
 
 
-def test_a_change_of_any_loaded_part_gives_another_key(key):
+def test_a_change_of_any_loaded_part_gives_another_key(peers):
+    """The function has read a row's siblings, so its keys cover these too."""
+    siblings = peers.cache().cached(lambda row: len(row.shop.product_set.all()))
+    (shop := Shop(pk=1))._prefetched_objects_cache = {"product_set": Product.objects.none()}
+    siblings(Product(pk=1, shop=shop))
+    key = siblings.key
     for seed in range(SEEDS):
         row = random_rows.make(seed)
         before, changes = key(row), list(random_rows.changes(row, set()))

@@ -182,6 +182,20 @@ def test_an_undone_change_beside_many_rows_reaches_nobody(shop, others, way):
 
 
 @pytest.mark.quick
+@pytest.mark.parametrize("others", ["added", "changed"])
+def test_a_run_that_uses_no_session_is_shared_beside_many_rows(shop, others):
+    rate = shop.cached(name="rate")(lambda: shop.runs.append(1) or 19)
+    with Session(shop.engine) as db, db.begin():
+        db.add_all(rows := [shop.Product(id=pk, price=0) for pk in range(4, 30)])
+        if others == "changed":
+            db.flush()
+            for row in rows:
+                row.price = 1
+        rate()
+    assert (rate(), shop.runs) == (19, [1])
+
+
+@pytest.mark.quick
 def test_a_query_beside_many_added_rows_runs_once(shop):
     with Session(shop.engine, autoflush=False) as db:
         db.add_all(shop.Product(id=pk, price=0) for pk in range(4, 30))

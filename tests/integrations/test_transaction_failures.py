@@ -107,6 +107,19 @@ def test_stale_still_hides_an_error_that_mariadb_survives(make_shop, database, w
     assert shop.sql("SELECT COUNT(*) FROM sale") == 1
 
 
+@pytest.mark.parametrize("database", ["mariadb"])
+@pytest.mark.parametrize("scope", ["SESSION", ""])
+def test_a_read_only_connection_refuses_the_write_after_a_refused_one(make_shop, database, scope):
+    shop = make_shop(database)
+    with shop.transaction():
+        shop.sql(f"SET {scope} TRANSACTION READ ONLY")
+        for _ in range(2):
+            with pytest.raises(shop.Error, match="READ ONLY"):
+                shop.sql("INSERT INTO sale VALUES (1)")
+        shop.sql("SET SESSION TRANSACTION READ WRITE")
+    assert shop.sql("SELECT COUNT(*) FROM sale") == 0
+
+
 @pytest.mark.quick
 def test_a_failed_statement_that_loses_nothing_leaves_the_call_its_old_result(shop):
     function = outdated(shop, "plain", lambda: shop.change_many((12, 2), (None, 3)))

@@ -92,8 +92,6 @@ def test_the_next_server_of_a_process_can_use_its_caches(enable_peers, secret, p
 def test_celery_joins_before_the_first_task_and_leaves_in_order(spawn, peer_env, root, tmp_path, pool):
     """Each process of the prefork pool is replaced after five tasks."""
     pytest.importorskip("celery")
-    for folder in ("queue", "results"):
-        (tmp_path / folder).mkdir()
     env = peer_env(PYTHONPATH=root / "tests/support", TEST_FOLDER=tmp_path)
     worker = spawn([sys.executable, "-m", "celery", "-A", "celery_app", "worker", "-P", pool, "-c", "2",
                     "--max-tasks-per-child", "5", "-l", "INFO"], env=env, cwd=tmp_path)  # fmt: skip

@@ -275,7 +275,7 @@ def test_a_forked_child_does_not_have_its_parents_lease(arbiter, label):
         os.waitpid(child, 0)
         time.sleep(1)
         held.check()
-        print("held")
+        print("held", flush=True)
         os._exit(0)
         """, arbiter, label)
     assert process.communicate(timeout=100)[0].split() == ["lost", "timeout", "other", "held"]

@@ -2,6 +2,7 @@
 
 import pytest
 import peerage
+from rig.accounts import Accounts
 from rig.owned_site import Site
 from rig.servers import make_server, server_ports, servers  # noqa: F401
 
@@ -10,6 +11,13 @@ from rig.servers import make_server, server_ports, servers  # noqa: F401
 def peers(label):
     """Without the layer. Tests that run at the same time want other leases."""
     made = peerage.Peers(label=label)
+    yield made
+    made.close()
+
+
+@pytest.fixture
+def accounts(spawn):
+    made = Accounts(spawn)
     yield made
     made.close()
 

@@ -15,9 +15,11 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from rig import until
+from rig import auntil, until
+from rig.releases import LAST, V0_2, python
 
 import peerage
+from peerage.leases import host
 from peerage.owned._upstream import orphans
 
 pytestmark = pytest.mark.timeout(180)
@@ -286,6 +288,7 @@ async def test_wrong_arguments_and_failed_connections_name_their_cause(scene, po
         ({"key": "b", "tls": peerage.Tls(cafile="absent.pem")}, ConnectionError, "absent.pem"),
         ({"tls": ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)}, TypeError, "peerage.Tls"),
         ({"keepalive": "PING"}, ValueError, "two words"),
+        ({"rate": 0}, ValueError, "connections a second"),
         ({"name": "other"}, peerage.LeaseLost, "other"),
     ]:
         with pytest.raises(error, match=said):
@@ -312,3 +315,61 @@ def test_another_user_is_refused_even_if_the_socket_is_open_to_all(scene):
     os.chmod(scene.path, 0o666)
     code = f"import os, socket; os.setuid(65534); s = socket.socket(1); s.connect({scene.path!r}); print(s.recv(999))"
     assert b"only its own user" in subprocess.check_output([sys.executable, "-c", code])
+
+
+@played
+async def test_a_rate_delays_only_new_connections_to_its_server(scene, tmp_path, monkeypatch):
+    monkeypatch.setattr(host, "FOLDER", tmp_path / "home")
+    paced = []
+
+    async def pace():
+        paced.append(True)
+
+    scene.hold()
+    await scene.worker(rate=1 / 3600, pace=pace)
+    await scene.stop()
+    assert (await scene.worker(rate=1 / 3600, pace=pace)).resumed and len(paced) == 1
+    waiting = asyncio.create_task(scene.stack.enter_async_context(
+        scene.bots.upstream("bot", "127.0.0.1", scene.port, key="second", rate=1 / 3600, pace=pace)))
+    await auntil(lambda: len(paced) == 2)
+    async with scene.bots.upstream("bot", "localhost", scene.port, key="third", rate=1 / 3600):
+        assert not waiting.done()
+    waiting.cancel()
+    await asyncio.wait([waiting])
+
+
+@played
+async def test_a_connection_whose_holder_has_ended_uses_up_no_turn(scene, tmp_path, monkeypatch):
+    monkeypatch.setattr(host, "FOLDER", tmp_path / "home")
+    scene.hold()
+    first = await scene.worker()
+
+    async def end_holder():
+        scene.holder.kill()
+        scene.holder.wait()
+        with pytest.raises(ConnectionError):
+            await first.reader.read()
+        await asyncio.sleep(0)
+
+    with pytest.raises(ConnectionError, match="holder has ended"):
+        async with scene.bots.upstream("bot", "127.0.0.1", scene.port, key="second", rate=1, pace=end_holder):
+            pass
+    assert not list(tmp_path.glob("home/connection-rates-*"))
+
+
+@pytest.fixture(params=[V0_2, LAST])
+def earlier_command(request):
+    """The command `peerage` of an earlier release. Building it may take longer than a scene is allowed to."""
+    return python(request.param, "from peerage import cli; cli.main()")
+
+
+@pytest.mark.timeout(600)
+@played
+async def test_the_holder_of_an_earlier_release_serves_a_worker_with_the_new_options(scene, earlier_command):
+    scene.holder = scene.spawn([*earlier_command, "hold", "--socket", scene.path])
+    await scene.logged("holding")
+    for resumed in False, True:
+        peers = peerage.Peers(holder=scene.path, holder_user=os.geteuid(), label=scene.label)
+        upstream = await scene.worker(peers, rate=100)
+        assert (upstream.held, upstream.resumed) == (True, resumed)
+        await scene.stop()

@@ -118,6 +118,33 @@ def test_without_a_patch_for_transactions_no_undone_row_is_cached_and_no_error_i
         [*["11"] * 3, *["10"] * 3, *["12"] * 6, "raised", "kept"], [patch])
 
 
+WATCHED = """
+import peerage, sys
+if sys.modules["django"]:
+    from peerage._tables.watching import watch
+    watch("django", peerage.get_peers()._node, ())
+else:
+    from peerage.integrations.sqlalchemy import watch_tables
+    watch_tables(engine)
+runs = []
+price = peerage.cache(ttl=60, tables=True).cached(name="price")(lambda: runs.append(1) or read())
+print(price(), price())
+with transaction():
+    write(11)
+print(price(), len(runs))
+"""
+TABLES = [
+    ("django.tables", DJANGO, "del models.Model"),
+    ("sqlalchemy.tables", SQLALCHEMY, "del orm.Session._identity_lookup"),
+]
+
+
+@cases(TABLES)
+def test_without_a_patch_for_tables_their_functions_run_uncached(patch, setting, change):
+    only_one_library = f"import sys, django; sys.modules[{'sqlalchemy' if setting is DJANGO else 'django'!r}] = None"
+    assert run(only_one_library + setting + change + WATCHED) == (["10", "10", "11", "3"], [patch])
+
+
 EDITED = """
 import threading, peerage
 runs = []
@@ -133,11 +160,9 @@ ROWS = [
     ("django.models", DJANGO, "del models.signals.class_prepared"),
     ("django.rows", DJANGO, "del models.query.RawModelIterable"),
     ("django.rows", DJANGO, "models.Model.refresh_from_db = lambda row, fields=None: None"),
-    ("sqlalchemy.models", SQLALCHEMY, "del orm.mapperlib"),
-    ("sqlalchemy.rows", SQLALCHEMY, "sa.event.registry._EventKey.listen = (lambda own: lambda key, *args, **kwargs: "
-                                    "own(key.missing if key.identifier == 'refresh' else key, *args, **kwargs))"
-                                    "(sa.event.registry._EventKey.listen)"),
-    ("sqlalchemy.rows", SQLALCHEMY, "del orm.ORMExecuteState.update_execution_options"),
+    ("sqlalchemy.models", SQLALCHEMY, "del orm.registry._flag_new_mapper"),
+    ("sqlalchemy.rows", SQLALCHEMY, "del sa.event.attr._EmptyListener.for_modify"),
+    ("sqlalchemy.sessions", SQLALCHEMY, "del orm.Session.get_transaction"),
 ]
 NO_DATABASE = "prices = [10]\nread, write = lambda: prices[-1], prices.append\n"
 REQUESTS = [
@@ -157,6 +182,20 @@ def test_without_a_patch_for_rows_calls_are_invalidated_and_keep_their_hits(patc
 def test_without_a_patch_for_requests_calls_are_invalidated_and_keep_their_hits(patch, setting, change):
     assert run(setting + change + EDITED.format(load="[read()]", price_of="row[0]")) == (
         ["10", "10", "1", "11", "11", "2"], [patch])
+
+
+RENEWAL = [("sqlalchemy.renewal", SQLALCHEMY, "del Product.__cache_key__, sa.event.attr._EmptyListener.for_modify")]
+
+
+@cases(RENEWAL)
+def test_without_the_patch_for_renewal_a_query_still_renews_a_cached_row(patch, setting, change):
+    assert run(setting + change + """
+import peerage
+product = peerage.cache().cached(name="row", ignore=["db"], pickle=True, session="db")(lambda db: db.get(Product, 1))
+product(db), db.expunge_all(), write(11)
+row = product(db)
+print(row.price, db.scalars(sa.select(Product).options(orm.load_only(Product.id))).one().price)
+""") == (["10", "11"], [patch])
 
 
 # -- servers ---------------------------------------------------------------------------------------------
@@ -275,6 +314,10 @@ def test_a_worker_without_jobs_leaves_the_lifespan_alone(server_with):
 # -- the rest, without a server --------------------------------------------------------------------------
 
 GOES_ON = "\nimport peerage; peerage.cache().set('key', 'kept'); print(peerage.cache().get('key'))"
+RUNS_UNCACHED = """import itertools, peerage
+runs = itertools.count()
+count = peerage.cache().cached(name="count", dependent=True)(lambda: next(runs))
+assert count() != count()"""
 OTHERS = [
     ("celery.workers", "from peerage.integrations import celery; celery.connect()",
      "import celery.signals; del celery.signals.worker_shutdown"),
@@ -288,6 +331,8 @@ OTHERS = [
     ("uwsgi.signals", "uwsgi._guard_signals(0)\n"
                       "[thread.join() for thread in threading.enumerate() if 'exit-guard' in thread.name]",
      "import threading\nfrom peerage.processes._servers import uwsgi\nuwsgi.HANDLERS_WAIT_S = 0"),
+    ("python.dependent_threads", RUNS_UNCACHED, "import concurrent.futures as f; f.ThreadPoolExecutor.submit = None"),
+    ("gevent.dependent_greenlets", RUNS_UNCACHED, "import gevent.threadpool as pools; pools.ThreadPool.spawn = None"),
     ("python.exit", "import peerage; peerage.every(3600, name='job')(lambda: None)",
      "import concurrent.futures.thread, threading; del threading._register_atexit"),
     ("python.lazy_imports", "sys.modules['gunicorn'] = sys; import peerage; sys.version_info = version",
@@ -303,4 +348,4 @@ def test_a_program_goes_on_without_a_patch(patch, setting, change):
 
 @pytest.mark.quick
 def test_each_patch_is_broken_by_a_case_of_this_file():
-    assert {case[0] for case in TRANSACTIONS + ROWS + REQUESTS + SERVERS + OTHERS} == set(CATALOG)
+    assert {case[0] for case in TRANSACTIONS + TABLES + ROWS + RENEWAL + REQUESTS + SERVERS + OTHERS} == set(CATALOG)

@@ -27,7 +27,7 @@ NO_PATCHES = {
     "_transactions/sqlalchemy.py": {"context.post_exec"},
     "processes/_exits.py": {"signal.signal"},
     "owned/_upstream/holder.py": {"signal.signal", "loop.add_signal_handler"},      # it is a program of its own
-    "integrations/django/_declarations.py": {"receiver"},
+    "integrations/django/_pages/declarations.py": {"receiver"},
     "integrations/django/_definitions.py": {"setting_changed.connect"},
 }
 
@@ -121,7 +121,7 @@ def test_that_check_finds_each_kind_of_patch(statement):
 
 @pytest.mark.quick
 def test_exactly_the_patches_that_exist_are_documented():
-    rows = re.findall(r"^\| `([\w.]+)` \|", (ROOT / "docs/PATCHES.md").read_text(), re.MULTILINE)
+    rows = re.findall(r"^\| `([\w.]+)` \|", (ROOT / "docs/dev/PATCHES.md").read_text(), re.MULTILINE)
     assert sorted(rows) == sorted(CATALOG)
 
 
@@ -185,5 +185,5 @@ def test_each_feature_installs_only_its_own_patches_and_no_function_of_ours_gets
         ["django.transactions", "sqlalchemy.transactions"],
         ["sqlalchemy.get"],
         ["celery.tasks", "django.models", "django.requests", "flask.requests", "sqlalchemy.models"],
-        ["django.rows", "sqlalchemy.rows"]]
+        ["django.rows", "sqlalchemy.rows", "sqlalchemy.sessions"]]
     assert count >= 6 and (unrecorded, failures) == ([], {})

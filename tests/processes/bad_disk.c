@@ -1,4 +1,5 @@
 /* For LD_PRELOAD. While the file $SLOW_DISK exists, writes block, and leave $SLOW_DISK.blocks to say so.
+ * $SLOW_READS does the same to reads of a journal's live files.
  * With $SMALL_DISK, every file system has only so many bytes free. */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
@@ -7,23 +8,43 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
-ssize_t pwrite(int fd, const void *at, size_t bytes, off_t offset)
+static void pass(const char *gate)
 {
-    const char *gate = getenv("SLOW_DISK");
     char *sign;
 
-    if (gate && access(gate, F_OK) == 0 && bytes > 8) {     /* not the note of an fsync */
-        if (asprintf(&sign, "%s.blocks", gate) < 0)
-            abort();
-        close(open(sign, O_WRONLY | O_CREAT, 0600));
-        free(sign);
-        while (access(gate, F_OK) == 0)
-            usleep(5000);
-    }
+    if (!gate || access(gate, F_OK) != 0)
+        return;
+    if (asprintf(&sign, "%s.blocks", gate) < 0)
+        abort();
+    close(open(sign, O_WRONLY | O_CREAT, 0600));
+    free(sign);
+    while (access(gate, F_OK) == 0)
+        usleep(5000);
+}
+
+ssize_t pread(int fd, void *at, size_t bytes, off_t offset)
+{
+    char *link, path[1024] = "";
+
+    if (asprintf(&link, "/proc/self/fd/%d", fd) < 0)
+        abort();
+    if (getenv("SLOW_READS") && readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/live/"))
+        pass(getenv("SLOW_READS"));
+    free(link);
+    return syscall(SYS_pread64, fd, at, bytes, offset);
+}
+
+ssize_t pread64(int fd, void *at, size_t bytes, off64_t offset) { return pread(fd, at, bytes, offset); }
+
+ssize_t pwrite(int fd, const void *at, size_t bytes, off_t offset)
+{
+    if (bytes > 8)      /* not the note of an fsync */
+        pass(getenv("SLOW_DISK"));
     return syscall(SYS_pwrite64, fd, at, bytes, offset);
 }
 

@@ -1,7 +1,9 @@
 """Processes that run the lines which a test gives them."""
 
 import ast
+import os
 import subprocess
+from pathlib import Path
 
 import pytest
 from rig.releases import PRESENT, python
@@ -67,3 +69,12 @@ def shell(spawn, peer_env, tmp_path):
     for process in made:
         if process.process.returncode is None:
             process.kill()
+
+
+@pytest.fixture
+def bad_disk(tmp_path):
+    """The environment for workers with the disk of bad_disk.c."""
+    library = tmp_path / "bad_disk.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("bad_disk.c")], check=True,
+                   env={name: value for name, value in os.environ.items() if name != "LD_PRELOAD"})
+    return {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library}".strip(), "SLOW_DISK": tmp_path / "gate"}

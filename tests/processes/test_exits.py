@@ -17,9 +17,8 @@ import atexit, os, signal, uwsgi
 for number in signal.SIGINT, signal.SIGHUP:
     atexit.register(lambda number=number, os=os, uwsgi=uwsgi: uwsgi.worker_id() and os.kill(os.getpid(), number))
 """
-TASKS = """import celery, peerage
-app = celery.Celery(broker="filesystem://", backend="file://results")
-app.conf.broker_transport_options = {"data_folder_in": "queue", "data_folder_out": "queue"}
+TASKS = """import os, peerage, queues
+app = queues.application(os.getcwd())
 
 @app.task
 def count():
@@ -59,10 +58,9 @@ def test_gunicorn_replaces_its_master():
 
 
 def test_celery_recycles_its_processes_while_there_is_no_web_worker(spawn, peer_env, tmp_path):
-    for folder in "queue", "results":
-        (tmp_path / folder).mkdir()
     (tmp_path / "tasks.py").write_text(TASKS)
     spawn([sys.executable, "-m", "celery", "-A", "tasks", "worker", "-c", "1", "--max-tasks-per-child", "1"],
           env=peer_env(), cwd=tmp_path)  # fmt: skip
     program = "from tasks import count; print([count.delay().get(60) for _ in range(3)])"
-    assert subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True) == "[1, 2, 3]\n"
+    sender = spawn([sys.executable, "-c", program], cwd=tmp_path, stdout=subprocess.PIPE, stderr=None, text=True)
+    assert sender.communicate()[0] == "[1, 2, 3]\n"

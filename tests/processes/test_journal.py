@@ -111,6 +111,19 @@ def test_a_survivor_misses_nothing_when_workers_die_with_all_who_watched_them(st
     assert survivor("len(peers.members()), peers.stats()['reads_unanswered']") == (1, 0)
 
 
+@pytest.mark.alone
+def test_a_read_that_gives_up_is_counted_and_logged(start):
+    """Its limit ends long before the stopped replicas count as dead."""
+    reader, *others = start(3, PEER_TIMEOUT=0.1, PEER_LOAD_TIMEOUT=0.5)
+    fill(reader)
+    for worker in others:
+        stop(worker.process)
+    reader(f"next(key for key in {KEYS} if key != '7' and sessions.get(key) is None)")
+    assert reader("[peers.stats()[name] for name in ('reads_unanswered', 'reads_waiting')]") == [1, 1]
+    until(lambda: "No worker could tell whether a value exists: 1 reads" in reader.log.read_text())
+    kill(*others)
+
+
 def test_reads_of_keys_with_copies_miss_nothing_while_both_replicas_die(start):
     """Nobody keeps a copy of a number that was just incremented, so each read travels."""
     survivor, *others = start(3)
@@ -370,21 +383,42 @@ def test_a_delete_while_the_directory_is_read_only_is_not_undone(command, state,
     assert process("worker")("sessions.get('8')") is None
 
 
+@pytest.mark.parametrize(("role", "obstacle"), [("worker", "mode"), ("guest", "mode"), ("worker", "file")])
+def test_no_miss_waits_for_a_directory_that_was_never_open_to_the_process(command, state, role, obstacle):
+    if obstacle == "file":
+        state.touch()
+    else:
+        state.mkdir(mode=0)
+    path = state / "below" if obstacle == "file" else state
+    process = command(PEER_ROLE=role, PEER_LOAD_TIMEOUT=2, PEER_STATE_DIR=path)
+    process(OBEY_PERMISSIONS)
+    found = process("sessions.get('8'), sessions.delete('8').existed, peers.stats()['reads_unanswered']")
+    state.chmod(0o700)
+    assert found == (None, False, 0)
+
+
+def test_a_guest_that_may_not_read_the_journal_waits_for_its_workers(start, command, state):
+    (worker,) = start()
+    fill(worker)
+    (folder,) = state.glob("*.journals")
+    folder.chmod(0)
+    guest = command(PEER_LOAD_TIMEOUT=1)
+    guest(OBEY_PERMISSIONS)
+    until(lambda: guest("sessions.get('8')") == 8)
+    before = guest("peers.stats()['reads_unanswered']")
+    kill(worker)
+    until(lambda: guest("len(peers.members())") == 1)
+    found = guest("sessions.get('8'), peers.stats()['reads_unanswered']")
+    folder.chmod(0o700)
+    assert found == (None, before + 1)
+
+
 def test_a_reload_does_without_a_broken_directory(tmp_path):
     (tmp_path / "file").touch()
     with serving(KINDS["gunicorn"].command, PEER_STATE_DIR=str(tmp_path / "file" / "state")) as server:
         server.fill(200)
         server.reload()
         assert server.check(200) == (0, 0)
-
-
-@pytest.fixture
-def bad_disk(tmp_path):
-    """The environment for workers with the disk of bad_disk.c."""
-    library = tmp_path / "bad_disk.so"
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("bad_disk.c")], check=True,
-                   env={name: value for name, value in os.environ.items() if name != "LD_PRELOAD"})  # fmt: skip
-    return {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library}".strip(), "SLOW_DISK": tmp_path / "gate"}
 
 
 @pytest.mark.parametrize("lacks", ["room", "write access"])

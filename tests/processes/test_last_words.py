@@ -10,7 +10,7 @@ from rig.hosts import Hosts, why_not
 
 NOWHERE = "127.0.0.2"       # no worker listens there
 UNANSWERED = "No worker has answered"
-PATIENT = "import peerage.processes._stranded as stranded; stranded.PATIENCE_S = 3600"
+PATIENT = "import peerage.processes._state.stranded as stranded; stranded.PATIENCE_S = 3600"
 LOST = "No worker stays, and PEER_STATE_DIR is unset"
 
 

@@ -150,7 +150,8 @@ def test_a_worker_that_joins_just_before_the_snapshot_gets_a_handoff(start):
     """It has looked for files already, and would miss values until it looks again."""
     old, new = start(PEER_JOURNAL="false"), start(PEER_JOURNAL="false")
     old("sessions.set('a', 1); import threading; go, is_late = threading.Event(), threading.Event(); 0")
-    old("from peerage.processes._snapshot_files import SnapshotFiles as Files; created, written = Files.created, []; 0")
+    old("from peerage.processes._state.snapshot_files import SnapshotFiles as Files; 0")
+    old("created, written = Files.created, []; 0")
     old("Files.created = lambda files: is_late.set() or go.wait() and created(files); os.fsync = written.append; 0")
     old("closing = threading.Thread(target=peers.close); closing.start(); is_late.wait()")
     until(lambda: new("me().owns and not peers.stats()['rebalancing']"))

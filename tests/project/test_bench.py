@@ -180,6 +180,14 @@ def test_the_benchmark_measures_snapshots():
         check_row(row)
 
 
+def test_the_benchmark_compares_a_crash_and_a_reload_with_a_restart_of_redis():
+    rows = rows_of("--only", "sessions")
+    assert set(rows) == {f"sessions_{event}_{what}" for event in ("kill", "reload")
+                         for what in ("cpu", "read", "cpu_growth", "memory_growth")}
+    for row in rows.values():
+        check_row(row)
+
+
 def test_the_benchmark_measures_the_journal(native_build):
     native_build("check")
     pytest.importorskip("django")

@@ -257,3 +257,23 @@ def test_the_dashboard_has_no_broken_panel():
     assert len(places) == len(set(places)) >= 8
     for panel in dashboard["panels"]:
         assert panel["targets"] and panel["description"]
+
+
+def test_the_holder_can_run_as_a_user_of_its_own(tmp_path):
+    if not (shutil.which("systemd-analyze") and shutil.which("systemd-sysusers")):
+        pytest.skip("no systemd-analyze or systemd-sysusers")
+    drop_in = (DEPLOY / "peerage-hold-user.conf").read_text()
+    unit = tmp_path / "peerage-hold.service"
+    (tmp_path / f"{unit.name}.d").mkdir()
+    for path, text in (unit, (DEPLOY / unit.name).read_text()), (tmp_path / f"{unit.name}.d/user.conf", drop_in):
+        path.write_text(text.replace("/opt/peerage/venv/bin/peerage", "/bin/true"))
+    done = subprocess.run(["systemd-analyze", "verify", "--man=no", unit], text=True, capture_output=True, check=False)
+    assert done.returncode == 0 and "peerage" not in done.stderr, done.stderr
+
+    (tmp_path / "etc").mkdir()
+    made = subprocess.run(["systemd-sysusers", "--dry-run", "--root", tmp_path, "-"],
+                          input=(DEPLOY / "peerage-sysusers.conf").read_text(), text=True, capture_output=True, check=True)
+    own, served, trusted = (re.search(rf"{key}([\w-]+)", drop_in)[1]
+                            for key in ("\nUser=", "--serve-user ", "PEER_HOLDER_USER="))
+    assert (served, trusted) == ("peerage", own)
+    assert set(re.findall(r"Creating user '?([\w-]+)", made.stderr)) == {own, served}

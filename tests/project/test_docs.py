@@ -17,7 +17,8 @@ TUTORIAL = ROOT / "docs/TUTORIAL.md"       # test_tutorial.py runs its files and
 EXAMPLE_PAGES = [page for page in PAGES if page != TUTORIAL]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
-# Runs the blocks of a page as one program, on the lines where they stand. Django takes its settings from there.
+# Runs the blocks of a page as one program, on the lines where they stand. Django takes its settings from there,
+# and the program is the application of the page's models.
 RUNNER = """
 import ast, asyncio, json, sys, types
 def stay_local(event, arguments):
@@ -25,8 +26,12 @@ def stay_local(event, arguments):
         raise OSError(f"{arguments[0]} is not looked up")
 sys.addaudithook(stay_local)
 space = vars(sys.modules.setdefault("documented", types.ModuleType("documented")))
+space.update(INSTALLED_APPS=["documented"], __file__="documented.py")
 loop = asyncio.new_event_loop()
 for page, line, source in json.load(sys.stdin):
+    if "models.Model" in source:
+        import django
+        django.setup()
     code = compile("\\n" * line + source, page, "exec", flags=ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
     result = eval(code, space)
     if asyncio.iscoroutine(result):
@@ -64,6 +69,15 @@ def test_python_examples_run(page, tmp_path):
     done = subprocess.run([sys.executable, "-c", RUNNER], input=program, text=True, capture_output=True, timeout=60,
                           env=env, cwd=tmp_path)
     assert done.returncode == 0, done.stderr
+
+
+def test_examples_of_docstrings_that_the_reference_leaves_out_run(tmp_path):
+    import make_docs
+
+    page = tmp_path / "modules.md"
+    page.write_text("\n\n".join([make_docs.OPENING, *map(make_docs.text_of, make_docs.GUIDES)]))
+    assert len(blocks(page, "python")) > len(make_docs.GUIDES)
+    test_python_examples_run(page, tmp_path)
 
 
 def test_the_check_of_wheels_runs():

@@ -9,7 +9,7 @@ from rig import clean_environment
 
 import peerage
 
-MODULES_MAX = 75        # 14 of them are the servers' adapters, which a fork hook must not have to import
+MODULES_MAX = 80        # 14 of them are the servers' adapters, which a fork hook must not have to import
 
 PROGRAM = f"""
 import dataclasses, enum, functools, sys, peerage
@@ -35,7 +35,7 @@ from django.test import RequestFactory
 from peerage.integrations.django import cache_page
 view = cache_page(60, vary=lambda request: 1)(lambda request: HttpResponse(len(vars(request))))
 assert "Age" in [view(RequestFactory().get("/")) for _ in range(2)][1]
-assert not loaded("peerage._safety_net") and not loaded("peerage.owned")
+assert not any(map(loaded, ["peerage._safety_net", "peerage.owned", "peerage._tables", "peerage._returned"]))
 
 import peerage.bus, peerage.owned.owned, peerage.presence
 assert all(map(callable, (peerage.bus, peerage.cache, peerage.owned, peerage.presence)))

@@ -4,6 +4,7 @@ import ast
 import re
 
 import pytest
+from rig.releases import LAST, source
 from test_docs import BLOCK, PAGES, ROOT
 
 from peerage import settings
@@ -41,9 +42,30 @@ def anchors(page):
     return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
 
+def former_anchors(page):
+    """Those of sections that have moved. They stand where the page links to the new place."""
+    return set(re.findall(r'<a id="([^"]+)">', page.read_text()))
+
+
 def test_links_lead_to_files_and_headings_that_exist():
     assert not [f"{page.name}: {file.name}#{anchor}" for page in (*PAGES, ROOT / "CONTRIBUTING.md")
                 for file, anchor in links(page) if not file.exists() or anchor and anchor not in anchors(file)]
+
+
+def test_links_into_the_manual_of_the_last_release_still_lead_somewhere():
+    old = source(LAST)
+    pages = {page: ROOT / page.relative_to(old) for page in (old / "README.md", *old.glob("docs/**/*.md"))}
+    assert len(pages) > 50
+    # The headings of the reference are signatures, which change with each new parameter.
+    assert not [f"{page.name}#{anchor}" for before, page in pages.items() if page.name != "REFERENCE.md"
+                for anchor in anchors(before) - anchors(page) - former_anchors(page)]
+
+
+def test_every_start_page_links_to_the_rules_for_safety():
+    [row] = re.findall(r"^\| start \|.*", (ROOT / "README.md").read_text(), re.MULTILINE)
+    safety = ROOT / "docs/SAFETY.md"
+    pages = {ROOT / name for name in re.findall(r"\((.+?)\)", row)} - {safety}
+    assert not [page.name for page in pages if safety not in {file for file, _ in links(page)}]
 
 
 @pytest.mark.parametrize("index, folder", [("README.md", "docs"), ("docs/dev/README.md", "docs/dev")])
@@ -59,15 +81,15 @@ def test_formats_and_the_names_of_tests_stay_out_of_the_pages_for_users():
 
 @pytest.mark.quick
 def test_only_the_table_of_releases_names_commits():
-    commits = "12028b4|f43e0bc|588afd2|4ef9f70c|d424e01b|75810a49"
+    commits = "12028b4|f43e0bc|588afd2|4ef9f70c|d424e01b|75810a49|f3ff4747"
     named = [page.name for page in PAGES for _ in re.findall(commits, page.read_text())]
-    assert named == ["COMPATIBILITY.md"] * 6
+    assert named == ["COMPATIBILITY.md"] * 7
 
 
 def test_each_guarantee_has_a_check():
     def failures(page):
         return [line.split("|")[1].replace("](../", "](").replace("](dev/", "](")
-                for line in text_of(page).splitlines() if line.startswith("| ")]
+                for line in text_of(page).partition("\n## Windows")[0].splitlines() if line.startswith("| ")]
 
     assert set(failures("GUARANTEES")) == set(failures("dev/CHECKS"))
 

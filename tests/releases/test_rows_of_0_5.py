@@ -1,4 +1,7 @@
-"""Calls with rows that worked on 0.5.0 keep their keys, channels, tags, stamps, answers and hits."""
+"""Calls with rows that worked on 0.5.0 keep their keys, channels, tags, stamps, answers and hits.
+
+A row that is a record has since gained a version, so only its plain key is compared. test_rows_of_0_6.py has the rest.
+"""
 
 import pytest
 from rig import clean_environment
@@ -7,7 +10,7 @@ from rig.releases import PRESENT, V0_5
 pytestmark = pytest.mark.timeout(600)
 
 MODULE = '''
-import dataclasses, logging, threading, typing
+import dataclasses, logging, re, threading, typing
 import django, peerage, sqlalchemy as sa, sqlmodel
 from django.conf import settings
 from sqlalchemy import orm
@@ -114,7 +117,10 @@ def show(function, make):
     arguments = make()
     function.invalidate(*arguments)
     found += [function(*arguments), function(*make()), function.refresh(*arguments), function(*make())]
-    print(bytes(key), key.channel, key.varies, key.tags, key.others, key.group, key.definition, found, len(runs))
+    place = bytes(key), key.channel, key.varies, key.tags, key.others, key.group
+    if re.search(rb"oshop.(Player|Hero)=", key):
+        place = re.sub(rb"=~[0-9a-f]{32}", b"", key), key.varies
+    print(*place, key.definition, found, len(runs))
 
 def main():
     sessions = []

@@ -4,17 +4,14 @@ import logging
 import os
 import sys
 
-from celery import Celery
+from queues import application
 
 import peerage
 from peerage.integrations import celery
 
 logging.basicConfig(stream=sys.stderr, level="INFO")
-folder = os.environ["TEST_FOLDER"]
-app = Celery(broker="filesystem://", backend=f"file://{folder}/results")
-app.conf.update(
-    broker_transport_options={"data_folder_in": f"{folder}/queue", "data_folder_out": f"{folder}/queue"},
-    worker_hijack_root_logger=False, broker_connection_retry_on_startup=True)
+app = application(os.environ["TEST_FOLDER"])
+app.conf.worker_hijack_root_logger = False
 celery.connect()
 cache = peerage.cache("celery", ttl="5m")
 

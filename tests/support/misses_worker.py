@@ -4,6 +4,7 @@ import asyncio
 import os
 import threading
 import time
+import types
 
 import django
 import peer_worker
@@ -32,6 +33,8 @@ invalidators = {}   # by name: a function of the id
 def result(cause, pk, now=0):
     if cause == "not_stored":
         raise LookupError(pk)
+    if cause == "healthy":
+        time.sleep(0.0005)      # or a hit would save nothing
     return threading.Lock() if cause == "not_shared" else bytes(BIG if cause == "evicted" else 100)
 
 
@@ -62,6 +65,38 @@ def add_functions(cause):
         f"stale_{cause}": lambda pk: stale.invalidate_all(),
         f"owner_{cause}": lambda pk: at_owner.invalidate(cause, pk),
         f"list_{cause}": lambda pk: many.invalidate([pk, pk + 1], cause)})
+
+
+def add_useless_functions():
+    """Add functions whose decorator can go: below a cached caller with the same tag, or with a costly key."""
+    for kind, function in ("plain", result), ("async", aresult), ("list", results):
+        decorate = cache.cached_many if kind == "list" else cache.cached
+        inner = decorate(name=f"{kind}_absorbed", tags=[kind])(function)
+        costly = decorate(name=f"{kind}_costly")(function)
+
+        def call(function, pk, now=0, kind=kind):
+            return function([pk], "", now) if kind == "list" else function("", pk, now)
+
+        async def acaller(pk, inner=inner, call=call):
+            return await call(inner, pk)
+
+        caller = cache.cached(name=f"caller of {kind}", tags=[kind], ignore=["inner", "call"])(
+            acaller if kind == "async" else lambda pk, inner=inner, call=call: call(inner, pk))
+        subjects[f"{kind}_absorbed"] = lambda cause, pk, now, caller=caller: repeated(caller, pk)
+        subjects[f"{kind}_costly"] = lambda cause, pk, now, call=call, costly=costly: call(costly, pk, Slow())
+        invalidators[f"{kind}_absorbed"] = lambda pk, kind=kind: cache.invalidate_tag(kind)
+
+
+class Slow:
+    def __cache_key__(self):
+        time.sleep(0.01)
+        return 0
+
+
+def repeated(function, pk):
+    for _ in range(5):
+        if asyncio.iscoroutine(answer := function(pk)):
+            loop.run_until_complete(answer)
 
 
 def add_caches(cause):
@@ -122,6 +157,7 @@ def add_responses(cause):
 
 for each in CAUSES:
     add_functions(each), add_caches(each), add_django_views(each), add_responses(each)
+add_useless_functions()
 
 if os.environ.get("TEST_CODE") == "new":
     @cache.cached
@@ -151,7 +187,7 @@ def ask(*calls):
     """Make each call, a name and an id, so that it misses for the cause in the name."""
     for name, pk in calls:
         cause = name.partition("_")[2]
-        if cause == "invalidated":
+        if cause in ("invalidated", "absorbed"):
             invalidators[name](pk)
         try:
             answer = subjects[name](cause, pk, time.time_ns() if cause == "new" else 0)
@@ -159,6 +195,11 @@ def ask(*calls):
                 loop.run_until_complete(answer)
         except LookupError:
             assert cause == "not_stored"
+
+
+def time_runs_by_cpu():
+    """Leave the waits for the CPU out of the time of runs. One such wait would outweigh the keys of a few runs."""
+    peerage.usage.time = types.SimpleNamespace(monotonic=time.thread_time, time=time.time)
 
 
 def usage(name=""):
@@ -174,4 +215,5 @@ def snapshot():
 
 
 def main():
-    peer_worker.main({"ask": ask, "call": call, "usage": usage, "snapshot": snapshot})
+    peer_worker.main({"ask": ask, "call": call, "usage": usage, "snapshot": snapshot,
+                      "time_runs_by_cpu": time_runs_by_cpu})

@@ -43,6 +43,16 @@ def with_import_path(env: Mapping[str, str], path: Path | str = "") -> dict[str,
     return {**env, "PYTHONPATH": os.pathsep.join(dict.fromkeys(str(folder) for folder in folders if folder))}
 
 
+def descriptors_of(pid: int | str, name: str) -> list[Path]:
+    """Return the paths of a process's descriptors of the files that have this in their names."""
+    found = []
+    for path in Path(f"/proc/{pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):        # the process has just closed it
+            if name in os.readlink(path):
+                found.append(path)
+    return found
+
+
 class Process(subprocess.Popen[Any]):
     """A child process whose output is appended to `log`.
 

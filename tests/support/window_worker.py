@@ -12,25 +12,41 @@ from peer_worker import peers
 from rig.windows import windows_of
 
 sessions = write_worker.caches["sessions"]
-SYSTEM_CALLS = {"memfd_create": 319, "set_robust_list": 273, "recvmsg": 47}     # of x86-64
+SYSTEM_CALLS = {"memfd_create": 319, "set_robust_list": 273, "recvmsg": 47, "fallocate": 285, "reboot": 169}  # x86-64
+VERDICTS = {"fail": 0x50000 | errno.EPERM, "kill": 0x80000000, "kill thread": 0, "trap": 0x30000}
 
 
 def counts():
     stats = peers.stats()
-    return stats.get("hits_window", 0), stats["requests_sent"]
+    return sum(stats.get(f"{kind}_window", 0) for kind in ("hits", "misses", "adds")), stats["requests_sent"]
 
 
 def counted(before, found):
-    """Return what a read has found, how many of its keys came from windows, and how many requests it sent."""
+    """Return what a read has found, how many of its keys windows have answered, and how many requests it sent."""
     return [found, *(now - then for now, then in zip(counts(), before, strict=True))]
 
 
-def read(method, keys):
-    return counted(counts(), getattr(sessions, method)(keys))
+def read(method, *arguments):
+    return counted(counts(), getattr(sessions, method)(*arguments))
 
 
-async def aread(method, keys):
-    return counted(counts(), await getattr(sessions, method)(keys))
+async def aread(method, *arguments):
+    return counted(counts(), await getattr(sessions, method)(*arguments))
+
+
+def set_large(key, size):
+    sessions.set(key, bytes(size))
+
+
+def length_of(key):
+    return len(sessions.get(key))
+
+
+def causes():
+    """Return the fleet's misses of the cache "sessions" by their cause."""
+    from peerage._diagnosis import inquiry  # earlier releases, which run this program too, may lack it
+
+    return next(row["misses"] for row in inquiry.ask_fleet(peers._node) if row["cache"] == "sessions")
 
 
 def owners(keys):
@@ -49,11 +65,11 @@ def become_another_program():
     os.execv(sys.executable, [sys.executable, "-c", "import sys; sys.stdin.read()"])
 
 
-def refuse(name):
-    """Install a seccomp filter under which this system call fails with EPERM, in all threads."""
+def refuse(name, verdict):
+    """Install a seccomp filter that gives this system call one of VERDICTS, in all threads."""
     load_number, jump_if_equal, give_back = 0x20, 0x15, 0x06
     steps = [(load_number, 0, 0, 0), (jump_if_equal, 0, 1, SYSTEM_CALLS[name]),
-             (give_back, 0, 0, 0x50000 | errno.EPERM), (give_back, 0, 0, 0x7FFF0000)]
+             (give_back, 0, 0, VERDICTS[verdict]), (give_back, 0, 0, 0x7FFF0000)]
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
     program = struct.pack("HP", len(steps), ctypes.addressof(code))
     libc = ctypes.CDLL(None)
@@ -64,5 +80,5 @@ def refuse(name):
 
 def main():
     commands = (write_worker.call, write_worker.load, read, aread, owners, child_has_windows, become_another_program,
-                refuse)
+                refuse, set_large, length_of, causes)
     peer_worker.main({command.__name__: command for command in commands})

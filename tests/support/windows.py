@@ -1,9 +1,8 @@
 """Helpers for the tests of windows, whose workers run window_worker.py."""
 
-import os
 from pathlib import Path
 
-from rig.processes import until
+from rig.processes import descriptors_of, until
 
 PROGRAM = "import window_worker; window_worker.main()"
 
@@ -11,8 +10,7 @@ PROGRAM = "import window_worker; window_worker.main()"
 def windows_of(pid):
     """Return the permissions of a process's mappings of windows, and the paths of its descriptors of windows."""
     maps = Path(f"/proc/{pid}/maps").read_text().splitlines()
-    descriptors = [path for path in Path(f"/proc/{pid}/fd").iterdir() if "peerage-window" in os.path.realpath(path)]
-    return sorted(line.split()[1] for line in maps if "peerage-window" in line), descriptors
+    return sorted(line.split()[1] for line in maps if "peerage-window" in line), descriptors_of(pid, "peerage-window")
 
 
 def key_of(owner, backup):

@@ -5,6 +5,7 @@ import dataclasses
 import functools
 import typing
 from typing import Optional
+from unittest import mock
 
 import peerage
 import peerage.testing
@@ -153,3 +154,15 @@ def case_spellings_that_look_like_a_lifetime():
 def case_two_versions_are_refreshed():
     versions = [peerage.cache("api", version=number).cached(name="product")(ran) for number in (1, 2)]
     return [product.refresh(7) for product in versions], [product(7) for product in versions]
+
+
+class Reports:
+    @cache.cached(ignore=["self"])
+    def monthly(self, month):
+        return ran(month)
+
+
+def case_a_mock_has_the_methods_of_a_function():
+    with mock.patch.object(Reports, "monthly", autospec=True) as double:
+        Reports.monthly.invalidate(None, 3)
+    return double.invalidate.call_count, Reports().monthly(3), Reports().monthly(3)

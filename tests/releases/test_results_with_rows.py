@@ -1,0 +1,40 @@
+"""Results with rows of SQLAlchemy open in both directions, so workers of 0.6.0 keep their hits beside later ones."""
+
+import pytest
+from rig.releases import PRESENT, V0_6, since
+
+pytestmark = pytest.mark.timeout(600)
+
+SHOP = '''
+import inspect, logging, peerage, sqlalchemy as sa
+from sqlalchemy import orm
+
+logging.disable()
+
+class Product(orm.declarative_base()):
+    __tablename__ = "product"
+    id, name = sa.Column(sa.Integer, primary_key=True), sa.Column(sa.String)
+
+engine, cache = sa.create_engine("sqlite://"), peerage.cache(ttl="1h")
+Product.metadata.create_all(engine)
+joining = {"session": "db"} if "session" in inspect.signature(cache.cached).parameters else {}
+detached, joined = (cache.cached(name=name, ignore=["db"], pickle=True, **options)(lambda db: db.get(Product, 1))
+                    for name, options in (("detached", {}), ("joined", joining)))
+columns = cache.cached(name="columns", ignore=["db"])(lambda db: db.execute(sa.select(Product.name)).one())
+
+def main(name):
+    with engine.begin() as db:
+        db.execute(sa.insert(Product).values(id=1, name=name))
+    with orm.Session(engine) as db:
+        print(detached(db).name, (row := joined(db)).name, row in db, columns(db).name)
+'''
+
+
+@pytest.mark.parametrize("writer, reader", [*((release, PRESENT) for release in since(V0_6)), (PRESENT, V0_6)])
+def test_stored_rows_are_hits(writer, reader, run, peer_env, redis, tmp_path):
+    (tmp_path / "shop.py").write_text(SHOP)
+    env = peer_env(PYTHONPATH=tmp_path, ENABLE_PEERS=None, REDIS_URL=redis.url, PEER_TIMEOUT=5)
+    run(writer, "import shop; shop.main('writer')", env)
+    columns = "reader" if V0_6 in (writer, reader) else "writer"        # 0.6.0 can't share a row of columns
+    assert run(reader, "import shop; shop.main('reader')", env).split() == [
+        "writer", "writer", str(reader != V0_6), columns]
