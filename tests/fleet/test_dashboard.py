@@ -316,7 +316,7 @@ new PerformanceObserver((list) => window.shifts.push(...list.getEntries().map((o
 
 
 def row(page, process):
-    return page.locator("#workers tbody tr.row", has_text=str(process.pid))
+    return page.locator("#workers tbody tr.row", has=page.locator(f'td:nth-child(2):text-is("{process.pid}")'))
 
 
 def wait_for_word(page, process, word):

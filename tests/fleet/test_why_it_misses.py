@@ -130,12 +130,12 @@ def test_a_deploy_is_named_and_recycling_blames_nothing(start):
         leaving = workers.pop(0)
         leaving.process.kill() if turn == 1 else leaving("close")
         workers = settled(workers + start(1, TEST_CODE="new"))
-        for _ in range(3):
-            drive(workers, draw, healthy, 10, keys=40, pause_s=0)
-            assert set(verdicts(workers[-1], healthy).values()) == {"healthy"}
         if turn == 0:       # most owners still have the old code
             workers[-1]("call", "deployed", list(range(60)))
             assert rows_of(workers[-1])["deployed"]["misses"]["code_changed"] == 60
+        for _ in range(3):
+            drive(workers, draw, healthy, 10, keys=40, pause_s=0)
+            assert set(verdicts(workers[-1], healthy).values()) == {"healthy"}
     for first in range(60, 200, 20):
         draw.choice(workers)("call", "deployed", list(range(first, first + 20)))
     assert verdicts(workers[0], ["deployed"]) == {"deployed": "code_changed"}

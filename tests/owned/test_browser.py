@@ -66,7 +66,7 @@ def balancer(doors):
 
 
 def test_a_browser_stays_in_its_room_through_a_rolling_deploy(site, open_page):
-    three = site(3, PEER_ARBITER="host")
+    three = site(3, names=40, PEER_ARBITER="host")
     room = next(room for room, pid in three.running().items() if pid == three.doors[0].process.pid)
 
     def hears(word):

@@ -28,7 +28,7 @@ def site(site):
 
 
 def test_requests_are_answered_where_their_name_runs(site):
-    three = site(3)
+    three = site(3, names=40)
     for room, pid in three.running().items():
         for door in three.doors:
             with httpx.Client() as client:

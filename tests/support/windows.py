@@ -15,7 +15,7 @@ def windows_of(pid):
 
 def key_of(owner, backup):
     """Return a key of the cache "sessions" that has these two workers as its replicas."""
-    keys = [f"ann{number}" for number in range(300)]
+    keys = [f"ann{number}" for number in range(1000)]
     wanted = [owner.address, backup.address]
     return next(key for key in keys if owner("owners", [key]) == [wanted])
 
