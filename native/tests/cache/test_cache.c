@@ -358,6 +358,26 @@ static void test_a_join_fetches_nothing_twice(void **state)
     fleet_free(f);
 }
 
+/* The handoff ends before the load does. The former owner becomes the backup, or no replica at all. */
+static void test_a_load_that_outlasts_a_join_reaches_the_new_owner(void **state)
+{
+    (void)state;
+    for (unsigned how = 0; how < 4; how++) {
+        struct fleet_config config = usual;
+        config.backup = how % 2;
+        config.load_ms = 2000;
+        struct fleet *f = fleet_new(&config);
+        unsigned owner = fleet_rank(f, "k", 0), former = fleet_rank(f, "k", 1 + how / 2);
+        fleet_set_all_members(f, 1u << former);
+        fleet_ask(f, former, "k", FLEET_LOADS, TTL, 0);
+        fleet_run(f, 10);
+        fleet_set_all_members(f, 15);
+        fleet_run(f, 3000);
+        assert_true(fleet_holds_value(f, owner, "k", "k#1"));
+        fleet_free(f);
+    }
+}
+
 /* Nodes came one right after another, and what the first of them has loaded was not handed off
  * yet: who looks for it goes back from newcomer to newcomer, by itself if it was one. */
 static void test_newcomers_in_a_row_fetch_nothing_twice(void **state)
@@ -762,6 +782,7 @@ int main(void)
         cmocka_unit_test(test_the_next_caller_loads_when_the_caller_with_the_permit_is_killed),
         cmocka_unit_test(test_the_first_callers_leaving_fails_nobody),
         cmocka_unit_test(test_a_join_fetches_nothing_twice),
+        cmocka_unit_test(test_a_load_that_outlasts_a_join_reaches_the_new_owner),
         cmocka_unit_test(test_newcomers_in_a_row_fetch_nothing_twice),
         cmocka_unit_test(test_what_was_deleted_during_the_load_is_not_pushed),
         cmocka_unit_test(test_newcomers_heard_of_together),
