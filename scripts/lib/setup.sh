@@ -49,8 +49,9 @@ quietly()
     mkdir -p "$LOGS"
     start "$@" >"$log" 2>&1 </dev/null
     set -m
-    (while sleep 15; do say "  still running, see ${log#"$ROOT"/}"; done) 9>&- &
+    (while sleep 15 && kill -0 $$ 2>/dev/null; do say "  still running, see ${log#"$ROOT"/}"; done) 9>&- &
     TICKER=$!
+    disown "$TICKER"        # or bash would report its end
     set +m
     wait "$CHILD" || status=$?
     end_started
@@ -72,7 +73,8 @@ end_started()
     local group=$CHILD ticker=$TICKER i
     CHILD=
     TICKER=
-    [ -z "$ticker" ] || kill -TERM -- "-$ticker" 2>/dev/null || true
+    # A subshell can lose a TERM that arrives just after its start, while it still has this shell's trap.
+    [ -z "$ticker" ] || kill -KILL -- "-$ticker" 2>/dev/null || true
     [ -n "$group" ] || return 0
     kill -TERM -- "-$group" 2>/dev/null || return 0
     for ((i = 0; i < 100; i++)); do

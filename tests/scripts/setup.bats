@@ -203,3 +203,32 @@ ended()
     run script 'status=0; run bash -c "exit 7" || status=$?; echo "status $status"'
     [ "$output" = "status 7" ]
 }
+
+# Prints the number of processes that still run the script after a minute, and ends them.
+survivors()
+{
+    local i found=()
+    for ((i = 0; i < 600; i++)); do
+        mapfile -t found < <(grep -lszxF -f <(echo "$BATS_TEST_TMPDIR/script.sh") /proc/[0-9]*/cmdline | cut -d/ -f3)
+        [ ${#found[@]} -gt 0 ] || break
+        sleep 0.1
+    done
+    echo ${#found[@]}
+    [ ${#found[@]} -eq 0 ] || kill -KILL "${found[@]}"
+}
+
+@test "quiet commands leave no process and no message, even if a TERM is lost" {
+    stub sleep "exec $(command -v sleep) 100"
+    script 'trap "" TERM; quietly one.log true; quietly two.log true' 3>&- >"$BATS_TEST_TMPDIR/output" 2>&1
+    [ "$(survivors)" -eq 0 ]
+    [ ! -s "$BATS_TEST_TMPDIR/output" ]
+}
+
+@test "the lines about a running command end when the script is killed" {
+    stub sleep "exec $(command -v sleep) 0.1"
+    export OUTPUT=$BATS_TEST_TMPDIR/output
+    script 'quietly wait.log sh -c "until grep -q running $OUTPUT; do sleep 1; done; kill -KILL $$"' \
+        3>&- >"$OUTPUT" 2>&1 || true
+    [ "$(survivors)" -eq 0 ]
+    grep -q "still running, see build/logs/wait.log" "$OUTPUT"
+}
