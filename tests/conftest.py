@@ -14,6 +14,7 @@ import secrets
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 
@@ -117,8 +118,12 @@ def pytest_pyfunc_call(pyfuncitem):
     if pyfuncitem.get_closest_marker("moves_clock") is None or "PEERAGE_TEST_APART" in os.environ:
         return None
     env = {name: value for name, value in os.environ.items() if name != "PYTEST_XDIST_WORKER"}
-    apart = subprocess.run([sys.executable, "-m", "pytest", "-q", "-n0", "-p", "no:cacheprovider", pyfuncitem.nodeid],
-                           cwd=ROOT, env=env | {"PEERAGE_TEST_APART": "1"}, capture_output=True, text=True)  # fmt: skip
+    # Without a folder of its own, that pytest would remove the folders of earlier runs, which can take minutes.
+    with tempfile.TemporaryDirectory() as folder:
+        apart = subprocess.run(
+            [sys.executable, "-m", "pytest", "-q", "-n0", "-p", "no:cacheprovider", f"--basetemp={folder}",
+             pyfuncitem.nodeid],
+            cwd=ROOT, env=env | {"PEERAGE_TEST_APART": "1"}, capture_output=True, text=True)  # fmt: skip
     assert apart.returncode == 0, apart.stdout
     return True
 
