@@ -96,8 +96,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 def pytest_runtest_setup() -> None:
     """Reset the warnings that are logged only once, so that a test does not depend on the tests before it."""
-    if environment := sys.modules.get("peerage._config.environment"):
-        environment.warn_once.cache_clear()
+    if warnings := sys.modules.get("peerage._warnings"):
+        warnings.warn_once.cache_clear()
 
 
 def _lacks_private_name(failure: pytest.ExceptionInfo[BaseException]) -> bool:

@@ -12,7 +12,7 @@ from django.utils import functional
 from django_rows import Book, Cover, Declared, Offer, Pair, Product, Shop, django_rows, django_tables, unpickled  # noqa: F401
 from rig import output_of
 
-from peerage._config.environment import warn_once
+from peerage._warnings import warn_once
 from peerage.integrations.django import cached, cached_many
 
 pytestmark = pytest.mark.usefixtures("django_rows")

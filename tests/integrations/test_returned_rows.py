@@ -20,7 +20,7 @@ from sqlalchemy_rows import Base, Book, Product, Shop
 from test_row_ages import other
 
 import peerage.testing
-from peerage._config.environment import warn_once
+from peerage._warnings import warn_once
 
 JOINING = {"ignore": ["db"], "pickle": True, "session": "db"}
 

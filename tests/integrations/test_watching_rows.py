@@ -18,7 +18,7 @@ from sqlalchemy.ext.asyncio import AsyncSession
 from test_row_ages import AlchemyRows, Case, DjangoRows, in_celery, in_flask, other
 
 from peerage._ages import ignored
-from peerage._config.environment import warn_once
+from peerage._warnings import warn_once
 
 pytestmark = pytest.mark.usefixtures("django_tables")
 

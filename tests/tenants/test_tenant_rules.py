@@ -19,9 +19,9 @@ from django.test import RequestFactory, override_settings
 from django.utils import timezone, translation
 
 import peerage.testing
-from peerage._config.environment import warn_once
 from peerage._vary import request_thread
 from peerage._vary.thread_free import is_thread_free
+from peerage._warnings import warn_once
 from peerage.integrations.django import PeerageCache, cache_page, cached, cached_many
 
 pytestmark = pytest.mark.quick

@@ -7,9 +7,9 @@ from collections.abc import Collection
 from typing import Any, NamedTuple
 
 from .._changes import Item, Place
-from .._config.environment import warn_once
 from .._keys.rows.versions import ATOMS
 from .._native import Hit, Node, decode
+from .._warnings import warn_once
 from ..terms import Terms
 
 BYTES_MAX = 64 << 20

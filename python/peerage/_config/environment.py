@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import difflib
-import functools
-import logging
 import os
 import re
 from collections.abc import Callable, Iterator, Mapping
@@ -17,19 +15,13 @@ from typing import Any
 
 from .. import _native, checks, settings
 from .._compat import renamed
-
-log = logging.getLogger("peerage")
+from .._warnings import warn_once
 
 # The scripts in deploy/ pass these variables to workers. They are no settings, and no misspellings either.
 DEPLOY_VARIABLES = {"PEER_BIND", "PEER_CIDR", "PEER_DOCKER_SUBNET", "PEER_PORT_LAST"}
 PATHS = {"PEER_HOLDER", "PEER_SECRET_FILE", "PEER_STATE_DIR"}
 # Variables with these prefixes take effect without the peer layer, and no other program has such names.
 ALWAYS_OURS = ("ENABLE_PEERS", "PEER_ARBITER", "PEER_CACHE_", "PEER_LEASE_", "PEER_LOAD_", "PEER_REDIS_", "PEER_STATE_")
-
-
-@functools.cache
-def warn_once(text: str) -> None:
-    log.warning("%s", text)
 
 
 def variables(env: Mapping[str, Any] | None) -> dict[str, settings.Hidden]:

@@ -15,7 +15,7 @@ import secrets
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from .._config.environment import warn_once
+from .._warnings import warn_once
 from .rows.arguments import has_members, members_of
 from .rows.models import is_lazy
 from .rows.proxies import may_be_proxy, unwrapped

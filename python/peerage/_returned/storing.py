@@ -7,8 +7,8 @@ import functools
 import pickle
 from typing import Any
 
-from .._config.environment import warn_once
 from .._keys.rows.models import model_of
+from .._warnings import warn_once
 from .search import rows_in
 
 EAGER = "joined", "selectin", "subquery", "immediate"       # every query loads such a relationship

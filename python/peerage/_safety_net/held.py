@@ -22,12 +22,12 @@ from collections.abc import Collection, Iterable
 from types import FunctionType, SimpleNamespace
 from typing import Any, NamedTuple
 
-from .._config.environment import warn_once
 from .._keys import variants
 from .._keys.arguments import Record
 from .._native import TooBigError, encode
 from .._values.modules import is_made, is_named, is_of_application, module_name, package_of
 from .._values.plain import CONTENTS, DICTS, SCALARS, WRITTEN, attributes_of, base_of
+from .._warnings import warn_once
 from ..checks import KEY_TEXT_MAX
 from . import constructors, tools
 from .held_parts import (

@@ -19,12 +19,12 @@ from typing import Any
 
 from .. import greenlets
 from .._ages.moments import Moments, moments
-from .._config.environment import warn_once
 from .._native import collecting
 from .._transactions.drivers import Driver, Fate
 from .._transactions.libraries import guarded
 from .._transactions.statements import first_word
 from .._transactions.transaction import Transaction
+from .._warnings import warn_once
 from . import runs
 from .catalog import ALL, ANYTHING, NOTHING, REDEFINITION, Catalog, Touched
 from .database import Database, Reading

@@ -11,9 +11,9 @@ import functools
 import re
 import time
 
-from .._config.environment import warn_once
 from .._log_lines import printable
 from .._transactions.drivers import Driver
+from .._warnings import warn_once
 from ..errors import text_of
 from .catalog import ALL, Catalog, Touched
 from .facts import read_facts

@@ -24,7 +24,7 @@ from typing import Any, NamedTuple, TypeVar, cast
 from asgiref.sync import SyncToAsync, sync_to_async
 from django.conf import settings
 
-from .._config.environment import warn_once
+from .._warnings import warn_once
 
 T = TypeVar("T")
 

@@ -19,8 +19,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from .. import _integration_api
-from .._config.environment import warn_once
 from .._native import MISS, Hit
+from .._warnings import warn_once
 from ..cache import Cache
 from ..default import cache
 

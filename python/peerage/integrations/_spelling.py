@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from .. import _suggestions, checks
-from .._config.environment import warn_once
+from .._warnings import warn_once
 
 SIMILARITY_MIN = 0.75       # difflib's ratio; two swapped letters in a word of four have this
 WARNING_SIMILARITY_MIN = 0.85       # stricter, because a warning about another library's option would mislead

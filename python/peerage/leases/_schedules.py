@@ -17,9 +17,9 @@ from types import FrameType
 from typing import Any, TypeVar
 
 from .. import checks
-from .._config.environment import warn_once
 from .._native import Error
 from .._patches import install
+from .._warnings import warn_once
 from ..checks import Seconds
 from ..greenlets import Wakeup, call_in_main, start_apart
 from ..loops import in_loop

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from .. import _native
-from .._config.environment import warn_once
+from .._warnings import warn_once
 from ._recognition import is_command, is_development, is_test_run, recognise
 
 UNUSED_SECRET = (

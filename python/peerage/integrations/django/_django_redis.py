@@ -13,8 +13,8 @@ from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
 from django.utils.module_loading import import_string
 
 from ... import _native
-from ..._config.environment import warn_once
 from ..._listing.glob import checked, escape
+from ..._warnings import warn_once
 from ...cache import Cache
 from ._open_locks import OpenLocks
 from ._pages.patterns import delete_pages

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from django.core.cache.backends.base import DEFAULT_TIMEOUT, BaseCache
 
-from ..._config.environment import warn_once
 from ..._native import Error
 from ..._vary.thread_free import is_thread_free
+from ..._warnings import warn_once
 from ._definitions import is_lazy
 
 if TYPE_CHECKING:

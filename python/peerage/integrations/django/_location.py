@@ -8,8 +8,8 @@ from typing import Any
 from django.core.exceptions import ImproperlyConfigured
 
 from ... import checks, settings
-from ..._config.environment import warn_once
 from ..._config.location import without_password
+from ..._warnings import warn_once
 from .._spelling import nearest, warn_of_misspelt
 
 EMPTY: tuple[Any, ...] = None, "", (), [], {}       # an option with such a value has no effect

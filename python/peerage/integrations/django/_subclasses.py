@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING, Any
 from asgiref.sync import sync_to_async
 from django.core.cache.backends.base import DEFAULT_TIMEOUT
 
-from ..._config.environment import warn_once
 from ..._native import MISS
 from ..._vary import request_thread
 from ..._vary.request_thread import Place
+from ..._warnings import warn_once
 from ._get_or_set_through import aget_or_set_through, get_or_set_through
 from ._key_makers import changes_keys_in_get, given, may_add_tenant_in_verbs, names_read, noting_names, through
 
