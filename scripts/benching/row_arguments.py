@@ -100,7 +100,7 @@ def _of_django(size: Size) -> Iterator[Row]:
     from django.db import connection
     from django.db.models.query import ModelIterable
 
-    from peerage._ages import own
+    from peerage._databases import own_invalidations
     from peerage.integrations.django import cached, invalidate_tag
 
     connection.settings_dict["NAME"] = ":memory:"
@@ -116,7 +116,7 @@ def _of_django(size: Size) -> Iterator[Row]:
         ("row_tag_invalidation", "invalidate_tag('product:7')"),
     ):
         subjects = _switched(tight(statement, function=function, invalidate_tag=invalidate_tag),
-                             lambda: mock.patch.object(own, "is_needed", new=False))
+                             lambda: mock.patch.object(own_invalidations, "is_needed", new=False))
         yield row_of(name, "ns", time_cpu(subjects, size.calls(100, 5), size), "no ages", 1.15)
 
     iterate = ModelIterable.__iter__.__wrapped__  # type: ignore[attr-defined]

@@ -42,7 +42,7 @@ def transactions(size: Size) -> Iterator[Row]:
     import sqlalchemy as sa
     from sqlalchemy import orm
 
-    from peerage._transactions import sqlalchemy as adapter
+    from peerage._databases.sqlalchemy import transactions as adapter
 
     yield _hits(size)
     peers = peerage.Peers()

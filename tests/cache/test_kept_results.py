@@ -20,7 +20,7 @@ from random_results import Access, Colour, Frozen, Model, Pair, Point, Record, d
 from rig.environment import IS_FREE_THREADED
 
 import peerage
-from peerage._ages import own
+from peerage._databases import own_invalidations
 from peerage._native import decode, encode
 
 pytestmark = pytest.mark.quick
@@ -277,7 +277,8 @@ def test_hits_leak_nothing():
         for n in range(100):
             cached.invalidate(n)
         cached(0)
-        own.mine.set(None)      # a caller remembers its last 10,000 invalidations, if an earlier test has needed that
+        # A caller remembers its last 10,000 invalidations, if an earlier test has needed that.
+        own_invalidations.mine.set(None)
         # Python's cache of attributes holds on to some thousand names.
         (getattr(sys, "_clear_internal_caches", None) or sys._clear_type_cache)()
         gc.collect()

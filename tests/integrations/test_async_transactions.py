@@ -113,7 +113,7 @@ def test_a_writer_s_rollback_repeats_its_invalidations(run):
 
 def test_a_handler_that_raises_its_own_error_does_not_hide_the_loss(run):
     """It was added before peerage's listener, as in a module that the application imports first."""
-    from peerage._transactions import sqlalchemy as adapter
+    from peerage._databases.sqlalchemy import transactions as adapter
 
     def translate(context):
         raise LookupError

@@ -288,7 +288,7 @@ import sys, time, peerage
 banner = peerage.cache().cached(name="banner", ignore=["query"], ttl="1ms", stale="1h")(lambda query: query())
 banner(lambda: "old")
 time.sleep(0.02)
-print(banner(lambda: 1 / 0), "peerage._transactions.watcher" in sys.modules)
+print(banner(lambda: 1 / 0), "peerage._databases.transactions.run_watcher" in sys.modules)
 """)
     assert done.stdout == "old False\n", done.stderr
 
@@ -300,7 +300,7 @@ banner = peerage.cache("late").cached(name="banner", ignore=["query"], ttl="1ms"
 banner(int)
 import sqlalchemy as sa
 peerage.cache().cached(name="plain")(lambda: 1)()
-assert "peerage._transactions.sqlalchemy" not in sys.modules
+assert "peerage._databases.sqlalchemy.transactions" not in sys.modules
 time.sleep(0.02)
 with sa.create_engine("sqlite://").begin() as db:
     db.execute(sa.text("CREATE TABLE sale (id PRIMARY KEY)")), db.execute(sa.text("INSERT INTO sale VALUES (1)"))

@@ -18,7 +18,7 @@ from sqlalchemy.orm import Session
 
 import peerage
 import peerage.testing
-from peerage._transactions import sessions
+from peerage._databases.sqlalchemy import sessions
 
 CHANGE = sa.text("UPDATE product SET price = price + 1 WHERE id = 1")
 QUERY = sa.text("SELECT price FROM product WHERE id = 1")

@@ -14,8 +14,8 @@ from shop_functions import KINDS, make_shop, outdated, reader, shop  # noqa: F40
 from shops import FAILS_LATE
 
 import peerage
+from peerage._databases.transactions.transaction import Transaction
 from peerage._loading import attempt
-from peerage._transactions.transaction import Transaction
 
 # -- stale -------------------------------------------------------------------------------------------------
 
@@ -193,7 +193,7 @@ def test_the_rollback_of_a_reader_repeats_nothing(shop):
 @pytest.mark.quick
 @pytest.mark.parametrize("by", ["call", "tag", "list"])
 def test_a_reader_between_repeated_invalidations_leaves_no_old_total(shop, by, monkeypatch):
-    from peerage._transactions import invalidations
+    from peerage._databases.transactions import invalidations
 
     price = reader(shop, "list" if by == "list" else "plain")
     total = shop.cached(name="total", tags=["basket"])(lambda: price(1) + price(2))

@@ -17,7 +17,7 @@ from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession
 from test_row_ages import AlchemyRows, Case, DjangoRows, in_celery, in_flask, other
 
-from peerage._ages import ignored
+from peerage._databases.ages import ignored_arguments
 from peerage._warnings import warn_once
 
 pytestmark = pytest.mark.usefixtures("django_tables")
@@ -274,8 +274,9 @@ def test_the_log_names_a_task_whose_results_are_withheld(cache, caplog):
 
 @pytest.mark.parametrize("make", [list, dict, Service, lambda table: list(map(Service, table))])
 def test_a_large_argument_is_searched_only_after_an_invalidation(cache, monkeypatch, make):
-    looks, look, numbers = [], ignored._members_below, itertools.count()
-    monkeypatch.setattr(ignored, "_members_below", lambda level, *rest: looks.extend(level) or look(level, *rest))
+    looks, look, numbers = [], ignored_arguments._members_below, itertools.count()
+    monkeypatch.setattr(ignored_arguments, "_members_below",
+                        lambda level, *rest: looks.extend(level) or look(level, *rest))
     name = cache.cached(ignore=["table"], tags=["names"])(lambda table, number: number)
     table = make([(number, [number]) for number in range(1000)])
     name(table, next(numbers))

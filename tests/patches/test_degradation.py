@@ -121,7 +121,7 @@ def test_without_a_patch_for_transactions_no_undone_row_is_cached_and_no_error_i
 WATCHED = """
 import peerage, sys
 if sys.modules["django"]:
-    from peerage._tables.watching import watch
+    from peerage._tables import watch
     watch("django", peerage.get_peers()._node, ())
 else:
     from peerage.integrations.sqlalchemy import watch_tables

@@ -24,7 +24,7 @@ LOOKED_UP = re.compile(r"sys\.modules|importlib\.import_module\(|pkgutil\.resolv
 NO_PATCHES = {
     "__init__.py": {"sys.modules[].__class__"},
     "_patches/__init__.py": {"signal.connect"},
-    "_transactions/sqlalchemy.py": {"context.post_exec"},
+    "_databases/sqlalchemy/transactions.py": {"context.post_exec"},
     "processes/_exits.py": {"signal.signal"},
     "owned/_upstream/holder.py": {"signal.signal", "loop.add_signal_handler"},      # it is a program of its own
     "integrations/django/_pages/declarations.py": {"receiver"},

@@ -35,7 +35,8 @@ from django.test import RequestFactory
 from peerage.integrations.django import cache_page
 view = cache_page(60, vary=lambda request: 1)(lambda request: HttpResponse(len(vars(request))))
 assert "Age" in [view(RequestFactory().get("/")) for _ in range(2)][1]
-assert not any(map(loaded, ["peerage._safety_net", "peerage.owned", "peerage._tables", "peerage._returned"]))
+assert not any(map(loaded, ["peerage._safety_net", "peerage.owned", "peerage._returned"]))
+assert not loaded("peerage._databases.tables")
 
 import peerage.bus, peerage.owned.owned, peerage.presence
 assert all(map(callable, (peerage.bus, peerage.cache, peerage.owned, peerage.presence)))

@@ -125,7 +125,7 @@ def locks_beyond(line):
     found, and how many locks there were."""
     import schemas
 
-    from peerage._tables.connection import Connection
+    from peerage._databases.tables.connection import Connection
 
     before, beyond, locked, last = Connection.before, [], set(), ["", frozenset()]
 

@@ -5,10 +5,10 @@ import sys
 import pytest
 import schemas
 
-from peerage._tables.catalog import ALL, Catalog
-from peerage._tables.facts import read_facts
-from peerage._tables.words import Kind, kind_of
-from peerage._transactions.drivers import Driver
+from peerage._databases.catalog.facts import read_facts
+from peerage._databases.catalog.touched_tables import ALL, Catalog
+from peerage._databases.drivers import Driver
+from peerage._databases.sql import Kind, kind_of
 
 KINDS = "sqlite", "postgresql", "mariadb"
 BUMP = "UPDATE item SET n = n + 1"
@@ -144,7 +144,7 @@ def test_reading_the_catalog_locks_no_table_and_its_failure_aborts_no_transactio
     read_facts(driver, is_in_transaction=True)
     assert not place.execute("SELECT relname FROM pg_locks JOIN pg_class c ON c.oid = relation "
                              "WHERE relnamespace = 'public'::regnamespace")
-    monkeypatch.setattr("peerage._tables.postgresql.KEYS", "SELECT 1 / 0")
+    monkeypatch.setattr("peerage._databases.catalog.postgresql.KEYS", "SELECT 1 / 0")
     with pytest.raises(Exception, match="division by zero"):
         read_facts(driver, is_in_transaction=True)
     assert place.execute(BUMP, "COMMIT", "SELECT n FROM item") == [[1], [1]]

@@ -222,7 +222,7 @@ def test_a_table_that_a_query_has_made_is_followed(shop):
 def test_a_write_with_rows_in_sqlite_is_invalidated_after_its_commit(shop, library):
     """SQLite commits only when the last row is fetched. Any reader must see the write at the invalidation."""
     shop = shop(library, "sqlite")
-    shop.define("import schemas\nfrom peerage._tables import site\n"
+    shop.define("import schemas\nfrom peerage._databases.tables import invalidation as site\n"
                 "seen, other = [], schemas.connect(KIND, WHERE)\n"
                 f"site.send = lambda *args, **kwargs: seen.append(schemas.execute(other, {SUM!r}))")
     assert shop.sql("UPDATE item SET n = 5 RETURNING n", how="autocommit") == [[5], [5]]
@@ -276,7 +276,7 @@ def test_reading_the_catalog_does_not_make_sqlite_refuse_a_first_write(shop):
     with shop.transaction():
         shop.sql("UPDATE source SET n = 1")
         assert shop.do("statements[:2]") == ["BEGIN", "UPDATE source SET n = 1"]
-        assert shop.do("sorted(peerage._transactions.transaction.written_tables())") == ["audit", "source"]
+        assert shop.do("sorted(peerage._databases.transactions.transaction.written_tables())") == ["audit", "source"]
 
 
 def test_in_a_test_case_of_django_a_write_counts_at_once_and_so_does_the_rollback(shop):
@@ -335,7 +335,8 @@ def test_a_function_runs_uncached_if_its_database_can_not_be_followed(shop):
     for name in "unwatched", "foreign":
         assert shop.ask(f"through({name!r}), through({name!r})") == ([1, 1], 2)
     shop.cache()
-    shop.define("from peerage._tables import facts\nfacts.MYSQL = ['SELECT * FROM information_schema.absent']")
+    shop.define("from peerage._databases.catalog import facts\n"
+                "facts.MYSQL = ['SELECT * FROM information_schema.absent']")
     assert shop.ask("through('closed'), through('closed')") == ([1, 1], 2)
     assert "The catalog of a mariadb database can't be read" in shop.log
     shop.define("with closed.begin() as db: db.execute(sa.text('UPDATE other SET n = 1'))")
@@ -347,7 +348,7 @@ def test_an_unwatched_trigger_counts_once_the_catalog_is_read_again(shop):
     shop.cache(f"query({AUDIT!r})")
     shop.place.execute("CREATE TRIGGER late AFTER UPDATE ON other BEGIN UPDATE audit SET n = 7; END")
     shop.sql("UPDATE other SET n = 1")
-    shop.define("from peerage._tables.site import sites\n"
+    shop.define("from peerage._databases.tables.invalidation import sites\n"
                 "for each in sites[peers._node].databases: each.reading.until = 0")
     shop.sql(COUNT)
     until(lambda: shop.do(f"query({AUDIT!r})") == [[7]])
@@ -359,7 +360,7 @@ def test_a_table_that_was_queried_before_its_unwatched_migration_counts_once_the
     shop.place.execute("CREATE TABLE late (n integer)")
     assert shop.do(late) == [[0]]
     shop.sql("INSERT INTO late VALUES (1)")
-    shop.define("from peerage._tables.site import sites\n"
+    shop.define("from peerage._databases.tables.invalidation import sites\n"
                 "for each in sites[peers._node].databases: each.reading.until = 0")
     shop.sql(COUNT)
     until(lambda: shop.do(late) == [[1]])
@@ -372,7 +373,7 @@ def test_without_watching_the_option_is_an_error_and_no_code_for_tables_is_loade
     with shop.transaction():
         shop.sql(BUMP)
         shop.do(f"plain({SUM!r})")
-    assert not shop.do("[name for name in sys.modules if name.startswith('peerage._tables')]")
+    assert not shop.do("[name for name in sys.modules if name.startswith('peerage._databases.tables')]")
     assert (error := shop.do(f"raised({READ!r})")).startswith("RuntimeError")
     assert line in error
 
@@ -395,7 +396,8 @@ def test_no_query_of_ours_comes_before_a_script_that_sets_the_isolation_level(sh
     """Such a script must not count as a change of the schema either, or the catalog would stay unknown."""
     shop = shop("django", "postgresql")
     shop.sql(COUNT, "CREATE TABLE late (n integer)")
-    shop.define("from peerage._tables import site\nsent = []\nsite.send = lambda *args, **kwargs: sent.append(args)")
+    shop.define("from peerage._databases.tables import invalidation\nsent = []\n"
+                "invalidation.send = lambda *args, **kwargs: sent.append(args)")
     with shop.transaction():
         shop.sql("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; SELECT 1")
     assert shop.do("len(sent)") == 0

@@ -13,10 +13,10 @@ import inspect
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from .._ages import own
-from .._ages.inputs import Inputs
-from .._ages.moments import moments
 from .._changes import Change
+from .._databases import own_invalidations
+from .._databases.ages.argument_ages import Inputs
+from .._databases.moments import moments
 from .._loading import single
 from .._loading.callers import Caller
 from .._loading.work import Work
@@ -46,13 +46,13 @@ class Replay:
 
     async def after(self, changes: list[Change], carry_out: Callable[[list[Change]], Awaitable[None]]) -> None:
         """Have the changes carried out, and store the result again."""
-        begun = own.begin(self._caller.node.native, changes)
+        begun = own_invalidations.begin(self._caller.node.native, changes)
         await carry_out(changes)
         if begun is None or self._result is MISS:
             return
-        token = own.mine.set(None)      # an invalidation that the caller has made during the run counts too
+        token = own_invalidations.mine.set(None)      # what the caller has invalidated during the run counts too
         try:
-            own.end(begun)
+            own_invalidations.end(begun)
             with contextlib.suppress(Error):        # the caller has its result
                 await single.load(self._caller, self._second_work(), LOADS | FRESH)
         finally:

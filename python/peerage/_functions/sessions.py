@@ -9,8 +9,9 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from .. import checks
-from .._ages import inputs, rows, sessions
-from .._ages.moments import moments
+from .._databases.ages import argument_ages, rows
+from .._databases.moments import moments
+from .._databases.sqlalchemy import session_ages
 from .._keys.signatures import POSITIONAL
 from .._loading import single
 from .._loading.callers import Caller
@@ -30,7 +31,7 @@ def _check_terms(terms: Terms, called: str) -> None:
         raise ValueError(f"{called}: session= needs pickle=True, because rows are stored as pickles; add it")
     if terms.reading & READING_READONLY:
         raise ValueError(f"{called}: session= gives each caller rows of its own, so pass readonly=False")
-    sessions.watch()
+    session_ages.watch()
 
 
 class SessionOption:
@@ -42,7 +43,7 @@ class SessionOption:
         if at_owner:
             raise ValueError(f"{self._called}: the caller's session is not at the owner; leave at_owner= out")
         if not isinstance(named, str):
-            if not sessions.is_session(named):
+            if not session_ages.is_session(named):
                 raise TypeError(f"{self._called}: session= takes the name of a parameter, such as 'db' or 'self.db', "
                                 f"or a scoped session, not {checks.kind(named)}")
             return
@@ -72,9 +73,9 @@ class SessionOption:
 def visit_of_loader(node: Node, work: Work, given: object) -> Visit:
     """Begin a call of `get_or_load` with this session."""
     _check_terms(work.terms, "get_or_load()")
-    inputs.watch(node)
+    argument_ages.watch(node)
     visit = Visit(given, "get_or_load()")
-    work.inputs = inputs.inputs_of(node, None, [], visit.session)
+    work.inputs = argument_ages.inputs_of(node, None, [], visit.session)
     return visit
 
 
@@ -85,9 +86,9 @@ class Visit:
         """`given` is a session of any kind, a row, which stands for its session, or None."""
         if hasattr(type(given), "_sa_class_manager"):
             given = given._sa_instance_state.session
-        if given is not None and not sessions.is_session(given):
+        if given is not None and not session_ages.is_session(given):
             raise TypeError(f"{called}: session= needs a session of SQLAlchemy, and got {checks.kind(given)}")
-        self.session: Any = None if given is None else sessions.behind(given, opens=True)
+        self.session: Any = None if given is None else session_ages.behind(given, opens=True)
         self._origin, self._since = Origin(self.session), moments()
         self._has_run = False       # the function has returned for this caller
 
@@ -96,7 +97,7 @@ class Visit:
         if (prepared := joining.prepare(value, self.session)) is None:
             return None
         if prepared.rows:
-            sessions.note_use(self.session, self._since)
+            session_ages.note_use(self.session, self._since)
             prepared.join(self.session)
             rows.ages.update({row._sa_instance_state: self._since for row in prepared.rows if type(row) in rows.dated})
         return (prepared.value,)

@@ -6,8 +6,8 @@ import contextlib
 
 from .. import errors, greenlets
 from .._changes import CHANGES_AT_ONCE, Place
+from .._databases.transactions.isolation import ERROR
 from .._native import HAS_RESULT, LOADS, PASS_TYPE, WHOLE_BYTES_MAX, Error, Load, Node
-from .._transactions.isolation import ERROR
 from ..terms import Item, Request, Terms
 
 LATE_WAIT_MS = 1000     # at a commit, for a load of another process that Redis has leased

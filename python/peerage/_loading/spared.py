@@ -7,8 +7,8 @@ from collections.abc import Hashable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from .._changes import Place
+from .._databases.tables.invalidation import PREFIX, name_of
 from .._native import SKIP_LOADS, Collector, Hit, Node
-from .._tables.site import PREFIX, name_of
 from ..terms import Request
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 def pytest_collection_finish() -> None:
     """Start watching, now that the tests have imported and configured their library."""
     if os.environ.get("WATCH") == "rows":
-        from peerage._ages import rows
+        from peerage._databases.ages import rows
 
         rows.date_if_declared = rows.date       # as if each class had a __cache_key__
         peerage.cache("watching", ttl="1h").cached(name="answer")(lambda _row: 42)(None)
@@ -35,7 +35,7 @@ def pytest_collection_finish() -> None:
 def watch_tables() -> None:
     """Watch Django's databases, or else each engine of SQLAlchemy that exists or that a test makes."""
     if "DJANGO_SETTINGS_MODULE" in os.environ:
-        from peerage._tables.watching import watch
+        from peerage._tables import watch
 
         watch("django", peerage.get_peers()._node, ())
         return

@@ -15,7 +15,7 @@ from django.utils import timezone, translation
 
 from ... import _integration_api, checks
 from ... import default as of_process
-from ..._transactions import libraries
+from ..._databases import libraries
 from ..._vary.variation import Supplied
 from ...asking import Report
 from ...cache import Cache, is_property

@@ -1,0 +1,230 @@
+"""Finds the ages of the arguments that a call's key does not cover, and keeps the results that only they may have."""
+
+from __future__ import annotations
+
+import functools
+import sys
+import time
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+from ..._changes import Item, Place
+from ..._keys.rows.arguments import Objects
+from ..._keys.rows.models import behind, model_of
+from ..._keys.rows.versions import ATOMS, RELATED_MAX
+from ..._native import Hit, Node
+from ..._patches import failures
+from ...keys import MARKS
+from ...terms import Terms
+from .. import own_invalidations
+from ..moments import Moments, add_node, moments
+from . import requests, rows
+from .ignored_arguments import search
+from .rows import Age
+from .withheld_results import Result
+
+GLANCE_VALUES_MAX = 32          # the most values of an ignored argument that each miss searches for rows
+IGNORED_VALUES_MAX = 10_000     # the same, once the call has been invalidated
+
+_first_moments: Moments = {}        # when each node got its first function that needs ages
+_modules_seen = 0
+
+
+def watch(node: Node) -> None:
+    """Begin to note ages, for a function that may be given rows, declared objects or ignored arguments."""
+    if weakref.ref(node) not in _first_moments:
+        add_node(node)
+        _first_moments.update({**moments(), **_first_moments})
+    own_invalidations.is_needed = True
+    requests.watch()
+    rows.watch()
+
+
+def inputs_of(node: Node, objects: Objects | None, ignored: list[Any], session: Any = None) -> Inputs | None:
+    """Return the inputs of a call, or None if nothing is known to be older than its run.
+
+    Call it in the caller's context, before the run. `objects` come from the arguments that are part of the key.
+    `session` is the plain session that `session=` names."""
+    global _modules_seen
+    if _modules_seen != len(sys.modules) or weakref.ref(node) not in _first_moments:
+        _modules_seen = len(sys.modules)
+        watch(node)     # the program may have imported a library since
+    found = Inputs(objects, ignored, session)
+    return found if found.matter else None
+
+
+def _sessions() -> Any:
+    """Return the module for SQLAlchemy's sessions, or None if the program has none."""
+    if "sqlalchemy.orm" not in sys.modules or "sqlalchemy.sessions" in failures:
+        return None
+    return sys.modules.get("peerage._databases.sqlalchemy.session_ages")       # `rows.watch` has imported it
+
+
+class Inputs:
+    """Holds the ages of the arguments that one call's key does not cover."""
+
+    needs_rows = False      # tables are watched, so each row matters, also one without an age
+
+    def __init__(self, objects: Objects | None, ignored: list[Any], session: Any = None) -> None:
+        self.objects, self._request, self._own = objects, requests.current(), own_invalidations.mine.get()
+        self._ages: dict[Age, str] = {}     # those of rows and sessions, each with the name of its class
+        self._rows: list[Any] = []          # the rows that have these ages
+        self.loaded_rows: list[Any] = []    # all rows that hold data of the database, if they are needed
+        self._others: list[Any] = []        # the arguments that are as old as the request
+        self._large: list[Any] = []         # the ignored arguments that were not searched to their end
+        found = list(objects.declared) if objects else []
+        for value in (behind(value, evaluates=False) for value in ignored if value is not None):
+            if type(value) not in ATOMS:
+                inside, is_whole = search(value, GLANCE_VALUES_MAX)
+                found += [each for each in inside if each is not value]
+                self._large += [value] * (not is_whole)
+            found.append(value)
+        self._add(found)
+        if session is not None and (sessions := _sessions()) and sessions.has_rows(session):
+            self._ages[sessions.age_of(session) or Age(dict(_first_moments))] = type(session).__name__
+
+    @classmethod
+    def as_old_as(cls, since: Moments) -> Inputs:
+        """Return the inputs of a run that only hands over what was computed from that time on."""
+        made = cls(None, [])
+        made._ages[Age(since)] = "result"
+        return made
+
+    @property
+    def matter(self) -> bool:
+        """Whether anything has to be checked before the call's result is shared."""
+        has_rows = self._ages or self.loaded_rows
+        return bool(has_rows or self._others or self._large or (self.objects and self.objects.needs_check))
+
+    def _add(self, values: list[Any], *, is_late: bool = False) -> None:
+        """Note the ages of arguments. `is_late`: earlier calls may have had them, without anybody looking."""
+        if found := [value for value in values if model_of(type(value))]:
+            self._add_rows(found, is_late=is_late)
+        if self._request is not None:
+            self._others += [value for value in values if not (model_of(type(value)) or self._add_session(value))]
+
+    def _add_session(self, value: Any) -> bool:
+        """Note the age of a session. Return False for any other value, and for a session of unknown age."""
+        if type(value) in ATOMS or (sessions := _sessions()) is None or not sessions.is_session(value):
+            return False
+        if (session := sessions.behind(value, opens=False)) is None or sessions.is_empty(session):
+            return True
+        if (age := sessions.age_of(session)) is not None:
+            self._ages[age] = type(session).__name__
+        return age is not None
+
+    def _add_rows(self, found: list[Any], *, is_late: bool) -> None:
+        """Note the ages of rows, and of the related rows that they hold, which may be older."""
+        given, seen = len(found), set(map(id, found))
+        for at, row in enumerate(found):
+            model: Any = model_of(type(row))
+            if (age := self._age_of(row, model, is_given=at < given, is_late=is_late)) is not None:
+                self._ages[age] = type(row).__name__
+                self._rows.append(row)
+            if self.needs_rows and model.state(row) is not None and not (model.is_new(row) or model.is_expired(row)):
+                self.loaded_rows.append(row)
+            if len(found) <= given + RELATED_MAX:
+                related = {id(other): other for other in model.related(row)[:RELATED_MAX] if id(other) not in seen}
+                seen.update(related)
+                found += [other for other in related.values() if model_of(type(other))]
+
+    def _age_of(self, row: Any, model: Any, *, is_given: bool, is_late: bool) -> Age | None:
+        """Return the age of a row, or None if it counts as fresh."""
+        state = model.state(row)
+        if state is None or model.is_expired(row):
+            return None
+        if (age := rows.age_of(state)) is not None:
+            return age
+        since = None if self._request is None else self._request.since
+        if is_given:
+            if not model.is_new(row) and self._counts_as_old(row, is_late=is_late):
+                since = dict(_first_moments)
+            rows.date(type(row))
+        if since is None:
+            return None
+        made = rows.ages[state] = Age(since)
+        return made
+
+    def _counts_as_old(self, row: Any, *, is_late: bool) -> bool:
+        """Return whether a saved row without an age is as old as the process. If not, it is as old as the request."""
+        number, request = rows.dated.get(type(row)), self._request
+        if request is None and (number is None or not hasattr(type(row), "__cache_key__")):
+            return True
+        is_newly_dated = number is None or (request is not None and number > request.number)
+        return rows.was_loaded_unseen(row, may_predate=is_late or is_newly_dated)
+
+    def _finish_search(self, node: Node, place: Place, tags: bytes, load_id: int) -> None:
+        """Search the large arguments too, if the call has ever been invalidated. Until then, no row can be too old."""
+        if self._large and node.invalidated_since(*place, tags, _first_moments.get(weakref.ref(node), 0), load_id):
+            self._search_large()
+
+    def _search_large(self) -> None:
+        large, self._large = self._large, []
+        self._add([found for value in large for found in search(value, IGNORED_VALUES_MAX)[0]], is_late=True)
+
+    def oldest_moment(self, node: Node, *, is_thorough: bool = False) -> int | None:
+        """Return when the oldest argument was loaded, or None if none is older than the run. Unless it `is_thorough`,
+        that leaves out the large arguments which have not been searched."""
+        if is_thorough and self._large:
+            self._search_large()
+        times = [age.since for age in self._ages] + ([self._request.since] if self._request and self._others else [])
+        return min((each.get(weakref.ref(node), 0) for each in times), default=None)
+
+    def is_overtaken(self, node: Node, terms: Terms, place: Place, tags: bytes, load_id: int) -> bool:
+        """Return whether somebody else has invalidated the call since its oldest argument was loaded."""
+        self._finish_search(node, place, tags, load_id)
+        if (since := self.oldest_moment(node)) is None:
+            return False
+        if not node.invalidated_since(*place, tags, since, load_id):
+            return False
+        if any(map(rows.awaits_refresh, self._rows)):       # the caller's own save has not made such a row current
+            return True
+        own = own_invalidations.mine.get() or self._own
+        own_until = own_invalidations.sole_invalidator_until(node, _names_of(terms, place, tags), since, own)
+        return own_until == since or node.invalidated_since(*place, tags, own_until, load_id)
+
+    # -- withheld results ----------------------------------------------------------------------------
+
+    def keep(self, node: Node, terms: Terms, place: Place, item: Item, load_id: int, moment: int) -> None:
+        """Remember a result for calls with the same outdated objects. `moment` is when its run began.
+
+        It stays with the request if that is outdated, and else with its oldest row or session. Nothing that the age
+        of a row holds may refer to the row, or the row would never be freed."""
+        reference = weakref.ref(node)
+
+        @functools.cache
+        def is_outdated(since: int) -> bool:
+            return node.invalidated_since(*place, item.tags, since, load_id)
+
+        ages = sorted((age for age in self._ages if is_outdated(age.since.get(reference, 0))),
+                      key=lambda age: age.since.get(reference, 0))
+        if self._request and self._others and is_outdated(self._request.since.get(reference, 0)):
+            results, others, name = self._request.results, self._others, ""
+            if (sessions := _sessions()) and any(map(sessions.is_session, others)):
+                sessions.watch()        # so that the next session has an age of its own
+        elif ages:
+            results, others, name = ages[0].results, None, self._ages[ages[0]]
+        else:
+            return
+        results.add(place[0], Result(node, item, ages, others, time.monotonic(), moment))
+        results.count_call(terms, name)
+
+    def recall(self, node: Node, terms: Terms, place: Place, tags: Callable[[], bytes]) -> Hit | None:
+        """Return the result that was withheld for these outdated objects, if it is still good."""
+        if self._large:     # before the run, which may refresh a row that it has read
+            self._finish_search(node, place, tags(), 0)
+        homes = [(age.results, name) for age, name in self._ages.items() if age.results]
+        for results, name in [(self._request.results, ""), *homes] if self._request else homes:
+            found = results.get(place[0])
+            if found and found.is_for(node, self._ages, self._others) and (hit := results.read(found, terms, place)):
+                results.count_call(terms, name)
+                return hit
+        return None
+
+
+def _names_of(terms: Terms, place: Place, tags: bytes) -> list[Place]:
+    """Return the names that can invalidate a result: its key, channel, cache, function and tags."""
+    key, channel = place
+    marks = terms.names.prefix, b",".join(key.split(b":")[:2]), *filter(None, tags.split(b","))
+    return [(key, b""), *([(channel, channel)] if channel else []), *((name, MARKS) for name in marks)]

@@ -1,0 +1,132 @@
+"""Notes when the present request began. A task of Celery counts as a request."""
+
+from __future__ import annotations
+
+import contextvars
+import functools
+import importlib
+import sys
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+from ..._patches import install
+from .. import own_invalidations
+from ..listeners import listener_of
+from ..moments import Moments, moments
+from . import rows
+from .withheld_results import Withheld
+
+_current: contextvars.ContextVar[RequestAge | None] = contextvars.ContextVar("peerage.request_age", default=None)
+_of_flask: weakref.WeakKeyDictionary[Any, RequestAge] = weakref.WeakKeyDictionary()     # by Flask's request object
+
+
+class RequestAge:
+    """Records when one request began, and holds its withheld results, while it is entered.
+
+    A request within another, such as an eager task, is as old as the outer one."""
+
+    __slots__ = ("_notes", "_outer", "is_open", "number", "results", "since")
+
+    def __enter__(self) -> None:
+        outer = self._outer = current()
+        self.since: Moments = moments() if outer is None else outer.since
+        self.number: int = next(rows.numbers) if outer is None else outer.number
+        self.results = Withheld()
+        self.is_open, self._notes = True, own_invalidations.mine.get()
+        _current.set(self)
+        if outer is None:
+            own_invalidations.begin_request()
+
+    def __exit__(self, *_: object) -> None:
+        self.is_open = False        # a task that outlives the request is on its own
+        self.results.clear()
+        if _current.get() is self:
+            _current.set(self._outer)
+            own_invalidations.mine.set(self._notes)
+
+
+def current() -> RequestAge | None:
+    """Return the record of the caller's request, or None outside of one."""
+    request = _current.get()
+    return request if request is not None and request.is_open else None
+
+
+def _begin(*_: Any, **__: Any) -> None:
+    RequestAge().__enter__()
+
+
+def _end(*_: Any, **__: Any) -> None:
+    if (request := current()) is not None:
+        request.__exit__()
+
+
+def _watch_celery() -> None:
+    with install("celery.tasks") as patch:
+        signals = importlib.import_module("celery.signals")
+        patch.connect(signals.task_prerun, _begin)
+        patch.connect(signals.task_postrun, _end)
+
+
+def _watch_flask() -> None:
+    with install("flask.requests") as patch:
+        signals = importlib.import_module("flask.signals")
+        patch.connect(signals.request_started, _begin_in_flask)
+        patch.connect(signals.request_tearing_down, _end_in_flask)
+
+
+@listener_of("flask.requests")
+def _begin_in_flask(*_: Any, **__: Any) -> None:
+    """Begin a request, and remember which one its record belongs to.
+
+    A request's context can be torn down without a start, or after the start of the next request."""
+    made = _of_flask[sys.modules["flask"].request._get_current_object()] = RequestAge()
+    made.__enter__()
+
+
+@listener_of("flask.requests")
+def _end_in_flask(*_: Any, **__: Any) -> None:
+    if (made := _of_flask.pop(sys.modules["flask"].request._get_current_object(), None)) is not None:
+        made.__exit__()
+
+
+def _watch_django() -> None:
+    """Wrap Django's handler. The signal `request_started` would not do: under ASGI, it has a context of its own."""
+    with install("django.requests") as patch:
+        handler = importlib.import_module("django.core.handlers.base").BaseHandler
+        patch.wrap(handler, "get_response", _as_request)
+        patch.wrap(handler, "get_response_async", _as_async_request)
+
+
+def _as_request(respond: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(respond)
+    def get_response(*args: Any, **kwargs: Any) -> Any:
+        with RequestAge():
+            return respond(*args, **kwargs)
+
+    return get_response
+
+
+def _as_async_request(respond: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(respond)
+    async def get_response_async(*args: Any, **kwargs: Any) -> Any:
+        with RequestAge():
+            return await respond(*args, **kwargs)
+
+    return get_response_async
+
+
+# The frameworks that are not watched yet, each by a module that shows that it is in use. Other ASGI applications have
+# the middleware `Transactions`.
+_unwatched: dict[str, Callable[[], None]] = {
+    "celery": _watch_celery,
+    "django.db.models": _watch_django,
+    "flask.app": _watch_flask,
+}
+
+
+def watch() -> None:
+    """Notice the requests of the frameworks that the program has imported."""
+    for module in _unwatched.keys() & sys.modules.keys() if _unwatched else ():
+        if start := _unwatched.pop(module, None):
+            start()

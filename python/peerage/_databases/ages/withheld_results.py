@@ -1,0 +1,79 @@
+"""Holds the results that one row, session or request keeps for itself, because others must not get them."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection
+from typing import Any, NamedTuple
+
+from ..._changes import Item, Place
+from ..._keys.rows.versions import ATOMS
+from ..._native import Hit, Node, decode
+from ..._warnings import warn_once
+from ...terms import Terms
+
+BYTES_MAX = 64 << 20
+BYTES_OF_ENTRY = 500        # the estimated memory of an entry, beside its key and value
+REPORTED_CALLS = 10         # the log names an outdated argument after so many calls, which a mere race rarely has
+
+
+class Result(NamedTuple):
+    """Holds a result that only calls with the same outdated objects may get."""
+
+    node: Node
+    item: Item
+    ages: list[Any]             # those of its outdated rows and sessions
+    others: list[Any] | None    # its other arguments, if its request is outdated
+    made: float
+    moment: int                 # up to then, the node knows of no invalidation after the run began
+
+    def is_for(self, node: Node, ages: Collection[Any], others: list[Any]) -> bool:
+        """Return whether a call with these ages and other arguments may get this result."""
+        own = self.others
+        has_others = own is None or (len(own) == len(others) and all(map(_are_same, own, others)))
+        return self.node is node and has_others and all(age in ages for age in self.ages)
+
+
+def _are_same(value: Any, other: Any) -> bool:
+    return value is other or (type(value) is type(other) and type(value) in ATOMS and value == other)
+
+
+class Withheld(dict[bytes, Result]):
+    """Maps keys to results. When it is full, it drops them all."""
+
+    _bytes = 0
+    _calls = 0      # how many calls have left a result here, or have got one
+
+    def add(self, key: bytes, result: Result) -> None:
+        if self._bytes > BYTES_MAX:
+            self.clear()
+            self._bytes = 0
+        self._bytes += BYTES_OF_ENTRY + len(key) + len(result.item.content)
+        self[key] = result
+
+    def read(self, result: Result, terms: Terms, place: Place) -> Hit | None:
+        """Return one of these results as a hit, unless it has expired or was invalidated."""
+        node, item = result.node, result.item
+        moment = node.moment()
+        if item.ttl_ms <= (time.monotonic() - result.made) * 1000:
+            return None
+        if node.invalidated_since(b"", b"", b"", result.moment, 0) and node.invalidated_since(
+            *place, item.tags, result.moment, 0
+        ):
+            return None
+        self[place[0]] = result._replace(moment=moment)       # the node forgets old invalidations
+        try:
+            return Hit((decode(item.value_type, item.content, terms.pickle), "local", 0, False))
+        except Exception:       # then the function runs again
+            return None
+
+    def count_call(self, terms: Terms, holder: str) -> None:
+        """Count a call with a withheld result, and report it if there are many.
+
+        `holder` is the class of the row or session that keeps these results, or "" for a request."""
+        self._calls += 1
+        if self._calls >= REPORTED_CALLS:
+            cause = (f"it is given a {holder} from before an invalidation. Replace that by a new one" if holder else
+                     "its request or task began before an invalidation, and an argument that is not in the key may be "
+                     "as old. Pass a session or a newly loaded row in its place, or split the task")
+            warn_once(f"Results of {terms.function_name} are withheld from other callers, because {cause}")

@@ -1,0 +1,1 @@
+"""Knows the catalog of a database."""

@@ -1,0 +1,139 @@
+"""Keeps the catalog of one watched database up to date, and remembers the tables of its statements.
+
+The catalog is read again after each watched change of the schema. A migration may also run unwatched. So it is read
+again every five minutes, and when a statement seems to name a table that it lacks.
+"""
+
+from __future__ import annotations
+
+import fnmatch
+import functools
+import re
+import time
+
+from ..._log_lines import printable
+from ..._warnings import warn_once
+from ...errors import text_of
+from ..drivers import Driver
+from ..sql import Kind, is_plain_write, sources_of, words_of
+from ..tables.invalidation import Site
+from .facts import read_facts
+from .touched_tables import ALL, Catalog, Touched
+
+CATALOG_S = 300.0
+RETRY_S = 10.0              # after a failure
+DOUBTS_MAX = 32             # the most times in CATALOG_S that an unknown name has the catalog read
+NAMES_MAX = 10_000          # the most unknown names that are remembered
+SEARCHED_MAX = 16           # the most new names for which the remembered statements are searched
+MEMO_CHARACTERS_MAX = 4 << 20
+
+
+class Skipped:
+    """Holds the names and patterns of a `skip_tables`."""
+
+    def __init__(self, patterns: tuple[str, ...]) -> None:
+        self.patterns = patterns
+        self._matches = re.compile("|".join(map(fnmatch.translate, self.patterns))).match
+
+    def remove_from(self, tables: frozenset[str]) -> frozenset[str]:
+        return frozenset(name for name in tables if name == ALL or not self._matches(name)) if self.patterns else tables
+
+
+skipped = functools.lru_cache(maxsize=1000)(Skipped)
+
+
+class Reading:
+    """Holds the catalog as it was at one moment, with the statements that were looked up in it."""
+
+    def __init__(self, catalog: Catalog, moment: int, skipped: Skipped) -> None:
+        self.catalog, self.moment, self._skipped = catalog, moment, skipped
+        self.until = time.monotonic() + CATALOG_S
+        self.memo: dict[str, Touched] = {}
+        self.plain: dict[str, Touched] = {}     # the queries without a routine among them, and the plain writes
+        self._characters = 0
+        self._has_forgotten = False     # `memo` lacks some statements
+
+    def touched_by(self, sql: str, kind: Kind) -> Touched:
+        if (found := self.memo.get(sql)) is None:
+            reads, writes, *rest = self.catalog.touched_by(sql, kind)
+            found = Touched(self._skipped.remove_from(reads), self._skipped.remove_from(writes), *rest)
+            self._characters += (size := len(sql) + 64 * len(found.reads) + 500)
+            if self._characters > MEMO_CHARACTERS_MAX:
+                self.memo, self.plain, self._characters, self._has_forgotten = {}, {}, size, True
+            self.memo[sql] = found
+            if (kind is Kind.QUERY and not found.has_calls) or (found.writes and is_plain_write(sql)):
+                self.plain[sql] = found
+        return found
+
+    def may_have_missed(self, catalog: Catalog) -> bool:
+        """Return whether a statement may have named a table, view or routine that only a later catalog knows."""
+        names = {name.casefold() for _, name, _ in catalog.facts - self.catalog.facts}
+        if not (new := [words_of(name) for name in names if not self.catalog.knows(name)]):
+            return False
+        if self._has_forgotten or len(new) > SEARCHED_MAX:
+            return True
+        text = "\n".join(list(self.memo)).casefold()
+        return any(all(word in text for word in words) for words in new)
+
+    def behind(self, name: str) -> frozenset[str]:
+        """Return the tables that a query of this table or view reads."""
+        return self.touched_by(f'"{name}"', Kind.QUERY).reads
+
+
+class Database:
+    """Holds the last reading of one database's catalog. Threads share it, and two may both read the catalog."""
+
+    def __init__(self, site: Site, skipped: Skipped) -> None:
+        self.site, self.skipped = site, skipped
+        self.reading: Reading | None = None
+        self.has_failed = False     # the last try to read the catalog has failed
+        self._retry_at = self._doubts_until = 0.0
+        self._doubts = 0
+        self._unknown: set[str] = set()     # the names for whose sake the catalog has been read
+        site.databases.add(self)
+
+    def current(self) -> Reading | None:
+        """Return the reading, unless the schema has changed since."""
+        reading = self.reading
+        return None if reading is None or self.site.is_redefined_since(reading.moment) else reading
+
+    def is_due(self, sql: str) -> bool:
+        """Return whether the catalog should be read before this statement is looked up."""
+        reading, now = self.current(), time.monotonic()
+        if now < self._retry_at:
+            return False
+        if reading is None or now > reading.until:
+            return True
+        if now > self._doubts_until:
+            self._doubts, self._doubts_until = 0, now + CATALOG_S
+        return self._doubts < DOUBTS_MAX and bool(self._unknown_in(sql, reading))
+
+    def _unknown_in(self, sql: str, reading: Reading) -> list[str]:
+        return [name for name in sources_of(sql) - self._unknown if not reading.catalog.knows(name)]
+
+    def read(self, sql: str, driver: Driver, moment: int, *, is_in_transaction: bool) -> None:
+        """Read the catalog for the sake of a statement. The connection sees the schema as of `moment`, or later."""
+        earlier = self.current()
+        self._doubts += 1
+        try:
+            catalog = Catalog(read_facts(driver, is_in_transaction=is_in_transaction))
+        except Exception as error:
+            self.has_failed, self._retry_at = True, time.monotonic() + RETRY_S
+            if earlier is None or time.monotonic() > earlier.until:
+                self.reading = None
+            warn_once(f"The catalog of a {driver.database} database can't be read, so results with tables=True that "
+                      "query it are not cached, and its writes invalidate all tables: "
+                      f"{printable(text_of(error))[:300]}")
+            return
+        self.reading = reading = Reading(catalog, moment, self.skipped)
+        self.has_failed = False
+        if len(self._unknown) > NAMES_MAX:
+            self._unknown = set()
+        self._unknown.update(self._unknown_in(sql, reading))
+        if earlier is not None and (_has_new_links(earlier.catalog, catalog) or earlier.may_have_missed(catalog)):
+            self.site.invalidate_soon(frozenset({ALL}), True)
+
+
+def _has_new_links(old: Catalog, new: Catalog) -> bool:
+    """Return whether an unwatched migration has changed what an old name reads or writes."""
+    return any(kind != "reference" and old.knows(name.casefold()) for kind, name, _ in new.facts - old.facts)

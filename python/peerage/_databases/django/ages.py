@@ -1,0 +1,172 @@
+"""Reports when Django loads and saves rows.
+
+No signal comes before a query, and `from_db` comes too late: an edit may lie between the SELECT and the object. An
+execute wrapper can't tell which statement a row is from, if others run while an iterator is read. So the iterators are
+wrapped.
+"""
+
+from __future__ import annotations
+
+import functools
+import weakref
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import django
+from django.core.exceptions import FieldDoesNotExist
+from django.db import connections
+from django.db.models import Model, query, signals
+
+from ..._patches import failures, install, note_failure
+from ..ages import rows
+from ..listeners import LIBRARY_HAS_CHANGED, listener_of
+from ..moments import Moments, earliest, moments, snapshot_finders
+
+Path = tuple[Any, ...]      # the relations that lead from the row of a query to one of its `select_related`
+
+_saves: weakref.WeakKeyDictionary[Any, Moments] = weakref.WeakKeyDictionary()       # when each open save began
+
+
+def watch_classes() -> list[type]:
+    """Return the present model classes, and listen for later ones."""
+    with install("django.models") as patch:
+        patch.connect(signals.class_prepared, _on_class)
+    found: list[type] = [Model]
+    for cls in found:
+        found += cls.__subclasses__()
+    return [cls for cls in found if hasattr(cls, "_meta")]
+
+
+def _on_class(sender: type, **_: Any) -> None:
+    rows.date_if_declared(sender)
+
+
+def watch_rows(cls: type) -> None:
+    """Note from now on when the rows of a class are loaded and saved, if it is a model of Django."""
+    if issubclass(cls, Model) and "django.rows" not in failures:
+        _wrap_loading()
+        with install("django.rows") as patch:
+            patch.connect(signals.pre_save, _before_save, sender=cls)
+            patch.connect(signals.post_save, _after_save, sender=cls)
+
+
+def was_loaded_unseen(row: Any, *, may_predate: bool) -> bool:
+    """Return whether a row without an age came from the database before its class was dated.
+
+    Only copies show their origin. Django makes other rows without a query too, as `bulk_create` does, so the caller
+    says whether this one may be that old."""
+    is_watched = isinstance(row, Model) and "django.rows" not in failures
+    return is_watched and may_predate and "_django_version" not in vars(row)
+
+
+# -- loading ---------------------------------------------------------------------------------------------
+
+
+@functools.cache
+def _wrap_loading() -> None:
+    with install("django.rows") as patch:
+        patch.wrap(query.ModelIterable, "__iter__", _dating)
+        patch.wrap(query.RawModelIterable, "__iter__", _dating)
+        patch.wrap(Model, "refresh_from_db", _renewing, takes=("using", "fields"))
+
+
+def _renewing(refresh: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(refresh)
+    def refresh_from_db(row: Any, using: Any = None, fields: Any = None, *args: Any, **kwargs: Any) -> Any:
+        since = moments() if fields is None and type(row) in rows.dated else None
+        result = refresh(row, using, fields, *args, **kwargs)
+        if names := rows.generated.get(row._state):
+            names.difference_update(names.copy() if fields is None else fields)
+        _renew(row, None if since is None else _in_snapshot(since, row._state.db))
+        return result
+
+    return refresh_from_db
+
+
+def _in_snapshot(since: Moments, alias: str) -> Moments:
+    """Return `since`, or the start of the connection's snapshot if that is earlier."""
+    find = snapshot_finders.get("django")
+    return earliest(since, find(connections[alias]) if find else None)
+
+
+def _renew(row: Any, since: Moments | None) -> None:
+    """Record that a row equalled the database's at `since`. With None, only a part did, so the row keeps its age."""
+    if since is None:
+        rows.forget_results(row._state)
+    else:
+        rows.ages[row._state] = since
+
+
+def _dating(iterate: Callable[[Any], Iterator[Any]]) -> Callable[[Any], Iterator[Any]]:
+    """Return a wrapper of a queryset's iterator, which gives each dated row the time of its query."""
+    def dated_rows(iterable: Any, paths: list[Path]) -> Iterator[Any]:
+        began, since, ages = moments(), None, rows.ages
+        for row in iterate(iterable):
+            if since is None:       # `queryset.db` would ask the routers again, which may take replicas in turn
+                since = _in_snapshot(began, row._state.db)
+            for path in paths:
+                found = row
+                for relation in path:
+                    found = None if found is None else relation.get_cached_value(found, None)
+                if found is not None:
+                    ages[found._state] = since
+            yield row
+
+    @functools.wraps(iterate)
+    def watched(iterable: Any) -> Iterator[Any]:
+        try:
+            queryset = iterable.queryset
+            selected = getattr(queryset.query, "select_related", False)
+            may_be_dated = selected or queryset.model in rows.dated
+            paths = may_be_dated and list(_paths(queryset.model, selected, getattr(queryset.query, "max_depth", 0)))
+        except LIBRARY_HAS_CHANGED as error:
+            note_failure("django.rows", error)
+            return iterate(iterable)
+        return dated_rows(iterable, paths) if paths else iterate(iterable)
+
+    return watched
+
+
+def _paths(model: Any, selected: Any, depth: int) -> Iterator[Path]:
+    """Yield the paths to the dated rows that a query loads.
+
+    `selected` is a tree of names, or True for all foreign keys that can't be null, down to `depth`."""
+    if model in rows.dated:
+        yield ()
+    if selected is True:
+        fields = model._meta.fields if depth else ()
+        selected = {
+            field.name: True
+            for field in fields
+            if field.remote_field and not (field.null or field.remote_field.parent_link)
+        }
+    for name, further in selected.items() if selected else ():
+        try:
+            relation = model._meta.get_field(name)
+        except FieldDoesNotExist:       # a FilteredRelation, or a mistake that Django will report
+            continue
+        if relation.many_to_one or relation.one_to_one:
+            for path in _paths(relation.related_model, further, depth - 1) if relation.related_model else ():
+                yield relation, *path
+
+
+# -- saving ----------------------------------------------------------------------------------------------
+
+
+@listener_of("django.rows")
+def _before_save(instance: Any, **_: Any) -> None:
+    _saves[instance._state] = moments()
+
+
+@listener_of("django.rows")
+def _after_save(instance: Any, created: bool, update_fields: Any, **_: Any) -> None:
+    """Renew the age of a row that was saved whole. A save does not renew annotations or prefetched rows.
+
+    Before Django 6.0, it does not read the values of expressions and generated columns either.
+    """
+    since, fields, held = _saves.pop(instance._state, None), instance._meta.concrete_fields, vars(instance)
+    if not created and django.VERSION < (6, 0):
+        if names := {field.attname for field in fields if getattr(field, "generated", False)} & held.keys():
+            rows.generated[instance._state] = names
+    is_whole = update_fields is None and held.keys() - {field.attname for field in fields} <= {"_state"}
+    _renew(instance, since if created or (is_whole and not rows.awaits_refresh(instance)) else None)

@@ -1,0 +1,305 @@
+"""Reports Django's transactions.
+
+The transaction around a `TestCase` never commits. There, the outermost `atomic` of the tested code stands for one, but
+holds no result back. Its invalidations are ordinary commit hooks, which `captureOnCommitCallbacks` counts and runs.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import threading
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+from django.db import connections
+from django.db.backends.signals import connection_created
+from django.db.utils import DatabaseErrorWrapper
+
+from ..._patches import failures, install
+from .. import libraries, own_invalidations
+from ..drivers import Driver
+from ..libraries import guarded
+from ..moments import moments, snapshot_finders
+from ..sql import is_snapshot
+from ..transactions.invalidations import PastInvalidation, repeat
+from ..transactions.transaction import Moments, Transaction, keep_from_new_threads, note_query
+
+_server_levels: dict[str, str] = {}     # the default isolation level of each PostgreSQL database, by its alias
+
+# Once any database is watched for `tables=True`, this makes a connection's record in _tables/django.py.
+watch_tables: Callable[[Any], Any] | None = None
+
+
+def _blocks_of_test_case(connection: Any) -> int:
+    return sum(getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
+
+
+def _is_in_transaction(connection: Any) -> bool:
+    return not (connection.autocommit or connection.connection is None or connection.closed_in_transaction)
+
+
+class _Atomic(Transaction):
+    """Tracks a transaction of one of Django's connections."""
+
+    library = libraries.DJANGO
+    has_statement = False
+
+    def __init__(self, connection: Any, depth: int) -> None:
+        """Begin a transaction. `depth` counts the atomic blocks that a TestCase has put around it."""
+        super().__init__(isolates=not depth)
+        self._connection, self._depth, self._thread = weakref.ref(connection), depth, threading.get_ident()
+        self._block = connection.atomic_blocks[depth] if depth else None
+
+    def is_open(self) -> bool:
+        connection = self._connection()
+        if self.has_ended or connection is None or not _is_in_transaction(connection):
+            return False
+        blocks = connection.atomic_blocks
+        if self._depth:
+            return bool(blocks[self._depth : self._depth + 1] == [self._block])
+        return not (blocks and getattr(blocks[0], "_from_testcase", False))     # that shows only after its beginning
+
+    def is_in_reach(self) -> bool:
+        """Return True in its own thread, and in a task, which can come back to that thread by `sync_to_async`."""
+        return (self._thread == threading.get_ident() or asyncio._get_running_loop() is not None
+                or getattr(self._connection(), "allow_thread_sharing", False))
+
+    def driver(self) -> Driver | None:
+        connection = self._connection()
+        if connection is None or connection.connection is None:
+            return None
+        return Driver(connection.vendor, connection.connection, connection.connection.cursor)
+
+    def is_lost(self) -> bool:
+        return super().is_lost() or (self.is_open() and getattr(self._connection(), "needs_rollback", False))
+
+    def snapshot(self) -> Moments | None:
+        connection = self._connection()
+        has_one = self.isolates and connection is not None and (self.reads_snapshot or _reads_snapshots(connection))
+        return self.began if has_one else None
+
+    def note_unseen_writes(self, tables: frozenset[str]) -> None:
+        watch = _watch_of(connection := self._connection())
+        if watch is not None and (record := watch.tables_of(connection)) is not None:
+            record.note_unseen(tables, self)
+
+    def note_invalidation(self, invalidation: PastInvalidation) -> None:
+        connection: Any = self._connection()
+        if self._depth and invalidation.is_wide:
+            connection.on_commit(functools.partial(_repeat_in_test, invalidation))
+        if connection.in_atomic_block:
+            super().note_invalidation(invalidation)
+        elif self.writes:       # without autocommit, a program that only reads need never commit
+            super().note_invalidation(invalidation._replace(is_wide=False))
+
+
+def _repeat_in_test(invalidation: PastInvalidation) -> None:
+    with own_invalidations.repeating([(invalidation.node, invalidation.changes)]):
+        repeat([invalidation])
+
+
+def _reads_snapshots(connection: Any) -> bool:
+    """Return whether a connection's transactions miss what others commit after they have begun."""
+    if connection.vendor == "postgresql" and "isolation_level" not in connection.settings_dict["OPTIONS"]:
+        if connection.alias not in _server_levels:
+            with contextlib.suppress(Exception), connection.connection.cursor() as cursor:      # it may be aborted
+                cursor.execute("SHOW default_transaction_isolation")
+                _server_levels[connection.alias] = cursor.fetchone()[0]
+        return is_snapshot(_server_levels.get(connection.alias, "unknown, so perhaps a snapshot"))
+    level = getattr(connection, "isolation_level", None)
+    if connection.vendor == "postgresql" and isinstance(level, int) and not hasattr(level, "name"):
+        return level in (2, 3)      # psycopg2's numbers
+    return is_snapshot(level) if level else connection.vendor in ("sqlite", "mysql")
+
+
+class _WatchedErrors(DatabaseErrorWrapper):
+    """Sees each error of a connection's driver, also one that comes while rows are fetched."""
+
+    def __init__(self, connection: Any, note_error: Callable[[], object]) -> None:
+        super().__init__(connection)
+        self._note_error = note_error
+
+    def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
+        if kind is not None:
+            if issubclass(kind, Exception):     # and not the GeneratorExit of a loop that ends early
+                self._note_error()
+            super().__exit__(kind, error, trace)
+
+
+class _ConnectionWatch:
+    """Watches one connection, as its execute wrapper.
+
+    It also wraps the methods that begin and end a transaction, so that a task knows of the transaction before its first
+    statement, and invalidations are repeated before the application's commit hooks."""
+
+    def __init__(self) -> None:
+        self._open: _Atomic | None = None
+        self._tables: Any = None
+
+    def attach(self, connection: Any) -> None:
+        with install("django.transactions", fall_back=_turn_cache_off) as patch:
+            patch.wrap(connection, "commit", lambda end: functools.partial(self._end_by, connection, end, True))
+            patch.wrap(connection, "rollback", lambda end: functools.partial(self._end_by, connection, end, False))
+            for name in "close", "set_autocommit":
+                patch.wrap(connection, name, lambda switch: functools.partial(self._switch_by, connection, switch))
+            patch.replace(connection, "wrap_database_errors", _WatchedErrors(connection, self._note_error))
+            connection.execute_wrappers.insert(0, self)     # `execute_wrapper` pops the last one, whoever has added it
+
+    def transaction(self, connection: Any) -> _Atomic | None:
+        """Return the connection's open transaction, which this call may be the first to notice."""
+        if self._open is not None and not self._open.is_open():
+            self.end()
+        if self._open is None and _is_in_transaction(connection):
+            depth = _blocks_of_test_case(connection)
+            if not depth or depth < len(connection.atomic_blocks):
+                self._open = _Atomic(connection, depth)
+        return self._open
+
+    def end(self) -> None:
+        if self._open is not None:
+            self._open.end()
+            self._open = None
+
+    def reconnect(self) -> None:
+        """Forget the earlier connection, which may have been to another database."""
+        self.end()
+        if self._tables is not None:
+            self._tables.end()
+            self._tables = None
+
+    def _switch_by(self, connection: Any, switch: Callable[..., None], /, *args: Any, **kwargs: Any) -> None:
+        """Call a method that may begin a transaction, or end one without a COMMIT or ROLLBACK."""
+        try:
+            return switch(*args, **kwargs)
+        finally:
+            self._after_switch(connection)
+
+    @guarded
+    def _after_switch(self, connection: Any) -> None:
+        if self._tables is not None and not _is_in_transaction(connection):
+            self._tables.end()
+        if (ended := self._open) is not None and not ended.is_open():
+            ended.roll_back()
+        if (begun := self.transaction(connection)) is not None:
+            begun.enter()
+
+    def _end_by(self, connection: Any, end: Callable[..., None], commits: bool, /, *args: Any, **kwargs: Any) -> None:
+        """Call the connection's own `commit` or `rollback`, and then end our record of the transaction."""
+        ending, has_succeeded = self._before_end(connection), False
+        try:
+            end(*args, **kwargs)
+            has_succeeded = True
+        finally:
+            try:        # tables come first, because a result with tags may be made of one that follows them
+                if self._tables is not None and not connection.in_atomic_block:
+                    self._tables.end(is_certain=has_succeeded)
+            finally:
+                if ending is not None:
+                    self._after_end(ending, commits, has_succeeded)
+
+    @guarded
+    def _before_end(self, connection: Any) -> _Atomic | None:
+        if self._open is None or not self._open.is_open() or connection.in_atomic_block:    # in a block, Django raises
+            return None
+        self._open.read_status()
+        return self._open
+
+    @guarded
+    def _after_end(self, ending: _Atomic, commits: bool, has_succeeded: bool) -> None:
+        self._open = None
+        ending.commit(is_certain=has_succeeded) if commits else ending.roll_back()
+
+    def __call__(self, execute: Callable[..., Any], sql: Any, params: Any, many: bool, context: dict[str, Any]) -> Any:
+        transaction = self._note_statement(context["connection"], sql)
+        try:
+            if watch_tables is not None and (tables := self._tables or self.tables_of(context["connection"])):
+                text = sql if isinstance(sql, str) else _text_of(sql, context["connection"])
+                if tables.before(context["connection"], text, transaction):
+                    statement = functools.partial(execute, sql, params, many, context)
+                    return tables.execute(statement, text, transaction, context)
+            return execute(sql, params, many, context)
+        except BaseException:
+            if transaction is not None:
+                guarded(transaction.note_failed_statement)()
+            raise
+
+    @guarded
+    def tables_of(self, connection: Any) -> Any:
+        """Return the record of the connection's tables, or None if they are not watched."""
+        self._tables = self._tables or (watch_tables and watch_tables(connection))
+        return self._tables
+
+    @guarded
+    def _note_statement(self, connection: Any, sql: Any) -> _Atomic | None:
+        if (transaction := self.transaction(connection)) is None:
+            note_query(None)
+            return None
+        if not transaction.has_statement:       # a snapshot begins only now
+            transaction.has_statement, transaction.began, transaction.sole_invalidator_until = True, moments(), {}
+        transaction.note_statement(sql if isinstance(sql, str) else _text_of(sql, connection))
+        return transaction
+
+    @guarded
+    def _note_error(self) -> None:
+        if self._open is not None and self._open.is_open():
+            self._open.note_error()
+
+
+def _text_of(sql: Any, connection: Any) -> str:
+    """Return the text of a statement that is given as bytes, or that psycopg has composed."""
+    with contextlib.suppress(Exception):
+        return sql.decode() if isinstance(sql, bytes) else str(sql.as_string(connection.connection))
+    return ""
+
+
+def _watch_of(connection: Any) -> _ConnectionWatch | None:
+    wrappers = getattr(connection, "execute_wrappers", ())
+    return next((wrapper for wrapper in wrappers if isinstance(wrapper, _ConnectionWatch)), None)
+
+
+def _begin_watch(connection: Any) -> _ConnectionWatch | None:
+    """Begin to watch a connection. Return None if this version of Django does not fit the patch."""
+    if "django.transactions" not in failures:
+        _ConnectionWatch().attach(connection)
+    return _watch_of(connection)
+
+
+def _turn_cache_off() -> None:
+    libraries.turn_cache_off(libraries.DJANGO)
+
+
+@guarded
+def _snapshot_of(connection: Any) -> Moments | None:
+    watch = _watch_of(connection)
+    transaction = watch and watch.transaction(connection)
+    return transaction.snapshot() if transaction and transaction.has_statement else None
+
+
+@guarded
+def _on_connect(connection: Any, **_: Any) -> None:
+    if watch := _watch_of(connection) or _begin_watch(connection):
+        watch.reconnect()
+
+
+@guarded
+def _find() -> None:
+    """Add the open transactions of this thread's connections to the caller's context."""
+    # Before the first use of a connection, `all` would read DATABASES, which may be lazy or not configured yet.
+    for connection in connections.all(initialized_only=True) if "settings" in vars(connections) else ():
+        earlier = _watch_of(connection)
+        watch = earlier or _begin_watch(connection)
+        if watch is not None and (transaction := watch.transaction(connection)) is not None:
+            transaction.enter()
+            if earlier is None:     # the transaction may have read and written before this module was imported
+                transaction.number, transaction.writes, transaction.has_statement = 0, 1, True
+
+
+keep_from_new_threads()
+with install("django.transactions", fall_back=_turn_cache_off) as _patch:
+    _patch.connect(connection_created, _on_connect)
+libraries.finders.append(_find)
+snapshot_finders[libraries.DJANGO] = _snapshot_of
+_find()

@@ -1,0 +1,426 @@
+"""Reports SQLAlchemy's transactions, plain and async.
+
+A session's transaction is known from its first use, before it has a connection. It then stands for its first connection
+too. Each further connection, and one without a session, has a transaction of its own.
+
+The events of dialects are used, because those of connections slow every statement down. No event follows the real
+COMMIT or ROLLBACK: an engine's comes before it, and a session's also after a savepoint. So `do_commit` and
+`do_rollback` are wrapped.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+from sqlalchemy import event
+from sqlalchemy.engine import Engine
+from sqlalchemy.orm import Session
+from sqlalchemy.util import await_only
+
+from ..._patches import failures, install
+from .. import libraries
+from ..drivers import Driver, Fate
+from ..libraries import guarded
+from ..moments import snapshot_finders
+from ..sql import begins, commits, is_snapshot
+from ..transactions.held_results import HeldResult
+from ..transactions.invalidations import PastInvalidation
+from ..transactions.transaction import (
+    Moments,
+    Savepoint,
+    Transaction,
+    is_followed,
+    keep_from_new_threads,
+    note_query,
+    numbers,
+    watchers,
+)
+from . import sessions
+
+# These are keys in the `info` of a connection. A session's `info` has the first one too.
+KEY = "peerage.transaction"     # our record of its transaction
+LEVEL = "peerage.level"         # the isolation level that its server has reported
+BEGINS = "peerage.begins"       # set if the application sends BEGIN itself
+
+UNFLUSHED_MAX = 16      # the most rows that are remembered with a result, to see whether their changes stand
+
+# Once any database is watched for `tables=True`, this object of _tables/sqlalchemy.py hears of each statement.
+tables: Any = None
+
+
+def _nothing() -> Any:
+    """Return None, as a dead weak reference does."""
+
+
+def _turn_cache_off() -> None:
+    libraries.turn_cache_off(libraries.SQLALCHEMY)
+
+
+class _Tracked(Transaction):
+    """Tracks a transaction of a session or a connection.
+
+    A session may begin one for a single query, so this class does as little as it can until a cached function asks."""
+
+    library = libraries.SQLALCHEMY
+    sessions_in = staticmethod(sessions.sessions_in)
+    is_async = False
+    _has_autocommit_on: bool | None = None
+    _unflushed: tuple[int, Callable[[], bool]] = 0, bool        # a run's number, and the check of what it has read
+
+    def __init__(self, session: Session | None = None) -> None:
+        super().__init__()
+        self._session: Callable[[], Any] = _nothing if session is None else weakref.ref(session)
+        self.root: Callable[[], Any] | None = None      # SQLAlchemy's own transaction of its connection
+        self.loaded_since = self.began
+        self.nested: dict[int, Savepoint] = {}      # a session sends its SAVEPOINT only with the next statement
+
+    def connect(self, connection: Any, info: dict[str, Any]) -> None:
+        """Tie this record to the present transaction of a connection."""
+        self.root, info[KEY], dialect = weakref.ref(connection.get_transaction()), self, connection.dialect
+        self.is_async = dialect.is_async
+        if type(getattr(dialect, "do_commit", None)) is not _Ending and "sqlalchemy.transactions" not in failures:
+            _wrap_ends(dialect)
+
+    def leave_session(self) -> None:
+        """End with the session, unless that was given a connection whose transaction goes on."""
+        self._session = _nothing
+        if not self.is_open():
+            if self.invalidations and self.root is not None:        # its connection was lost, so no ROLLBACK was seen
+                self.run_end(self.roll_back)
+            self.end()
+
+    def hand_over(self, connection: Any) -> None:
+        """Let a new transaction take its place in its connection and its session."""
+        successor = _Tracked(session := self._session())
+        successor.loaded_since = self.loaded_since
+        successor.connect(connection, connection.info)
+        connection.info.pop(BEGINS, None)
+        if session is not None:
+            session.info[KEY] = successor
+        successor.enter()
+
+    def run_end(self, end: Callable[[], None]) -> None:
+        """Call `commit` or `roll_back`, without blocking an event loop."""
+        if self.is_async and self.has_work_at_end:
+            await_only(asyncio.shield(asyncio.to_thread(end)))
+        else:
+            end()
+
+    def is_open(self) -> bool:
+        if self.root is None:
+            return not self.has_ended and self._session() is not None
+        return not self.has_ended and getattr(self.root(), "is_active", False)
+
+    def _connection(self) -> Any:
+        connection = getattr((self.root or _nothing)(), "connection", None)
+        return None if connection is None or connection.closed or connection.invalidated else connection
+
+    def driver(self) -> Driver | None:
+        if (connection := self._connection()) is None:
+            return None
+        return Driver(connection.dialect.name, connection.connection.driver_connection, connection.connection.cursor)
+
+    def _autocommits(self) -> bool:
+        """Return whether each statement commits by itself. After a BEGIN of the application's own, it does not."""
+        if self._has_autocommit_on is False or (connection := self._connection()) is None:
+            return False
+        self._has_autocommit_on = self._has_autocommit_on or has_autocommit_on(connection)
+        if not self._has_autocommit_on or (driver := self.driver()) is None:
+            return False
+        is_inside = driver.is_inside()
+        return not (BEGINS in connection.info if is_inside is None else is_inside)
+
+    def note_write(self) -> None:
+        if self.writes or not self._autocommits():
+            super().note_write()
+        else:
+            self.autocommitted = next(numbers)
+
+    def note_invalidation(self, invalidation: PastInvalidation) -> None:
+        if self.has_written() or not self._autocommits():
+            super().note_invalidation(invalidation)
+
+    def note_unseen_writes(self, names: frozenset[str], /) -> None:
+        if tables is not None and (connection := self._connection()) is not None and not self._autocommits():
+            tables.note_unseen(connection, names, self)
+
+    def snapshot(self) -> Moments | None:
+        if (connection := self._connection()) is None or self._autocommits():
+            return None
+        level = (connection.get_execution_options().get("isolation_level")
+                 or (connection.default_isolation_level, connection.info.get(LEVEL)))
+        return self.began if self.reads_snapshot or is_snapshot(level) else None
+
+    def _count_unflushed(self) -> tuple[int, int]:
+        session = self._session()
+        return (0, 0) if session is None else sessions.count_unflushed(session)
+
+    def has_written(self) -> bool:
+        return self.writes > 0 or any(self._count_unflushed())
+
+    def memory(self) -> Moments | None:
+        """Return since when the session has objects. It answers `get` from them, and a query does not renew them."""
+        session = self._session()
+        has_objects = session is not None and (len(session.identity_map) or any(self._count_unflushed()))
+        return self.loaded_since if has_objects else None
+
+    def keep(self, result: HeldResult, *, is_dependent: bool) -> None:
+        """Keep a result as long as the unflushed changes that it may have read stand. If they are too many to check,
+        it is shared only if its run has used no session.
+
+        Neither a query nor `get` sees an added row before its flush."""
+        added, changed = self._count_unflushed() if is_dependent else (0, 0)
+        is_checked = added + changed <= UNFLUSHED_MAX
+        has_used_session = result.has_queried or result.has_used_objects or bool(result.sessions)
+        if has_used_session and not is_checked:
+            result.share = None
+        if changed > UNFLUSHED_MAX:
+            result.is_void |= has_used_session
+        elif changed or (added and is_checked):
+            if self._unflushed[0] != result.number:     # once for a list of ids
+                self._unflushed = result.number, sessions.unflushed_stay(self._session(), with_added=is_checked)
+            result.conditions.append(self._unflushed[1])
+        if added or changed:
+            self.note_write()       # a rollback to a savepoint may undo these too
+        super().keep(result, is_dependent=is_dependent)
+
+
+def has_autocommit_on(connection: Any) -> bool:
+    """Return whether a connection is in autocommit mode.
+
+    The driver is asked, because an event or an argument of `connect` may have set what SQLAlchemy does not know."""
+    with contextlib.suppress(Exception):        # an older SQLAlchemy, or a dialect that can't tell
+        driver = connection.connection.dbapi_connection
+        return getattr(driver, "autocommit", None) is True or bool(connection.dialect.detect_autocommit_setting(driver))
+    return bool(getattr(connection, "_is_autocommit_isolation", bool)())
+
+
+class _Idle(_Tracked):
+    """Stands for a session between two transactions. Without `expire_on_commit`, it still has its objects."""
+
+    def is_open(self) -> bool:
+        return super().is_open() and self.memory() is not None
+
+    def note_invalidation(self, invalidation: PastInvalidation) -> None:
+        pass
+
+
+# -- connections -----------------------------------------------------------------------------------------
+
+
+def _on_statement(cursor: Any, statement: str, *rest: Any) -> None:
+    if (context := rest[-1]) is None:
+        return note_query(None)
+    connection = context.root_connection
+    if begins(statement):
+        connection.info[BEGINS] = True
+    if connection.get_transaction() is None:
+        if tables is not None:
+            tables.note_statement(context, statement, None)
+        return note_query(None)
+    transaction = (info := connection.connection.info).get(KEY)
+    if transaction is None or not transaction.is_open():
+        transaction = _Tracked()
+        transaction.connect(connection, info)
+    if LEVEL not in info and watchers.get() and is_followed() and not transaction.reads_snapshot:
+        ask_for_level(connection, info)
+    transaction.note_statement(statement)
+    if tables is not None:
+        tables.note_statement(context, statement, transaction)
+    if transaction.reads_snapshot:      # a statement has raised the level, perhaps for later transactions too
+        info.pop(LEVEL, None)
+    if transaction.writes and commits(statement) and has_autocommit_on(connection):
+        context.post_exec = functools.partial(_after_own_commit, context.post_exec, transaction, connection)
+        transaction.read_status()
+
+
+def _after_own_commit(post_exec: Callable[[], None], ended: _Tracked, connection: Any) -> None:
+    """End a transaction that the application has begun and committed by statements. SQLAlchemy's own goes on."""
+    post_exec()
+    _after_end(ended, True, True)
+    guarded(ended.hand_over)(connection)
+
+
+def ask_for_level(connection: Any, info: dict[str, Any]) -> None:
+    """Ask the server once for a connection's isolation level, which a `connect` event may have raised."""
+    if "isolation_level" not in connection.get_execution_options():
+        info[LEVEL] = connection.default_isolation_level
+        if not is_snapshot(info[LEVEL]) and connection.dialect.name in ("postgresql", "mysql", "mariadb"):
+            try:
+                info[LEVEL] = connection.dialect.get_isolation_level(connection.connection.dbapi_connection)
+            except Exception:       # the transaction is aborted, so a later one asks again
+                del info[LEVEL]
+
+
+def _on_error(context: Any) -> None:
+    connection, error = context.connection, context.original_exception
+    if tables is not None:
+        tables.note_error(context.execution_context, error)
+    if connection is None or connection.invalidated or not connection.in_transaction():
+        return
+    if (transaction := connection.info.get(KEY)) is None or not transaction.is_open():
+        return
+    # While it streams rows, asyncpg raises its own exceptions.
+    if context.is_disconnect or isinstance(error, context.dialect.loaded_dbapi.Error) or hasattr(error, "sqlstate"):
+        transaction.note_error(Fate.UNDONE if context.is_disconnect else None)
+        if context.execution_context is not None:       # otherwise a fetch has failed
+            transaction.note_failed_statement()
+
+
+class _Ending(functools.partial[None]):
+    """Wraps a dialect's method that ends a transaction. The class shows that a dialect is wrapped already."""
+
+
+def _wrap_ends(dialect: Any) -> None:
+    with install("sqlalchemy.transactions", fall_back=_turn_cache_off) as patch:
+        for name in "do_rollback_twophase", "do_rollback":
+            patch.wrap(dialect, name, lambda end: _Ending(_end_by, end, False))
+        for name in "do_commit_twophase", "do_commit":
+            patch.wrap(dialect, name, lambda end: _Ending(_end_by, end, True))
+
+
+def _end_by(end: Callable[..., None], is_commit: bool, connection: Any, *args: Any, **kwargs: Any) -> None:
+    ending, has_succeeded = _before_end(connection, is_commit), False
+    try:
+        end(connection, *args, **kwargs)
+        has_succeeded = True
+    finally:
+        try:        # the task may be cancelled while it waits for its tables
+            if tables is not None:
+                tables.note_end(connection, is_certain=has_succeeded)
+        finally:
+            if ending is not None:
+                _after_end(ending, is_commit, has_succeeded)
+
+
+@guarded
+def _before_end(connection: Any, is_commit: bool) -> _Tracked | None:
+    """Return the transaction of a connection, if its end needs our attention."""
+    try:
+        transaction: _Tracked = connection.info[KEY]
+    except (KeyError, AttributeError, NotImplementedError, TypeError):      # a dialect may pass the driver's connection
+        return None
+    if not ((is_commit or transaction.invalidations) and transaction.is_open()):
+        return None
+    transaction.read_status()
+    return transaction
+
+
+@guarded
+def _after_end(ending: _Tracked, is_commit: bool, has_succeeded: bool) -> None:
+    if is_commit:
+        ending.adopt_unclaimed()
+    ending.run_end(functools.partial(ending.commit, is_certain=has_succeeded) if is_commit else ending.roll_back)
+
+
+# -- sessions --------------------------------------------------------------------------------------------
+
+
+def _on_session_begin(session: Session, transaction: Any) -> None:
+    earlier: _Tracked | None = session.info.get(KEY)
+    if transaction.parent is None:
+        begun = session.info[KEY] = _Tracked(session)
+        if isinstance(earlier, _Idle):
+            begun.loaded_since = earlier.memory() or begun.began
+            earlier.end()
+        begun.enter()
+    elif transaction.nested and earlier is not None:
+        earlier.nested[id(transaction)] = earlier.savepoint()
+
+
+def _on_session_connect(session: Session, transaction: Any, connection: Any) -> None:
+    own: _Tracked | None = session.info.get(KEY)
+    other: _Tracked | None = (info := connection.connection.info).get(KEY)
+    if own is None or own is other:
+        return
+    if other is None or not other.is_open():
+        other = own if own.root is None else _Tracked()
+        other.connect(connection, info)
+        other.number = own.number
+    if other is not own:
+        for invalidation in own.invalidations:
+            other.note_invalidation(invalidation)
+        other.enter()
+
+
+def _on_session_rollback(session: Session, transaction: Any) -> None:
+    own: _Tracked | None = session.info.get(KEY)
+    if own is not None and transaction.nested and (savepoint := own.nested.pop(id(transaction), None)):
+        own.roll_back_to(savepoint)
+
+
+def _on_session_end(session: Session, transaction: Any) -> None:
+    if transaction.parent is None and (own := session.info.get(KEY)) is not None:
+        own.leave_session()
+        if not session.expire_on_commit and len(session.identity_map):
+            idle = session.info[KEY] = _Idle(session)
+            idle.loaded_since = own.loaded_since
+            idle.enter()
+
+
+@guarded
+def _transactions_in(given: object) -> list[_Tracked]:
+    found: list[Any] = [reference() for reference in sessions.sessions_in(given)]
+    usable = [each for each in found if isinstance(each, Session) or not (each.closed or each.invalidated)]
+    return [each.info[KEY] for each in usable if KEY in each.info]
+
+
+@guarded
+def _snapshot_of(session: Session) -> Moments | None:
+    own: _Tracked | None = session.info.get(KEY)
+    return None if own is None else own.snapshot()
+
+
+@guarded
+def _on_get(session: Session) -> None:
+    if (transaction := session.info.get(KEY)) is not None and (since := transaction.memory()) is not None:
+        for watcher in watchers.get():
+            watcher.note_reads({transaction: since}, has_queried=False, has_used_objects=True)
+
+
+@functools.cache
+def watch_get() -> None:
+    """Wrap `Session.get`. It may answer from the session's objects, in any thread, and no event tells."""
+    with install("sqlalchemy.get", fall_back=_turn_cache_off) as patch:
+        patch.wrap(Session, "get", _noting_get)
+
+
+def _noting_get(get: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(get)
+    def watched(session: Session, *args: Any, **kwargs: Any) -> Any:
+        if watchers.get():
+            _on_get(session)
+        return get(session, *args, **kwargs)
+
+    return watched
+
+
+def _listen(target: Any, name: str, listener: Callable[..., None]) -> None:
+    """Add a listener. An application's handler of errors may raise, which ends the event, so ours goes first. For
+    the events of dialects, `listen` ignores `insert=True`."""
+    with install("sqlalchemy.transactions", fall_back=_turn_cache_off):
+        with contextlib.suppress(AttributeError):
+            if name == "handle_error":
+                return event.api._event_key(target, name, listener).base_listen(insert=True)
+        event.listen(target, name, listener)
+
+
+LISTENERS: list[tuple[Any, str, Callable[..., None]]] = [
+    *((Engine, name, guarded(_on_statement)) for name in ("do_execute", "do_executemany", "do_execute_no_params")),
+    (Engine, "handle_error", guarded(_on_error)),
+    (Session, "after_transaction_create", guarded(_on_session_begin)),
+    (Session, "after_begin", guarded(_on_session_connect)),
+    (Session, "after_soft_rollback", guarded(_on_session_rollback)),
+    (Session, "after_transaction_end", guarded(_on_session_end)),
+]
+
+keep_from_new_threads()
+libraries.searchers.append(_transactions_in)
+snapshot_finders[libraries.SQLALCHEMY] = _snapshot_of
+for _listener in LISTENERS:
+    _listen(*_listener)

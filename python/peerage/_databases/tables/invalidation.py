@@ -1,0 +1,119 @@
+"""Invalidates tables in all workers.
+
+Each table has a key without a value, and a writer deletes the keys of its tables. They share a channel, so that takes
+one message. Unlike marks, deletes leave the entries of other caches alone. Only a change of the schema is a mark, which
+nodes remember for good and pass on to new ones: it tells each process that its catalog is old.
+"""
+
+from __future__ import annotations
+
+import logging
+import weakref
+from collections.abc import Callable, Collection
+from typing import TYPE_CHECKING, Protocol
+
+from ..._changes import DELETE, Change, Outcome, Report, Verb
+from ..._diagnosis.rows import SCHEMA_SOURCE, TABLE_SOURCE
+from ..._native import ClosedError, Error, Node
+from ...keys import KEY_BYTES_MAX, MARKS
+from ..catalog.touched_tables import ALL
+from ..moments import add_node
+
+if TYPE_CHECKING:
+    from ..catalog.refresh import Database
+
+log = logging.getLogger("peerage")
+
+PREFIX, SCHEMA = TABLE_SOURCE.encode(), SCHEMA_SOURCE.encode()
+CHANNEL = PREFIX.removesuffix(b"/")
+
+_SCHEMA_PLACES = [(SCHEMA, MARKS)]
+
+
+class Member(Protocol):
+    """Has what the tables need of this process's member of the fleet (node.py)."""
+
+    native: Node
+    life: int       # how often the native node was replaced
+
+    @property
+    def is_running(self) -> bool: ...
+    def on_members(self, function: Callable[[], None], /) -> object: ...
+    def each_second(self, function: Callable[[], None], /) -> object: ...
+
+
+Sender = Callable[[Change], Outcome]        # carries out a change through a member, and blocks until it is confirmed
+
+sites: dict[Member, Site] = {}        # those of the nodes for which some database is watched
+
+
+def name_of(table: str) -> bytes:
+    """Return the name that a table has in the ledger."""
+    return (PREFIX + table.encode(errors="replace"))[:KEY_BYTES_MAX]
+
+
+def site_of(node: Member, sender: Sender) -> Site:
+    """Return the site of a node, and make it if this is its first watched database."""
+    if node not in sites and (made := Site(node, sender)) is sites.setdefault(node, made):
+        add_node(node.native)
+        node.on_members(made.catch_up)
+        node.each_second(made.catch_up)
+    return sites[node]
+
+
+def send(sender: Sender, tables: Collection[str], *, redefines: bool = False) -> Report:
+    """Invalidate tables, and block until the workers have confirmed it."""
+    places = [(name_of(table), CHANNEL) for table in ([ALL] if ALL in tables else tables)]
+    change = Change(Verb.DELETE_CHANNEL, _SCHEMA_PLACES) if redefines else Change(DELETE, places)
+    return sender(change).report
+
+
+class Site:
+    """Invalidates the tables of the databases that are watched for one node."""
+
+    def __init__(self, node: Member, sender: Sender) -> None:
+        self.node, self.sender = node, sender
+        self.databases: weakref.WeakSet[Database] = weakref.WeakSet()
+        self._owed: list[tuple[frozenset[str], bool]] = []      # the invalidations that the next tick sends
+        self._lost = node.life, 0       # the node's life, and how many workers it had lost at the last tick
+        self._is_failing = False    # the last invalidation has failed, and the log has said so
+
+    def is_redefined_since(self, moment: int) -> bool:
+        """Return whether a schema may have changed. A node that has not started knows of no change."""
+        return self.node.is_running and self.node.native.last_invalidations(_SCHEMA_PLACES)[0] > moment
+
+    def invalidate(self, tables: frozenset[str], redefines: bool = False, known_at: int | None = None) -> None:
+        """Invalidate tables after their commit. It blocks, and a failure never reaches the caller of the commit.
+
+        `known_at` is the moment of the catalog that named the tables. A later trigger may have written others."""
+        try:
+            send(self.sender, tables, redefines=redefines)
+            if known_at is not None and ALL not in tables and self.is_redefined_since(known_at):
+                send(self.sender, {ALL})
+            self._is_failing = False
+        except Error as error:
+            if not isinstance(error, ClosedError):
+                self.invalidate_soon(tables, redefines)
+            if not self._is_failing:
+                self._is_failing = True
+                log.warning("The tables of a commit were not invalidated, so old results may stay: %s", error)
+        except BaseException:       # such as gevent's Timeout
+            self.invalidate_soon(tables, redefines)
+            raise
+
+    def invalidate_soon(self, tables: frozenset[str], redefines: bool = False) -> None:
+        """Invalidate tables within a second, and don't wait."""
+        if (tables, redefines) not in self._owed:
+            self._owed.append((tables, redefines))
+
+    def catch_up(self) -> None:
+        """Send what is owed. A lost worker may have committed anything, so all tables are owed for it."""
+        try:
+            lost = self.node.life, int(self.node.native.stats()["workers_lost"])
+        except Error:
+            return
+        if lost != self._lost and lost[1]:
+            self.invalidate_soon(frozenset({ALL}), True)
+        self._lost = lost
+        if owed := [self._owed.pop() for _ in range(len(self._owed))]:
+            self.invalidate(frozenset().union(*(tables for tables, _ in owed)), any(each for _, each in owed))

@@ -1,0 +1,138 @@
+"""Adds the tables that a run reads to what it has used (_dependent/runs.py), or says why its result can't be stored."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+import weakref
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from ..._dependent.runs import Run
+from ..._native import Node, collecting
+from ..._patches import failures, install
+from ...terms import DATABASE_LIBRARIES
+from .. import libraries
+from ..catalog.refresh import skipped
+from ..catalog.touched_tables import ALL
+from ..moments import Moments
+from ..sql import names_for
+from ..transactions.transaction import Transaction
+from .invalidation import PREFIX, SCHEMA, name_of, sites
+
+LABELS_MAX = 256        # a result names so many tables. Further ones count all the same, with PREFIX as their label
+
+HOW_TO_WATCH = (
+    'With Django, set PEERAGE_WATCH_TABLES = True, and add "peerage.integrations.django" to INSTALLED_APPS. '
+    "With SQLAlchemy, call peerage.integrations.sqlalchemy.watch_tables(engine) where the engine is made")
+UNWATCHED = f"it reads a database whose writes are not watched. {HOW_TO_WATCH}"
+OTHER_PEERS = "it reads a database that is watched for other Peers. Pass those of its cache to watch_tables as peers="
+REPLICA = "it reads a replica, which may lag behind an invalidation. Let it read the primary"
+UNREADABLE = "the catalog of its database can't be read. The log has the cause"
+UNFOLLOWED = "its database library is too old, or a patch for it has failed, so its queries can't be seen"
+
+# Each of these functions returns the tables of a row of one library, and nothing for any other row.
+row_readers: list[Callable[[Any], Iterable[str]]] = []
+
+adapters: dict[str, Any] = {}       # the module for each imported library, or None if it can't be loaded
+wanted: set[str] = set()            # the libraries whose databases the application has asked to watch
+
+
+def adapt() -> bool:
+    """Load the adapter of each database library that the program has imported. Return whether one is new."""
+    new = [library for module, library in DATABASE_LIBRARIES.items()
+           if library not in adapters and module in sys.modules]
+    for library in new:
+        libraries.watch()
+        adapter = None
+        if libraries.is_watched(library):
+            with install("django.tables") if library == libraries.DJANGO else install("sqlalchemy.tables"):
+                adapter = importlib.import_module(f"..{library}.tables", __package__)
+        adapters[library] = adapter
+    return bool(new)
+
+
+def _may_miss_queries() -> bool:
+    """Return whether a patch has failed. A library that is too old counts only if it was meant to be watched."""
+    return any(f"{library}.tables" in failures or f"{library}.transactions" in failures
+               or (adapter is None and library in wanted) for library, adapter in list(adapters.items()))
+
+
+def current() -> Reads | None:
+    """Return the reads of the run that the caller works for, if that follows tables."""
+    run = collecting.get()
+    return run.tables if run is not None and run.is_open else None
+
+
+def note_unwatched_query() -> None:
+    if (reads := current()) is not None:
+        reads.refuse(UNWATCHED)
+
+
+class Reads:
+    """Collects the tables of one run."""
+
+    def __init__(self, node: Node, run: Run) -> None:
+        if not sites:
+            raise RuntimeError(f"{run.terms.function_name} has tables=True, but no database is watched. {HOW_TO_WATCH}")
+        self.node, self._skipped = node, skipped(run.terms.skip_tables)
+        self._run = run
+        self._tables: set[str] = set()
+        self._writers: set[Transaction] = set()     # the transactions whose uncommitted rows it may have read
+        adapt()
+        run.add_mark(SCHEMA, SCHEMA)
+        run.add_mark(name_of(ALL), name_of(ALL))
+
+    def refuse(self, reason: str) -> None:
+        self._run.refuse(reason)
+
+    def withhold(self) -> None:
+        self._run.withhold()
+
+    def add(self, tables: frozenset[str], since: Moments | None = None) -> None:
+        """Add tables before they are read. Their rows may be as old as `since`."""
+        for table in self._skipped.remove_from(tables - self._tables):
+            name = name_of(table)
+            self._run.add_mark(name, name if len(self._tables) < LABELS_MAX else PREFIX)
+            self._tables.add(table)
+        if since is not None:
+            self._run.note_age(since.get(weakref.ref(self.node), 0))
+
+    def add_writer(self, transaction: Transaction) -> None:
+        """Note a query within a transaction that has written. The result is withheld unless that commits first."""
+        self._writers.add(transaction)
+
+    def behind(self, names: Iterable[str]) -> frozenset[str] | None:
+        """Return the tables behind the names in models, which may be views. Return None if a name is in no catalog."""
+        readings = [reading for site in list(sites.values()) if site.node.native is self.node
+                    for database in list(site.databases) if (reading := database.current()) is not None]
+        tables: frozenset[str] = frozenset()
+        for name in set(names):
+            found = [reading.behind(form) for form in names_for(name)
+                     for reading in readings if reading.catalog.knows(form)]
+            if not found:
+                return None
+            tables = tables.union(*found)
+        return tables
+
+    def add_named(self, names: Iterable[str], since: Moments | None = None) -> None:
+        """Add the tables of rows that were loaded earlier."""
+        if (tables := self.behind(names)) is None:
+            self.withhold()
+        else:
+            self.add(tables, since)
+
+    def add_rows(self, rows: Iterable[Any]) -> None:
+        """Add the tables of the rows among the arguments that the key does not cover."""
+        self.add_named(name for row in rows for read in row_readers for name in read(row))
+
+    def finish(self) -> None:
+        """Call it before the result is sealed."""
+        usage = self._run.terms.usage
+        if len(usage.tables) < LABELS_MAX and not self._tables <= usage.tables:
+            usage.tables = frozenset(sorted(usage.tables.union(list(self._tables)))[:LABELS_MAX])
+        has_new_library = adapt()       # the run has imported it, so its first queries were unseen
+        if has_new_library or not all(writer.has_committed for writer in self._writers):
+            self.withhold()
+        if _may_miss_queries():
+            self.refuse(UNFOLLOWED)

@@ -1,0 +1,189 @@
+"""Watches one run for its caller's transactions: whether it may use the cache, and who gets its result."""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
+
+from ..._changes import Place
+from ..._native import PASS_TYPE, Hit, Node
+from ...greenlets import restore
+from ...terms import Item
+from .. import libraries
+from .held_results import HeldResult
+from .invalidations import names_of
+from .isolation import ERROR, Calls, Isolation, Share
+from .transaction import Moments, Reads, Transaction, all_open, invalidating, latest, numbers, watchers
+
+
+class Watcher(Isolation):
+    """Implements `Isolation` for a cache that follows transactions or has `stale`."""
+
+    def __init__(self, node: Node, calls: Calls) -> None:
+        self._node, self._calls, self._terms = node, calls, calls.terms
+        self._is_first_watch, self._number = libraries.watch(), next(numbers)
+        self._all = all_open(libraries.ALL)
+        self._mine = [each for each in self._all if each.library in calls.terms.transactions and each.is_in_reach()]
+        self._writers = {each for each in self._all if each.has_written()} if calls.terms.stale_ms else set()
+        self._has_queried = self._has_used_objects = False
+        self._sessions: dict[str, frozenset[object]] = {}       # the sessions that the call was given, by library
+        self._read: Reads = {}
+        self._holders: set[Transaction] = set()     # the transactions for whose sake the run has no load
+
+    # -- before the run ------------------------------------------------------------------------------
+
+    def recall(self, keys: Iterable[Hashable]) -> Mapping[Hashable, Hit | BaseException]:
+        found: dict[Hashable, Hit | BaseException] = {}
+        holders = [each for each in self._mine if each.results and not self._calls.is_refresh]
+        for key in keys if holders else ():
+            place = self._calls.places[key]
+            for holder in holders:
+                result = holder.results.get(place[0])
+                if result and self._may_use(result) and (answer := result.recall(holder, place)) is not None:
+                    found[key] = answer
+                    break
+        return found
+
+    def _may_use(self, result: HeldResult) -> bool:
+        if result.node is not self._node or (result.has_queried and self._runs_everything()):
+            return False
+        return result.sessions == self._given_sessions(result.read)
+
+    def _given_sessions(self, read: Reads) -> frozenset[object]:
+        """Return the sessions that the call was given. A thread of a pool may have served other sessions before."""
+        for each in read:
+            if each.library not in self._sessions:
+                self._sessions[each.library] = each.sessions_in(self._calls.given)
+        return frozenset().union(*(self._sessions[each.library] for each in read))
+
+    def _runs_everything(self) -> bool:
+        return any(each.runs_everything for each in self._mine)
+
+    def bypassed(self, keys: Iterable[Hashable]) -> Collection[Hashable]:
+        invalidators = [each for each in self._mine if each.bypasses_anything]
+        if not invalidators:
+            return ()
+        if self._runs_everything():
+            self._holders.update(invalidators)
+            return list(keys)
+        return [key for key in keys if self._is_off(key, invalidators)]
+
+    def _is_off(self, key: Hashable, invalidators: list[Transaction]) -> bool:
+        names = names_of(self._terms, self._calls.places[key], self._calls.tagged(key))
+        self._holders.update(found := [each for each in invalidators if each.runs_itself(names)])
+        return bool(found)
+
+    def would_hold(self, key: Hashable) -> bool:
+        place, tags = self._calls.places[key], self._calls.tagged(key)
+        found = [each for each in self._mine
+                 if each.has_changes() or self._is_outdated(each, each.memory() or each.snapshot(), place, tags, 0)]
+        self._holders.update(found)
+        return bool(found)
+
+    # -- the run -----------------------------------------------------------------------------------
+
+    def __enter__(self) -> None:
+        self._moment = self._node.moment() if self._terms.transactions else 0
+        self._read.update((each, since) for each in self._mine if (since := each.memory()) is not None)
+        self._token = watchers.set((*watchers.get(), self))
+        self._refreshing = [each for each in self._mine if each.has_changes()] if self._calls.is_refresh else []
+        for each in self._refreshing:       # the functions that it calls may have results from before the write
+            each.refreshes += 1
+            invalidating.add(each)
+
+    def __exit__(self, *_: object) -> None:
+        for each in self._refreshing:
+            each.refreshes -= 1
+        restore(self._token)
+
+    def note_query(self, transaction: Transaction | None) -> None:
+        self._has_queried = True
+        if transaction is None or transaction in self._read:
+            return
+        if self._is_first_watch:      # the transaction may have written before its library was watched
+            transaction.number, transaction.writes = 0, max(transaction.writes, 1)
+        is_older = transaction.number < self._number
+        if is_older and self._terms.stale_ms and transaction.has_written():
+            self._writers.add(transaction)
+        is_followed = transaction.library in self._terms.transactions
+        self._read[transaction] = transaction.snapshot() if is_older and is_followed else None
+
+    def note_reads(self, reads: Reads, *, has_queried: bool, has_used_objects: bool) -> None:
+        """Note what a remembered result has read, or that the run has used a session's objects."""
+        self._has_queried |= has_queried
+        self._has_used_objects |= has_used_objects
+        self._read = reads | self._read
+
+    # -- after the run -------------------------------------------------------------------------------
+
+    def _note_unseen_queries(self) -> None:
+        """Note the queries that the run has sent through a pool of threads, where it has no context."""
+        for search in libraries.searchers if latest.statement > self._number else ():
+            for transaction in search(self._calls.given) or ():
+                if transaction.last_statement > self._number:
+                    self.note_query(transaction)
+
+    def oldest_moment(self) -> int | None:
+        self._note_unseen_queries()
+        reference, followed = weakref.ref(self._node), self._terms.transactions
+        return min((since.get(reference, 0) for each, since in self._read.copy().items()
+                    if since is not None and each.library in followed), default=None)
+
+    def may_hide_error(self, keys: Collection[Hashable]) -> bool:
+        """Return False if a write of the caller can no longer commit, or if the caller has to see its own rows."""
+        self._note_unseen_queries()
+        has_lost_write = any(map(self._has_lost_write, {*self._all, *self._read}))
+        return not (has_lost_write or (self._has_queried and self.bypassed(keys)))
+
+    def _has_lost_write(self, transaction: Transaction) -> bool:
+        if not transaction.is_lost():
+            return False
+        return (transaction in self._writers or transaction.has_written()) and self._is_callers(transaction)
+
+    def _is_callers(self, transaction: Transaction) -> bool:
+        """Return False for a transaction that began and ended within the run, which is the function's own business."""
+        return transaction.is_open() or transaction.number < self._number
+
+    @property
+    def wants_results(self) -> bool:
+        is_useless = self._has_queried and self._runs_everything() and not self._calls.is_refresh
+        return bool(self._read or self._holders) and not is_useless
+
+    def hold(self, made: Mapping[Hashable, list[Item]], loads: Mapping[Hashable, int],
+             sharer: Callable[[Hashable], Share | None]) -> Collection[Hashable]:
+        self._note_unseen_queries()
+        read = {each: since for each, since in self._read.copy().items() if each.library in self._terms.transactions}
+        writers = {each for each in read if each.has_changes() and not each.has_committed and self._is_callers(each)}
+        kept = []
+        self._sessions.clear()      # the run may have opened one
+        for key, items in made.items() if read or self._holders else ():
+            place, load_id = self._calls.places[key], loads.get(key, 0)
+            outdated = {each for each, since in read.items()
+                        if items and self._is_outdated(each, since, place, items[0].tags, load_id)}
+            kind = items[0].value_type if items else None
+            if load_id and (kind == PASS_TYPE or not (writers or outdated)):
+                continue
+            kept.append(key)
+            if kind not in (None, PASS_TYPE) and not (kind == ERROR and self._calls.is_refresh):
+                share = None if outdated or self._calls.is_refresh else sharer(key)
+                self._remember(place, items, share, writers | outdated | self._holders)
+        return kept
+
+    def _remember(self, place: Place, items: list[Item], share: Share | None, holders: set[Transaction]) -> None:
+        by_key = {bytes(item.key or place[0]): item for item in items}
+        read = dict(self._read)
+        result = HeldResult(self._node, self._terms, place, by_key, share, holders, read, self._has_queried,
+                        self._has_used_objects, self._given_sessions(read), self._number, self._moment,
+                        self._calls.is_refresh)
+        for holder in holders:
+            if holder.is_open():
+                holder.enter()      # the run may have queried it from another thread
+                holder.keep(result, is_dependent=holder in self._read)
+
+    def _is_outdated(self, reader: Transaction, since: Moments | None, place: Place, tags: bytes, load_id: int) -> bool:
+        """Return whether somebody else has invalidated the call since the reader's rows were loaded."""
+        if since is None:
+            return False
+        if since is reader.began and not reader.invalidated.keys().isdisjoint(names_of(self._terms, place, tags)):
+            since = since | reader.sole_invalidator_until
+        return self._node.invalidated_since(*place, tags, since.get(weakref.ref(self._node), 0), load_id)

@@ -1,0 +1,23 @@
+"""Connects the following of tables (_databases/tables) to a node, which that package does not import."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Iterable
+
+import peerage._release  # noqa: F401  (a master of 0.7.0 imports this path)
+
+from . import asking
+from ._changes import Report
+from ._databases.tables import watching
+from .node import Node
+
+
+def watch(library: str, node: Node, skip_tables: Iterable[str], *databases: object) -> None:
+    """Watch the databases of a library, and invalidate their tables through this node."""
+    watching.watch(library, node, functools.partial(asking.change, node), skip_tables, *databases)
+
+
+def invalidate(node: Node, tables: Iterable[str]) -> Report:
+    """Invalidate tables through the nodes that watch some, or else through this one."""
+    return watching.invalidate(functools.partial(asking.change, node), tables)
