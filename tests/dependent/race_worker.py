@@ -1,6 +1,6 @@
 """A worker with three levels of functions and a page on top. Its rows are counters in a file that all workers map.
 
-With TEST_PLAIN it lacks the option, as an earlier release does. It then only edits rows and owns keys.
+With TEST_PLAIN it lacks the option, as release 0.6.0 does. It then only edits rows and owns keys.
 """
 
 import asyncio

@@ -5,7 +5,7 @@ import os
 import pytest
 from rig import DEADLINE_S, settled, started, until
 from rig.cluster import stalled
-from rig.releases import PRESENT, V0_6, python
+from rig.releases import LAST, PRESENT, V0_6, python
 
 ROWS, PAGES = 24, 6
 SEEDS = range(int(os.environ.get("PEERAGE_TEST_SEEDS", 1)))
@@ -16,7 +16,7 @@ def racer(worker, tmp_path):
     (rows := tmp_path / "rows").write_bytes(bytes(16 * ROWS))
     return lambda release=PRESENT, **changes: worker(
         python(release, "import race_worker; race_worker.main()"), TEST_ROWS=str(rows),
-        TEST_PLAIN="" if release == PRESENT else "1", **changes)
+        TEST_PLAIN="1" if release == V0_6 else "", **changes)
 
 
 def race(workers, readers, seed):
@@ -46,6 +46,12 @@ def test_nor_with_redis(racer, redis, seed):
 @pytest.mark.parametrize("seed", SEEDS)
 def test_nor_beside_a_worker_of_0_6(racer, seed):
     race(workers := [racer(), racer(), racer(V0_6)], workers[:2], seed)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("seed", SEEDS)
+def test_nor_beside_a_worker_of_the_last_release(racer, seed):
+    race(workers := [racer(), racer(), racer(LAST)], workers, seed)
 
 
 @pytest.mark.parametrize("fault", ["recycle", "kill", "stall"])

@@ -141,7 +141,7 @@ def test_a_deploy_is_named_and_recycling_blames_nothing(start):
     assert verdicts(workers[0], ["deployed"]) == {"deployed": "code_changed"}
 
 
-def test_a_guest_and_a_worker_of_the_last_release_take_part(start, redis):
+def test_a_guest_and_a_worker_of_0_5_take_part(start, redis):
     settings = {"REDIS_URL": redis.url}
     workers = settled(start(2, **settings) + start(1, releases.V0_5, **settings))
     [guest] = start(1, PEER_ROLE="guest", **settings)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 from rig import auntil, until
-from rig.releases import LAST, V0_2, python
+from rig.releases import LAST, V0_2, V0_6, python
 
 import peerage
 from peerage.leases import host
@@ -357,7 +357,7 @@ async def test_a_connection_whose_holder_has_ended_uses_up_no_turn(scene, tmp_pa
     assert not list(tmp_path.glob("home/connection-rates-*"))
 
 
-@pytest.fixture(params=[V0_2, LAST])
+@pytest.fixture(params=[V0_2, V0_6, LAST])
 def earlier_command(request):
     """The command `peerage` of an earlier release. Building it may take longer than a scene is allowed to."""
     return python(request.param, "from peerage import cli; cli.main()")
