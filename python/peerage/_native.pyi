@@ -36,6 +36,8 @@ HERE: int
 STALE: int
 SKIP_LOADS: int
 HAS_RESULT: int
+RESULT: int
+HASTY: int
 VALUE_BYTES_MAX: int
 WHOLE_BYTES_MAX: int
 MANIFEST_TAG: int

@@ -28,6 +28,7 @@ from ._native import (
     MANIFEST_TAG,
     MISS,
     NO_WAIT,
+    RESULT,
     SKIP_LOADS,
     STALE,
     WHOLE_BYTES_MAX,
@@ -198,7 +199,7 @@ def _write_result(node: Node, terms: Terms, item: Item) -> Item:
         if not has_peers:       # only Redis shares them. A set waits for it, and loads would overrun its queue
             node.change(key, b"", Verb.SET, 0, piece)
             continue
-        load = node.ask(*_request(key, b"", LOADS | FRESH | NO_WAIT, label=label))
+        load = node.ask(*_request(key, b"", LOADS | FRESH | NO_WAIT | RESULT, label=label))
         if type(load) is not Load:
             raise LoadLostError("no worker took the pieces of a large value; try again")
         node.finish(load.load_id, [piece])

@@ -1,5 +1,6 @@
 /* For LD_PRELOAD. While the file $SLOW_DISK exists, writes block, and leave $SLOW_DISK.blocks to say so.
- * $SLOW_READS does the same to reads of a journal's live files.
+ * $SLOW_READS does the same to reads of a journal's live files. While $CRAWLING_READS exists, each of those takes a
+ * quarter of a second.
  * With $SMALL_DISK, every file system has only so many bytes free. */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
@@ -30,11 +31,15 @@ static void pass(const char *gate)
 ssize_t pread(int fd, void *at, size_t bytes, off_t offset)
 {
     char *link, path[1024] = "";
+    const char *crawling = getenv("CRAWLING_READS");
 
     if (asprintf(&link, "/proc/self/fd/%d", fd) < 0)
         abort();
-    if (getenv("SLOW_READS") && readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/live/"))
+    if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/live/")) {
         pass(getenv("SLOW_READS"));
+        if (crawling && access(crawling, F_OK) == 0)
+            usleep(250000);
+    }
     free(link);
     return syscall(SYS_pread64, fd, at, bytes, offset);
 }

@@ -89,7 +89,7 @@ void outage_hold(struct cache *s, struct flight *f, uint64_t now_ms, struct effe
     FOREACH_WAITER(f, w) {
         if (known == KNOWLEDGE_FULL)
             outage_note_answer(s, w, now_ms);
-        else if (may_wait && w->remote)
+        else if (may_wait && (w->remote || w->is_hasty))
             complete(s, w, &(struct answer){.outcome = OUTCOME_NOT_ME}, now_ms, fx);
         else if (may_wait && waits_on(s, f, known, now_ms))
             park(s, w, now_ms);

@@ -190,6 +190,95 @@ static void a_former_owner_lets_no_function_run_while_the_replicas_recover(void 
     fleet_free(f);
 }
 
+static const char *result(unsigned number)
+{
+    static char keys[SESSIONS][32];
+
+    snprintf(keys[number], sizeof keys[number], "shop:price:%u", number);
+    return keys[number];
+}
+
+/* The calls come from owners, backups, other workers and a guest. */
+static void a_function_runs_apart_when_a_recovery_takes_long(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = four_workers(&journal);
+    const struct fleet_ask *calls[SESSIONS];
+
+    (void)state;
+    fleet_crash(f, FOUR_WORKERS);
+    journal->read_ms = LOAD_TIMEOUT_MS / 2;
+    fleet_boot(f, FOUR_WORKERS);
+    fleet_run(f, 2000);
+    fleet_boot_guests(f, 1u << 4);
+    fleet_run(f, 100);
+    const struct fleet_ask *read = fleet_ask(f, 0, session(0), 0, TTL_MS, 0);
+    for (unsigned round = 0; round < 2; round++) {      /* the second round does not wait again */
+        for (unsigned k = 0; k < SESSIONS; k++)
+            calls[k] = fleet_ask(f, k % 5, result(k), k % 2 ? FLEET_LOADS : FLEET_REGISTERED, TTL_MS, 0);
+        fleet_run(f, (round ? 0 : LOAD_TIMEOUT_MS) + 200);
+        for (unsigned k = 0; k < SESSIONS; k++) {
+            assert_true(calls[k]->done && calls[k]->outcome == OUTCOME_VALUE);
+            assert_int_equal(fleet_loads(f, result(k)), round + 1);
+        }
+    }
+    assert_false(read->done);
+    fleet_run(f, 5 * LOAD_TIMEOUT_MS);
+    assert_string_equal(read->value, "in");
+    FLEET_EACH(i, 31u) {
+        assert_int_equal(cache_flights(node_cache(fleet_node(f, i))), 0);
+        for (unsigned k = 0; k < SESSIONS; k++)
+            assert_false(fleet_holds(f, i, result(k)));
+    }
+    fleet_free(f);
+}
+
+static void a_function_waits_for_a_short_recovery_and_runs_once(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = four_workers(&journal);
+
+    (void)state;
+    fleet_crash(f, FOUR_WORKERS);
+    journal->read_ms = LOAD_TIMEOUT_MS / 20;
+    fleet_boot(f, FOUR_WORKERS);
+    fleet_run(f, JOINING_MS + 100);
+    assert_true(fleet_journal_stats(f, 0).is_recovering);
+    FLEET_EACH(i, FOUR_WORKERS)
+        fleet_ask(f, i, result(0), FLEET_LOADS, TTL_MS, 0);
+    fleet_run(f, SETTLE_MS);
+    assert_int_equal(fleet_loads(f, result(0)), 1);
+    fleet_free(f);
+}
+
+static void an_invalidation_waits_for_frozen_workers_no_longer_than_a_set(void **state)
+{
+    struct fleet_journal_config *journal;
+    struct fleet *f = four_workers(&journal);
+    const struct fleet_change *sets[SESSIONS], *deletes[SESSIONS];
+
+    (void)state;
+    fleet_ask(f, 1, result(0), FLEET_LOADS, TTL_MS, 0);
+    fleet_run(f, 100);
+    deletes[0] = fleet_delete(f, 0, result(0));
+    deletes[1] = fleet_delete(f, 0, result(1));
+    fleet_run(f, 100);
+    assert_true(deletes[0]->said == WRITE_YES && deletes[1]->done && deletes[1]->said == WRITE_NO);
+    fleet_stall(f, FOUR_WORKERS & ~1u, SETTLE_MS);
+    for (unsigned k = 0; k < SESSIONS; k++) {
+        sets[k] = fleet_set(f, 0, session(k) + 1, "with copies", TTL_MS);
+        deletes[k] = fleet_delete(f, 0, result(k));
+    }
+    for (unsigned k = 0; k < SESSIONS; k++) {
+        while (!sets[k]->done)
+            fleet_run(f, 10);
+    }
+    fleet_run(f, 10);
+    for (unsigned k = 0; k < SESSIONS; k++)
+        assert_true(deletes[k]->done && deletes[k]->said >= 0);
+    fleet_free(f);
+}
+
 static void a_set_during_a_long_recovery_wins_although_the_clock_was_set_back(void **state)
 {
     struct fleet_journal_config *journal;
@@ -329,6 +418,9 @@ int main(void)
         cmocka_unit_test(nobody_copies_a_value_that_waits_for_its_record),
         cmocka_unit_test(reads_and_deletes_wait_as_long_as_the_recovery_goes_on),
         cmocka_unit_test(a_former_owner_lets_no_function_run_while_the_replicas_recover),
+        cmocka_unit_test(a_function_runs_apart_when_a_recovery_takes_long),
+        cmocka_unit_test(a_function_waits_for_a_short_recovery_and_runs_once),
+        cmocka_unit_test(an_invalidation_waits_for_frozen_workers_no_longer_than_a_set),
         cmocka_unit_test(a_set_during_a_long_recovery_wins_although_the_clock_was_set_back),
         cmocka_unit_test(a_joining_worker_does_not_stand_in_without_the_clock_of_the_files),
         cmocka_unit_test(a_new_guest_does_not_stand_in_without_the_clock_of_the_files),

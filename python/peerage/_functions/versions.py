@@ -5,17 +5,23 @@ shares, and `invalidate` deletes the call under each listed prefix. Versions tha
 and take one place in that list together. A fifth place pushes out the one that started longest ago, whose results then
 go by one mark. A mark for each invalidation would overflow the nodes' tables.
 
+Neither a call nor an invalidation waits for a list that no worker can give. A version that is listed late drops the
+results that it has stored meanwhile. An invalidation goes by the list as last read, and a thread drops the results of
+any further versions once the list is known.
+
 The list has spaces between its places, and tabs between neighbours. Release 0.4.0 splits it at both.
 """
 
 from __future__ import annotations
 
 import contextlib
+import threading
 import time
 from typing import Any
 
+from .. import greenlets
 from .._changes import Change, Item, Verb
-from .._native import MISS, SKIP_LOADS, Error, digest, encode
+from .._native import HASTY, MISS, RESULT, SKIP_LOADS, Error, UnreachableError, digest, encode
 from ..asking import alookup, change, lookup
 from ..keys import Names, without_versions
 from ..node import Node
@@ -32,6 +38,7 @@ LISTS = "peerage.versions"  # the name of the cache that holds the lists of vers
 
 _NAMES = Names(LISTS)
 _TERMS = Terms(_NAMES, None, 0, 0, 0, None, None, False)
+_PROMPTLY = SKIP_LOADS | RESULT | HASTY     # such a lookup raises UnreachableError if no worker knows
 
 
 def mark_of(prefix: bytes) -> Change:
@@ -52,6 +59,8 @@ class Versions:
         self._places: list[list[bytes]] = []        # the list as last read, used while it is unavailable
         self._due, self._node_life = 0.0, -1        # a restarted node may join another fleet
         self._is_new = True
+        self._is_late = False       # results may have been stored while this version was not listed
+        self._catching_up_life = -1     # the life of the node for which `_catch_up` waits
 
     @property
     def _is_shared(self) -> bool:
@@ -76,29 +85,61 @@ class Versions:
                 if is_listed := self._try_to_enlist():
                     self._is_new = False
                     break
+        self._is_late = not is_listed
         self._due = time.monotonic() + (LIST_AGAIN_S if is_listed else RETRY_S)
         self._node_life = self._node.life
 
     def _try_to_enlist(self) -> bool:
         node, hit = self._node, self._look_up()
         places = self._read(hit)
-        if self._is_new or not any(self.prefix in place for place in places):
+        is_missing = not any(self.prefix in place for place in places)
+        if self._is_new or is_missing:
             places = _with_last(places, [prefix for prefix in self._defined_here() if prefix != self._plain])
         change(node, *(mark_of(prefix) for place in places[:-PLACES_MAX] for prefix in place))
         value = b" ".join(map(b"\t".join, places[-PLACES_MAX:]))
         entry = [(self._key, b"")], [Item(b"", *encode(value, False), FOREVER_MS if node.enabled else REDIS_MS)]
-        if hit is MISS:
-            return change(node, Change(Verb.ADD, *entry)).applied
-        if value != hit.value and not change(node, Change(Verb.REPLACE, *entry, digest(hit.value))).applied:
+        write = Change(Verb.ADD, *entry) if hit is MISS else Change(Verb.REPLACE, *entry, digest(hit.value))
+        if (hit is MISS or value != hit.value) and not change(node, write).applied:
             return False
-        return not node.has_redis or change(node, Change(Verb.TOUCH, *entry)).applied
+        if self._is_late and (self._is_new or is_missing):
+            change(node, mark_of(self.prefix))
+        return hit is MISS or not node.has_redis or change(node, Change(Verb.TOUCH, *entry)).applied
 
     def others(self) -> list[bytes]:
         """Return the prefixes of the function's other versions, which an invalidation must reach too."""
-        return self._others(self._look_up() if self._is_shared else MISS)
+        try:
+            return self._others(self._look_up() if self._is_shared else MISS)
+        except UnreachableError:
+            return self._others_so_far()
 
     async def aothers(self) -> list[bytes]:
-        return self._others(await alookup(self._node, _TERMS, self._key, b"", SKIP_LOADS) if self._is_shared else MISS)
+        if not self._is_shared:
+            return self._others(MISS)
+        try:
+            return self._others(await alookup(self._node, _TERMS, self._key, b"", _PROMPTLY))
+        except UnreachableError:
+            return self._others_so_far()
+
+    def _others_so_far(self) -> list[bytes]:
+        """Return the other versions as last read, and let a thread reach the rest. A process that ends waits for it."""
+        known = self._others(MISS)
+        if self._catching_up_life != self._node.life:
+            self._catching_up_life = self._node.life
+            try:
+                greenlets.start_apart(threading.Thread(
+                    target=self._catch_up, args=(known,), name="peerage-versions", daemon=False))
+            except RuntimeError:        # the interpreter is shutting down
+                self._catch_up(known)
+        return known
+
+    def _catch_up(self, reached: list[bytes]) -> None:
+        """Wait for the list, and drop all results of the versions that invalidations have not reached."""
+        with contextlib.suppress(Error):
+            try:
+                others = self._others(self._look_up(SKIP_LOADS))
+            finally:
+                self._catching_up_life = -1
+            change(self._node, *(mark_of(prefix) for prefix in others if prefix not in reached))
 
     def neighbours(self) -> set[bytes]:
         """Return the prefixes of the versions that are in use together with this one, as of the last call of
@@ -108,8 +149,8 @@ class Versions:
     def _defined_here(self) -> list[bytes]:
         return self._node.registry.prefixes_like(self.prefix)
 
-    def _look_up(self) -> Any:
-        return lookup(self._node, _TERMS, self._key, b"", SKIP_LOADS, in_span=True)
+    def _look_up(self, flags: int = _PROMPTLY) -> Any:
+        return lookup(self._node, _TERMS, self._key, b"", flags, in_span=True)
 
     def _read(self, hit: Any) -> list[list[bytes]]:
         if hit is not MISS:

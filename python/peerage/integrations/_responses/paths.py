@@ -25,7 +25,7 @@ from __future__ import annotations
 import secrets
 
 from ... import _integration_api
-from ..._native import FRESH, MISS, Error
+from ..._native import FRESH, MISS, RESULT, Error
 from ...cache import Cache
 from ...keys import Key
 from ...terms import Loaded
@@ -59,7 +59,7 @@ class PathNotes:
         """Take the path's token before a page is rendered, and return it. Returns None if the request needs none."""
         if not scope["query_string"]:
             return None
-        stored = await _integration_api.apeek(self._cache, self._stored(scope))
+        stored = await _integration_api.apeek(self._cache, self._stored(scope), RESULT)
         if stored is not MISS and stored.ttl_ms > RENDER_S * 1000:
             return None
         new = Loaded(secrets.token_hex(8), ttl=RENDER_S)
@@ -70,7 +70,7 @@ class PathNotes:
         """Return whether a write has come to the path since the token was taken. Call `note_stored` first."""
         if token is None:
             return False
-        now = await _integration_api.apeek(self._cache, self._rendered(scope))
+        now = await _integration_api.apeek(self._cache, self._rendered(scope), RESULT)
         return now is MISS or now.value != token
 
     async def note_stored(self, scope: Scope, seconds: float) -> None:
@@ -87,7 +87,7 @@ class PathNotes:
     async def is_known(self, scope: Scope) -> bool:
         key = self._known(scope)
         return (_integration_api.local_hit(self._cache, key) is not MISS
-                or await _integration_api.apeek(self._cache, key) is not MISS)
+                or await _integration_api.apeek(self._cache, key, RESULT) is not MISS)
 
     async def _keep(self, key: Key, seconds: float, tags: tuple[str, ...]) -> None:
         """Make the note last for at least `seconds`. It gets twice that, so that the next response finds enough."""

@@ -1,0 +1,62 @@
+/* Ends a result's wait for a recovery.
+ *
+ * A read waits while a file may still bring its key, for as long as the recovery makes progress (ownership/view.h). A
+ * session needs that. The result of a cached function does not, because running the function gives a right answer. So a
+ * caller that asks for a result waits at most PEER_LOAD_TIMEOUT. Then it runs its function *apart*: nobody joins that
+ * load, and nothing keeps its result, which a recovered write might outdate. A caller without a function gets a miss.
+ *
+ * The caller's own node decides, so the limit holds once, whichever nodes hold the call back and whatever their release.
+ * All callers of a node share it. Otherwise a request that makes five calls would wait five times.
+ */
+#include "core/cache/cache_state.h"
+
+/* Return whether this node's own recovery has lasted for PEER_LOAD_TIMEOUT. The node's start may have waited for it. */
+static bool is_own_recovery_long(const struct view *v, uint64_t now_ms)
+{
+    return view_is_recovering(v, now_ms) && v->waits && now_ms >= v->waits_until_ms;
+}
+
+static bool has_waited_enough(struct cache *s, struct waiter *w, uint64_t now_ms)
+{
+    w->held_ms = w->held_ms ? w->held_ms : now_ms;
+    return is_own_recovery_long(&s->view, now_ms) || !patience_lasts(&s->result_patience, w->held_ms, now_ms);
+}
+
+static void load_apart(struct cache *s, const struct flight *held, struct waiter *w, uint64_t now_ms, struct effects *fx)
+{
+    struct message ask = {.key = held->key, .channel = held->channel, .loader = held->loader, .ttl_ms = held->ttl_ms,
+                          .stale_ms = held->stale_ms, .load_timeout_ms = held->load_timeout_ms};
+    struct flight *f = begin_flight(s, FLIGHT_ASKS, &ask, now_ms);
+
+    if (!f) {
+        complete(s, w, &(struct answer){.outcome = OUTCOME_NOMEM}, now_ms, fx);
+        return;
+    }
+    flight_detach(s->flights, f);
+    f->unaided = true;
+    s->unaided_events++;
+    list_remove(&w->link);
+    list_add_tail(&f->waiters, &w->link);
+    w->flight = f;
+    load_by_waiter(s, f, w, now_ms, fx);
+}
+
+bool impatience_release(struct cache *s, struct flight *f, uint64_t now_ms, struct effects *fx)
+{
+    bool has_released = false, has_lost_leader = false;
+
+    FOREACH_WAITER(f, w) {
+        if (!w->wants_result || !has_waited_enough(s, w, now_ms))
+            continue;
+        has_released = true;
+        has_lost_leader |= w->leads && f->state == FLIGHT_ASKING;
+        if (w->loads)
+            load_apart(s, f, w, now_ms, fx);
+        else
+            complete(s, w, &(struct answer){.outcome = w->is_hasty ? OUTCOME_NOT_ME : OUTCOME_MISS}, now_ms, fx);
+    }
+    if (!has_lost_leader && !(has_released && list_empty(&f->waiters) && !f->stay))
+        return false;
+    end_with(s, f, &(struct answer){.outcome = OUTCOME_RETRY}, now_ms, fx);
+    return true;
+}
