@@ -335,8 +335,8 @@ def test_a_function_runs_uncached_if_its_database_can_not_be_followed(shop):
     for name in "unwatched", "foreign":
         assert shop.ask(f"through({name!r}), through({name!r})") == ([1, 1], 2)
     shop.cache()
-    shop.define("from peerage._databases.catalog import facts\n"
-                "facts.MYSQL = ['SELECT * FROM information_schema.absent']")
+    shop.define("from peerage._databases.catalog import mysql\n"
+                "mysql.QUERIES = ['SELECT * FROM information_schema.absent']")
     assert shop.ask("through('closed'), through('closed')") == ([1, 1], 2)
     assert "The catalog of a mariadb database can't be read" in shop.log
     shop.define("with closed.begin() as db: db.execute(sa.text('UPDATE other SET n = 1'))")

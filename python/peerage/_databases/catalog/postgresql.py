@@ -7,10 +7,9 @@ and took 10 s to join them for 5,000 tables. Views, rules, policies and parsed r
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Iterator
 
-from .touched_tables import Fact
+from .fact_kinds import Fact, Rows
 
 FIRST_OWN_OID = 16384       # smaller ones belong to the system
 VERBS = "update delete "    # in front of a name, they say that an object may write it in any way
@@ -39,8 +38,7 @@ KEYS = """SELECT confrelid::int8, conrelid::int8, confupdtype::text, confdeltype
           WHERE contype = 'f'"""
 
 
-def read_facts(rows: Callable[[str], list[Any]]) -> set[Fact]:
-    """Return the facts. `rows` runs a query."""
+def read_facts(rows: Rows) -> list[Fact]:
     found = rows(RELATIONS)
     relations = {oid: name for oid, name, _ in found}
     facts: set[Fact] = {("view" if kind == "v" else "table", name, "") for _, name, kind in found}
@@ -58,10 +56,10 @@ def read_facts(rows: Callable[[str], list[Any]]) -> set[Fact]:
         kinds = ["reference", *["on_update"] * (on_update in ACTIONS), *["on_delete"] * (on_delete in ACTIONS)]
         if parent in relations and child in relations:
             facts.update((kind, relations[parent], relations[child]) for kind in kinds)
-    return facts
+    return list(facts)
 
 
-def _uses(rows: Callable[[str], list[Any]], relations: dict[int, str], routines: dict[int, tuple[str, str, str]],
+def _uses(rows: Rows, relations: dict[int, str], routines: dict[int, tuple[str, str, str]],
           views: set[int]) -> Iterator[Fact]:
     """Yield a fact for each table, view or routine that a view, rule, policy, default or parsed routine uses."""
     users = {("pg_proc", oid): routine for oid, routine in routines.items()}

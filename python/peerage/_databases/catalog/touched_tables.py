@@ -15,25 +15,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from ..sql import NAME_BYTES_MAX, Code, Kind, scan, words_of
+from .fact_kinds import KINDS, Fact
 
 ALL = "*"       # stands for every table
 
-# A fact has a kind, a name and a text:
-#
-#     table       it has rows of its own
-#     view        the text says what it reads. So does that of a `policy`, for a table
-#     trigger     the text runs when the table or view is written
-#     routine     the text runs when it is called. A `reader` is a routine that can't write by itself
-#     partition   the text is the name of a table whose rows this one includes
-#     reference   the text is the name of a table with a foreign key to this one
-#     on_update   the same, if an update of this table changes that one. `on_delete` is for deletes
-#     replica     the server applies the writes of another one
-#
-# A text of None can't be read, so it may name any table.
-Fact = tuple[str, str, str | None]
-
-KINDS = ("table", "view", "policy", "trigger", "routine", "reader", "partition", "reference", "on_update", "on_delete",
-         "replica")
 INVERSES = {"partition": "parent", "reference": "referent"}     # the same links, from their other end
 
 _OPAQUE = Code(frozenset(), frozenset(), is_dynamic=True)
@@ -154,7 +139,10 @@ class _Walk:
             redefines |= self._codes[-1][0].defines and self._codes[-1][1]
             self._follow_code(*self._codes.pop())
         while self._codes or self._writes:
-            self._follow_code(*self._codes.pop()) if self._codes else self._follow_write(self._writes.pop())
+            if self._codes:
+                self._follow_code(*self._codes.pop())
+            else:
+                self._follow_write(self._writes.pop())
         catalog, has_calls = self._catalog, any(kind in ("routine", "reader") for kind, _ in self._visited)
         reached = catalog.tables if self._reads_all else catalog.with_overlapping(self._read | self._checked)
         writes = {write.name for write in self._written

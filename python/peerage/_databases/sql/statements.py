@@ -27,13 +27,13 @@ _NAME = re.compile(r"(?:\s+(?:TRANSACTION|WORK|TO|SAVEPOINT)\b)*\s*([^\s;]*)", r
 _OPTIONS = re.compile(r"\s+STATEMENT\s.*?\sFOR\s+", re.IGNORECASE | re.DOTALL)      # MariaDB's prefix of a statement
 _WRITING = re.compile(r"\b(?:INSERT|(?<!FOR )(?<!KEY )UPDATE|DELETE|MERGE)\b", re.IGNORECASE)
 _READING = {"SELECT", "SET", "SHOW", "VALUES", "TABLE", "DECLARE", "FETCH", "PRAGMA", "BEGIN", "WITH", "EXPLAIN"}
-_COMMIT = re.compile(r"\s*(?:COMMIT|END)(?:\s+(?:TRANSACTION|WORK))?[\s;]*", re.IGNORECASE)
 _NEVER_COMMITTING = {"insert", "update", "delete", "replace", "select", "with", "set", "show", "savepoint", "release",
                      "rollback"}
 _FOLLOWS_CLOSELY = re.compile(
     r"\A\W*(?:set|begin|start)\b|\b(?:found_rows|row_count)\s*\(|@@\S{0,8}(?:warning|error)_count", re.IGNORECASE)
 _COMMITS = re.compile(r"\b(?:commit|autocommit)\b", re.IGNORECASE)
-_ENDS = re.compile(r"\W*(?:(?:commit|rollback)(?:\s+work)?[\s;]*|xa\s+(?:commit|rollback)\b[^;]*;?)", re.IGNORECASE)
+_END = re.compile(r"\s*(?:(?:(?P<commit>commit|end)|rollback)(?:\s+(?:transaction|work))?[\s;]*"
+                  r"|xa\s+(?:commit|rollback)\b[^;]*;?)", re.IGNORECASE)
 _BEGINS = re.compile(r"\b(?:begin(?!\s+not\s+atomic)|start)\b", re.IGNORECASE)
 _SNAPSHOT = re.compile("repeatable|serializable|snapshot", re.IGNORECASE)
 
@@ -77,12 +77,12 @@ def begins(sql: str) -> bool:
 
 def commits(sql: str) -> bool:
     """Return whether the statement commits the transaction, and does nothing else."""
-    return bool(_COMMIT.fullmatch(sql))
+    return bool((found := _END.fullmatch(sql)) and found["commit"])
 
 
 def ends(sql: str) -> bool:
     """Return whether the statement commits or rolls back the whole transaction, and does nothing else."""
-    return bool(_ENDS.fullmatch(sql))
+    return bool(_END.fullmatch(sql))
 
 
 def may_commit(sql: str) -> bool:

@@ -1,0 +1,23 @@
+"""Reads the catalog of SQLite, with those of its attached databases."""
+
+from __future__ import annotations
+
+from .fact_kinds import Fact, Rows
+
+# A virtual table may read another one, and a table with ON CONFLICT REPLACE deletes rows at any write.
+QUERY = """
+WITH own AS (SELECT type, tbl_name AS name, sql FROM "{name}".sqlite_master)
+SELECT type, name, CASE type WHEN 'table' THEN '' ELSE substr(sql, length('CREATE ' || type) + 1) END AS text
+FROM own WHERE type <> 'index'
+UNION SELECT 'policy', name, sql FROM own WHERE sql LIKE 'CREATE VIRTUAL TABLE%'
+UNION SELECT 'trigger', name, 'delete ' || name FROM own WHERE type = 'table' AND sql LIKE '%conflict%replace%'
+UNION SELECT 'on_delete', k."table", name FROM own, pragma_foreign_key_list(name, '{text}') k
+      WHERE type = 'table' AND on_delete NOT IN ('RESTRICT', 'NO ACTION')
+UNION SELECT 'on_update', k."table", name FROM own, pragma_foreign_key_list(name, '{text}') k
+      WHERE type = 'table' AND on_update NOT IN ('RESTRICT', 'NO ACTION')
+"""
+
+
+def read_facts(rows: Rows) -> list[Fact]:
+    return [fact for _, name, _ in rows("PRAGMA database_list")
+            for fact in rows(QUERY.format(name=name.replace('"', '""'), text=name.replace("'", "''")))]
