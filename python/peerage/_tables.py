@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Iterable
 
 import peerage._release  # noqa: F401  (a master of 0.7.0 imports this path)
@@ -13,11 +12,11 @@ from ._databases.tables import watching
 from .node import Node
 
 
-def watch(library: str, node: Node, skip_tables: Iterable[str], *databases: object) -> None:
+def watch(library: str, node: Node, skip_tables: Iterable[str], engine: object = None) -> None:
     """Watch the databases of a library, and invalidate their tables through this node."""
-    watching.watch(library, node, functools.partial(asking.change, node), skip_tables, *databases)
+    watching.watch(library, node, lambda change: asking.change(node, change), skip_tables, engine)
 
 
 def invalidate(node: Node, tables: Iterable[str]) -> Report:
     """Invalidate tables through the nodes that watch some, or else through this one."""
-    return watching.invalidate(functools.partial(asking.change, node), tables)
+    return watching.invalidate(lambda change: asking.change(node, change), tables)

@@ -276,7 +276,7 @@ def test_reading_the_catalog_does_not_make_sqlite_refuse_a_first_write(shop):
     with shop.transaction():
         shop.sql("UPDATE source SET n = 1")
         assert shop.do("statements[:2]") == ["BEGIN", "UPDATE source SET n = 1"]
-        assert shop.do("sorted(peerage._databases.transactions.transaction.written_tables())") == ["audit", "source"]
+        assert shop.do("sorted(peerage._databases.transactions.callers.written_tables())") == ["audit", "source"]
 
 
 def test_in_a_test_case_of_django_a_write_counts_at_once_and_so_does_the_rollback(shop):

@@ -12,8 +12,8 @@ from __future__ import annotations
 
 import contextlib
 import enum
-from collections.abc import Callable
-from typing import Any, NamedTuple
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple, Protocol
 
 LIBPQ_IDLE, LIBPQ_FAILED, LIBPQ_BROKEN = 0, 3, 4
 MARIADB_PROBE = "SELECT @@in_transaction"
@@ -32,18 +32,30 @@ class Fate(enum.Enum):
     UNKNOWN = enum.auto()
 
 
+class Cursor(Protocol):
+    """Has what we use of a driver's cursor."""
+
+    @property
+    def description(self) -> object: ...
+    def execute(self, text: str, /) -> object: ...
+    def fetchall(self) -> Sequence[Any]: ...
+    def close(self) -> None: ...
+
+
 class Driver(NamedTuple):
     """Asks the database driver about one connection."""
 
     database: str       # the kind of database, as Django and SQLAlchemy name it
     connection: Any
-    cursor: Callable[[], Any]       # makes a blocking cursor, also for an async driver
+    cursor: Callable[[], Cursor]    # makes a blocking cursor, also for an async driver
 
     def is_inside(self) -> bool | None:
         """Return whether a transaction has begun on the server, or None if the driver does not report that."""
         with contextlib.suppress(Exception):
             if self.database == "sqlite":
                 return bool(self.connection.in_transaction)
+            if self.database == "postgresql" and not hasattr(self.connection, "info"):
+                return bool(self.connection.is_in_transaction())        # asyncpg
             return bool(self.connection.info.transaction_status != LIBPQ_IDLE)
         return None
 
@@ -80,6 +92,15 @@ class Driver(NamedTuple):
                 return Fate.INTACT if int(is_inside) else Fate.UNDONE
         except Exception as error:
             return Fate.INTACT if _has_code(error, ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION) else Fate.UNKNOWN
+
+
+def text_of(statement: object, connection: object) -> str:
+    """Return the text of a statement that is given as bytes, or that psycopg has composed for this connection."""
+    with contextlib.suppress(Exception):
+        if isinstance(statement, bytes):
+            return statement.decode()
+        return str(statement.as_string(connection))  # type: ignore[attr-defined]
+    return ""
 
 
 def _has_code(error: Exception, code: int) -> bool:

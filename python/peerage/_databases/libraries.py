@@ -1,72 +1,140 @@
-"""Begins to watch the transactions of Django and SQLAlchemy. That costs a little at each statement, so it happens only
-when a cache needs it.
+"""Defines the interface to a database library, and loads its adapters.
 
-Watching never makes a call or a connection fail. A library that is too old is not watched, and an error in a listener
-skips that event. If a patch does not fit a supported library, the functions that follow it run uncached.
+A library has one adapter module for each topic. Watching costs a little at each statement, so an adapter is loaded only
+when a cache needs it. Watching never makes a call or a connection fail: a library that is too old is not watched, and
+if a patch does not fit a supported one, the functions that follow it run uncached.
 """
 
 from __future__ import annotations
 
 import contextlib
-import functools
 import importlib
 import importlib.util
 import re
 import sys
-from collections.abc import Callable
-from typing import Any, ParamSpec, TypeVar
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
-from .._patches import failures, install, note_failure
+from .._patches import failures, install
 from .._warnings import warn_once
 from ..terms import DATABASE_LIBRARIES
 
+if TYPE_CHECKING:
+    from .ages.rows import Age
+    from .catalog.refresh import Options
+    from .moments import Moments
+    from .transactions.transaction import Transaction
+
 DJANGO, SQLALCHEMY = DATABASE_LIBRARIES.values()
 ALL = frozenset({DJANGO, SQLALCHEMY})
-OLDEST = {DJANGO: ("Django", (4, 1)), SQLALCHEMY: ("SQLAlchemy", (2, 0))}
 
-P = ParamSpec("P")
-T = TypeVar("T")
+Session = TypeVar("Session")
+Record = TypeVar("Record", covariant=True)      # the library's subclass of `tables.connection.Connection`
+
+
+class TransactionAdapter(Protocol):
+    """Reports a library's transactions and statements."""
+
+    def enter_open(self) -> None:
+        """Add the open transactions of this thread to the caller's context."""
+
+    def transactions_in(self, given: object, /) -> Iterable[Transaction] | None:
+        """Return the transactions of the sessions among a call's arguments."""
+
+    def snapshot_of(self, connection_or_session: Any, /) -> Moments | None:
+        """Return when its snapshot began, if it has one."""
+
+
+class SessionAdapter(Protocol[Session]):
+    """Tells how old the data of a library's sessions is. sqlalchemy/session_ages.py explains each function."""
+
+    def watch(self) -> None: ...
+    def is_session(self, value: object, /) -> bool: ...
+    def behind(self, value: object, /, *, opens: bool) -> Session | None: ...
+    def is_empty(self, session: Session, /) -> bool: ...
+    def has_rows(self, session: Session, /) -> bool: ...
+    def age_of(self, session: Session, /) -> Age | None: ...
+
+
+class AgeAdapter(Protocol):
+    """Reports when a library loads and saves rows."""
+
+    SESSIONS: SessionAdapter[Any] | None
+
+    def watch_classes(self) -> list[type]:
+        """Return the present model classes, and notice later ones."""
+
+    def watch_rows(self, cls: type, /) -> None:
+        """Note the ages of a class's rows from now on, if it is a model of this library."""
+
+    def was_loaded_unseen(self, row: object, /, *, may_predate: bool) -> bool:
+        """Return whether a row without an age came from the database before its class was watched."""
+
+
+class TableAdapter(Protocol[Record]):
+    """Reports the tables of a library's statements and rows."""
+
+    def watch(self, options: Options, engine: Any, /) -> None:
+        """Watch an engine. Django has none, and watches all its databases."""
+
+    def record_for(self, connection: Any, /) -> Record | None:
+        """Return a new record for a connection, or None if its database is not watched."""
+
+    def tables_of(self, row: object, /) -> Iterable[str]:
+        """Return the tables of a row and of its loaded relations. A row of another library has none."""
+
+
+class Library(Generic[Record]):
+    """Holds the adapters of one library. Each is None until it is loaded, and if it does not fit the library."""
+
+    def __init__(self, name: str, title: str, oldest: tuple[int, int]) -> None:
+        self.name, self._title, self._oldest = name, title, oldest
+        self.transactions: TransactionAdapter | None = None
+        self.ages: AgeAdapter | None = None
+        self.tables: TableAdapter[Record] | None = None
+        self.obstacle = ""      # why it can't be watched
+        self.worst_case: Transaction | None = None      # stands for all its transactions after a patch has failed
+
+    @property
+    def is_watched(self) -> bool:
+        """Whether peerage sees its statements."""
+        return self.transactions is not None and f"{self.name}.transactions" not in failures
+
+    def load(self, topic: str) -> Any:
+        """Import the adapter for a topic."""
+        return importlib.import_module(f"{__package__}.{self.name}.{topic}")
+
+    def watch(self) -> None:
+        """Begin to watch its transactions, unless it is too old."""
+        version = str(getattr(sys.modules.get(self.name), "__version__", ""))
+        if () < tuple(map(int, re.findall(r"\d+", version)[:2])) < self._oldest:
+            self.obstacle = f"{self._title} {version} is older than {self._oldest[0]}.{self._oldest[1]}"
+            warn_once(f"Transactions are not watched, because {self.obstacle}. So `stale` may hide an error that has "
+                      "undone a write, and uncommitted rows may be cached")
+        else:
+            with install(f"{self.name}.transactions", fall_back=self.turn_cache_off):
+                self.transactions = self.load("transactions")
+
+    def turn_cache_off(self) -> None:
+        """Run the functions that follow this library uncached from now on, because a patch for it has failed."""
+        if self.worst_case is None:
+            self.worst_case = importlib.import_module(f"{__package__}.transactions.failed_patch").WorstCase(self.name)
+
+
+BY_NAME: dict[str, Library[Any]] = {
+    DJANGO: Library(DJANGO, "Django", (4, 1)), SQLALCHEMY: Library(SQLALCHEMY, "SQLAlchemy", (2, 0))}
 
 _unwatched = dict(DATABASE_LIBRARIES)
-_obstacles: dict[str, str] = {}     # why a library can't be watched
-
-# Each of these functions adds the open transactions of this thread to the caller's context.
-finders: list[Callable[[], object]] = []
-# Each of these functions returns the transactions of the sessions that a call was given.
-searchers: list[Callable[[object], list[Any] | None]] = []
 
 
 def watch() -> bool:
     """Watch the libraries that the program has imported. Return whether that has only just begun for one of them."""
     new = [module for module in list(_unwatched) if module in sys.modules]
     for module in new:
-        if (library := _unwatched.get(module)) and (obstacle := _load_adapter(library)):
-            _obstacles[library] = obstacle
-            warn_once(f"Transactions are not watched, because {obstacle}. So `stale` may hide an error that has undone "
-                      "a write, and uncommitted rows may be cached")
+        if name := _unwatched.get(module):
+            BY_NAME[name].watch()
         _unwatched.pop(module, None)
     return bool(new)
-
-
-def is_watched(library: str) -> bool:
-    """Return whether peerage sees the statements of a library."""
-    return library not in (*_unwatched.values(), *_obstacles) and f"{library}.transactions" not in failures
-
-
-def _load_adapter(library: str) -> str | None:
-    """Begin to watch a library, unless it is too old. In that case, return a text that says so."""
-    name, oldest = OLDEST[library]
-    version = str(getattr(sys.modules.get(library), "__version__", ""))
-    if () < tuple(map(int, re.findall(r"\d+", version)[:2])) < oldest:
-        return f"{name} {version} is older than {oldest[0]}.{oldest[1]}"
-    with install(f"{library}.transactions", fall_back=lambda: turn_cache_off(library)):
-        importlib.import_module(f"{__package__}.{library}.transactions")
-    return None
-
-
-def turn_cache_off(*names: str) -> None:
-    """Run the functions that follow these libraries uncached, because a patch for them has failed."""
-    importlib.import_module(f"{__package__}.transactions.failed_patch").turn_cache_off(*names)
 
 
 def require() -> None:
@@ -76,36 +144,10 @@ def require() -> None:
     with contextlib.suppress(ImportError):
         importlib.import_module("sqlalchemy.engine")
     watch()
-    if SQLALCHEMY not in (*_unwatched.values(), *_obstacles):
-        if "sqlalchemy.transactions" not in failures:
-            importlib.import_module(f"{__package__}.{SQLALCHEMY}.transactions").watch_get()
-    elif DJANGO in _obstacles or importlib.util.find_spec("django") is None:
-        found = ", and ".join(_obstacles.values()) or "neither is installed"
+    django, sqlalchemy = BY_NAME.values()
+    if sqlalchemy.is_watched:
+        sqlalchemy.load("transactions").watch_get()
+    elif sqlalchemy.worst_case is None and (django.obstacle or importlib.util.find_spec("django") is None):
+        found = ", and ".join(filter(None, (django.obstacle, sqlalchemy.obstacle))) or "neither is installed"
         raise ImportError(f"transactions=True follows the transactions of SQLAlchemy 2 or Django, but {found}. The "
                           "extras `sqlalchemy` and `django` of peerage install supported versions")
-
-
-def guarded(listener: Callable[P, T]) -> Callable[P, T | None]:
-    """Return a listener whose errors are logged, and never reach the application's statement."""
-    @functools.wraps(listener)
-    def call(*args: P.args, **kwargs: P.kwargs) -> T | None:
-        try:
-            return listener(*args, **kwargs)
-        except Exception as error:
-            _report(listener, error)
-            return None
-
-    return call
-
-
-def _report(listener: Callable[..., Any], error: Exception) -> None:
-    """Log a listener's error. If the listener could not even be called, its event has other arguments now, and every
-    such event would be lost."""
-    library = listener.__module__.split(".")[-2] if listener.__module__.endswith(".transactions") else ""
-    is_from_call = error.__traceback__ is not None and error.__traceback__.tb_next is None
-    if isinstance(error, TypeError) and is_from_call and library in ALL:
-        turn_cache_off(library)
-        note_failure(f"{library}.transactions", error)
-    else:
-        warn_once(f"An event of a transaction was skipped, because {listener.__module__}.{listener.__qualname__} "
-                  f"raised {type(error).__name__}")

@@ -1,20 +1,26 @@
-"""Keeps a listener's error from the application."""
+"""Keeps the errors of our listeners from the application."""
 
 from __future__ import annotations
 
 import functools
 from collections.abc import Callable
+from typing import ParamSpec, TypeVar
 
 from .._patches import note_failure
+from .._warnings import warn_once
+from . import libraries
 
 LIBRARY_HAS_CHANGED = AttributeError, TypeError     # what our code raises if a library's objects or calls differ
 
+P = ParamSpec("P")
+T = TypeVar("T")
 
-def listener_of(patch: str) -> Callable[[Callable[..., None]], Callable[..., None]]:
+
+def listener_of(patch: str) -> Callable[[Callable[P, None]], Callable[P, None]]:
     """Return a decorator for a listener. If its library has changed, the patch counts as failed, and nothing raises."""
-    def decorate(listener: Callable[..., None]) -> Callable[..., None]:
+    def decorate(listener: Callable[P, None]) -> Callable[P, None]:
         @functools.wraps(listener)
-        def call(*args: object, **kwargs: object) -> None:
+        def call(*args: P.args, **kwargs: P.kwargs) -> None:
             try:
                 listener(*args, **kwargs)
             except LIBRARY_HAS_CHANGED as error:
@@ -23,3 +29,28 @@ def listener_of(patch: str) -> Callable[[Callable[..., None]], Callable[..., Non
         return call
 
     return decorate
+
+
+def guarded(listener: Callable[P, T]) -> Callable[P, T | None]:
+    """Return a listener of transactions whose errors are logged, and skip only that one event."""
+    @functools.wraps(listener)
+    def call(*args: P.args, **kwargs: P.kwargs) -> T | None:
+        try:
+            return listener(*args, **kwargs)
+        except Exception as error:
+            _report(listener.__module__, listener.__qualname__, error)
+            return None
+
+    return call
+
+
+def _report(module: str, listener: str, error: Exception) -> None:
+    """Log a listener's error. If the listener could not even be called, its event has other arguments now. Every such
+    event would be lost, so the patch counts as failed."""
+    library = libraries.BY_NAME.get(module.removesuffix(".transactions").rpartition(".")[2])
+    is_from_call = error.__traceback__ is not None and error.__traceback__.tb_next is None
+    if isinstance(error, TypeError) and is_from_call and library is not None:
+        library.turn_cache_off()
+        note_failure(f"{library.name}.transactions", error)
+    else:
+        warn_once(f"An event of a transaction was skipped, because {module}.{listener} raised {type(error).__name__}")

@@ -6,15 +6,10 @@ A node's *moment* is the greatest version that it has heard of (native/core/cach
 from __future__ import annotations
 
 import weakref
-from collections.abc import Callable
-from typing import Any
 
 from .._native import Error, Node
 
 Moments = dict["weakref.ref[Node]", int]        # one point in time, as the moment of each node. It is never changed
-
-# For each library whose transactions are watched: when the snapshot of a connection or session began, if it has one.
-snapshot_finders: dict[str, Callable[[Any], Moments | None]] = {}
 
 _nodes: list[weakref.ref[Node]] = []
 

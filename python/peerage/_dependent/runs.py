@@ -42,9 +42,9 @@ class Run(Collector):
 
     def __init__(self, node: Node) -> None:
         self.terms: Terms
-        self.tables: Any = None                 # with `tables=True`, its Reads (_tables/runs.py)
+        self.tables: Any = None                 # with `tables=True`, its Reads (_databases/tables/run_reads.py)
         self.is_private = False                 # it has used data that only its caller may see
-        self.oldest_moment: int | None = None   # of the oldest data that it may have read (_ages/moments.py)
+        self.oldest_moment: int | None = None   # of the oldest data that it may have read (_databases/moments.py)
         self.refusal = ""                       # why no run of this call can be stored
 
     def withhold(self) -> None:

@@ -110,7 +110,7 @@ def _of_orm_session(session: Any) -> Any:
     options = getattr(session, "execution_options", None)
     binds = session.binds if hasattr(session, "binds") else session._Session__binds     # before SQLAlchemy 2.1
     # Peerage's own entry is left out.
-    info = {name: value for name, value in session.info.items() if name != "peerage.transaction"}
+    info = {name: value for name, value in session.info.items() if name != "peerage"}
     return session.bind, dict(binds), info, changes, options, _listeners(session.dispatch)
 
 

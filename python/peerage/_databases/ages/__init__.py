@@ -6,14 +6,4 @@
 
 A row is as old as its query, and a session as its transaction. Any other such argument is as old as the request.
 `_loading/overtaken.py` withholds the result.
-
-    moments.py      points in time that compare with invalidations
-    own.py          the caller's own invalidations, which don't count
-    requests.py     when the present request or task began
-    rows.py         when each row was loaded. django.py and sqlalchemy.py report that
-    sessions.py     when each session of SQLAlchemy began, and when it sent its last statement
-    ignored.py      finds the rows in an ignored argument
-    withheld.py     the results that a row, session or request keeps for itself
-    support.py      which ages are unknown because a patch has failed
-    inputs.py       all of this for one call
 """

@@ -11,13 +11,13 @@ from typing import Any
 
 from ..._changes import Item, Place
 from ..._keys.rows.arguments import Objects
-from ..._keys.rows.models import behind, model_of
+from ..._keys.rows.models import Model, behind, model_of
 from ..._keys.rows.versions import ATOMS, RELATED_MAX
 from ..._native import Hit, Node
 from ..._patches import failures
 from ...keys import MARKS
 from ...terms import Terms
-from .. import own_invalidations
+from .. import libraries, own_invalidations
 from ..moments import Moments, add_node, moments
 from . import requests, rows
 from .ignored_arguments import search
@@ -41,7 +41,7 @@ def watch(node: Node) -> None:
     rows.watch()
 
 
-def inputs_of(node: Node, objects: Objects | None, ignored: list[Any], session: Any = None) -> Inputs | None:
+def inputs_of(node: Node, objects: Objects | None, ignored: list[object], session: object = None) -> Inputs | None:
     """Return the inputs of a call, or None if nothing is known to be older than its run.
 
     Call it in the caller's context, before the run. `objects` come from the arguments that are part of the key.
@@ -54,11 +54,10 @@ def inputs_of(node: Node, objects: Objects | None, ignored: list[Any], session: 
     return found if found.matter else None
 
 
-def _sessions() -> Any:
-    """Return the module for SQLAlchemy's sessions, or None if the program has none."""
-    if "sqlalchemy.orm" not in sys.modules or "sqlalchemy.sessions" in failures:
-        return None
-    return sys.modules.get("peerage._databases.sqlalchemy.session_ages")       # `rows.watch` has imported it
+def _sessions() -> libraries.SessionAdapter[Any] | None:
+    """Return the adapter for SQLAlchemy's sessions, or None if the program has none."""
+    adapter = libraries.BY_NAME[libraries.SQLALCHEMY].ages
+    return None if adapter is None or "sqlalchemy.sessions" in failures else adapter.SESSIONS
 
 
 class Inputs:
@@ -66,7 +65,7 @@ class Inputs:
 
     needs_rows = False      # tables are watched, so each row matters, also one without an age
 
-    def __init__(self, objects: Objects | None, ignored: list[Any], session: Any = None) -> None:
+    def __init__(self, objects: Objects | None, ignored: list[object], session: object = None) -> None:
         self.objects, self._request, self._own = objects, requests.current(), own_invalidations.mine.get()
         self._ages: dict[Age, str] = {}     # those of rows and sessions, each with the name of its class
         self._rows: list[Any] = []          # the rows that have these ages
@@ -97,14 +96,14 @@ class Inputs:
         has_rows = self._ages or self.loaded_rows
         return bool(has_rows or self._others or self._large or (self.objects and self.objects.needs_check))
 
-    def _add(self, values: list[Any], *, is_late: bool = False) -> None:
+    def _add(self, values: list[object], *, is_late: bool = False) -> None:
         """Note the ages of arguments. `is_late`: earlier calls may have had them, without anybody looking."""
         if found := [value for value in values if model_of(type(value))]:
             self._add_rows(found, is_late=is_late)
         if self._request is not None:
             self._others += [value for value in values if not (model_of(type(value)) or self._add_session(value))]
 
-    def _add_session(self, value: Any) -> bool:
+    def _add_session(self, value: object) -> bool:
         """Note the age of a session. Return False for any other value, and for a session of unknown age."""
         if type(value) in ATOMS or (sessions := _sessions()) is None or not sessions.is_session(value):
             return False
@@ -114,7 +113,7 @@ class Inputs:
             self._ages[age] = type(session).__name__
         return age is not None
 
-    def _add_rows(self, found: list[Any], *, is_late: bool) -> None:
+    def _add_rows(self, found: list[object], *, is_late: bool) -> None:
         """Note the ages of rows, and of the related rows that they hold, which may be older."""
         given, seen = len(found), set(map(id, found))
         for at, row in enumerate(found):
@@ -129,7 +128,7 @@ class Inputs:
                 seen.update(related)
                 found += [other for other in related.values() if model_of(type(other))]
 
-    def _age_of(self, row: Any, model: Any, *, is_given: bool, is_late: bool) -> Age | None:
+    def _age_of(self, row: object, model: Model, *, is_given: bool, is_late: bool) -> Age | None:
         """Return the age of a row, or None if it counts as fresh."""
         state = model.state(row)
         if state is None or model.is_expired(row):
@@ -146,7 +145,7 @@ class Inputs:
         made = rows.ages[state] = Age(since)
         return made
 
-    def _counts_as_old(self, row: Any, *, is_late: bool) -> bool:
+    def _counts_as_old(self, row: object, *, is_late: bool) -> bool:
         """Return whether a saved row without an age is as old as the process. If not, it is as old as the request."""
         number, request = rows.dated.get(type(row)), self._request
         if request is None and (number is None or not hasattr(type(row), "__cache_key__")):

@@ -10,13 +10,13 @@ import contextlib
 import gc
 from collections.abc import Iterable
 from itertools import chain, islice
-from typing import Any
+from typing import Any, cast
 
 from ..._keys.rows.arguments import has_members, members_of
 from ..._keys.rows.models import model_of
 
 
-def search(argument: Any, values_max: int) -> tuple[list[Any], bool]:
+def search(argument: object, values_max: int) -> tuple[list[Any], bool]:
     """Return the rows and declared objects among an argument's first values, and whether these were all its values."""
     found: list[Any] = []
     seen: dict[int, Any] = {}
@@ -30,13 +30,13 @@ def search(argument: Any, values_max: int) -> tuple[list[Any], bool]:
     return found, values_max >= 0
 
 
-def _members_below(level: list[Any], found: list[Any], seen: dict[int, Any]) -> Iterable[Any]:
+def _members_below(level: list[object], found: list[object], seen: dict[int, object]) -> Iterable[object]:
     """Add the rows and declared objects of a level to `found`, and return the members of its other values."""
-    kinds = set(map(type, level))
+    kinds, plain = set(map(type, level)), cast(list[Any], level)
     if kinds <= {tuple, list}:
-        return chain.from_iterable(level)
+        return chain.from_iterable(plain)
     if kinds == {dict}:
-        return chain.from_iterable(chain(map(dict.values, level), level))
+        return chain.from_iterable(chain(map(dict.values, plain), plain))
     holders = []
     for value in level:
         if id(value) not in seen:

@@ -7,7 +7,7 @@ import functools
 import importlib
 import sys
 import weakref
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from ..._patches import install
@@ -52,11 +52,11 @@ def current() -> RequestAge | None:
     return request if request is not None and request.is_open else None
 
 
-def _begin(*_: Any, **__: Any) -> None:
+def _begin(*_: object, **__: object) -> None:
     RequestAge().__enter__()
 
 
-def _end(*_: Any, **__: Any) -> None:
+def _end(*_: object, **__: object) -> None:
     if (request := current()) is not None:
         request.__exit__()
 
@@ -76,7 +76,7 @@ def _watch_flask() -> None:
 
 
 @listener_of("flask.requests")
-def _begin_in_flask(*_: Any, **__: Any) -> None:
+def _begin_in_flask(*_: object, **__: object) -> None:
     """Begin a request, and remember which one its record belongs to.
 
     A request's context can be torn down without a start, or after the start of the next request."""
@@ -85,7 +85,7 @@ def _begin_in_flask(*_: Any, **__: Any) -> None:
 
 
 @listener_of("flask.requests")
-def _end_in_flask(*_: Any, **__: Any) -> None:
+def _end_in_flask(*_: object, **__: object) -> None:
     if (made := _of_flask.pop(sys.modules["flask"].request._get_current_object(), None)) is not None:
         made.__exit__()
 
@@ -98,18 +98,18 @@ def _watch_django() -> None:
         patch.wrap(handler, "get_response_async", _as_async_request)
 
 
-def _as_request(respond: Callable[..., Any]) -> Callable[..., Any]:
+def _as_request(respond: Callable[..., object]) -> Callable[..., Any]:
     @functools.wraps(respond)
-    def get_response(*args: Any, **kwargs: Any) -> Any:
+    def get_response(*args: object, **kwargs: object) -> Any:
         with RequestAge():
             return respond(*args, **kwargs)
 
     return get_response
 
 
-def _as_async_request(respond: Callable[..., Any]) -> Callable[..., Any]:
+def _as_async_request(respond: Callable[..., Awaitable[object]]) -> Callable[..., Any]:
     @functools.wraps(respond)
-    async def get_response_async(*args: Any, **kwargs: Any) -> Any:
+    async def get_response_async(*args: object, **kwargs: object) -> Any:
         with RequestAge():
             return await respond(*args, **kwargs)
 

@@ -6,7 +6,6 @@ those of the rows that a function has been given as ignored arguments.
 
 from __future__ import annotations
 
-import importlib
 import itertools
 import sys
 import threading
@@ -15,6 +14,7 @@ from typing import Any
 
 from ..._keys.rows.models import ADAPTERS, model_of
 from ..._patches import install
+from .. import libraries
 from ..moments import Moments
 from .withheld_results import Withheld
 
@@ -39,7 +39,6 @@ generated: weakref.WeakKeyDictionary[Any, set[str]] = weakref.WeakKeyDictionary(
 numbers = itertools.count()     # orders the dating of classes and the beginnings of requests
 
 _unwatched = dict(ADAPTERS)
-_adapters: list[Any] = []
 _lock = threading.RLock()
 
 
@@ -48,9 +47,14 @@ def watch() -> None:
     for module in [module for module in list(_unwatched) if module in sys.modules]:
         if name := _unwatched.pop(module, None):
             with install(f"{name}.models"):
-                _adapters.append(adapter := importlib.import_module(f"..{name}.ages", __package__))
+                library = libraries.BY_NAME[name]
+                library.ages = adapter = library.load("ages")
                 for cls in adapter.watch_classes():
                     date_if_declared(cls)
+
+
+def _adapters() -> list[libraries.AgeAdapter]:
+    return [library.ages for library in libraries.BY_NAME.values() if library.ages is not None]
 
 
 def date_if_declared(cls: type) -> None:
@@ -63,16 +67,16 @@ def date(cls: type) -> None:
     with _lock:
         if cls not in dated:
             dated[cls] = next(numbers)
-            for adapter in _adapters:
+            for adapter in _adapters():
                 adapter.watch_rows(cls)
 
 
-def was_loaded_unseen(row: Any, *, may_predate: bool) -> bool:
+def was_loaded_unseen(row: object, *, may_predate: bool) -> bool:
     """Return whether a row without an age came from the database before its class was dated, and so is no copy."""
-    return any(adapter.was_loaded_unseen(row, may_predate=may_predate) for adapter in _adapters)
+    return any(adapter.was_loaded_unseen(row, may_predate=may_predate) for adapter in _adapters())
 
 
-def age_of(state: Any) -> Age | None:
+def age_of(state: object) -> Age | None:
     """Return the age of the row that has this state, or None if nobody saw it being loaded."""
     found = ages.get(state)
     if found is None or isinstance(found, Age):
@@ -81,13 +85,13 @@ def age_of(state: Any) -> Age | None:
     return made
 
 
-def awaits_refresh(row: Any) -> bool:
+def awaits_refresh(row: object) -> bool:
     """Return whether the database has computed a column of this row, and the row has not read that value yet."""
     model: Any = model_of(type(row))
     return bool(model and (generated.get(model.state(row)) or model.holds_expression(row)))
 
 
-def forget_results(state: Any) -> None:
+def forget_results(state: object) -> None:
     """Drop a row's withheld results, because a part of it was loaded or saved. The row keeps its age."""
     if isinstance(found := ages.get(state), Age):
         ages[state] = found.since

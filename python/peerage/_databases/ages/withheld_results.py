@@ -27,14 +27,14 @@ class Result(NamedTuple):
     made: float
     moment: int                 # up to then, the node knows of no invalidation after the run began
 
-    def is_for(self, node: Node, ages: Collection[Any], others: list[Any]) -> bool:
+    def is_for(self, node: Node, ages: Collection[object], others: list[object]) -> bool:
         """Return whether a call with these ages and other arguments may get this result."""
         own = self.others
         has_others = own is None or (len(own) == len(others) and all(map(_are_same, own, others)))
         return self.node is node and has_others and all(age in ages for age in self.ages)
 
 
-def _are_same(value: Any, other: Any) -> bool:
+def _are_same(value: object, other: object) -> bool:
     return value is other or (type(value) is type(other) and type(value) in ATOMS and value == other)
 
 

@@ -10,13 +10,14 @@ import fnmatch
 import functools
 import re
 import time
+from typing import NamedTuple
 
 from ..._log_lines import printable
 from ..._warnings import warn_once
 from ...errors import text_of
 from ..drivers import Driver
 from ..sql import Kind, is_plain_write, sources_of, words_of
-from ..tables.invalidation import Site
+from ..tables.invalidation import ANY_WRITES, Site
 from .facts import read_facts
 from .touched_tables import ALL, Catalog, Touched
 
@@ -28,18 +29,27 @@ SEARCHED_MAX = 16           # the most new names for which the remembered statem
 MEMO_CHARACTERS_MAX = 4 << 20
 
 
-class Skipped:
-    """Holds the names and patterns of a `skip_tables`."""
+class Skipped(NamedTuple):
+    """Holds the names and patterns of a `skip_tables`, as one regular expression."""
 
-    def __init__(self, patterns: tuple[str, ...]) -> None:
-        self.patterns = patterns
-        self._matches = re.compile("|".join(map(fnmatch.translate, self.patterns))).match
+    pattern: re.Pattern[str] | None
 
     def remove_from(self, tables: frozenset[str]) -> frozenset[str]:
-        return frozenset(name for name in tables if name == ALL or not self._matches(name)) if self.patterns else tables
+        if (pattern := self.pattern) is None:
+            return tables
+        return frozenset(name for name in tables if name == ALL or not pattern.match(name))
 
 
-skipped = functools.lru_cache(maxsize=1000)(Skipped)
+@functools.lru_cache(maxsize=1000)
+def skipped(patterns: tuple[str, ...]) -> Skipped:
+    return Skipped(re.compile("|".join(map(fnmatch.translate, patterns))) if patterns else None)
+
+
+class Options(NamedTuple):
+    """Holds how the application has asked to watch a database."""
+
+    site: Site
+    skipped: Skipped
 
 
 class Reading:
@@ -83,14 +93,14 @@ class Reading:
 class Database:
     """Holds the last reading of one database's catalog. Threads share it, and two may both read the catalog."""
 
-    def __init__(self, site: Site, skipped: Skipped) -> None:
-        self.site, self.skipped = site, skipped
+    def __init__(self, options: Options) -> None:
+        self.options, self.site = options, options.site
         self.reading: Reading | None = None
         self.has_failed = False     # the last try to read the catalog has failed
         self._retry_at = self._doubts_until = 0.0
         self._doubts = 0
         self._unknown: set[str] = set()     # the names for whose sake the catalog has been read
-        site.databases.add(self)
+        self.site.databases.add(self)
 
     def current(self) -> Reading | None:
         """Return the reading, unless the schema has changed since."""
@@ -125,13 +135,13 @@ class Database:
                       "query it are not cached, and its writes invalidate all tables: "
                       f"{printable(text_of(error))[:300]}")
             return
-        self.reading = reading = Reading(catalog, moment, self.skipped)
+        self.reading = reading = Reading(catalog, moment, self.options.skipped)
         self.has_failed = False
         if len(self._unknown) > NAMES_MAX:
             self._unknown = set()
         self._unknown.update(self._unknown_in(sql, reading))
         if earlier is not None and (_has_new_links(earlier.catalog, catalog) or earlier.may_have_missed(catalog)):
-            self.site.invalidate_soon(frozenset({ALL}), True)
+            self.site.invalidate_soon(ANY_WRITES)
 
 
 def _has_new_links(old: Catalog, new: Catalog) -> bool:

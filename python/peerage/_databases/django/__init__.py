@@ -1,1 +1,12 @@
-"""Adapts Django."""
+"""Adapts Django to the interface in libraries.py."""
+
+from typing import TYPE_CHECKING
+
+from ..libraries import BY_NAME, DJANGO, Library
+
+LIBRARY: "Library[tables.WatchedConnection]" = BY_NAME[DJANGO]
+
+if TYPE_CHECKING:       # mypy checks here that each module fits the interface
+    from . import ages, tables, transactions
+
+    LIBRARY.ages, LIBRARY.tables, LIBRARY.transactions = ages, tables, transactions

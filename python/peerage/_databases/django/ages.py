@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import functools
 import weakref
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import django
@@ -19,10 +19,15 @@ from django.db.models import Model, query, signals
 
 from ..._patches import failures, install, note_failure
 from ..ages import rows
+from ..libraries import SessionAdapter
 from ..listeners import LIBRARY_HAS_CHANGED, listener_of
-from ..moments import Moments, earliest, moments, snapshot_finders
+from ..moments import Moments, earliest, moments
+from . import LIBRARY
 
 Path = tuple[Any, ...]      # the relations that lead from the row of a query to one of its `select_related`
+Iterate = Callable[["query.BaseIterable[Model]"], Iterator[Model]]
+
+SESSIONS: SessionAdapter[Any] | None = None
 
 _saves: weakref.WeakKeyDictionary[Any, Moments] = weakref.WeakKeyDictionary()       # when each open save began
 
@@ -37,7 +42,7 @@ def watch_classes() -> list[type]:
     return [cls for cls in found if hasattr(cls, "_meta")]
 
 
-def _on_class(sender: type, **_: Any) -> None:
+def _on_class(sender: type, **_: object) -> None:
     rows.date_if_declared(sender)
 
 
@@ -50,7 +55,7 @@ def watch_rows(cls: type) -> None:
             patch.connect(signals.post_save, _after_save, sender=cls)
 
 
-def was_loaded_unseen(row: Any, *, may_predate: bool) -> bool:
+def was_loaded_unseen(row: object, *, may_predate: bool) -> bool:
     """Return whether a row without an age came from the database before its class was dated.
 
     Only copies show their origin. Django makes other rows without a query too, as `bulk_create` does, so the caller
@@ -70,26 +75,27 @@ def _wrap_loading() -> None:
         patch.wrap(Model, "refresh_from_db", _renewing, takes=("using", "fields"))
 
 
-def _renewing(refresh: Callable[..., Any]) -> Callable[..., Any]:
+def _renewing(refresh: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(refresh)
-    def refresh_from_db(row: Any, using: Any = None, fields: Any = None, *args: Any, **kwargs: Any) -> Any:
+    def refresh_from_db(row: Model, using: str | None = None, fields: Iterable[str] | None = None, *args: object,
+                        **kwargs: object) -> object:
         since = moments() if fields is None and type(row) in rows.dated else None
         result = refresh(row, using, fields, *args, **kwargs)
         if names := rows.generated.get(row._state):
             names.difference_update(names.copy() if fields is None else fields)
-        _renew(row, None if since is None else _in_snapshot(since, row._state.db))
+        _renew(row, None if since is None else _in_snapshot(since, row))
         return result
 
     return refresh_from_db
 
 
-def _in_snapshot(since: Moments, alias: str) -> Moments:
-    """Return `since`, or the start of the connection's snapshot if that is earlier."""
-    find = snapshot_finders.get("django")
-    return earliest(since, find(connections[alias]) if find else None)
+def _in_snapshot(since: Moments, row: Model) -> Moments:
+    """Return `since`, or the start of the snapshot of the row's connection if that is earlier."""
+    adapter, alias = LIBRARY.transactions, row._state.db
+    return earliest(since, adapter.snapshot_of(connections[alias]) if adapter and alias else None)
 
 
-def _renew(row: Any, since: Moments | None) -> None:
+def _renew(row: Model, since: Moments | None) -> None:
     """Record that a row equalled the database's at `since`. With None, only a part did, so the row keeps its age."""
     if since is None:
         rows.forget_results(row._state)
@@ -97,15 +103,15 @@ def _renew(row: Any, since: Moments | None) -> None:
         rows.ages[row._state] = since
 
 
-def _dating(iterate: Callable[[Any], Iterator[Any]]) -> Callable[[Any], Iterator[Any]]:
+def _dating(iterate: Iterate) -> Iterate:
     """Return a wrapper of a queryset's iterator, which gives each dated row the time of its query."""
-    def dated_rows(iterable: Any, paths: list[Path]) -> Iterator[Any]:
+    def dated_rows(iterable: query.BaseIterable[Model], paths: list[Path]) -> Iterator[Model]:
         began, since, ages = moments(), None, rows.ages
         for row in iterate(iterable):
             if since is None:       # `queryset.db` would ask the routers again, which may take replicas in turn
-                since = _in_snapshot(began, row._state.db)
+                since = _in_snapshot(began, row)
             for path in paths:
-                found = row
+                found: Any = row
                 for relation in path:
                     found = None if found is None else relation.get_cached_value(found, None)
                 if found is not None:
@@ -113,7 +119,7 @@ def _dating(iterate: Callable[[Any], Iterator[Any]]) -> Callable[[Any], Iterator
             yield row
 
     @functools.wraps(iterate)
-    def watched(iterable: Any) -> Iterator[Any]:
+    def watched(iterable: query.BaseIterable[Model]) -> Iterator[Model]:
         try:
             queryset = iterable.queryset
             selected = getattr(queryset.query, "select_related", False)
@@ -127,7 +133,7 @@ def _dating(iterate: Callable[[Any], Iterator[Any]]) -> Callable[[Any], Iterator
     return watched
 
 
-def _paths(model: Any, selected: Any, depth: int) -> Iterator[Path]:
+def _paths(model: type[Model], selected: bool | dict[str, Any], depth: int) -> Iterator[Path]:
     """Yield the paths to the dated rows that a query loads.
 
     `selected` is a tree of names, or True for all foreign keys that can't be null, down to `depth`."""
@@ -154,12 +160,12 @@ def _paths(model: Any, selected: Any, depth: int) -> Iterator[Path]:
 
 
 @listener_of("django.rows")
-def _before_save(instance: Any, **_: Any) -> None:
+def _before_save(instance: Model, **_: object) -> None:
     _saves[instance._state] = moments()
 
 
 @listener_of("django.rows")
-def _after_save(instance: Any, created: bool, update_fields: Any, **_: Any) -> None:
+def _after_save(instance: Model, created: bool, update_fields: frozenset[str] | None, **_: object) -> None:
     """Renew the age of a row that was saved whole. A save does not renew annotations or prefetched rows.
 
     Before Django 6.0, it does not read the values of expressions and generated columns either.

@@ -3,48 +3,48 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 from collections.abc import Callable
 from typing import Any
 
+from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.backends.utils import CursorWrapper
 from django.db.models import Model
 
 from ..._keys.rows.prefetches import PREFETCHED
-from ..catalog.refresh import Database, skipped
+from ..catalog.refresh import Database, Options
 from ..drivers import Driver
 from ..tables import run_reads
-from ..tables.connection import Connection, Fetched
-from ..tables.invalidation import Site
+from ..tables.connection import Connection
+from ..tables.fetched_cursor import Fetched
 from ..transactions.transaction import Transaction
-from . import transactions as transactions
+from .transactions import blocks_of_test_case, driver_of
 
-_make_database: Callable[[], Database] | None = None        # None: Django's databases are not watched
+_options: Options | None = None     # None: Django's databases are not watched
 _databases: dict[tuple[str, ...], Database] = {}
 
 
-def watch(site: Site, skip_tables: tuple[str, ...]) -> None:
-    """Watch all databases of Django from now on."""
-    global _make_database
-    _make_database = functools.partial(Database, site, skipped(skip_tables))
+def watch(options: Options, _engine: None) -> None:
+    global _options
+    _options = options
 
 
-class _Connection(Connection):
-    def driver(self, connection: Any) -> Driver:
-        return Driver(connection.vendor, connection.connection, connection.connection.cursor)
+class WatchedConnection(Connection[BaseDatabaseWrapper]):
+    def driver(self, connection: BaseDatabaseWrapper) -> Driver:
+        return driver_of(connection)
 
-    def autocommits(self, connection: Any) -> bool:
+    def autocommits(self, connection: BaseDatabaseWrapper) -> bool:
         if connection.autocommit and connection.vendor == "mysql":      # a statement may have turned it off
             with contextlib.suppress(Exception):
                 return bool(connection.connection.get_autocommit())
-        return bool(connection.autocommit)
+        return connection.autocommit
 
-    def is_in_test(self, connection: Any) -> bool:
-        return bool(connection.atomic_blocks and getattr(connection.atomic_blocks[0], "_from_testcase", False))
+    def is_in_test(self, connection: BaseDatabaseWrapper) -> bool:
+        return blocks_of_test_case(connection) > 0
 
-    def execute(self, execute: Callable[[], Any], sql: str, transaction: Transaction | None,
-                context: dict[str, Any]) -> Any:
+    def execute(self, execute: Callable[[], object], wrapper: CursorWrapper, sql: str,
+                transaction: Transaction | None) -> object:
         """Run a statement that `after` must follow."""
-        connection, wrapper = context["connection"], context["cursor"]
+        connection = wrapper.db
         try:
             result = execute()
             if self.commits_after_fetch(connection, wrapper.cursor):
@@ -57,18 +57,16 @@ class _Connection(Connection):
         return result
 
 
-def _record_for(connection: Any) -> _Connection | None:
-    """Return a record for a connection that has none, or None if its writes are not watched. Call it for a statement.
-
-    A site may point one alias at each tenant's database in turn, so a catalog belongs to an address."""
-    if _make_database is None:
+def record_for(connection: BaseDatabaseWrapper) -> WatchedConnection | None:
+    """A site may point one alias at each tenant's database in turn, so a catalog belongs to an address."""
+    if _options is None:
         run_reads.note_unwatched_query()
         return None
     address = connection.alias, *(str(connection.settings_dict.get(name)) for name in ("HOST", "PORT", "NAME"))
-    return _Connection(_databases.get(address) or _databases.setdefault(address, _make_database()))
+    return WatchedConnection(_databases.get(address) or _databases.setdefault(address, Database(_options)))
 
 
-def _tables_of(row: Any) -> list[str]:
+def tables_of(row: object) -> list[str]:
     """Return the tables of a row and of its loaded relations, also empty ones."""
     if not isinstance(row, Model):
         return []
@@ -79,7 +77,3 @@ def _tables_of(row: Any) -> list[str]:
     classes: list[Any] = [type(row), *reverse, *(query.model for query in queries)]
     return [*(each._meta.db_table for cls in classes for each in (cls, *cls._meta.get_parent_list())),
             *(join.table_name for query in queries for join in query.alias_map.values())]
-
-
-run_reads.row_readers.append(_tables_of)
-transactions.watch_tables = _record_for

@@ -12,42 +12,50 @@ import functools
 import threading
 import weakref
 from collections.abc import Callable
-from typing import Any
+from types import TracebackType
+from typing import TYPE_CHECKING, Any
 
 from django.db import connections
+from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 from django.db.utils import DatabaseErrorWrapper
 
 from ..._patches import failures, install
-from .. import libraries, own_invalidations
-from ..drivers import Driver
-from ..libraries import guarded
-from ..moments import moments, snapshot_finders
+from .. import own_invalidations
+from ..drivers import Driver, text_of
+from ..listeners import guarded
+from ..moments import Moments, moments
 from ..sql import is_snapshot
+from ..transactions.callers import keep_from_new_threads
 from ..transactions.invalidations import PastInvalidation, repeat
-from ..transactions.transaction import Moments, Transaction, keep_from_new_threads, note_query
+from ..transactions.transaction import Transaction, note_query
+from . import LIBRARY
+
+if TYPE_CHECKING:
+    from .tables import WatchedConnection
 
 _server_levels: dict[str, str] = {}     # the default isolation level of each PostgreSQL database, by its alias
 
-# Once any database is watched for `tables=True`, this makes a connection's record in _tables/django.py.
-watch_tables: Callable[[Any], Any] | None = None
 
-
-def _blocks_of_test_case(connection: Any) -> int:
+def blocks_of_test_case(connection: BaseDatabaseWrapper) -> int:
     return sum(getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
 
 
-def _is_in_transaction(connection: Any) -> bool:
+def driver_of(connection: BaseDatabaseWrapper) -> Driver:
+    return Driver(connection.vendor, connection.connection, connection.connection.cursor)
+
+
+def _is_in_transaction(connection: BaseDatabaseWrapper) -> bool:
     return not (connection.autocommit or connection.connection is None or connection.closed_in_transaction)
 
 
 class _Atomic(Transaction):
     """Tracks a transaction of one of Django's connections."""
 
-    library = libraries.DJANGO
+    library = LIBRARY.name
     has_statement = False
 
-    def __init__(self, connection: Any, depth: int) -> None:
+    def __init__(self, connection: BaseDatabaseWrapper, depth: int) -> None:
         """Begin a transaction. `depth` counts the atomic blocks that a TestCase has put around it."""
         super().__init__(isolates=not depth)
         self._connection, self._depth, self._thread = weakref.ref(connection), depth, threading.get_ident()
@@ -69,9 +77,7 @@ class _Atomic(Transaction):
 
     def driver(self) -> Driver | None:
         connection = self._connection()
-        if connection is None or connection.connection is None:
-            return None
-        return Driver(connection.vendor, connection.connection, connection.connection.cursor)
+        return None if connection is None or connection.connection is None else driver_of(connection)
 
     def is_lost(self) -> bool:
         return super().is_lost() or (self.is_open() and getattr(self._connection(), "needs_rollback", False))
@@ -82,8 +88,8 @@ class _Atomic(Transaction):
         return self.began if has_one else None
 
     def note_unseen_writes(self, tables: frozenset[str]) -> None:
-        watch = _watch_of(connection := self._connection())
-        if watch is not None and (record := watch.tables_of(connection)) is not None:
+        connection = self._connection()
+        if connection and (watch := _watch_of(connection)) and (record := watch.tables_of(connection)):
             record.note_unseen(tables, self)
 
     def note_invalidation(self, invalidation: PastInvalidation) -> None:
@@ -101,7 +107,7 @@ def _repeat_in_test(invalidation: PastInvalidation) -> None:
         repeat([invalidation])
 
 
-def _reads_snapshots(connection: Any) -> bool:
+def _reads_snapshots(connection: BaseDatabaseWrapper) -> bool:
     """Return whether a connection's transactions miss what others commit after they have begun."""
     if connection.vendor == "postgresql" and "isolation_level" not in connection.settings_dict["OPTIONS"]:
         if connection.alias not in _server_levels:
@@ -118,11 +124,12 @@ def _reads_snapshots(connection: Any) -> bool:
 class _WatchedErrors(DatabaseErrorWrapper):
     """Sees each error of a connection's driver, also one that comes while rows are fetched."""
 
-    def __init__(self, connection: Any, note_error: Callable[[], object]) -> None:
+    def __init__(self, connection: BaseDatabaseWrapper, note_error: Callable[[], object]) -> None:
         super().__init__(connection)
         self._note_error = note_error
 
-    def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None,
+                 trace: TracebackType | None) -> None:
         if kind is not None:
             if issubclass(kind, Exception):     # and not the GeneratorExit of a loop that ends early
                 self._note_error()
@@ -137,10 +144,10 @@ class _ConnectionWatch:
 
     def __init__(self) -> None:
         self._open: _Atomic | None = None
-        self._tables: Any = None
+        self._tables: WatchedConnection | None = None
 
-    def attach(self, connection: Any) -> None:
-        with install("django.transactions", fall_back=_turn_cache_off) as patch:
+    def attach(self, connection: BaseDatabaseWrapper) -> None:
+        with install("django.transactions", fall_back=LIBRARY.turn_cache_off) as patch:
             patch.wrap(connection, "commit", lambda end: functools.partial(self._end_by, connection, end, True))
             patch.wrap(connection, "rollback", lambda end: functools.partial(self._end_by, connection, end, False))
             for name in "close", "set_autocommit":
@@ -148,12 +155,12 @@ class _ConnectionWatch:
             patch.replace(connection, "wrap_database_errors", _WatchedErrors(connection, self._note_error))
             connection.execute_wrappers.insert(0, self)     # `execute_wrapper` pops the last one, whoever has added it
 
-    def transaction(self, connection: Any) -> _Atomic | None:
+    def transaction(self, connection: BaseDatabaseWrapper) -> _Atomic | None:
         """Return the connection's open transaction, which this call may be the first to notice."""
         if self._open is not None and not self._open.is_open():
             self.end()
         if self._open is None and _is_in_transaction(connection):
-            depth = _blocks_of_test_case(connection)
+            depth = blocks_of_test_case(connection)
             if not depth or depth < len(connection.atomic_blocks):
                 self._open = _Atomic(connection, depth)
         return self._open
@@ -170,7 +177,8 @@ class _ConnectionWatch:
             self._tables.end()
             self._tables = None
 
-    def _switch_by(self, connection: Any, switch: Callable[..., None], /, *args: Any, **kwargs: Any) -> None:
+    def _switch_by(self, connection: BaseDatabaseWrapper, switch: Callable[..., None], /, *args: object,
+                   **kwargs: object) -> None:
         """Call a method that may begin a transaction, or end one without a COMMIT or ROLLBACK."""
         try:
             return switch(*args, **kwargs)
@@ -178,7 +186,7 @@ class _ConnectionWatch:
             self._after_switch(connection)
 
     @guarded
-    def _after_switch(self, connection: Any) -> None:
+    def _after_switch(self, connection: BaseDatabaseWrapper) -> None:
         if self._tables is not None and not _is_in_transaction(connection):
             self._tables.end()
         if (ended := self._open) is not None and not ended.is_open():
@@ -186,7 +194,8 @@ class _ConnectionWatch:
         if (begun := self.transaction(connection)) is not None:
             begun.enter()
 
-    def _end_by(self, connection: Any, end: Callable[..., None], commits: bool, /, *args: Any, **kwargs: Any) -> None:
+    def _end_by(self, connection: BaseDatabaseWrapper, end: Callable[..., None], commits: bool, /, *args: object,
+                **kwargs: object) -> None:
         """Call the connection's own `commit` or `rollback`, and then end our record of the transaction."""
         ending, has_succeeded = self._before_end(connection), False
         try:
@@ -201,7 +210,7 @@ class _ConnectionWatch:
                     self._after_end(ending, commits, has_succeeded)
 
     @guarded
-    def _before_end(self, connection: Any) -> _Atomic | None:
+    def _before_end(self, connection: BaseDatabaseWrapper) -> _Atomic | None:
         if self._open is None or not self._open.is_open() or connection.in_atomic_block:    # in a block, Django raises
             return None
         self._open.read_status()
@@ -210,16 +219,21 @@ class _ConnectionWatch:
     @guarded
     def _after_end(self, ending: _Atomic, commits: bool, has_succeeded: bool) -> None:
         self._open = None
-        ending.commit(is_certain=has_succeeded) if commits else ending.roll_back()
+        if commits:
+            ending.commit(is_certain=has_succeeded)
+        else:
+            ending.roll_back()
 
-    def __call__(self, execute: Callable[..., Any], sql: Any, params: Any, many: bool, context: dict[str, Any]) -> Any:
-        transaction = self._note_statement(context["connection"], sql)
+    def __call__(self, execute: Callable[..., object], sql: object, params: object, many: bool,
+                 context: dict[str, Any]) -> object:
+        connection = context["connection"]
+        text = sql if isinstance(sql, str) else text_of(sql, connection.connection)
+        transaction = self._note_statement(connection, text)
         try:
-            if watch_tables is not None and (tables := self._tables or self.tables_of(context["connection"])):
-                text = sql if isinstance(sql, str) else _text_of(sql, context["connection"])
-                if tables.before(context["connection"], text, transaction):
-                    statement = functools.partial(execute, sql, params, many, context)
-                    return tables.execute(statement, text, transaction, context)
+            tables = self._tables or (LIBRARY.tables and self.tables_of(connection))
+            if tables and tables.before(connection, text, transaction):
+                statement = functools.partial(execute, sql, params, many, context)
+                return tables.execute(statement, context["cursor"], text, transaction)
             return execute(sql, params, many, context)
         except BaseException:
             if transaction is not None:
@@ -227,19 +241,20 @@ class _ConnectionWatch:
             raise
 
     @guarded
-    def tables_of(self, connection: Any) -> Any:
+    def tables_of(self, connection: BaseDatabaseWrapper) -> WatchedConnection | None:
         """Return the record of the connection's tables, or None if they are not watched."""
-        self._tables = self._tables or (watch_tables and watch_tables(connection))
+        if self._tables is None and LIBRARY.tables is not None:
+            self._tables = LIBRARY.tables.record_for(connection)
         return self._tables
 
     @guarded
-    def _note_statement(self, connection: Any, sql: Any) -> _Atomic | None:
+    def _note_statement(self, connection: BaseDatabaseWrapper, sql: str) -> _Atomic | None:
         if (transaction := self.transaction(connection)) is None:
             note_query(None)
             return None
         if not transaction.has_statement:       # a snapshot begins only now
             transaction.has_statement, transaction.began, transaction.sole_invalidator_until = True, moments(), {}
-        transaction.note_statement(sql if isinstance(sql, str) else _text_of(sql, connection))
+        transaction.note_statement(sql)
         return transaction
 
     @guarded
@@ -248,44 +263,37 @@ class _ConnectionWatch:
             self._open.note_error()
 
 
-def _text_of(sql: Any, connection: Any) -> str:
-    """Return the text of a statement that is given as bytes, or that psycopg has composed."""
-    with contextlib.suppress(Exception):
-        return sql.decode() if isinstance(sql, bytes) else str(sql.as_string(connection.connection))
-    return ""
-
-
-def _watch_of(connection: Any) -> _ConnectionWatch | None:
+def _watch_of(connection: BaseDatabaseWrapper) -> _ConnectionWatch | None:
     wrappers = getattr(connection, "execute_wrappers", ())
     return next((wrapper for wrapper in wrappers if isinstance(wrapper, _ConnectionWatch)), None)
 
 
-def _begin_watch(connection: Any) -> _ConnectionWatch | None:
+def _begin_watch(connection: BaseDatabaseWrapper) -> _ConnectionWatch | None:
     """Begin to watch a connection. Return None if this version of Django does not fit the patch."""
     if "django.transactions" not in failures:
         _ConnectionWatch().attach(connection)
     return _watch_of(connection)
 
 
-def _turn_cache_off() -> None:
-    libraries.turn_cache_off(libraries.DJANGO)
-
-
 @guarded
-def _snapshot_of(connection: Any) -> Moments | None:
+def snapshot_of(connection: BaseDatabaseWrapper) -> Moments | None:
     watch = _watch_of(connection)
     transaction = watch and watch.transaction(connection)
     return transaction.snapshot() if transaction and transaction.has_statement else None
 
 
+def transactions_in(_given: object) -> None:
+    """Find none, because a connection of Django belongs to its thread, and is no argument."""
+
+
 @guarded
-def _on_connect(connection: Any, **_: Any) -> None:
+def _on_connect(connection: BaseDatabaseWrapper, **_: object) -> None:
     if watch := _watch_of(connection) or _begin_watch(connection):
         watch.reconnect()
 
 
 @guarded
-def _find() -> None:
+def enter_open() -> None:
     """Add the open transactions of this thread's connections to the caller's context."""
     # Before the first use of a connection, `all` would read DATABASES, which may be lazy or not configured yet.
     for connection in connections.all(initialized_only=True) if "settings" in vars(connections) else ():
@@ -298,8 +306,6 @@ def _find() -> None:
 
 
 keep_from_new_threads()
-with install("django.transactions", fall_back=_turn_cache_off) as _patch:
+with install("django.transactions", fall_back=LIBRARY.turn_cache_off) as _patch:
     _patch.connect(connection_created, _on_connect)
-libraries.finders.append(_find)
-snapshot_finders[libraries.DJANGO] = _snapshot_of
-_find()
+enter_open()

@@ -1,25 +1,27 @@
 """Reports when SQLAlchemy loads rows, plain and async.
 
 The event `load` comes too late to tell the time: a result may be read long after its query. So the context of each
-query gets the time of its statement (sessions.py). A query leaves the rows that its session already has as they are,
-and so their ages.
+query gets the time of its statement (session_ages.py). A query leaves the rows that its session already has as they
+are, and so their ages.
 """
 
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any
 
-from sqlalchemy.orm import QueryContext, mapperlib, registry
+from sqlalchemy.orm import InstanceState, Mapper, QueryContext, mapperlib, registry
 
 from ..._patches import failures, install, note_failure
 from ..ages import rows
+from ..libraries import SessionAdapter
 from ..listeners import LIBRARY_HAS_CHANGED, listener_of
-from ..moments import Moments, earliest, moments, snapshot_finders
-from . import session_ages
+from ..moments import Moments, earliest, moments
+from . import LIBRARY, session_ages
 
 STATEMENT, SINCE = "peerage_statement", "peerage_since"     # keys in the `attributes` of a query's context
+SESSIONS: SessionAdapter[Any] | None = session_ages
 PATCHES = "sqlalchemy.rows", "sqlalchemy.sessions"
 
 
@@ -37,7 +39,7 @@ def _then(listener: Callable[..., None]) -> Callable[[Callable[..., None]], Call
     """Return a decorator that calls the listener after a method, with the same positional arguments."""
     def decorate(method: Callable[..., None]) -> Callable[..., None]:
         @functools.wraps(method)
-        def watched(*args: Any, **kwargs: Any) -> None:
+        def watched(*args: object, **kwargs: object) -> None:
             method(*args, **kwargs)
             listener(*args)
 
@@ -47,12 +49,12 @@ def _then(listener: Callable[..., None]) -> Callable[[Callable[..., None]], Call
 
 
 @listener_of("sqlalchemy.models")
-def _on_mapper(_: Any, mapper: Any) -> None:
+def _on_mapper(_: object, mapper: Mapper[object]) -> None:
     rows.dated.pop(mapper.class_, None)     # a class that is mapped again has lost its listeners
     rows.date_if_declared(mapper.class_)
 
 
-def watch_rows(cls: Any) -> None:
+def watch_rows(cls: type) -> None:
     """Note from now on when the rows of a class are loaded and saved, if SQLAlchemy maps it."""
     if not hasattr(cls, "_sa_class_manager") or "sqlalchemy.rows" in failures:
         return
@@ -65,7 +67,7 @@ def watch_rows(cls: Any) -> None:
         patch.listen(manager.mapper, "after_update", _after_update)
 
 
-def was_loaded_unseen(row: Any, **_: bool) -> bool:
+def was_loaded_unseen(row: object, **_: bool) -> bool:
     """Return whether a row without an age came from the database before its class was dated.
 
     A query and an insert both leave a number in the row's state, which a copy lacks."""
@@ -80,7 +82,7 @@ def _watch_queries() -> None:
         patch.wrap(QueryContext, "__init__", _then(_on_query))
 
 
-def _on_query(context: Any, *_: Any) -> None:
+def _on_query(context: QueryContext, *_: object) -> None:
     try:        # not `listener_of`, because this runs for each query
         record = None if context.session is None else session_ages.records.get(context.session)
         if record is not None and record.last_statement is not None:
@@ -89,7 +91,7 @@ def _on_query(context: Any, *_: Any) -> None:
         note_failure("sqlalchemy.rows", error)
 
 
-def _since(context: Any) -> Moments | None:
+def _since(context: QueryContext | None) -> Moments | None:
     """Return the time of the query that has loaded a row, or None if none has, as with `merge`.
 
     SQLite calls its level SERIALIZABLE, but its driver begins no transaction for a SELECT, and so has no snapshot."""
@@ -97,13 +99,14 @@ def _since(context: Any) -> Moments | None:
     if notes is None or STATEMENT not in notes:
         return None
     if SINCE not in notes:      # once for all rows of the query
-        (began, dialect), find = notes[STATEMENT], snapshot_finders.get("sqlalchemy")
-        notes[SINCE] = earliest(began, find(context.session) if find and dialect != "sqlite" else None)
+        (began, dialect), adapter = notes[STATEMENT], LIBRARY.transactions
+        snapshot = adapter.snapshot_of(context.session) if context and adapter and dialect != "sqlite" else None
+        notes[SINCE] = earliest(began, snapshot)
     found: Moments = notes[SINCE]
     return found
 
 
-def _on_load(state: Any, context: Any = None, *_: Any) -> None:
+def _on_load(state: InstanceState[object], context: QueryContext | None = None, *_: object) -> None:
     try:        # not `listener_of`, because this runs for each row
         if (since := _since(context)) is not None:
             rows.ages[state] = since
@@ -112,7 +115,7 @@ def _on_load(state: Any, context: Any = None, *_: Any) -> None:
 
 
 @listener_of("sqlalchemy.rows")
-def _on_refresh(state: Any, context: Any, names: Any) -> None:
+def _on_refresh(state: InstanceState[object], context: QueryContext | None, names: Collection[str] | None) -> None:
     """Renew the age of a row that was loaded whole. `names` are the loaded attributes, or None for all."""
     since = _since(context)
     if since is not None and (names is None or all(name in names for name in _loaded(state))):
@@ -121,7 +124,7 @@ def _on_refresh(state: Any, context: Any, names: Any) -> None:
         rows.forget_results(state)
 
 
-def _loaded(state: Any) -> list[str]:
+def _loaded(state: InstanceState[object]) -> list[str]:
     """Return the names of a row's loaded attributes, without the primary key, which can't have changed."""
     mapper = state.mapper
     key = {mapper.get_property_by_column(column).key for column in mapper.primary_key}
@@ -129,10 +132,10 @@ def _loaded(state: Any) -> list[str]:
 
 
 @listener_of("sqlalchemy.rows")
-def _before_insert(_mapper: Any, _connection: Any, state: Any) -> None:
+def _before_insert(_mapper: object, _connection: object, state: InstanceState[object]) -> None:
     rows.ages[state] = moments()
 
 
 @listener_of("sqlalchemy.rows")
-def _after_update(_mapper: Any, _connection: Any, state: Any) -> None:
+def _after_update(_mapper: object, _connection: object, state: InstanceState[object]) -> None:
     rows.forget_results(state)

@@ -42,9 +42,9 @@ def watch() -> None:
         patch.wrap(SessionTransaction, "connection", _recording_flush)
 
 
-def _recording(connect: Callable[..., Any]) -> Callable[..., Any]:
+def _recording(connect: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(connect)
-    def connection_for_bind(session: Session, *args: Any, **kwargs: Any) -> Any:
+    def connection_for_bind(session: Session, *args: object, **kwargs: object) -> object:
         now = moments()
         try:
             record = note_use(session, now)
@@ -58,9 +58,9 @@ def _recording(connect: Callable[..., Any]) -> Callable[..., Any]:
     return connection_for_bind
 
 
-def _recording_flush(connect: Callable[..., Any]) -> Callable[..., Any]:
+def _recording_flush(connect: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(connect)
-    def connection(transaction: SessionTransaction, *args: Any, **kwargs: Any) -> Any:
+    def connection(transaction: SessionTransaction, *args: object, **kwargs: object) -> object:
         _on_flush(transaction)
         return connect(transaction, *args, **kwargs)
 
@@ -98,7 +98,7 @@ def age_of(session: Session) -> Age | None:
     return None if record is None else record.age
 
 
-def is_session(value: Any) -> bool:
+def is_session(value: object) -> bool:
     """Return whether a value is a session of any kind: plain, async or scoped."""
     asyncio = sys.modules.get("sqlalchemy.ext.asyncio")
     async_kinds = [getattr(asyncio, name, Session) for name in ("AsyncSession", "async_scoped_session")]

@@ -1,17 +1,24 @@
-"""Finds the unflushed changes of a session of SQLAlchemy, and the sessions that a call was given."""
+"""Holds what is known of each session of SQLAlchemy, and finds its unflushed changes and the sessions of a call."""
 
 from __future__ import annotations
 
+import dataclasses
 import gc
 import types
 import weakref
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-import sqlalchemy
 from sqlalchemy.engine import Connection, Engine
 from sqlalchemy.orm import InstanceState, Session, was_deleted
+from sqlalchemy.orm.attributes import instance_state
 from sqlalchemy.util import ScopedRegistry
+
+from .connections import KEY
+
+if TYPE_CHECKING:
+    from .tables import Objects
+    from .transactions import Tracked
 
 SEARCH_DEPTH = 8        # the most references from a call to a session, where an attribute counts as up to two
 SEARCH_OBJECTS = 200
@@ -20,7 +27,26 @@ SEARCH_OBJECTS = 200
 _SHARED = type, types.ModuleType, Engine, ScopedRegistry
 
 
-def count_unflushed(session: Any) -> tuple[int, int]:
+@dataclasses.dataclass(slots=True, eq=False)
+class SessionRecord:
+    """Holds what is known of one session."""
+
+    transaction: Tracked | None = None
+    objects: Objects | None = None
+
+
+def transaction_of(session: Session) -> Tracked | None:
+    record: SessionRecord | None = session.info.get(KEY)
+    return None if record is None else record.transaction
+
+
+def set_transaction(session: Session, transaction: Tracked) -> None:
+    """Give a session a new record, because the application may have copied its `info` to another session."""
+    earlier = session.info.get(KEY)
+    session.info[KEY] = SessionRecord(transaction, earlier and earlier.objects)
+
+
+def count_unflushed(session: Session) -> tuple[int, int]:
     """Return the numbers of rows that wait for a flush: the added ones, and the changed or deleted ones."""
     try:        # the public collections are copies, which would make a loop that adds rows quadratic
         return len(session._new), len(session.identity_map._modified) + len(session._deleted)
@@ -28,9 +54,9 @@ def count_unflushed(session: Any) -> tuple[int, int]:
         return len(session.new), len(session.dirty) + len(session.deleted)
 
 
-def _modified(row: Any) -> dict[str, Any]:
+def _modified(row: object) -> dict[str, Any]:
     """Return the attributes that the application has set. A flush may set the others, such as a time of change."""
-    unmodified = sqlalchemy.inspect(row).unmodified
+    unmodified = instance_state(row).unmodified
     return {name: value for name, value in vars(row).items() if name not in unmodified}
 
 

@@ -10,78 +10,92 @@ import asyncio
 import functools
 import weakref
 from collections.abc import Callable
-from typing import Any
 
 import sqlalchemy
 from sqlalchemy import event
-from sqlalchemy.orm import Mapper, Session
+from sqlalchemy.engine import Dialect, Engine, ExceptionContext
+from sqlalchemy.engine.default import DefaultExecutionContext
+from sqlalchemy.orm import Mapper, Session, SessionTransaction
 from sqlalchemy.sql.util import find_tables
 from sqlalchemy.util import await_only
 
 from ..._patches import install
-from ..catalog.refresh import Database, skipped
+from ..catalog.refresh import Database, Options
 from ..drivers import Driver
-from ..libraries import guarded
+from ..listeners import guarded
 from ..tables import run_reads
-from ..tables.connection import Connection, Fetched
-from ..tables.invalidation import Site
+from ..tables.connection import Connection
+from ..tables.fetched_cursor import Fetched
+from ..tables.run_reads import Reads
 from ..transactions.transaction import Transaction
-from . import transactions as transactions
+from . import transactions
+from .connections import KEY, ask_for_level, driver_of, has_autocommit_on, record_of
 from .session_ages import has_rows
-from .sessions import count_unflushed
+from .sessions import SessionRecord, count_unflushed, transaction_of
 
-KEY = "peerage.tables"      # of our record in the `info` of a connection or session
 STATEMENT = "_peerage_statement"        # the attribute of a context that has its `_Statement`
 
-_databases: weakref.WeakKeyDictionary[Any, Database] = weakref.WeakKeyDictionary()      # by the dialect of each engine
+_databases: weakref.WeakKeyDictionary[Dialect, Database] = weakref.WeakKeyDictionary()      # of each watched engine
 
 
-def watch(engine: Any, site: Site, skip_tables: tuple[str, ...]) -> None:
+def watch(options: Options, engine: Engine) -> None:
     """Watch an engine from now on, and all that `execution_options` makes of it."""
     if (database := _databases.get(engine.dialect)) is None:
-        database = _databases.setdefault(engine.dialect, Database(site, skipped(skip_tables)))
-    if database.site is not site or database.skipped.patterns != skip_tables:
+        database = _databases.setdefault(engine.dialect, Database(options))
+    if database.options != options:
         raise ValueError("this engine is watched already, with other peers or skip_tables; call watch_tables once")
 
 
 # -- connections -----------------------------------------------------------------------------------------
 
 
-class _Connection(Connection):
+class WatchedConnection(Connection[sqlalchemy.Connection]):
     def __init__(self, database: Database, *, is_async: bool) -> None:
         super().__init__(database)
         self._is_async = is_async
         self.sessions: list[weakref.ref[Session]] = []      # those that use it in the present transaction
 
-    def driver(self, connection: Any) -> Driver:
-        pooled = connection.connection
-        return Driver(connection.dialect.name, pooled.driver_connection, pooled.cursor)
+    def driver(self, connection: sqlalchemy.Connection) -> Driver:
+        return driver_of(connection)
 
-    def autocommits(self, connection: Any) -> bool:
-        return transactions.has_autocommit_on(connection)
+    def autocommits(self, connection: sqlalchemy.Connection) -> bool:
+        return has_autocommit_on(connection)
 
-    def wait_for(self, invalidate: Callable[[], None]) -> None:
-        await_only(asyncio.shield(asyncio.to_thread(invalidate))) if self._is_async else super().wait_for(invalidate)
+    def wait_for(self, function: Callable[[], None]) -> None:
+        if self._is_async:
+            await_only(asyncio.shield(asyncio.to_thread(function)))
+        else:
+            super().wait_for(function)
 
-    def note_reads(self, connection: Any, tables: frozenset[str], reads: run_reads.Reads | None) -> None:
-        if reads is not None and transactions.LEVEL not in connection.info:
-            transactions.ask_for_level(connection, connection.info)
+    def note_reads(self, connection: sqlalchemy.Connection, tables: frozenset[str], reads: Reads | None) -> None:
+        if reads is not None and (record := record_of(connection)).level is None:
+            ask_for_level(connection, record)
         for reference in self.sessions:
             if (session := reference()) is not None:
                 _objects_of(session).note_query(session, tables, reads)
 
+    def follow(self, context: DefaultExecutionContext, sql: str, transaction: Transaction | None) -> None:
+        """Note a statement that is about to run, and arrange to hear of its end if that is needed."""
+        if self.before(context.root_connection, sql, transaction) and STATEMENT not in vars(context):
+            vars(context).update(dict.fromkeys(("post_exec", STATEMENT), _Statement(self, context, sql, transaction)))
 
-def _record_of(connection: Any) -> _Connection | None:
-    found: _Connection | None = (info := connection.connection.info).get(KEY)
-    if found is None and (database := _databases.get(connection.dialect)) is not None:
-        found = info[KEY] = _Connection(database, is_async=connection.dialect.is_async)
-    return found
+    def note_error(self, failure: ExceptionContext) -> None:
+        if (statement := getattr(failure.execution_context, STATEMENT, None)) is not None:
+            statement.end(failure.original_exception)       # a part of a batch may be committed
+
+
+def record_for(connection: sqlalchemy.Connection) -> WatchedConnection | None:
+    if (database := _databases.get(connection.dialect)) is None:
+        run_reads.note_unwatched_query()
+        return None
+    return WatchedConnection(database, is_async=connection.dialect.is_async)
 
 
 class _Statement:
     """Stands in for the `post_exec` of a statement's context, and tells our record that the statement has ended."""
 
-    def __init__(self, record: _Connection, context: Any, sql: str, transaction: Transaction | None) -> None:
+    def __init__(self, record: WatchedConnection, context: DefaultExecutionContext, sql: str,
+                 transaction: Transaction | None) -> None:
         self._record, self._context, self._post_exec = record, context, context.post_exec
         self._sql, self._transaction = sql, transaction
 
@@ -89,7 +103,7 @@ class _Statement:
         context = self._context
         self._post_exec()
         if self._record.commits_after_fetch(context.root_connection, context.cursor):
-            context.cursor = Fetched(context.cursor)
+            context.cursor = Fetched(context.cursor)  # type: ignore[assignment]
         self.end(None)
 
     def end(self, error: BaseException | None) -> None:
@@ -101,51 +115,21 @@ class _Statement:
             self._record.after(self._context.root_connection, self._sql, self._transaction, error)
 
 
-class _Hooks:
-    """Gets the events of `_transactions/sqlalchemy.py`."""
-
-    def note_statement(self, context: Any, sql: str, transaction: Transaction | None) -> None:
-        try:
-            record = _record_of(context.root_connection)
-        except NotImplementedError:     # the dialect is learning about its server, on a connection without `info`
-            return
-        if record is None:
-            run_reads.note_unwatched_query()
-        elif record.before(context.root_connection, sql, transaction) and STATEMENT not in vars(context):
-            context.post_exec = vars(context)[STATEMENT] = _Statement(record, context, sql, transaction)
-
-    def note_error(self, context: Any, error: BaseException) -> None:
-        if (statement := getattr(context, STATEMENT, None)) is not None:
-            statement.end(error)        # a part of a batch may be committed
-
-    def note_unseen(self, connection: Any, tables: frozenset[str], transaction: Transaction) -> None:
-        if (record := _record_of(connection)) is not None:
-            record.note_unseen(tables, transaction)
-
-    def note_end(self, connection: Any, *, is_certain: bool) -> None:
-        try:
-            record = connection.info[KEY]
-        except (KeyError, AttributeError, NotImplementedError, TypeError):      # it may be the driver's own
-            return
-        record.sessions = []
-        record.end(is_certain=is_certain)
-
-
 # -- sessions --------------------------------------------------------------------------------------------
 
 
-class _Objects:
+class Objects:
     """Holds the tables from which the objects of one session may have data."""
 
     def __init__(self) -> None:
         self._read: frozenset[str] = frozenset()
         self._attached: frozenset[str] = frozenset()    # the names in the models of rows that came without a query
-        self._reader: weakref.ref[run_reads.Reads] | None = None     # the run that has used the session last
+        self._reader: weakref.ref[Reads] | None = None     # the run that has used the session last
         # When that run began to use it: the names in the models of its objects, and `_read`.
         self._held: frozenset[str] = frozenset()
         self._earlier: frozenset[str] = frozenset()
 
-    def note_query(self, session: Session, tables: frozenset[str], reads: run_reads.Reads | None) -> None:
+    def note_query(self, session: Session, tables: frozenset[str], reads: Reads | None) -> None:
         if reads is not None:
             self._begin_use(session, reads)
             if self._held and not tables.isdisjoint(reads.behind(self._held) or tables):
@@ -155,22 +139,22 @@ class _Objects:
         if not tables <= self._read:
             self._read |= tables
 
-    def note_lookup(self, session: Session, mapper: Any, reads: run_reads.Reads) -> None:
+    def note_lookup(self, session: Session, mapper: Mapper[object], reads: Reads) -> None:
         self._begin_use(session, reads)
         if not self._held.isdisjoint(_names_in(mapper.base_mapper)):
             self._add_all(session, reads)
 
-    def note_attached(self, row: Any) -> None:
-        self._attached, self._reader = self._attached | _tables_of(row), None
+    def note_attached(self, row: object) -> None:
+        self._attached, self._reader = self._attached | tables_of(row), None
 
-    def _begin_use(self, session: Session, reads: run_reads.Reads) -> None:
+    def _begin_use(self, session: Session, reads: Reads) -> None:
         if self._reader is None or self._reader() is not reads:
             classes = {key[0] for key in list(session.identity_map.keys())}
             self._held = frozenset().union(*(_names_in(sqlalchemy.inspect(cls)) for cls in classes))
             self._reader, self._earlier = weakref.ref(reads), self._read
 
-    def _add_all(self, session: Session, reads: run_reads.Reads) -> None:
-        own = session.info.get(transactions.KEY)
+    def _add_all(self, session: Session, reads: Reads) -> None:
+        own = transaction_of(session)
         since = {} if own is None else own.memory()
         reads.add(self._earlier, since)
         reads.add_named(self._held | self._attached, since)
@@ -179,18 +163,20 @@ class _Objects:
         self._held = frozenset()
 
 
-def _objects_of(session: Session) -> _Objects:
-    found: _Objects = session.info.get(KEY) or session.info.setdefault(KEY, _Objects())
-    return found
+def _objects_of(session: Session) -> Objects:
+    record: SessionRecord = session.info.get(KEY) or session.info.setdefault(KEY, SessionRecord())
+    if record.objects is None:
+        record.objects = Objects()
+    return record.objects
 
 
-def _names_in(mapper: Any) -> frozenset[str]:
+def _names_in(mapper: Mapper[object]) -> frozenset[str]:
     """Return the names of the tables in which a class and its subclasses have their rows."""
     return frozenset(table.name for each in mapper.self_and_descendants for table in each.tables
                      if hasattr(table, "name"))
 
 
-def _tables_of(row: Any) -> set[str]:
+def tables_of(row: object) -> set[str]:
     """Return the tables of a row, of its subqueries, and of its loaded relations, also empty ones."""
     mapper = getattr(vars(row).get("_sa_instance_state"), "mapper", None)
     if not isinstance(mapper, Mapper):
@@ -202,28 +188,28 @@ def _tables_of(row: Any) -> set[str]:
             if isinstance(table, sqlalchemy.TableClause)}
 
 
-def _on_session_connect(session: Session, _transaction: Any, connection: Any) -> None:
-    if (record := _record_of(connection)) is not None:
+def _on_session_connect(session: Session, _transaction: SessionTransaction, connection: sqlalchemy.Connection) -> None:
+    if connection.dialect in _databases and (record := transactions.tables_of(connection, record_of(connection))):
         record.sessions = [*(each for each in record.sessions if each() not in (None, session)), weakref.ref(session)]
 
 
-def _on_session_end(session: Session, transaction: Any) -> None:
-    if transaction.parent is None and KEY in session.info and not has_rows(session):
-        del session.info[KEY]
+def _on_session_end(session: Session, transaction: SessionTransaction) -> None:
+    if transaction.parent is None and (record := session.info.get(KEY)) and record.objects and not has_rows(session):
+        record.objects = None
 
 
-def _on_attach(session: Session, row: Any) -> None:
+def _on_attach(session: Session, row: object) -> None:
     _objects_of(session).note_attached(row)
 
 
 @guarded
-def _on_lookup(session: Session, mapper: Any, reads: run_reads.Reads) -> None:
+def _on_lookup(session: Session, mapper: Mapper[object], reads: Reads) -> None:
     _objects_of(session).note_lookup(session, mapper.mapper, reads)
 
 
-def _noting_lookup(lookup: Callable[..., Any]) -> Callable[..., Any]:
+def _noting_lookup(lookup: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(lookup)
-    def identity_lookup(session: Session, mapper: Any, *args: Any, **kwargs: Any) -> Any:
+    def identity_lookup(session: Session, mapper: Mapper[object], *args: object, **kwargs: object) -> object:
         if (reads := run_reads.current()) is not None:
             _on_lookup(session, mapper, reads)
         return lookup(session, mapper, *args, **kwargs)
@@ -236,5 +222,3 @@ with install("sqlalchemy.tables") as _patch:
     event.listen(Session, "after_begin", guarded(_on_session_connect))
     event.listen(Session, "after_transaction_end", guarded(_on_session_end))
     event.listen(Session, "detached_to_persistent", guarded(_on_attach))
-run_reads.row_readers.append(_tables_of)
-transactions.tables = _Hooks()

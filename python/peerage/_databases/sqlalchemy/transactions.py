@@ -15,58 +15,45 @@ import contextlib
 import functools
 import weakref
 from collections.abc import Callable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from sqlalchemy import event
-from sqlalchemy.engine import Engine
-from sqlalchemy.orm import Session
+from sqlalchemy.engine import Connection, Dialect, Engine, ExceptionContext
+from sqlalchemy.engine.default import DefaultExecutionContext
+from sqlalchemy.exc import SQLAlchemyError
+from sqlalchemy.orm import Session, SessionTransaction
+from sqlalchemy.pool import PoolProxiedConnection
 from sqlalchemy.util import await_only
 
 from ..._patches import failures, install
-from .. import libraries
 from ..drivers import Driver, Fate
-from ..libraries import guarded
-from ..moments import snapshot_finders
+from ..listeners import guarded
+from ..moments import Moments
 from ..sql import begins, commits, is_snapshot
+from ..transactions.callers import followed, keep_from_new_threads
 from ..transactions.held_results import HeldResult
 from ..transactions.invalidations import PastInvalidation
-from ..transactions.transaction import (
-    Moments,
-    Savepoint,
-    Transaction,
-    is_followed,
-    keep_from_new_threads,
-    note_query,
-    numbers,
-    watchers,
-)
-from . import sessions
+from ..transactions.transaction import Savepoint, Transaction, note_query, numbers, watchers
+from . import LIBRARY, sessions
+from .connections import KEY, ConnectionRecord, ask_for_level, driver_of, has_autocommit_on, record_of
+from .sessions import transaction_of
 
-# These are keys in the `info` of a connection. A session's `info` has the first one too.
-KEY = "peerage.transaction"     # our record of its transaction
-LEVEL = "peerage.level"         # the isolation level that its server has reported
-BEGINS = "peerage.begins"       # set if the application sends BEGIN itself
+if TYPE_CHECKING:
+    from .tables import WatchedConnection
 
 UNFLUSHED_MAX = 16      # the most rows that are remembered with a result, to see whether their changes stand
-
-# Once any database is watched for `tables=True`, this object of _tables/sqlalchemy.py hears of each statement.
-tables: Any = None
 
 
 def _nothing() -> Any:
     """Return None, as a dead weak reference does."""
 
 
-def _turn_cache_off() -> None:
-    libraries.turn_cache_off(libraries.SQLALCHEMY)
-
-
-class _Tracked(Transaction):
+class Tracked(Transaction):
     """Tracks a transaction of a session or a connection.
 
     A session may begin one for a single query, so this class does as little as it can until a cached function asks."""
 
-    library = libraries.SQLALCHEMY
+    library = LIBRARY.name
     sessions_in = staticmethod(sessions.sessions_in)
     is_async = False
     _has_autocommit_on: bool | None = None
@@ -79,9 +66,9 @@ class _Tracked(Transaction):
         self.loaded_since = self.began
         self.nested: dict[int, Savepoint] = {}      # a session sends its SAVEPOINT only with the next statement
 
-    def connect(self, connection: Any, info: dict[str, Any]) -> None:
+    def connect(self, connection: Connection, record: ConnectionRecord) -> None:
         """Tie this record to the present transaction of a connection."""
-        self.root, info[KEY], dialect = weakref.ref(connection.get_transaction()), self, connection.dialect
+        self.root, record.transaction, dialect = weakref.ref(connection.get_transaction()), self, connection.dialect
         self.is_async = dialect.is_async
         if type(getattr(dialect, "do_commit", None)) is not _Ending and "sqlalchemy.transactions" not in failures:
             _wrap_ends(dialect)
@@ -94,14 +81,14 @@ class _Tracked(Transaction):
                 self.run_end(self.roll_back)
             self.end()
 
-    def hand_over(self, connection: Any) -> None:
+    def hand_over(self, connection: Connection) -> None:
         """Let a new transaction take its place in its connection and its session."""
-        successor = _Tracked(session := self._session())
+        successor = Tracked(session := self._session())
         successor.loaded_since = self.loaded_since
-        successor.connect(connection, connection.info)
-        connection.info.pop(BEGINS, None)
+        successor.connect(connection, record := record_of(connection))
+        record.has_own_begin = False
         if session is not None:
-            session.info[KEY] = successor
+            sessions.set_transaction(session, successor)
         successor.enter()
 
     def run_end(self, end: Callable[[], None]) -> None:
@@ -116,24 +103,22 @@ class _Tracked(Transaction):
             return not self.has_ended and self._session() is not None
         return not self.has_ended and getattr(self.root(), "is_active", False)
 
-    def _connection(self) -> Any:
+    def _connection(self) -> Connection | None:
         connection = getattr((self.root or _nothing)(), "connection", None)
         return None if connection is None or connection.closed or connection.invalidated else connection
 
     def driver(self) -> Driver | None:
-        if (connection := self._connection()) is None:
-            return None
-        return Driver(connection.dialect.name, connection.connection.driver_connection, connection.connection.cursor)
+        return None if (connection := self._connection()) is None else driver_of(connection)
 
     def _autocommits(self) -> bool:
         """Return whether each statement commits by itself. After a BEGIN of the application's own, it does not."""
         if self._has_autocommit_on is False or (connection := self._connection()) is None:
             return False
         self._has_autocommit_on = self._has_autocommit_on or has_autocommit_on(connection)
-        if not self._has_autocommit_on or (driver := self.driver()) is None:
+        if not self._has_autocommit_on:
             return False
-        is_inside = driver.is_inside()
-        return not (BEGINS in connection.info if is_inside is None else is_inside)
+        is_inside = driver_of(connection).is_inside()
+        return not (record_of(connection).has_own_begin if is_inside is None else is_inside)
 
     def note_write(self) -> None:
         if self.writes or not self._autocommits():
@@ -146,14 +131,15 @@ class _Tracked(Transaction):
             super().note_invalidation(invalidation)
 
     def note_unseen_writes(self, names: frozenset[str], /) -> None:
-        if tables is not None and (connection := self._connection()) is not None and not self._autocommits():
-            tables.note_unseen(connection, names, self)
+        connection = self._connection()
+        if connection and not self._autocommits() and (tables := tables_of(connection, record_of(connection))):
+            tables.note_unseen(names, self)
 
     def snapshot(self) -> Moments | None:
         if (connection := self._connection()) is None or self._autocommits():
             return None
         level = (connection.get_execution_options().get("isolation_level")
-                 or (connection.default_isolation_level, connection.info.get(LEVEL)))
+                 or (connection.default_isolation_level, record_of(connection).level))
         return self.began if self.reads_snapshot or is_snapshot(level) else None
 
     def _count_unflushed(self) -> tuple[int, int]:
@@ -190,17 +176,7 @@ class _Tracked(Transaction):
         super().keep(result, is_dependent=is_dependent)
 
 
-def has_autocommit_on(connection: Any) -> bool:
-    """Return whether a connection is in autocommit mode.
-
-    The driver is asked, because an event or an argument of `connect` may have set what SQLAlchemy does not know."""
-    with contextlib.suppress(Exception):        # an older SQLAlchemy, or a dialect that can't tell
-        driver = connection.connection.dbapi_connection
-        return getattr(driver, "autocommit", None) is True or bool(connection.dialect.detect_autocommit_setting(driver))
-    return bool(getattr(connection, "_is_autocommit_isolation", bool)())
-
-
-class _Idle(_Tracked):
+class _Idle(Tracked):
     """Stands for a session between two transactions. Without `expire_on_commit`, it still has its objects."""
 
     def is_open(self) -> bool:
@@ -213,57 +189,58 @@ class _Idle(_Tracked):
 # -- connections -----------------------------------------------------------------------------------------
 
 
-def _on_statement(cursor: Any, statement: str, *rest: Any) -> None:
+def _on_statement(_cursor: object, statement: str, *rest: DefaultExecutionContext | None) -> None:
     if (context := rest[-1]) is None:
         return note_query(None)
     connection = context.root_connection
-    if begins(statement):
-        connection.info[BEGINS] = True
-    if connection.get_transaction() is None:
-        if tables is not None:
-            tables.note_statement(context, statement, None)
+    try:
+        record = record_of(connection)
+    except NotImplementedError:     # the dialect is learning about its server, on a connection without `info`
         return note_query(None)
-    transaction = (info := connection.connection.info).get(KEY)
-    if transaction is None or not transaction.is_open():
-        transaction = _Tracked()
-        transaction.connect(connection, info)
-    if LEVEL not in info and watchers.get() and is_followed() and not transaction.reads_snapshot:
-        ask_for_level(connection, info)
-    transaction.note_statement(statement)
-    if tables is not None:
-        tables.note_statement(context, statement, transaction)
+    record.has_own_begin |= begins(statement)
+    transaction = record.transaction
+    if connection.get_transaction() is None:
+        transaction = None
+        note_query(None)
+    else:
+        if transaction is None or not transaction.is_open():
+            (transaction := Tracked()).connect(connection, record)
+        if record.level is None and followed and watchers.get() and not transaction.reads_snapshot:
+            ask_for_level(connection, record)
+        transaction.note_statement(statement)
+    if LIBRARY.tables is not None and (tables := record.tables or tables_of(connection, record)) is not None:
+        tables.follow(context, statement, transaction)
+    if transaction is None:
+        return
     if transaction.reads_snapshot:      # a statement has raised the level, perhaps for later transactions too
-        info.pop(LEVEL, None)
+        record.level = None
     if transaction.writes and commits(statement) and has_autocommit_on(connection):
-        context.post_exec = functools.partial(_after_own_commit, context.post_exec, transaction, connection)
+        context.post_exec = functools.partial(  # type: ignore[method-assign]
+            _after_own_commit, context.post_exec, transaction, connection)
         transaction.read_status()
 
 
-def _after_own_commit(post_exec: Callable[[], None], ended: _Tracked, connection: Any) -> None:
+def tables_of(connection: Connection, record: ConnectionRecord) -> WatchedConnection | None:
+    """Return the record of a connection's tables, or None if they are not watched."""
+    if record.tables is None and LIBRARY.tables is not None:
+        record.tables = LIBRARY.tables.record_for(connection)
+    return record.tables
+
+
+def _after_own_commit(post_exec: Callable[[], None], ended: Tracked, connection: Connection) -> None:
     """End a transaction that the application has begun and committed by statements. SQLAlchemy's own goes on."""
     post_exec()
     _after_end(ended, True, True)
     guarded(ended.hand_over)(connection)
 
 
-def ask_for_level(connection: Any, info: dict[str, Any]) -> None:
-    """Ask the server once for a connection's isolation level, which a `connect` event may have raised."""
-    if "isolation_level" not in connection.get_execution_options():
-        info[LEVEL] = connection.default_isolation_level
-        if not is_snapshot(info[LEVEL]) and connection.dialect.name in ("postgresql", "mysql", "mariadb"):
-            try:
-                info[LEVEL] = connection.dialect.get_isolation_level(connection.connection.dbapi_connection)
-            except Exception:       # the transaction is aborted, so a later one asks again
-                del info[LEVEL]
-
-
-def _on_error(context: Any) -> None:
+def _on_error(context: ExceptionContext) -> None:
     connection, error = context.connection, context.original_exception
-    if tables is not None:
-        tables.note_error(context.execution_context, error)
-    if connection is None or connection.invalidated or not connection.in_transaction():
+    if connection is None or connection.invalidated or (record := _existing_record(connection)) is None:
         return
-    if (transaction := connection.info.get(KEY)) is None or not transaction.is_open():
+    if record.tables is not None:
+        record.tables.note_error(context)
+    if not connection.in_transaction() or (transaction := record.transaction) is None or not transaction.is_open():
         return
     # While it streams rows, asyncpg raises its own exceptions.
     if context.is_disconnect or isinstance(error, context.dialect.loaded_dbapi.Error) or hasattr(error, "sqlstate"):
@@ -272,39 +249,46 @@ def _on_error(context: Any) -> None:
             transaction.note_failed_statement()
 
 
+def _existing_record(connection: Connection | PoolProxiedConnection) -> ConnectionRecord | None:
+    try:
+        return connection.info[KEY]  # type: ignore[no-any-return]
+    except (KeyError, AttributeError, NotImplementedError, TypeError, SQLAlchemyError):     # it may be the driver's own
+        return None
+
+
 class _Ending(functools.partial[None]):
     """Wraps a dialect's method that ends a transaction. The class shows that a dialect is wrapped already."""
 
 
-def _wrap_ends(dialect: Any) -> None:
-    with install("sqlalchemy.transactions", fall_back=_turn_cache_off) as patch:
+def _wrap_ends(dialect: Dialect) -> None:
+    with install("sqlalchemy.transactions", fall_back=LIBRARY.turn_cache_off) as patch:
         for name in "do_rollback_twophase", "do_rollback":
             patch.wrap(dialect, name, lambda end: _Ending(_end_by, end, False))
         for name in "do_commit_twophase", "do_commit":
             patch.wrap(dialect, name, lambda end: _Ending(_end_by, end, True))
 
 
-def _end_by(end: Callable[..., None], is_commit: bool, connection: Any, *args: Any, **kwargs: Any) -> None:
-    ending, has_succeeded = _before_end(connection, is_commit), False
+def _end_by(end: Callable[..., None], is_commit: bool, connection: Connection | PoolProxiedConnection, *args: object,
+            **kwargs: object) -> None:
+    if (record := _existing_record(connection)) is None:
+        return end(connection, *args, **kwargs)
+    ending, has_succeeded = record.transaction and _before_end(record.transaction, is_commit), False
     try:
         end(connection, *args, **kwargs)
         has_succeeded = True
     finally:
         try:        # the task may be cancelled while it waits for its tables
-            if tables is not None:
-                tables.note_end(connection, is_certain=has_succeeded)
+            if record.tables is not None:
+                record.tables.sessions = []
+                record.tables.end(is_certain=has_succeeded)
         finally:
             if ending is not None:
                 _after_end(ending, is_commit, has_succeeded)
 
 
 @guarded
-def _before_end(connection: Any, is_commit: bool) -> _Tracked | None:
-    """Return the transaction of a connection, if its end needs our attention."""
-    try:
-        transaction: _Tracked = connection.info[KEY]
-    except (KeyError, AttributeError, NotImplementedError, TypeError):      # a dialect may pass the driver's connection
-        return None
+def _before_end(transaction: Tracked, is_commit: bool) -> Tracked | None:
+    """Return the transaction, if its end needs our attention."""
     if not ((is_commit or transaction.invalidations) and transaction.is_open()):
         return None
     transaction.read_status()
@@ -312,7 +296,7 @@ def _before_end(connection: Any, is_commit: bool) -> _Tracked | None:
 
 
 @guarded
-def _after_end(ending: _Tracked, is_commit: bool, has_succeeded: bool) -> None:
+def _after_end(ending: Tracked, is_commit: bool, has_succeeded: bool) -> None:
     if is_commit:
         ending.adopt_unclaimed()
     ending.run_end(functools.partial(ending.commit, is_certain=has_succeeded) if is_commit else ending.roll_back)
@@ -321,10 +305,10 @@ def _after_end(ending: _Tracked, is_commit: bool, has_succeeded: bool) -> None:
 # -- sessions --------------------------------------------------------------------------------------------
 
 
-def _on_session_begin(session: Session, transaction: Any) -> None:
-    earlier: _Tracked | None = session.info.get(KEY)
+def _on_session_begin(session: Session, transaction: SessionTransaction) -> None:
+    earlier = transaction_of(session)
     if transaction.parent is None:
-        begun = session.info[KEY] = _Tracked(session)
+        sessions.set_transaction(session, begun := Tracked(session))
         if isinstance(earlier, _Idle):
             begun.loaded_since = earlier.memory() or begun.began
             earlier.end()
@@ -333,14 +317,13 @@ def _on_session_begin(session: Session, transaction: Any) -> None:
         earlier.nested[id(transaction)] = earlier.savepoint()
 
 
-def _on_session_connect(session: Session, transaction: Any, connection: Any) -> None:
-    own: _Tracked | None = session.info.get(KEY)
-    other: _Tracked | None = (info := connection.connection.info).get(KEY)
+def _on_session_connect(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
+    own, other = transaction_of(session), (record := record_of(connection)).transaction
     if own is None or own is other:
         return
     if other is None or not other.is_open():
-        other = own if own.root is None else _Tracked()
-        other.connect(connection, info)
+        other = own if own.root is None else Tracked()
+        other.connect(connection, record)
         other.number = own.number
     if other is not own:
         for invalidation in own.invalidations:
@@ -348,37 +331,40 @@ def _on_session_connect(session: Session, transaction: Any, connection: Any) -> 
         other.enter()
 
 
-def _on_session_rollback(session: Session, transaction: Any) -> None:
-    own: _Tracked | None = session.info.get(KEY)
+def _on_session_rollback(session: Session, transaction: SessionTransaction) -> None:
+    own = transaction_of(session)
     if own is not None and transaction.nested and (savepoint := own.nested.pop(id(transaction), None)):
         own.roll_back_to(savepoint)
 
 
-def _on_session_end(session: Session, transaction: Any) -> None:
-    if transaction.parent is None and (own := session.info.get(KEY)) is not None:
+def _on_session_end(session: Session, transaction: SessionTransaction) -> None:
+    if transaction.parent is None and (own := transaction_of(session)) is not None:
         own.leave_session()
         if not session.expire_on_commit and len(session.identity_map):
-            idle = session.info[KEY] = _Idle(session)
+            sessions.set_transaction(session, idle := _Idle(session))
             idle.loaded_since = own.loaded_since
             idle.enter()
 
 
+def enter_open() -> None:
+    """Do nothing, because a transaction enters its caller's context when it begins."""
+
+
 @guarded
-def _transactions_in(given: object) -> list[_Tracked]:
+def transactions_in(given: object) -> list[Tracked]:
     found: list[Any] = [reference() for reference in sessions.sessions_in(given)]
     usable = [each for each in found if isinstance(each, Session) or not (each.closed or each.invalidated)]
-    return [each.info[KEY] for each in usable if KEY in each.info]
+    return [record.transaction for each in usable if (record := each.info.get(KEY)) and record.transaction]
 
 
 @guarded
-def _snapshot_of(session: Session) -> Moments | None:
-    own: _Tracked | None = session.info.get(KEY)
-    return None if own is None else own.snapshot()
+def snapshot_of(session: Session) -> Moments | None:
+    return None if (own := transaction_of(session)) is None else own.snapshot()
 
 
 @guarded
 def _on_get(session: Session) -> None:
-    if (transaction := session.info.get(KEY)) is not None and (since := transaction.memory()) is not None:
+    if (transaction := transaction_of(session)) is not None and (since := transaction.memory()) is not None:
         for watcher in watchers.get():
             watcher.note_reads({transaction: since}, has_queried=False, has_used_objects=True)
 
@@ -386,13 +372,13 @@ def _on_get(session: Session) -> None:
 @functools.cache
 def watch_get() -> None:
     """Wrap `Session.get`. It may answer from the session's objects, in any thread, and no event tells."""
-    with install("sqlalchemy.get", fall_back=_turn_cache_off) as patch:
+    with install("sqlalchemy.get", fall_back=LIBRARY.turn_cache_off) as patch:
         patch.wrap(Session, "get", _noting_get)
 
 
-def _noting_get(get: Callable[..., Any]) -> Callable[..., Any]:
+def _noting_get(get: Callable[..., object]) -> Callable[..., object]:
     @functools.wraps(get)
-    def watched(session: Session, *args: Any, **kwargs: Any) -> Any:
+    def watched(session: Session, *args: object, **kwargs: object) -> object:
         if watchers.get():
             _on_get(session)
         return get(session, *args, **kwargs)
@@ -403,14 +389,14 @@ def _noting_get(get: Callable[..., Any]) -> Callable[..., Any]:
 def _listen(target: Any, name: str, listener: Callable[..., None]) -> None:
     """Add a listener. An application's handler of errors may raise, which ends the event, so ours goes first. For
     the events of dialects, `listen` ignores `insert=True`."""
-    with install("sqlalchemy.transactions", fall_back=_turn_cache_off):
+    with install("sqlalchemy.transactions", fall_back=LIBRARY.turn_cache_off):
         with contextlib.suppress(AttributeError):
             if name == "handle_error":
                 return event.api._event_key(target, name, listener).base_listen(insert=True)
         event.listen(target, name, listener)
 
 
-LISTENERS: list[tuple[Any, str, Callable[..., None]]] = [
+LISTENERS: list[tuple[type[Engine | Session], str, Callable[..., None]]] = [
     *((Engine, name, guarded(_on_statement)) for name in ("do_execute", "do_executemany", "do_execute_no_params")),
     (Engine, "handle_error", guarded(_on_error)),
     (Session, "after_transaction_create", guarded(_on_session_begin)),
@@ -420,7 +406,5 @@ LISTENERS: list[tuple[Any, str, Callable[..., None]]] = [
 ]
 
 keep_from_new_threads()
-libraries.searchers.append(_transactions_in)
-snapshot_finders[libraries.SQLALCHEMY] = _snapshot_of
 for _listener in LISTENERS:
     _listen(*_listener)

@@ -10,14 +10,4 @@ to what it has used, and a writer deletes their names after its commit. So the l
 A run that began before step 2 has an older version of the table, and is hidden or never stored. A run that begins
 later reads the new rows, unless it reads a snapshot, a session's objects or a row from before. Those have an age, and
 such a run goes to its caller alone. If the writer dies before step 2, the others invalidate all tables.
-
-    words.py        what the text of a statement shows
-    catalog.py      which tables it reads and writes
-    facts.py        reads the catalog of each database system; postgresql.py has the queries for that one
-    database.py     keeps the catalog of one database up to date
-    connection.py   the writes of one connection, and when they take effect
-    site.py         invalidates tables, also after a crash
-    runs.py         the tables of one run
-
-`django.py` and `sqlalchemy.py` only report what their library does. The adapters in `_transactions` call them.
 """

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import logging
 import weakref
-from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Callable
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ..._changes import DELETE, Change, Outcome, Report, Verb
 from ..._diagnosis.rows import SCHEMA_SOURCE, TABLE_SOURCE
@@ -42,6 +42,16 @@ class Member(Protocol):
     def each_second(self, function: Callable[[], None], /) -> object: ...
 
 
+class Writes(NamedTuple):
+    """Holds what a transaction has written."""
+
+    tables: frozenset[str] = frozenset()
+    redefines: bool = False         # the catalog may have changed
+    known_at: int | None = None     # the moment of the oldest catalog by which the tables were found
+
+
+NO_WRITES, ANY_WRITES = Writes(), Writes(frozenset({ALL}), redefines=True)
+
 Sender = Callable[[Change], Outcome]        # carries out a change through a member, and blocks until it is confirmed
 
 sites: dict[Member, Site] = {}        # those of the nodes for which some database is watched
@@ -61,10 +71,10 @@ def site_of(node: Member, sender: Sender) -> Site:
     return sites[node]
 
 
-def send(sender: Sender, tables: Collection[str], *, redefines: bool = False) -> Report:
+def send(sender: Sender, writes: Writes) -> Report:
     """Invalidate tables, and block until the workers have confirmed it."""
-    places = [(name_of(table), CHANNEL) for table in ([ALL] if ALL in tables else tables)]
-    change = Change(Verb.DELETE_CHANNEL, _SCHEMA_PLACES) if redefines else Change(DELETE, places)
+    places = [(name_of(table), CHANNEL) for table in ([ALL] if ALL in writes.tables else writes.tables)]
+    change = Change(Verb.DELETE_CHANNEL, _SCHEMA_PLACES) if writes.redefines else Change(DELETE, places)
     return sender(change).report
 
 
@@ -74,7 +84,7 @@ class Site:
     def __init__(self, node: Member, sender: Sender) -> None:
         self.node, self.sender = node, sender
         self.databases: weakref.WeakSet[Database] = weakref.WeakSet()
-        self._owed: list[tuple[frozenset[str], bool]] = []      # the invalidations that the next tick sends
+        self._owed: list[Writes] = []       # the invalidations that the next tick sends
         self._lost = node.life, 0       # the node's life, and how many workers it had lost at the last tick
         self._is_failing = False    # the last invalidation has failed, and the log has said so
 
@@ -82,29 +92,27 @@ class Site:
         """Return whether a schema may have changed. A node that has not started knows of no change."""
         return self.node.is_running and self.node.native.last_invalidations(_SCHEMA_PLACES)[0] > moment
 
-    def invalidate(self, tables: frozenset[str], redefines: bool = False, known_at: int | None = None) -> None:
-        """Invalidate tables after their commit. It blocks, and a failure never reaches the caller of the commit.
-
-        `known_at` is the moment of the catalog that named the tables. A later trigger may have written others."""
+    def invalidate(self, writes: Writes) -> None:
+        """Invalidate tables after their commit. It blocks, and a failure never reaches the caller of the commit."""
         try:
-            send(self.sender, tables, redefines=redefines)
-            if known_at is not None and ALL not in tables and self.is_redefined_since(known_at):
-                send(self.sender, {ALL})
+            send(self.sender, writes)
+            if writes.known_at is not None and ALL not in writes.tables and self.is_redefined_since(writes.known_at):
+                send(self.sender, Writes(frozenset({ALL})))     # a new trigger may have written any table
             self._is_failing = False
         except Error as error:
             if not isinstance(error, ClosedError):
-                self.invalidate_soon(tables, redefines)
+                self.invalidate_soon(writes)
             if not self._is_failing:
                 self._is_failing = True
                 log.warning("The tables of a commit were not invalidated, so old results may stay: %s", error)
         except BaseException:       # such as gevent's Timeout
-            self.invalidate_soon(tables, redefines)
+            self.invalidate_soon(writes)
             raise
 
-    def invalidate_soon(self, tables: frozenset[str], redefines: bool = False) -> None:
+    def invalidate_soon(self, writes: Writes) -> None:
         """Invalidate tables within a second, and don't wait."""
-        if (tables, redefines) not in self._owed:
-            self._owed.append((tables, redefines))
+        if (owed := writes._replace(known_at=None)) not in self._owed:
+            self._owed.append(owed)
 
     def catch_up(self) -> None:
         """Send what is owed. A lost worker may have committed anything, so all tables are owed for it."""
@@ -113,7 +121,8 @@ class Site:
         except Error:
             return
         if lost != self._lost and lost[1]:
-            self.invalidate_soon(frozenset({ALL}), True)
+            self.invalidate_soon(ANY_WRITES)
         self._lost = lost
         if owed := [self._owed.pop() for _ in range(len(self._owed))]:
-            self.invalidate(frozenset().union(*(tables for tables, _ in owed)), any(each for _, each in owed))
+            tables = frozenset().union(*(each.tables for each in owed))
+            self.invalidate(Writes(tables, any(each.redefines for each in owed)))

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import importlib
 import sys
 import weakref
-from collections.abc import Callable, Iterable
-from typing import Any
+from collections.abc import Iterable
 
 from ..._dependent.runs import Run
 from ..._native import Node, collecting
@@ -31,31 +29,26 @@ REPLICA = "it reads a replica, which may lag behind an invalidation. Let it read
 UNREADABLE = "the catalog of its database can't be read. The log has the cause"
 UNFOLLOWED = "its database library is too old, or a patch for it has failed, so its queries can't be seen"
 
-# Each of these functions returns the tables of a row of one library, and nothing for any other row.
-row_readers: list[Callable[[Any], Iterable[str]]] = []
-
-adapters: dict[str, Any] = {}       # the module for each imported library, or None if it can't be loaded
-wanted: set[str] = set()            # the libraries whose databases the application has asked to watch
+_adapted: set[str] = set()      # the libraries whose adapter has been loaded, or could not be
+wanted: set[str] = set()        # the libraries whose databases the application has asked to watch
 
 
 def adapt() -> bool:
     """Load the adapter of each database library that the program has imported. Return whether one is new."""
-    new = [library for module, library in DATABASE_LIBRARIES.items()
-           if library not in adapters and module in sys.modules]
-    for library in new:
+    new = [name for module, name in DATABASE_LIBRARIES.items() if name not in _adapted and module in sys.modules]
+    for name in new:
         libraries.watch()
-        adapter = None
-        if libraries.is_watched(library):
-            with install("django.tables") if library == libraries.DJANGO else install("sqlalchemy.tables"):
-                adapter = importlib.import_module(f"..{library}.tables", __package__)
-        adapters[library] = adapter
+        if (library := libraries.BY_NAME[name]).is_watched:
+            with install("django.tables") if name == libraries.DJANGO else install("sqlalchemy.tables"):
+                library.tables = library.load("tables")
+        _adapted.add(name)
     return bool(new)
 
 
 def _may_miss_queries() -> bool:
     """Return whether a patch has failed. A library that is too old counts only if it was meant to be watched."""
-    return any(f"{library}.tables" in failures or f"{library}.transactions" in failures
-               or (adapter is None and library in wanted) for library, adapter in list(adapters.items()))
+    return any(f"{name}.tables" in failures or f"{name}.transactions" in failures
+               or (name in wanted and libraries.BY_NAME[name].tables is None) for name in list(_adapted))
 
 
 def current() -> Reads | None:
@@ -122,9 +115,10 @@ class Reads:
         else:
             self.add(tables, since)
 
-    def add_rows(self, rows: Iterable[Any]) -> None:
+    def add_rows(self, rows: Iterable[object]) -> None:
         """Add the tables of the rows among the arguments that the key does not cover."""
-        self.add_named(name for row in rows for read in row_readers for name in read(row))
+        adapters = [library.tables for library in libraries.BY_NAME.values() if library.tables is not None]
+        self.add_named(name for row in rows for adapter in adapters for name in adapter.tables_of(row))
 
     def finish(self) -> None:
         """Call it before the result is sealed."""

@@ -3,27 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any
 
 from ... import checks
 from ..._changes import Report
 from .. import libraries
 from ..ages.argument_ages import Inputs
+from ..catalog.refresh import Options, skipped
 from ..catalog.touched_tables import ALL
 from ..sql import names_for
-from ..transactions import transaction
+from ..transactions import callers
 from . import run_reads
-from .invalidation import Member, Sender, send, site_of, sites
+from .invalidation import Member, Sender, Writes, send, site_of, sites
 
 
-def watch(library: str, node: Member, sender: Sender, skip_tables: Iterable[str], *databases: Any) -> None:
+def watch(library: str, node: Member, sender: Sender, skip_tables: Iterable[str], engine: object = None) -> None:
     """Watch the databases of a library that the program has imported."""
     patterns = checks.table_names("skip_tables", skip_tables)
-    site = site_of(node, sender)
+    options = Options(site_of(node, sender), skipped(patterns))
     run_reads.wanted.add(library)
     run_reads.adapt()
-    if (adapter := run_reads.adapters[library]) is not None:
-        adapter.watch(*databases, site, patterns)
+    if (adapter := libraries.BY_NAME[library].tables) is not None:
+        adapter.watch(options, engine)
     Inputs.needs_rows = True
 
 
@@ -34,7 +34,7 @@ def invalidate(default: Sender, tables: Iterable[str]) -> Report:
         raise ValueError(f"invalidate_tables takes names, and no pattern such as {checks.shown(patterns[0])}; "
                          "name each table, or none to invalidate all")
     names = frozenset().union(*map(names_for, given)) or frozenset({ALL})
-    for each in transaction.current(libraries.ALL) if sites else ():
+    for each in callers.current(libraries.ALL) if sites else ():
         each.note_unseen_writes(names)
     senders = [site.sender for site in list(sites.values())] or [default]
-    return Report.merged(send(sender, names, redefines=ALL in names) for sender in senders)
+    return Report.merged(send(sender, Writes(names, redefines=ALL in names)) for sender in senders)

@@ -7,33 +7,26 @@ invalidated everything, can no longer commit, and never ends. Functions that fol
 
 from __future__ import annotations
 
-import functools
-
-from .. import libraries
+from ..moments import Moments
 from .held_results import HeldResult
 from .invalidations import PastInvalidation
-from .transaction import Moments, Transaction, invalidating
+from .transaction import Transaction, invalidating
 
 
-class _WorstCase(Transaction):
+class WorstCase(Transaction):
     """Stands for all transactions of one library, in every caller."""
+
+    bypasses_anything = runs_everything = True
 
     def __init__(self, library: str) -> None:
         super().__init__()
         self.library, self.writes = library, 1
+        invalidating.add(self)
 
     def is_open(self) -> bool:
         return True
 
     def is_lost(self) -> bool:
-        return True
-
-    @property
-    def bypasses_anything(self) -> bool:
-        return True
-
-    @property
-    def runs_everything(self) -> bool:
         return True
 
     def memory(self) -> Moments:
@@ -49,12 +42,3 @@ class _WorstCase(Transaction):
 
     def keep(self, result: HeldResult, *, is_dependent: bool) -> None:
         pass
-
-
-@functools.cache
-def turn_cache_off(*names: str) -> None:
-    """From now on, run the functions that follow the transactions of these libraries uncached."""
-    for library in names:
-        transaction = _WorstCase(library)
-        libraries.finders.append(transaction.enter)
-        invalidating.add(transaction)

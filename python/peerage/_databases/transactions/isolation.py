@@ -1,4 +1,4 @@
-"""Defines the interface through which a miss sees database transactions. `watcher.py` implements it."""
+"""Defines the interface through which a miss sees database transactions. `run_watcher.py` implements it."""
 
 from __future__ import annotations
 

@@ -10,10 +10,12 @@ from ..._native import PASS_TYPE, Hit, Node
 from ...greenlets import restore
 from ...terms import Item
 from .. import libraries
+from ..moments import Moments
+from .callers import all_open
 from .held_results import HeldResult
 from .invalidations import names_of
 from .isolation import ERROR, Calls, Isolation, Share
-from .transaction import Moments, Reads, Transaction, all_open, invalidating, latest, numbers, watchers
+from .transaction import Reads, Transaction, invalidating, latest, numbers, watchers
 
 
 class Watcher(Isolation):
@@ -118,8 +120,8 @@ class Watcher(Isolation):
 
     def _note_unseen_queries(self) -> None:
         """Note the queries that the run has sent through a pool of threads, where it has no context."""
-        for search in libraries.searchers if latest.statement > self._number else ():
-            for transaction in search(self._calls.given) or ():
+        for library in libraries.BY_NAME.values() if latest.statement > self._number else ():
+            for transaction in (library.transactions and library.transactions.transactions_in(self._calls.given)) or ():
                 if transaction.last_statement > self._number:
                     self.note_query(transaction)
 

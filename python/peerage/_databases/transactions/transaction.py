@@ -1,37 +1,25 @@
-"""Records what a transaction has written and invalidated, and finds the transactions of a caller.
-
-A transaction belongs to each context in which it has run a statement. Threads of an ASGI request get copies of its
-context, so a middleware gives them a `RequestScope` in common. Without one, a session may have been used only in other
-threads or tasks than its invalidation. So an invalidation that finds no written transaction is *unclaimed*, and all
-sessions that are open at that time repeat it.
-"""
+"""Records what a transaction has written and invalidated, and holds its results until it ends."""
 
 from __future__ import annotations
 
 import collections
 import contextlib
-import contextvars
-import functools
 import itertools
-import sys
-import threading
 import weakref
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable
+from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ... import greenlets
-from ..._changes import Change
-from ..._native import Error, Node
-from ..._patches import install
-from ...terms import Terms
-from .. import libraries, own_invalidations
+from ..._native import Error
+from .. import own_invalidations
 from ..drivers import Driver, Fate
-from ..moments import Moments as Moments
-from ..moments import add_node, moments
+from ..moments import Moments, moments
 from ..sql import CHANGE_ROWS, READ, Effect, effect_of
 from .invalidations import EVERYTHING, PastInvalidation, repeat
 
 if TYPE_CHECKING:
+    from .callers import RequestScope
     from .held_results import HeldResult
 
 RESULTS_MAX = 10_000            # the most results that one transaction keeps
@@ -46,9 +34,9 @@ invalidating: set[Transaction] = set()
 
 unclaimed: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
 
-_followed: set[str] = set()     # the libraries whose transactions some cache follows
-_mine: contextvars.ContextVar[tuple[Transaction, ...]] = contextvars.ContextVar("peerage.transactions", default=())
-_request: contextvars.ContextVar[RequestScope | None] = contextvars.ContextVar("peerage.request", default=None)
+# The transactions of this context, and the request that it belongs to.
+entered: ContextVar[tuple[Transaction, ...]] = ContextVar("peerage.transactions", default=())
+present_request: ContextVar[RequestScope | None] = ContextVar("peerage.request", default=None)
 
 
 class QueryListener(Protocol):
@@ -59,7 +47,7 @@ class QueryListener(Protocol):
 
 
 # The runs of cached functions within which the present code executes.
-watchers: contextvars.ContextVar[tuple[QueryListener, ...]] = contextvars.ContextVar("peerage.watchers", default=())
+watchers: ContextVar[tuple[QueryListener, ...]] = ContextVar("peerage.watchers", default=())
 
 
 class Savepoint(NamedTuple):
@@ -88,7 +76,7 @@ class Transaction:
     refreshes = 0       # how many refreshes run in it after a write. They turn the cache off for what they call
     autocommitted = 0   # the number of its last write that took effect at once
     last_statement = 0  # the number of its last statement, once it has written
-    tables: frozenset[str] = frozenset()        # the watched tables that it has written (_tables/connection.py)
+    tables: frozenset[str] = frozenset()        # the watched tables that it has written (tables/connection.py)
     _has_changed_rows = False
     _fate = Fate.INTACT     # what the last error has done to its writes
 
@@ -151,14 +139,14 @@ class Transaction:
 
     def enter(self) -> None:
         """Add this transaction to those of the caller."""
-        if self not in (mine := _mine.get()):
-            _mine.set((*[other for other in mine if not other.has_ended and other.is_open()], self))
-            if (request := _request.get()) is not None and request.is_open:
+        if self not in (mine := entered.get()):
+            entered.set((*[other for other in mine if not other.has_ended and other.is_open()], self))
+            if (request := present_request.get()) is not None and request.is_open:
                 request.add(self)
 
     def note_statement(self, sql: str) -> None:
         """Record a statement and its effect. Call it before the statement runs."""
-        if self not in _mine.get():
+        if self not in entered.get():
             self.enter()
         for watcher in watchers.get():
             watcher.note_query(self)
@@ -173,7 +161,7 @@ class Transaction:
 
     def note_write(self) -> None:
         self.writes += 1
-        if (request := _request.get()) is not None and request.early:
+        if (request := present_request.get()) is not None and request.early:
             request.hand_over(self)
 
     def note_tables(self, tables: frozenset[str]) -> None:
@@ -304,7 +292,7 @@ class Transaction:
             since_begin = [invalidation for invalidation in unclaimed.copy() if invalidation.number > self.number]
             self.invalidations += [invalidation for invalidation in since_begin
                                    if self.writes or invalidation.number < self.autocommitted]
-        if self.autocommitted and (request := _request.get()) is not None:
+        if self.autocommitted and (request := present_request.get()) is not None:
             self.invalidations += [early for early in request.early.copy() if early.number < self.autocommitted]
 
     def commit(self, *, is_certain: bool = True) -> None:
@@ -345,160 +333,7 @@ class Transaction:
 Reads = dict[Transaction, Moments | None]       # the transactions that a run has read, each with the age of its rows
 
 
-def follow(node: Node, terms: Terms, of_libraries: frozenset[str]) -> set[Transaction]:
-    """Make a cache follow the transactions of these libraries. Return the set that its hits check as `detours`."""
-    terms.transactions = of_libraries
-    add_node(node)
-    _followed.update(of_libraries)
-    return invalidating
-
-
-def is_followed() -> bool:
-    """Return whether any cache follows transactions. If not, they are watched only for `stale`."""
-    return bool(_followed)
-
-
 def note_query(transaction: Transaction | None) -> None:
     """Report a query to the runs around this call. `transaction` is None if the query is part of none."""
     for watcher in watchers.get():
         watcher.note_query(transaction)
-
-
-# -- invalidations ---------------------------------------------------------------------------------------
-
-
-@contextlib.contextmanager
-def repeated(node: Node, terms: Terms, changes: list[Change], *, is_wide: bool = True) -> Iterator[None]:
-    """Make the caller's transactions repeat the block's invalidation at their commit."""
-    invalidation, mine = PastInvalidation(node, changes, is_wide, next(numbers)), []
-    if any(change.places for change in changes):
-        libraries.watch()
-        mine = all_open(terms.transactions)
-        for transaction in mine:
-            transaction.note_invalidation(invalidation)
-        if libraries.SQLALCHEMY in terms.transactions and not any(transaction.has_written() for transaction in mine):
-            request = _request.get()
-            if request is not None and request.is_open:
-                request.early.append(invalidation)
-            else:
-                unclaimed.append(invalidation)
-    with own_deletes(node, mine, []):
-        yield
-
-
-@contextlib.contextmanager
-def own_deletes(node: Node, transactions: list[Transaction], names: list[bytes]) -> Iterator[None]:
-    """Count the block's deletes as those of these transactions, so that they don't make their snapshots too old.
-
-    That is certain only while nobody else has invalidated anything."""
-    reference = weakref.ref(node)
-
-    def is_sole_invalidator(transaction: Transaction) -> bool:
-        since = (transaction.began | transaction.sole_invalidator_until).get(reference, 0)
-        return not node.invalidated_since(b"", b"", b"", since, 0)
-
-    sole = list(filter(is_sole_invalidator, transactions))
-    yield
-    for transaction in transactions:
-        transaction.invalidated.update(dict.fromkeys(names, next(numbers)))
-    for transaction in sole:
-        transaction.sole_invalidator_until[reference] = node.moment()
-
-
-# -- the caller's transactions -------------------------------------------------------------------------
-
-
-def current(of_libraries: frozenset[str]) -> list[Transaction]:
-    """Return the open transactions that the caller's queries can be part of."""
-    return [transaction for transaction in all_open(of_libraries) if transaction.is_in_reach()]
-
-
-def all_open(of_libraries: frozenset[str]) -> list[Transaction]:
-    """Return the caller's open transactions, with those of the threads that it works for."""
-    for find in libraries.finders if of_libraries else ():
-        find()
-    found = _mine.get()
-    if (request := _request.get()) is not None and request.is_open:
-        found = tuple(dict.fromkeys((*found, *request.transactions)))
-    return [transaction for transaction in found if transaction.library in of_libraries and transaction.is_open()]
-
-
-def invalidators(terms: Terms) -> list[Transaction]:
-    """Return the caller's transactions that have invalidated something. This is quick while the process has none."""
-    if not (invalidating and (terms.transactions or terms.dependent)):
-        return []
-    followed = libraries.ALL if terms.dependent else terms.transactions     # it may use the results of any cache
-    invalidating.difference_update([transaction for transaction in list(invalidating) if not transaction.is_open()])
-    return [transaction for transaction in current(followed) if transaction.bypasses_anything]
-
-
-def written_tables() -> frozenset[str]:
-    """Return the watched tables that the caller's transactions have written. It is quick while there are none."""
-    if not any(transaction.tables for transaction in list(invalidating)):
-        return frozenset()
-    return frozenset().union(*(transaction.tables for transaction in current(libraries.ALL)))
-
-
-def renew(terms: Terms, key: bytes) -> None:
-    """After a refresh has invalidated the old result, let the caller's transactions go on using the new one."""
-    for transaction in current(terms.transactions):
-        if (result := transaction.results.get(key)) is not None and result.is_refreshed:
-            result.number, result.moment, result.is_refreshed = next(numbers), result.node.moment(), False
-
-
-@functools.cache
-def keep_from_new_threads() -> None:
-    """Wrap `Thread.start`, so that a new thread begins outside of its starter's transactions.
-
-    Without the GIL, a thread begins with a copy of its starter's context. But it has a connection of its own, and in a
-    pool it serves others. Python has no hook for the start of a thread."""
-    if getattr(sys.flags, "thread_inherit_context", False):
-        with install("python.threads", fall_back=lambda: libraries.turn_cache_off(*libraries.ALL)) as patch:
-            patch.wrap(threading.Thread, "start", _outside_of_transactions)
-
-
-def _outside_of_transactions(start: Callable[..., None]) -> Callable[..., None]:
-    @functools.wraps(start)
-    def start_outside(*args: Any, **kwargs: Any) -> None:
-        context = contextvars.copy_context()
-        context.run(_mine.set, ())
-        context.run(_request.set, None)
-        context.run(watchers.set, ())
-        context.run(start, *args, **kwargs)
-
-    return start_outside
-
-
-class RequestScope:
-    """Holds the transactions and invalidations that the threads and tasks of one request have in common."""
-
-    def __init__(self) -> None:
-        self.is_open = True     # a task that outlives the request is on its own
-        self.transactions: list[Transaction] = []
-        # Invalidations outside a transaction. A session has none before its first use, but its write may follow.
-        self.early: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
-
-    def add(self, transaction: Transaction) -> None:
-        for ended in [earlier for earlier in self.transactions if not earlier.is_open()]:
-            with contextlib.suppress(ValueError):       # another thread was faster
-                self.transactions.remove(ended)
-        self.transactions.append(transaction)
-
-    def hand_over(self, writer: Transaction) -> None:
-        """Give the request's early invalidations to a transaction that has begun to write."""
-        with contextlib.suppress(IndexError):
-            while self.is_open:
-                writer.note_invalidation(self.early.popleft())
-
-
-@contextlib.contextmanager
-def request() -> Iterator[None]:
-    """Run the block as one request, which begins without transactions."""
-    made = RequestScope()
-    tokens = _request.set(made), _mine.set(())
-    try:
-        yield
-    finally:
-        made.is_open = False
-        greenlets.restore(tokens[0])
-        greenlets.restore(tokens[1])

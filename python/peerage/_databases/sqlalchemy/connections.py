@@ -1,0 +1,59 @@
+"""Holds what is known of each connection of SQLAlchemy, and asks it for its settings."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import TYPE_CHECKING
+
+from sqlalchemy.engine import Connection
+
+from ..drivers import Driver
+from ..sql import is_snapshot
+
+if TYPE_CHECKING:
+    from .tables import WatchedConnection
+    from .transactions import Tracked
+
+KEY = "peerage"     # of our record in the `info` of a connection or session
+
+
+class ConnectionRecord:
+    """Holds what is known of one of the pool's connections, for as long as that is open."""
+
+    transaction: Tracked | None = None
+    tables: WatchedConnection | None = None
+    level: str | None = None    # the isolation level that its server has reported, or "" if it is not known
+    has_own_begin = False       # the application sends BEGIN itself
+
+
+def record_of(connection: Connection) -> ConnectionRecord:
+    info = connection.connection.info
+    found: ConnectionRecord = info.get(KEY) or info.setdefault(KEY, ConnectionRecord())
+    return found
+
+
+def driver_of(connection: Connection) -> Driver:
+    pooled = connection.connection
+    return Driver(connection.dialect.name, pooled.driver_connection, pooled.cursor)
+
+
+def has_autocommit_on(connection: Connection) -> bool:
+    """Return whether a connection is in autocommit mode.
+
+    The driver is asked, because an event or an argument of `connect` may have set what SQLAlchemy does not know."""
+    with contextlib.suppress(Exception):        # an older SQLAlchemy, or a dialect that can't tell
+        if (driver := connection.connection.dbapi_connection) is not None:
+            return getattr(driver, "autocommit", None) is True or connection.dialect.detect_autocommit_setting(driver)
+    return bool(getattr(connection, "_is_autocommit_isolation", bool)())
+
+
+def ask_for_level(connection: Connection, record: ConnectionRecord) -> None:
+    """Ask the server once for a connection's isolation level, which a `connect` event may have raised."""
+    if "isolation_level" not in connection.get_execution_options():
+        dialect, driver = connection.dialect, connection.connection.dbapi_connection
+        record.level = connection.default_isolation_level or ""
+        if driver is not None and not is_snapshot(record.level) and dialect.name in ("postgresql", "mysql", "mariadb"):
+            try:
+                record.level = dialect.get_isolation_level(driver)
+            except Exception:       # the transaction is aborted, so a later one asks again
+                record.level = None

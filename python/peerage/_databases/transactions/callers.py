@@ -1,0 +1,195 @@
+"""Finds the transactions of a caller, and has them repeat its invalidations.
+
+A transaction belongs to each context in which it has run a statement. Threads of an ASGI request get copies of its
+context, so a middleware gives them a `RequestScope` in common. Without one, a session may have been used only in other
+threads or tasks than its invalidation. So an invalidation that finds no written transaction is *unclaimed*, and all
+sessions that are open at that time repeat it.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import contextvars
+import functools
+import sys
+import threading
+import weakref
+from collections.abc import Callable, Iterator
+
+from ... import greenlets
+from ..._changes import Change
+from ..._native import Node
+from ..._patches import install
+from ...terms import Terms
+from .. import libraries
+from ..moments import add_node
+from .invalidations import PastInvalidation
+from .transaction import (
+    UNCLAIMED_MAX,
+    Transaction,
+    entered,
+    invalidating,
+    numbers,
+    present_request,
+    unclaimed,
+    watchers,
+)
+
+followed: set[str] = set()      # the libraries whose transactions some cache follows. Others are watched for `stale`
+
+
+def follow(node: Node, terms: Terms, of_libraries: frozenset[str]) -> set[Transaction]:
+    """Make a cache follow the transactions of these libraries. Return the set that its hits check as `detours`."""
+    terms.transactions = of_libraries
+    add_node(node)
+    followed.update(of_libraries)
+    return invalidating
+
+
+# -- invalidations ---------------------------------------------------------------------------------------
+
+
+@contextlib.contextmanager
+def repeated(node: Node, terms: Terms, changes: list[Change], *, is_wide: bool = True) -> Iterator[None]:
+    """Make the caller's transactions repeat the block's invalidation at their commit."""
+    invalidation, mine = PastInvalidation(node, changes, is_wide, next(numbers)), []
+    if any(change.places for change in changes):
+        libraries.watch()
+        mine = all_open(terms.transactions)
+        for transaction in mine:
+            transaction.note_invalidation(invalidation)
+        if libraries.SQLALCHEMY in terms.transactions and not any(transaction.has_written() for transaction in mine):
+            request = present_request.get()
+            if request is not None and request.is_open:
+                request.early.append(invalidation)
+            else:
+                unclaimed.append(invalidation)
+    with own_deletes(node, mine, []):
+        yield
+
+
+@contextlib.contextmanager
+def own_deletes(node: Node, transactions: list[Transaction], names: list[bytes]) -> Iterator[None]:
+    """Count the block's deletes as those of these transactions, so that they don't make their snapshots too old.
+
+    That is certain only while nobody else has invalidated anything."""
+    reference = weakref.ref(node)
+
+    def is_sole_invalidator(transaction: Transaction) -> bool:
+        since = (transaction.began | transaction.sole_invalidator_until).get(reference, 0)
+        return not node.invalidated_since(b"", b"", b"", since, 0)
+
+    sole = list(filter(is_sole_invalidator, transactions))
+    yield
+    for transaction in transactions:
+        transaction.invalidated.update(dict.fromkeys(names, next(numbers)))
+    for transaction in sole:
+        transaction.sole_invalidator_until[reference] = node.moment()
+
+
+# -- the caller's transactions -------------------------------------------------------------------------
+
+
+def current(of_libraries: frozenset[str]) -> list[Transaction]:
+    """Return the open transactions that the caller's queries can be part of."""
+    return [transaction for transaction in all_open(of_libraries) if transaction.is_in_reach()]
+
+
+def all_open(of_libraries: frozenset[str]) -> list[Transaction]:
+    """Return the caller's open transactions, with those of the threads that it works for."""
+    for library in libraries.BY_NAME.values() if of_libraries else ():
+        if library.transactions is not None:
+            library.transactions.enter_open()
+        if library.worst_case is not None:
+            library.worst_case.enter()
+    found = entered.get()
+    if (request := present_request.get()) is not None and request.is_open:
+        found = tuple(dict.fromkeys((*found, *request.transactions)))
+    return [transaction for transaction in found if transaction.library in of_libraries and transaction.is_open()]
+
+
+def invalidators(terms: Terms) -> list[Transaction]:
+    """Return the caller's transactions that have invalidated something. This is quick while the process has none."""
+    if not (invalidating and (terms.transactions or terms.dependent)):
+        return []
+    names = libraries.ALL if terms.dependent else terms.transactions        # it may use the results of any cache
+    invalidating.difference_update([transaction for transaction in list(invalidating) if not transaction.is_open()])
+    return [transaction for transaction in current(names) if transaction.bypasses_anything]
+
+
+def written_tables() -> frozenset[str]:
+    """Return the watched tables that the caller's transactions have written. It is quick while there are none."""
+    if not any(transaction.tables for transaction in list(invalidating)):
+        return frozenset()
+    return frozenset().union(*(transaction.tables for transaction in current(libraries.ALL)))
+
+
+def renew(terms: Terms, key: bytes) -> None:
+    """After a refresh has invalidated the old result, let the caller's transactions go on using the new one."""
+    for transaction in current(terms.transactions):
+        if (result := transaction.results.get(key)) is not None and result.is_refreshed:
+            result.number, result.moment, result.is_refreshed = next(numbers), result.node.moment(), False
+
+
+@functools.cache
+def keep_from_new_threads() -> None:
+    """Wrap `Thread.start`, so that a new thread begins outside of its starter's transactions.
+
+    Without the GIL, a thread begins with a copy of its starter's context. But it has a connection of its own, and in a
+    pool it serves others. Python has no hook for the start of a thread."""
+    if getattr(sys.flags, "thread_inherit_context", False):
+        with install("python.threads", fall_back=_turn_cache_off) as patch:
+            patch.wrap(threading.Thread, "start", _outside_of_transactions)
+
+
+def _turn_cache_off() -> None:
+    for library in libraries.BY_NAME.values():
+        library.turn_cache_off()
+
+
+def _outside_of_transactions(start: Callable[..., None]) -> Callable[..., None]:
+    @functools.wraps(start)
+    def start_outside(*args: object, **kwargs: object) -> None:
+        context = contextvars.copy_context()
+        context.run(entered.set, ())
+        context.run(present_request.set, None)
+        context.run(watchers.set, ())
+        context.run(start, *args, **kwargs)
+
+    return start_outside
+
+
+class RequestScope:
+    """Holds the transactions and invalidations that the threads and tasks of one request have in common."""
+
+    def __init__(self) -> None:
+        self.is_open = True     # a task that outlives the request is on its own
+        self.transactions: list[Transaction] = []
+        # Invalidations outside a transaction. A session has none before its first use, but its write may follow.
+        self.early: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
+
+    def add(self, transaction: Transaction) -> None:
+        for ended in [earlier for earlier in self.transactions if not earlier.is_open()]:
+            with contextlib.suppress(ValueError):       # another thread was faster
+                self.transactions.remove(ended)
+        self.transactions.append(transaction)
+
+    def hand_over(self, writer: Transaction) -> None:
+        """Give the request's early invalidations to a transaction that has begun to write."""
+        with contextlib.suppress(IndexError):
+            while self.is_open:
+                writer.note_invalidation(self.early.popleft())
+
+
+@contextlib.contextmanager
+def request() -> Iterator[None]:
+    """Run the block as one request, which begins without transactions."""
+    made = RequestScope()
+    tokens = present_request.set(made), entered.set(())
+    try:
+        yield
+    finally:
+        made.is_open = False
+        greenlets.restore(tokens[0])
+        greenlets.restore(tokens[1])
