@@ -1,4 +1,4 @@
-"""The formats that 0.7.0 introduced: dependent results with the names of tables, the ledger, and windows of version 2."""
+"""The formats that 0.7.0 added: dependent results, the names of tables, the ledger, and windows of version 2."""
 
 import sqlite3
 import sys
@@ -98,7 +98,8 @@ def test_two_releases_share_dependent_results_and_the_ledger(first, second, shop
 @pytest.mark.skipif(sys.platform != "linux", reason="windows need Linux")
 @pytest.mark.parametrize("release", since(V0_7))
 def test_each_release_reads_the_windows_of_the_other(release, worker):
-    workers = settled(started([worker(python(each, PROGRAM), PEER_TIMEOUT=PATIENT_S) for each in (release, PRESENT) * 2]))
+    workers = settled(started([worker(python(each, PROGRAM), PEER_TIMEOUT=PATIENT_S)
+                               for each in (release, PRESENT) * 2]))
     olds, news = workers[::2], workers[1::2]
     for replicas, (reader, writer) in (olds, news), (news, olds):
         key = key_of(*replicas)
