@@ -16,6 +16,7 @@ from typing import Any
 from uuid import UUID
 
 from .. import key_values
+from .._keys import responses
 from .._keys.hints import evaluate
 from .._keys.signatures import POSITIONAL
 from ..call_keys import VARIABLE, Arguments, Signature
@@ -108,6 +109,13 @@ class Readings:
                 f"ignores {name}, so {first.__qualname__} and {cls.__qualname__} share its results. If theirs differ, "
                 f"don't ignore {name}" + (", and give the class a __cache_key__ that returns a constant"
                                           if name == "self" else "")))
+
+    def check_response(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
+        """Warn if a route ignores the response that its framework passes to it."""
+        if self._signature.ignored and (classes := responses.classes()):
+            for name, value in (*zip(self._positional, args, strict=False), *kwargs.items()):
+                if issubclass(type(value), classes):
+                    self._warn("", "response", f"ignores its response {name!r}, so {responses.LOSS}")
 
     def _omitted(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Parameter]:
         given = {*self._positional[: len(args)], *kwargs}

@@ -1,0 +1,34 @@
+"""Recognizes the `Response` that FastAPI or Django Ninja hands to a route, for its status, headers and cookies.
+
+It has no key. To ignore it is no cure, because a hit does not run the route, and so sets nothing.
+"""
+
+from __future__ import annotations
+
+import sys
+import typing
+from inspect import Parameter
+
+CLASSES = ("starlette.responses", "Response"), ("django.http.response", "HttpResponseBase")
+NAMES = "Response", "HttpResponse"      # in annotations that are not evaluated
+LOSS = ("a hit loses the status, headers and cookies that the function sets there. Cache a function that returns "
+        "only the data, and call it from the route")
+
+
+def classes() -> tuple[type, ...]:
+    """Return the base classes of responses, of those frameworks that are imported."""
+    return tuple(cls for module, name in CLASSES if (cls := getattr(sys.modules.get(module), name, None)))
+
+
+def is_annotated(parameter: Parameter) -> bool:
+    """Return whether the annotation of a parameter says that it is a response."""
+    hint = parameter.annotation
+    if typing.get_origin(hint) is typing.Annotated:
+        hint = typing.get_args(hint)[0]
+    return hint.rpartition(".")[2] in NAMES if isinstance(hint, str) else issubclass(
+        hint if type(hint) is type else object, classes())
+
+
+def refusal(function: str, parameter: str) -> TypeError:
+    """Return the error for a response that would be part of a key."""
+    return TypeError(f"{function}(): {parameter!r} is a response, which can't be part of a key. Without it, {LOSS}")
