@@ -21,6 +21,7 @@ from rest_framework.views import APIView
 from test_page_options import clean, visit  # noqa: F401
 
 import peerage
+from peerage._diagnosis import inquiry
 from peerage.integrations.django import cache_page, invalidate_tag
 from peerage.integrations.django.results import results
 
@@ -324,3 +325,14 @@ def test_tokens_are_not_advised_in_vain(caplog, obstacle):
     assert seen(api(options={"tokens": False}, **options), "ann", "bob") == (["all", "all"], 2)
     assert "tokens=True" not in caplog.text and "@cached" in caplog.text
     assert ("Vary names the header" in caplog.text) == (obstacle == "Vary")
+
+
+@pytest.mark.parametrize("view, cure", [
+    (api(options={"tokens": False}), "Pass tokens=True"), (api(where="dispatch"), "put cache_page(tokens=True) on the"),
+    (api(lambda view, request: request.user.name), "Cache the view's data with @cached")])
+def test_the_diagnosis_advises_what_the_log_does(caplog, view, cure):
+    for _ in range(30):
+        ask(view, "ann")
+    [says] = [row["says"] for row in inquiry.ask_fleet(results()._node) if row["kind"] == "view" and row["why"]]
+    [line] = caplog.messages
+    assert cure in says and line.endswith(says.partition("the log says why. ")[2].removesuffix("."))

@@ -68,6 +68,7 @@ class Reports:
         for reason, fix in dict.fromkeys(obstacles):
             by_fix.setdefault(fix, []).append(reason)
         parts = [f"{'; '.join(reasons)}. {fix}" for fix, reasons in by_fix.items()]
+        _integration_api.note_cure(results(), self.name, ". ".join(by_fix))
         if len(parts) > 1:
             parts = [f"({number}) {part}." for number, part in enumerate(parts, 1)]
         self._report(f"cache_page does not store the pages of {self.name}: {' '.join(parts)}")
