@@ -25,16 +25,16 @@ from django.db import connections
 from django.db.models import Model
 from django.utils.functional import SimpleLazyObject
 
-from .._values.modules import is_of_application, package_of
+from .._values.modules import is_made, is_of_application, module_name, package_of
 from .._values.plain import base_of
 from . import tools
-from .held import readable_digest
+from .held import class_digest, readable_digest
 from .held_parts import own_attributes, shows_state, stand_in_for
 from .telemetry import is_now, is_telemetry
 
 NAME_THREADS = threading, threading.get_ident, threading.current_thread
 THREAD_ATTRIBUTES = {*vars(threading.Thread()), "_raw_ident"}      # every Thread has these; gevent adds `_raw_ident`
-IDENTIFIERS = str, int, dict, UUID, Model, SimpleNamespace, SimpleLazyObject
+IDENTIFIERS = str, int, dict, type, UUID, Model, SimpleNamespace, SimpleLazyObject
 FUNCTIONS = FunctionType, MethodType
 OPENED_MAX = 32     # at most this many objects in one variable are split into their members
 # These functions read the contents of other libraries' thread-locals.
@@ -86,9 +86,19 @@ def _members(name: str, value: Any, seen: dict[int, str]) -> Iterator[tuple[str,
         yield name, value
     else:
         seen[id(value)] = name
-        yield name, readable_digest(value.__code__) if cls is FunctionType else cls.__qualname__
+        yield name, _code_of(value)
         for member, part in (own_attributes(value) if is_bundle else _closed_over(value)).items():
             yield from _members(f"{name}.{member}", part, seen)
+
+
+def _code_of(value: object) -> str | None:
+    """Return what identifies a function or the class of a bundle, without their members."""
+    if type(value) is FunctionType:
+        return readable_digest((module_name(value), value.__code__))
+    cls: type = type(value)
+    if cls in (SimpleNamespace, MethodType):
+        return str(cls.__qualname__)
+    return f"{module_name(cls)}.{cls.__qualname__} {class_digest(cls).decode() if is_made(cls) else ''}"
 
 
 def _closed_over(function: Any) -> dict[str, Any]:

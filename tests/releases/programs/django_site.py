@@ -80,6 +80,29 @@ def case_a_page_in_two_languages():
     return before, visit("cs"), visit("cs")
 
 
+class Htmx:
+    def __init__(self, request):
+        self.request = request
+
+    def __bool__(self):
+        return "HX-Request" in self.request.headers
+
+
+def case_a_page_with_a_helper_on_the_request_and_an_id_for_its_log():
+    @cache_page(60)
+    def page(request):
+        logged = request.META["UNIQUE_ID"], request.META["HTTP_X_REQUEST_ID"]
+        return HttpResponse(f"{bool(request.htmx)} {len(logged)} {price()}")
+
+    def visit(number, **headers):
+        ids = dict.fromkeys(["UNIQUE_ID", "HTTP_X_REQUEST_ID", "CSRF_COOKIE"], f"visit{number}")
+        request = RequestFactory().get("/", **ids, **headers)
+        request.htmx = Htmx(request)
+        return page(request).content
+
+    return [visit(1), visit(2, HTTP_HX_REQUEST="true"), visit(3), visit(4, HTTP_HX_REQUEST="true")]
+
+
 def case_an_update_commits_and_another_rolls_back():
     found = [price()]
     for amount in 20, 30:

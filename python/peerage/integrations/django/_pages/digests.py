@@ -7,11 +7,14 @@ import hashlib
 from typing import Any
 
 from django.db.models import Model, QuerySet
+from django.db.models.query import ModelIterable
 from django.utils.functional import LazyObject, Promise
 
 from ...._keys.variants import why_unknown
+from ...._native import key_text
 from ...._values.plain import DICTS
-from ....key_values import text
+from ....key_values import Writer
+from .classes import class_identity, contents_of_class
 
 # These markers are returned when a value has no digest.
 OPAQUE = "?"                # the object has no key. A `public` response declares that it does not change the page
@@ -21,6 +24,16 @@ SHORT_TEXT = 512
 
 
 class _LazyError(Exception): ...
+
+
+class _Writer(Writer):
+    """Writes a value as keys do, but tells local classes of one name apart even if they differ only in their code."""
+
+    __slots__ = ()
+
+    def write_object(self, value: object) -> bytes:
+        cls: type = type(value)
+        return super().write_object(value) + contents_of_class(cls).encode()
 
 
 @functools.lru_cache(maxsize=1024)
@@ -43,10 +56,18 @@ def _identity(value: Any, evaluates: bool) -> Any:
     if isinstance(value, Model) and value.pk is not None:
         return value._meta.label, value.pk
     if isinstance(value, QuerySet):
-        return value.db, None if value.query.is_empty() else value.query.chain().sql_with_params()
+        query = None if value.query.is_empty() else value.query.chain().sql_with_params()
+        return value.db, query, *_classes_beside_sql(value)
     if isinstance(value, Promise) or value.__class__.__name__ == "AnonymousUser":
         return value.__class__.__name__, str(value)
     return value._wrapped if isinstance(value, LazyObject) else value       # `isinstance` has evaluated it
+
+
+def _classes_beside_sql(rows: QuerySet[Model]) -> list[str]:
+    """Return the classes that tell querysets of the same SQL apart, such as a proxy model. Most querysets have none."""
+    options = rows.model._meta
+    classes = [type(rows), vars(rows)["_iterable_class"], *[rows.model] * (options.proxy or not options.managed)]
+    return [class_identity(cls) for cls in classes if cls not in (QuerySet, ModelIterable)]
 
 
 def digest(value: Any, infers: bool = True, evaluates: bool = False) -> str:
@@ -55,7 +76,8 @@ def digest(value: Any, infers: bool = True, evaluates: bool = False) -> str:
     With `evaluates`, lazy objects in the value are evaluated. That is for values that the application has handed over.
     """
     try:
-        written = text(_identity(value, evaluates), infers)
+        plain = _identity(value, evaluates)
+        written = key_text(plain) or _Writer(infers).text(plain)
     except _LazyError:
         return UNREAD
     except Exception:

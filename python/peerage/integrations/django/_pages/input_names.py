@@ -6,6 +6,7 @@ workers of other releases read it. So the spelling of these names must never cha
     accept-language         a request header that the response's `Vary` names. Only these names have no space
     meta HTTP_HOST          a source, and one key or attribute of that source
     meta *                  everything in that source, because the view has listed its contents
+    request shop.__class__  only the class of an attribute
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ ALL_META = f"meta {ALL}"
 ALL_BUT_ADDRESS = "meta **"
 SCOPE_HEADERS = "scope headers"
 SCOPE_CLIENT = "scope client"
+OF_CLASS = ".__class__"
 # These attributes identify the visitor, by source. A page that found one empty is not for a visitor who has it.
 MAY_BE_ABSENT = {"request": ("user", "auth", "session"), "api": ("auth", "successful_authenticator")}
 
@@ -31,6 +33,7 @@ class InputKind(enum.IntEnum):
 
     HEADER = enum.auto()                # the text of a request header
     ATTRIBUTE = enum.auto()             # a digest of one key or attribute of the source
+    CLASS = enum.auto()                 # a digest of the class of one attribute
     WHOLE_SOURCE = enum.auto()          # a digest of all inputs in the source
     ALL_HEADERS = enum.auto()           # a digest of META, which stands for the headers in the ASGI scope
     META_WITHOUT_ADDRESS = enum.auto()  # a digest of META, without the client's address
@@ -74,6 +77,8 @@ def parse_name(text: str) -> InputName:
         kind = _KINDS_BY_NAME[text]
     elif source == "cookie":
         kind = InputKind.HAS_COOKIE
+    elif source in ("request", "api") and attribute.endswith(OF_CLASS):
+        kind, attribute = InputKind.CLASS, attribute.removesuffix(OF_CLASS)
     elif attribute in MAY_BE_ABSENT.get(source, ()):
         kind = InputKind.HAS_IDENTITY
     else:

@@ -12,6 +12,7 @@ from django.http.request import HttpHeaders
 from django.utils.functional import LazyObject, SimpleLazyObject, empty
 
 from ...._values.modules import is_of_application
+from .meta_keys import CSRF_SECRET
 from .templates import rendering_template
 
 ALL = "*"       # is recorded when a view lists all names, because its page may then depend on any, even an absent one
@@ -81,7 +82,7 @@ class Meta(WatchedDict):
 
     def _note(self, name: Any) -> None:
         self._read.add(str(name))
-        if name == "CSRF_COOKIE" and not self.csrf_template:        # Django's `get_token` looks for it first
+        if name == CSRF_SECRET and not self.csrf_template:        # Django's `get_token` looks for it first
             self.csrf_template = rendering_template()
 
     def _note_all(self) -> None:

@@ -21,9 +21,11 @@ from .anonymous import has_session, looks_anonymous
 from .declarations import PageDeclaration
 from .digests import OPAQUE, UNREAD
 from .freshness import proxies_only_s
-from .input_names import CONTEXT, VISITOR, parse_name
+from .input_names import CONTEXT, OF_CLASS, VISITOR, InputKind, parse_name
 from .inputs import PageInputs, without_address
+from .meta_keys import CSRF_SECRET
 from .reports import CACHE_DATA, DECLARE, SPLIT, Obstacle, named
+from .shown import Shown, has_body
 from .stored import attributes_of
 from .tokens import IDENTITY, is_behind_checks, is_client
 from .visitors import Watch
@@ -37,6 +39,8 @@ WRITE_LESS = "Let it write only when there is something to keep"
 CALLS_AUSER = Obstacle("a sync view calls request.auser(), which only an async one can check", "Read request.user")
 # The attributes of a request that lead to its visitor.
 TO_VISITOR = {f"{kind} {name}" for kind in ("request", "api") for name in ("user", "auser", "session")}
+TO_NONCE = {"request csp_nonce", "api csp_nonce"}
+RENDERER = f"api accepted_renderer{OF_CLASS}"
 
 
 class Inspection:
@@ -45,6 +49,8 @@ class Inspection:
     `is_survey` says that the page will not be stored anyway. The view then gets the very user and session that it would
     get without a cache, and no proxies.
     """
+
+    _shown: Shown       # set by `note_reads`
 
     def __init__(
         self, request: Any, run: functools.partial[Any], declared: PageDeclaration, inputs: PageInputs,
@@ -65,7 +71,9 @@ class Inspection:
 
     def note_reads(self, response: Any) -> None:
         """Collect the inputs that the view has read in `names_read`. Call this method after the view has returned."""
-        self.names_read = self._inputs.names_read() + self._watch.missed_cookies()
+        self._shown = Shown(response)
+        self.names_read = [
+            *self._inputs.names_read(), *self._inputs.names_shown(self._shown), *self._watch.missed_cookies()]
         self._inputs.report_to_outer(self.names_read)
         if self._says_public(response):
             self.names_read = without_address(self.names_read)
@@ -78,10 +86,14 @@ class Inspection:
         names = sorted({name.strip().lower() for name in response.get("Vary", "").split(",")} - {""})
         if is_behind_checks(self._request) and not hasattr(response, "accepted_renderer"):
             names.append("accept")      # its view adds this to `Vary` later
-        body = response.content if _has_body(response) else b""
+        if is_behind_checks(self._request) and not self._declared.is_client:        # a client's key has the renderer
+            names.append(RENDERER)
         of_visitor = self._of_visitor(response, names)      # first, since the checks below may read the user
-        found = [*_of_response(response), *self._watch.personal_parts(response, body, self._inputs.csrf_template)]
+        found = [*_of_response(response), *self._of_csrf_secret(names), *self._watch.personal_parts(
+            response, self._shown, self._inputs.csrf_template, self._inputs.has_read(TO_NONCE))]
         read = self._inputs.values(self.names_read)
+        if self._says_public(response):
+            names += _classes_of_keyless(read)
         found += self._drop_keyless(read, (UNREAD,) if self._says_public(response) else (UNREAD, OPAQUE))
         if self._declared.vary is None and not self._says_public(response):
             found += [Obstacle(f"they depend on the thread-local or context variable {name!r}, {_lack(value)}", DECLARE)
@@ -126,6 +138,21 @@ class Inspection:
             names.append(VISITOR)
             return []
         return self._of_look(has_looked, may_be_anonymous=not is_api and looks_anonymous(self._request, self._user))
+
+    def _of_csrf_secret(self, names: list[str]) -> list[Obstacle]:
+        """Return the obstacle for a page that has read or shows the visitor's CSRF secret.
+
+        A page that varies on the cookies reaches no other visitor. For it, this adds the secret to `names`, its inputs.
+        """
+        if self._watch.has_made_token:      # that is an obstacle of its own
+            return []
+        if not (self._inputs.has_asked_for_secret() or self._watch.shows_secret(self._shown)):
+            return []
+        if "cookie" in names or "meta HTTP_COOKIE" in self.names_read:
+            names.append(f"meta {CSRF_SECRET}")
+            return []
+        where = f" in the template {self._inputs.csrf_template}" if self._inputs.csrf_template else ""
+        return [Obstacle(f"the view reads the CSRF secret{where}", SPLIT)]
 
     def _of_authentication(self, has_looked: bool) -> Obstacle:
         if not is_behind_checks(self._request):
@@ -190,8 +217,11 @@ def _lack(value: str | None) -> str:
     return "which has no __cache_key__()" if value == OPAQUE else "which is lazy or can't be read"
 
 
-def _has_body(response: Any) -> bool:
-    return not response.streaming and getattr(response, "is_rendered", True)
+def _classes_of_keyless(read: dict[str, str | None]) -> list[str]:
+    """Return, as names of inputs, the classes of the request's attributes that have no key."""
+    keyless = [parse_name(name) for name, value in read.items() if value == OPAQUE]
+    return [name.text + OF_CLASS for name in keyless
+            if name.kind is InputKind.ATTRIBUTE and name.source in ("request", "api")]
 
 
 def _of_response(response: Any) -> Iterator[Obstacle]:
@@ -204,7 +234,7 @@ def _of_response(response: Any) -> Iterator[Obstacle]:
     if has_vary_header(response, "*") or (get_max_age(response) == 0 and not proxies_only_s(response)) or any(
             word in control for word in ("private", "no-cache", "no-store", "s-maxage=0")):
         yield Obstacle("the response's Cache-Control or Vary forbids it", "Remove that header, or cache_page")
-    for name, value in attributes_of(response).items() if _has_body(response) else ():
+    for name, value in attributes_of(response).items() if has_body(response) else ():
         try:
             encode(value, False, _integration_api.terms(results()).classes)
         except (TypeError, Error):

@@ -14,6 +14,7 @@ from typing import Any
 from asgiref.sync import iscoroutinefunction
 
 from .anonymous import marked
+from .classes import contents_of_class
 from .visitors import has_credentials
 
 # The inputs that tell who the client is. A GET has no body, so whatever `request.data` holds comes from the checks.
@@ -53,8 +54,8 @@ def renderer_of(request: Any) -> str:
 
     The name is part of the key, because a view may choose the renderer by the client's role.
     """
-    cls = type(request.accepted_renderer)
-    return f"{cls.__module__}.{cls.__qualname__}"
+    cls: type = type(request.accepted_renderer)
+    return f"{cls.__module__}.{cls.__qualname__}{contents_of_class(cls)}"
 
 
 def is_for_browser(request: Any) -> bool:

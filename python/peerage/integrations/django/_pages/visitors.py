@@ -8,11 +8,13 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from django.utils.cache import has_vary_header
-from django.utils.functional import SimpleLazyObject
+from django.utils.functional import LazyObject, SimpleLazyObject, empty
 
 from ..._http_caching import is_for_one_visitor
-from .noting import WatchedDict, is_pending, unwrapped
+from .meta_keys import CSRF_FLAG, CSRF_SECRET
+from .noting import WatchedDict, is_pending, unwatched, unwrapped
 from .reports import DECLARE, SPLIT, Obstacle
+from .shown import TEXTS, Shown
 
 # The permissions of REST framework that let everybody read. They are listed by name, since it may not be installed.
 # Subclasses do not count, because they may do anything.
@@ -22,7 +24,6 @@ VISIBLE_AUTHENTICATORS = {
     "rest_framework.authentication.BasicAuthentication", "rest_framework.authentication.SessionAuthentication",
     "rest_framework.authentication.TokenAuthentication", "rest_framework_simplejwt.authentication.JWTAuthentication",
 }  # fmt: skip
-CSRF_FLAG = "CSRF_COOKIE_NEEDS_UPDATE"      # set whenever a token is made
 
 
 class _Cookies(WatchedDict):
@@ -65,6 +66,7 @@ class Watch:
             self._wrap_visitor()
         self._cookies = self._plain.COOKIES = _Cookies(request.COOKIES)
         self._had_nonce = bool(getattr(self._plain, "_csp_nonce", None))
+        self._was_nonce_lazy = _held_by(vars(self._plain).get("csp_nonce")) is empty
 
     def _wrap_visitor(self) -> None:
         request = self._request
@@ -138,31 +140,48 @@ class Watch:
         """
         return sorted(f"cookie {name}" for name in self._cookies.missed)
 
-    def personal_parts(self, response: Any, body: bytes, csrf_template: str) -> Iterator[Obstacle]:
+    @property
+    def has_made_token(self) -> bool:
+        """Whether the view has made a CSRF token."""
+        return CSRF_FLAG in self._of_view
+
+    def shows_secret(self, shown: Shown) -> bool:
+        """Return whether the response has the visitor's CSRF secret, or a token that middleware has made of it."""
+        secret = unwatched(self._plain.META).get(CSRF_SECRET)
+        return shown.has(secret) or (CSRF_FLAG in self._of_middleware and shown.has_token_of(secret))
+
+    def personal_parts(
+        self, response: Any, shown: Shown, csrf_template: str, has_read_nonce: bool,
+    ) -> Iterator[Obstacle]:
         """Yield an obstacle for each personal part of the page other than the user and the session."""
         messages = getattr(self._request, "_messages", None)
         if self._cookies.was_read and not has_vary_header(response, "Cookie"):
             yield Obstacle("the view reads a cookie",
                            "Put vary_on_cookie below cache_page, for a page for each set of cookies")
-        if CSRF_FLAG in self._of_view:
+        if self.has_made_token:
             where = f" in the template {csrf_template}" if csrf_template else ""
             yield Obstacle(f"the view makes a CSRF token{where}", SPLIT)
         if "added_new" in self._of_view or (messages is not None and messages.used and len(messages)):
             yield Obstacle("the view adds or shows a message", SPLIT)
-        if names_visitor(response.items(), body) or self._has_nonce(body):
+        if names_visitor(response.items(), shown.body) or self._has_nonce(shown, has_read_nonce):
             yield Obstacle("the response has a cookie or a CSP nonce", SPLIT)
         if not self._is_declared and (self._of_middleware - {"accessed"} or self._had_nonce):
             yield Obstacle("middleware makes a CSRF token, a nonce or a message", DECLARE)
 
-    def _has_nonce(self, body: bytes) -> bool:
-        """Return whether the view has made a CSP nonce, or the body contains one.
+    def _has_nonce(self, shown: Shown, was_read: bool) -> bool:
+        """Return whether the view has made a CSP nonce, or the response contains one.
 
-        Django and django-csp make their nonce at first use. Other middleware makes one for each request.
+        Django and django-csp make their nonce at first use. Other middleware makes one for each request. Context
+        processors read `request.csp_nonce` for every page, so `was_read` decides only for a nonce that is no text.
         """
-        made = getattr(self._plain, "_csp_nonce", None)
-        return (bool(made) and (not self._had_nonce or str(made).encode() in body)) or any(
-            "nonce" in name and type(nonce) is str and nonce and nonce.encode() in body
-            for name, nonce in vars(self._plain).items())
+        if getattr(self._plain, "_csp_nonce", None) and not self._had_nonce:
+            return True
+        nonces = {name: _held_by(value) for name, value in (vars(self._plain) | vars(self._request)).items()
+                  if "nonce" in name.lower()}
+        if (nonce := nonces.get("csp_nonce")) is not None and nonce is not empty and (
+                self._was_nonce_lazy or (was_read and not issubclass(type(nonce), TEXTS))):
+            return True
+        return any(map(shown.has, nonces.values()))
 
     def has_authenticated(self, response: Any) -> bool:
         """Return whether the view has authenticated the visitor itself, which a cached page would skip.
@@ -194,6 +213,11 @@ class Watch:
                 api.get_authenticators(), VISIBLE_AUTHENTICATORS)
         except AttributeError:      # no view of REST framework, or one that needs its request to say
             return False
+
+
+def _held_by(value: object) -> object:
+    """Return the object behind a lazy one, which is `empty` until its first use. Any other value is returned itself."""
+    return vars(value).get("_wrapped") if issubclass(type(value), LazyObject) else value
 
 
 def has_credentials(request: Any) -> bool:

@@ -1,0 +1,62 @@
+"""Tells the objects on a request apart by their class or their code, where they hold no data that would.
+
+Middleware may choose a strategy for each visitor: an object of another class, or another function.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+from types import CodeType, FunctionType
+
+from ...._values.modules import is_made, is_named, module_name, package_of
+
+FRAMEWORKS = "django", "rest_framework"
+
+
+@functools.lru_cache(maxsize=1024)
+def class_identity(cls: type) -> str:
+    """Return the text that identifies a class in all workers."""
+    return f"{module_name(cls)}.{cls.__qualname__}{contents_of_class(cls)}"
+
+
+@functools.lru_cache(maxsize=1024)
+def contents_of_class(cls: type) -> str:
+    """Return a digest of a class that a function has made, since others may have its name. Any other class gives ""."""
+    if not is_made(cls):
+        return ""
+    from ...._safety_net.held import class_digest  # a site with `vary` seldom needs the safety net
+    from ...._safety_net.held_parts import KNOWN_LIBRARIES
+
+    return "" if package_of(cls) in KNOWN_LIBRARIES else f" {class_digest(cls).decode()}"
+
+
+@functools.lru_cache(maxsize=256)
+def request_identity(cls: type) -> str:
+    """Return the identity of a request's class, or "" for those of the frameworks, so WSGI and ASGI share pages."""
+    return "" if package_of(cls) in FRAMEWORKS and not is_made(cls) else class_identity(cls)
+
+
+def function_identity(function: object, holder: object) -> str | None:
+    """Return the text that identifies a function of a request or view, or None if it holds too much beside that."""
+    if type(function) is not FunctionType:
+        return _readable_digest(function)
+    if is_named(function) or getattr(type(holder), function.__name__, None) is function:
+        return f"{module_name(function)}.{function.__qualname__}"
+    held = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values(), *vars(function).values()]
+    for cell in function.__closure__ or ():
+        with contextlib.suppress(ValueError):       # the variable is not assigned yet
+            held.append(cell.cell_contents)
+    code = _code_identity(module_name(function), function.__code__)
+    return _readable_digest([code, *(None if part is holder else part for part in held)]) if held else code
+
+
+@functools.lru_cache(maxsize=1024)
+def _code_identity(module: str, code: CodeType) -> str | None:
+    return _readable_digest((module, code))
+
+
+def _readable_digest(value: object) -> str | None:
+    from ...._safety_net.held import readable_digest
+
+    return readable_digest(value)

@@ -1,0 +1,37 @@
+"""Says which keys of `request.META` are inputs of a page.
+
+A key that a view reads by its name is an input, unless it follows from the URL or is the id of the request. A view that
+lists META reads all keys. The values of servers differ for each request then, so only the others count. An id or a
+server's value counts after all if the page shows it.
+"""
+
+from __future__ import annotations
+
+from ..._read_headers import TRACING
+
+CSRF_SECRET = "CSRF_COOKIE"
+CSRF_FLAG = "CSRF_COOKIE_NEEDS_UPDATE"      # set whenever a token is made
+# These follow from the URL, are the same for all requests that ask the cache, or are hidden from the view.
+NEVER_INPUTS = frozenset({
+    "REQUEST_METHOD", "REQUEST_URI", "RAW_URI", "SCRIPT_NAME", "PATH_INFO", "QUERY_STRING", "CONTENT_LENGTH", CSRF_FLAG,
+    "HTTP_IF_MATCH", "HTTP_IF_NONE_MATCH", "HTTP_IF_MODIFIED_SINCE", "HTTP_IF_UNMODIFIED_SINCE", "HTTP_IF_RANGE",
+    "wsgi.version", "wsgi.url_scheme", "wsgi.input", "wsgi.input_terminated", "wsgi.errors", "wsgi.file_wrapper",
+    "wsgi.multithread", "wsgi.multiprocess", "wsgi.run_once"})
+OF_TRACING = frozenset(f"HTTP_{name.upper().replace('-', '_')}" for name in TRACING)
+REQUEST_IDS = OF_TRACING | {"UNIQUE_ID", "REQUEST_ID"}      # views read these for their logs
+# The prefixes of the keys that servers and Django put into META for each request. Keys with a dot are theirs too.
+OF_SERVERS = (
+    "SERVER_", "REQUEST_", "PATH_", "SCRIPT_", "CONTENT_LENGTH", "QUERY_STRING", "RAW_URI", "CSRF_", "HTTP_IF_",
+    "UNIQUE_ID")
+
+
+def counts_by_name(key: str) -> bool:
+    """Return whether a key is an input of a view that asks for it."""
+    return key not in NEVER_INPUTS and key not in REQUEST_IDS
+
+
+def counts_in_listing(key: str, is_client: bool) -> bool:
+    """Return whether a key is an input of a view that lists or copies META."""
+    # Middleware of WSGI leaves a client's claims under a name with a dot.
+    is_of_server = key.startswith("wsgi.") if is_client else "." in key
+    return not is_of_server and not key.startswith(OF_SERVERS) and key not in OF_TRACING
