@@ -1,12 +1,16 @@
 """A process whose end would lose writes waits, or says so."""
 
 import contextlib
+import os
+import signal
+import socket
 import time
 
 import pytest
 from restarting.web_servers import KINDS, serving
 from rig import PATIENT_S, until
 from rig.hosts import Hosts, why_not
+from rig.workers import stop
 
 NOWHERE = "127.0.0.2"       # no worker listens there
 UNANSWERED = "No worker has answered"
@@ -82,6 +86,48 @@ def test_a_guest_does_not_wait_for_writes_that_a_worker_has_had(shell):
     web.kill()
     until(lambda: guest("len(peers.members())") == 1)
     assert not any(UNANSWERED in line for line in guest.exit())
+
+
+OWN_TMP = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none /tmp && exec "$@"', "-"]
+
+
+@pytest.mark.parametrize(("prefix", "settings"), [
+    ([], {}), ([], {"PEER_UNIX_SOCKETS": "false"}),
+    pytest.param(OWN_TMP, {}, marks=pytest.mark.skipif(bool(why_not()), reason=why_not() or "-")),
+], ids=["plain", "without Unix sockets", "with its own /tmp"])
+def test_a_command_waits_for_the_only_worker_while_that_stalls(shell, prefix, settings):
+    web, command = shell(prefix, PEER_ROLE="worker", **settings), shell(**settings)
+    web("cache.set('price', 1); 0")
+    stop(web)
+    command(f"{PATIENT}; cache.delete('price'); 0")
+    assert f"{UNANSWERED} yet" in command.log.read_text()
+    print("peers.close()", file=command.process.stdin, flush=True)
+    time.sleep(0.5)
+    os.kill(web.pid, signal.SIGCONT)
+    assert not any(f"{UNANSWERED}, so" in line for line in command.exit())
+    assert web("cache.get('price')") is None
+
+
+def test_a_command_warns_if_the_only_worker_stalls_for_too_long(shell):
+    web, command = shell(PEER_ROLE="worker"), shell()
+    web("cache.set('price', 1); 0")
+    stop(web)
+    command(f"{PATIENT}; stranded.PATIENCE_S = 0; cache.invalidate_tag('prices'); 0")
+    assert sum(f"{UNANSWERED}, so" in line for line in command.exit()) == 1
+
+
+def test_a_command_waits_for_no_other_program_on_its_ports(shell, peer_env):
+    """These are a silent server, a worker of another fleet, and a worker that has been killed."""
+    address = "127.0.0.1", int(peer_env()["PEER_PORT"])
+    with socket.create_server(address), socket.socket(type=socket.SOCK_DGRAM) as datagrams:
+        datagrams.bind(address)
+        other, killed, command = shell(PEER_ROLE="worker", PEER_LABEL="another"), shell(PEER_ROLE="worker"), shell()
+        other("me(); 0")
+        killed("me(); 0")
+        killed.kill()
+        command(f"{PATIENT}; import peerage.processes._state.stalled_nodes as nodes; nodes.GREETING_S = 3600; 0")
+        command("cache.delete('price'); 0")
+        assert not any(UNANSWERED in line for line in command.exit())
 
 
 def test_gunicorn_warns_at_a_stop_that_loses_set_values_and_not_at_a_reload():

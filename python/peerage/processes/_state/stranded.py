@@ -1,4 +1,5 @@
-"""Protects the writes of a guest that has found none of the workers that PEERS or Redis names.
+"""Protects the writes of a guest that has found no worker, although one may run: PEERS or Redis names other hosts, or
+a node of this host has stalled.
 
 Such a guest keeps its writes itself, so they are *stranded*: they would end with it.
 
@@ -10,16 +11,20 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from typing import Any
 
 from ... import _native
+from ...settings import show
 from .custody import Custody
+from .stalled_nodes import StalledNodes
 
 log = logging.getLogger("peerage")
 
 PATIENCE_S = 6.0        # how long after its start a guest waits. At 5 s, that would coincide with a try to join
 HANDOFF_S = 5.0         # how long it waits for the handoff, once a worker has answered
 POLL_S = 0.02
+LOOK_S = 1.0            # a guest that writes while no worker runs looks for stalled nodes this often
 
 
 def misses_hosts(native: _native.Node) -> bool:
@@ -33,8 +38,11 @@ class StrandedWrites:
 
     `stands_in` returns whether the guest has the files of stopped workers, which keep its writes."""
 
-    def __init__(self, native: _native.Node, stands_in: Callable[[], bool]) -> None:
+    def __init__(self, native: _native.Node, settings: Mapping[str, Any], stands_in: Callable[[], bool]) -> None:
         self._native, self._stands_in = native, stands_in
+        self._may_have_other_hosts = bool(settings.get("peers") or show(settings.get("redis_url")))
+        self._stalled_nodes = StalledNodes(native, settings)
+        self._look_at = 0.0
         self._patient_until = time.monotonic() + PATIENCE_S
         self._has_warned = False
 
@@ -45,8 +53,18 @@ class StrandedWrites:
         return any(not (member.guest or member.observer) for member in self._native.members())
 
     def _lacks_workers(self) -> bool:
-        """Return whether this guest should wait for a worker: it knows none, but another host of PEERS may have one."""
-        return not self._has_worker() and misses_hosts(self._native) and not self._stands_in()
+        """Return whether this guest should wait for a worker: it knows none, but there may be one."""
+        if self._has_worker() or self._stands_in():
+            return False
+        return (self._may_have_other_hosts and misses_hosts(self._native)) or self._stalled_nodes.exist()
+
+    def _is_look_due(self) -> bool:
+        """Return whether a write should look for missing workers. Commands that run without any must stay fast."""
+        now = time.monotonic()
+        if now < self._look_at:
+            return self._may_have_other_hosts and misses_hosts(self._native)
+        self._look_at = now + LOOK_S
+        return True
 
     def note_write(self) -> None:
         if self._has_warned:
@@ -55,7 +73,7 @@ class StrandedWrites:
         if custody.is_cut_off:
             self._has_warned = True
             log.warning("No worker has answered a write of this process, so that write may be lost")
-        elif custody.writes_stranded and self._lacks_workers():
+        elif custody.writes_stranded and self._is_look_due() and self._lacks_workers():
             self._has_warned = True
             log.warning("No worker has answered yet. If this process ends before one does, its writes are lost")
 
@@ -64,6 +82,8 @@ class StrandedWrites:
         while self._lacks_workers():
             if time.monotonic() > self._patient_until:
                 return False
+            time.sleep(POLL_S)
+        while self._stalled_nodes.may_have_woken() and not self._has_worker():
             time.sleep(POLL_S)
         return True
 

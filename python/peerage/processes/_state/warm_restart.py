@@ -139,9 +139,8 @@ class WarmRestart:
         places, is_guest = self._places(), self._role.is_guest
         # A master leaves its writes to its own workers.
         is_master = self._role.process.kind == "master"
-        may_have_other_hosts = bool(self._settings.get("peers")) or self._has_redis
-        if is_guest and self._is_used and may_have_other_hosts and not is_master:
-            self.stranded = StrandedWrites(self._native, lambda: self.stands_in)
+        if is_guest and self._is_used and not is_master:
+            self.stranded = StrandedWrites(self._native, self._settings, lambda: self.stands_in)
         were_pending = is_guest and any(files.has_snapshots() for files in places)
         if places:
             self._roster.make()

@@ -1,0 +1,93 @@
+"""Finds the stalled nodes of this host, which a guest that looks for workers would take for no node at all.
+
+The system accepts connections for a stalled process. A running node greets each connection at once, also if it is of
+another fleet, and an ended node refuses it. Many other programs accept and stay silent too. So only the ports of known
+nodes are tried: those that stand in the name of a node's Unix socket (native/shell/system/sockets.h).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import os
+import re
+import socket
+import time
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from ... import _native
+from .sites import DEFAULT_PORT
+from .successors import PORT_RANGE
+
+GREETING_S = 0.5        # a running node greets a new connection within this time
+MEETING_S = 0.1         # a worker that wakes up meets a guest within this time, because the guest's requests wait there
+
+_UNIX_SOCKET = re.compile(r"(/tmp/peerage-\d+/\d+-\S+:(\d+))$", re.MULTILINE)
+_UDP_WITH_BACKLOG = re.compile(r"^ *\d+: \w+:(\w{4}) \S+ \w+ \w+:0*[1-9A-F]", re.MULTILINE)
+
+
+class StalledNodes:
+    """Looks for nodes on the fleet's ports that are no members, and do not greet."""
+
+    def __init__(self, native: _native.Node, settings: Mapping[str, Any]) -> None:
+        first = settings.get("port", DEFAULT_PORT)
+        self._native, self._ports = native, range(first, first + settings.get("port_range", PORT_RANGE))
+        self._has_unix_sockets: bool = settings.get("unix_sockets", True)
+        self._stalled: set[int] = set()
+        self._greeted: dict[int, float] = {}        # when each other node first greeted
+
+    def exist(self) -> bool:
+        """Return whether such a node was found, and has neither joined nor ended since. It may block for GREETING_S."""
+        host = self._native.address().rpartition(":")[0]
+        members = {member.address for member in self._native.members()}
+        unmet = {port: path for port, path in self._list().items()
+                 if port in self._ports and f"{host}:{port}" not in members}
+        self._stalled &= unmet.keys()
+        for port, path in () if self._stalled else unmet.items():
+            if _is_silent(path, (host.strip("[]"), port)):
+                self._stalled.add(port)
+                break
+            self._greeted.setdefault(port, time.monotonic())
+        return bool(self._stalled)
+
+    def may_have_woken(self) -> bool:
+        """Return whether a node that is no member has only just greeted. It may be a worker whose stall has ended."""
+        return any(time.monotonic() < at + MEETING_S for at in self._greeted.values())
+
+    def _list(self) -> dict[int, str]:
+        """Return the ports of this host's nodes, each with the path of its Unix socket or an empty text.
+
+        /proc also lists the sockets of other users, and of a service that has a /tmp of its own. Without Unix sockets,
+        a stalled node shows by the datagrams of this guest that it has not read."""
+        if not self._has_unix_sockets:
+            return {int(port, 16): "" for port in _UDP_WITH_BACKLOG.findall(_table("udp") + _table("udp6"))}
+        listed = _table("unix") or "\n".join(glob.glob(f"/tmp/peerage-{os.geteuid()}/*"))
+        return {int(port): path for path, port in _UNIX_SOCKET.findall(listed)}
+
+
+def _table(name: str) -> str:
+    """Return the system's table of the sockets in this network namespace, or an empty text."""
+    try:
+        return Path("/proc/net", name).read_text(errors="replace")
+    except OSError:
+        return ""
+
+
+def _is_silent(path: str, address: tuple[str, int]) -> bool:
+    """Return whether the node accepts a connection and does not greet. TCP is the second choice."""
+    internet = socket.AF_INET6 if ":" in address[0] else socket.AF_INET
+    ways: list[tuple[int, str | tuple[str, int]]] = [(internet, address)]
+    if path.startswith(f"/tmp/peerage-{os.geteuid()}/"):
+        ways.insert(0, (socket.AF_UNIX, path))
+    for family, target in ways:
+        with contextlib.suppress(OSError), socket.socket(family) as probe:
+            probe.settimeout(GREETING_S)
+            probe.connect(target)
+            try:
+                probe.recv(1)
+            except TimeoutError:
+                return True
+            return False
+    return False
