@@ -81,6 +81,63 @@ def test_a_worker_leaves_at_once_if_its_cache_is_small_or_its_successor_needs_it
         assert server.check(KEYS) == (0, 0)
 
 
+HELPERS = """
+import os, signal, subprocess, threading, time
+def start_helpers():
+    while not os.path.exists("due"):
+        time.sleep(0.02)
+    subprocess.Popen(["sleep", "600"])
+    if not os.fork():
+        signal.pause()
+    os.remove("due")
+def when_ready(server):
+    threading.Thread(target=start_helpers, daemon=True).start()
+"""
+
+
+def test_a_worker_does_not_wait_for_other_children_of_its_master(tmp_path):
+    (config := tmp_path / "helpers.py").write_text(HELPERS)
+    with serving(f"{KINDS['gunicorn'].command} -c {config} -t 600 --graceful-timeout 600", workers=1, AT_IMPORT=SITE,
+                 **SETTINGS) as server:
+        server.fill(KEYS)
+        (old,), due = server.workers(), server.log.with_name("due")
+        due.touch()
+        until(lambda: not due.exists())
+        server.process.terminate()
+        until(lambda: not os.path.exists(f"/proc/{old}/cwd"))
+
+
+SLOW_FORK = """
+import os, pathlib, time
+def post_fork(server, worker):
+    if os.path.exists("slow-boot"):
+        pathlib.Path("fork.boots").touch()
+    while os.path.exists("slow-boot"):
+        time.sleep(0.02)
+"""
+
+
+def test_a_worker_of_gunicorn_is_waited_for_before_it_has_imported_any_release(tmp_path):
+    (config := tmp_path / "slow_fork.py").write_text(SLOW_FORK)
+    site = SITE + "successors.UNDECLARED_S = 0.5"
+    with serving(f"{KINDS['gunicorn'].command} -c {config} -t 600 --graceful-timeout 600", workers=1, AT_IMPORT=site,
+                 **SETTINGS) as server:
+        server.fill(KEYS)
+        old, gate = reload_slowly(server)
+        await_heartbeats(old)
+        gate.unlink()
+        server.await_successors({old})
+        assert server.get("/stats")["journal_recoveries"] == 0
+
+
+def test_a_worker_of_any_server_says_so_while_it_boots(shell):
+    with serving(KINDS["uvicorn"].command, workers=2, AT_IMPORT="import time; time.sleep(600)", **SETTINGS) as server:
+        asker = shell()
+        asker(f"from peerage.processes._masters import *; master = identity({server.process.pid}); 0")
+        until(lambda: asker(f"[is_worker_of(master, pid) for pid in {server.workers()}]") == [True, True])
+        assert not asker(f"is_worker_of(master, {os.getpid()})")
+
+
 def test_a_worker_stops_waiting_for_a_successor_that_fails_to_boot():
     site = SITE + "assert not os.path.exists('broken')"
     with serving(KINDS["gunicorn"].command + " -t 600 --graceful-timeout 600", workers=1, AT_IMPORT=site,

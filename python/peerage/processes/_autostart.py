@@ -18,6 +18,7 @@ from typing import Any, Protocol
 
 from .. import _native, greenlets
 from . import _exits
+from ._masters import identity, vouch_for
 from ._recognition import is_pool_child, is_tool, recognise
 from ._servers import SERVERS, embedding_server
 from ._serving import serving
@@ -108,12 +109,15 @@ class Autostart:
 
     def _look(self, token: object, waited_s: float) -> bool:
         """Start the nodes if the worker serves. Return whether there is nothing more to wait for."""
-        kind = recognise().kind
+        process = recognise()
+        kind = process.kind
         if kind == "worker":
             _exits.close_with_server(self._close, self._aclose)
             if found := serving():
                 self._join(token, found.loop)
                 return True
+            if not process.in_development and (master := identity(process.master_pid)):
+                vouch_for(master)       # so the worker that this one replaces may wait for it
         elif kind != "other" or not any(node.is_unstarted for node in self._nodes()):
             return True
         if waited_s > WARN_S and (kind == "worker" or not (is_pool_child() or is_tool())):

@@ -8,6 +8,8 @@ vouches for its master by a lock on a file, which the system releases when the w
 An unlocked file does not prove that the master has ended, since the master may be replacing all of its workers. So
 the first process that finds the file unlocked extends it by a byte, and the wait for a new worker counts from that
 modification time. A new worker empties the file again.
+
+Each worker locks the byte at its own pid. So the lock also tells the master's other workers that it is one of them.
 """
 
 from __future__ import annotations
@@ -63,6 +65,16 @@ def vouch_for(master: str) -> None:
                 path.unlink(missing_ok=True)
 
 
+def is_worker_of(master: str, pid: int) -> bool:
+    """Return whether another process has vouched for the master, and so has said that it is one of its workers."""
+    with contextlib.suppress(OSError):
+        # This process would lose its own lock if it closed any descriptor of the file.
+        fd = _lock_for_life(private_folder("masters") / f"{master}.{_namespaces()}", os.getpid())
+        os.lseek(fd, pid, os.SEEK_SET)
+        return _is_locked(fd, 1)
+    return False
+
+
 def private_folder(name: str) -> Path:
     """Return a folder of this user in /tmp, which is made if need be. Raise OSError if others can reach it."""
     parent = Path(f"/tmp/peerage-{os.geteuid()}")
@@ -86,8 +98,9 @@ def _namespaces() -> str:
 
 
 @functools.cache
-def _lock_for_life(path: Path, pid: int) -> None:
-    """Lock this process's own byte of the file. Unlike with `flock`, a forked child does not keep the lock alive."""
+def _lock_for_life(path: Path, pid: int) -> int:
+    """Lock this process's own byte of the file, and return the descriptor. Unlike with `flock`, a forked child does not
+    keep the lock alive."""
     while True:
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
         try:
@@ -97,7 +110,7 @@ def _lock_for_life(path: Path, pid: int) -> None:
             raise
         if os.fstat(fd).st_nlink:       # else another namespace has removed the file before it was locked
             os.ftruncate(fd, 0)
-            return
+            return fd
         os.close(fd)
 
 
@@ -118,10 +131,11 @@ def _is_vouched_for(path: Path, patience_s: float) -> bool:
         os.close(fd)
 
 
-def _is_locked(fd: int) -> bool:
-    """Return whether another process holds a lock on the file. A test by locking could block a new worker."""
+def _is_locked(fd: int, length: int = 0) -> bool:
+    """Return whether another process holds a lock on the file, or on its next `length` bytes. A test by locking could
+    block a new worker."""
     try:
-        os.lockf(fd, os.F_TEST, 0)
+        os.lockf(fd, os.F_TEST, length)
     except (BlockingIOError, PermissionError):      # POSIX allows either for a lock that is held
         return True
     return False

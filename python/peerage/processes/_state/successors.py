@@ -3,19 +3,26 @@
 gunicorn stops the old workers as soon as it has forked the new ones. If the old ones left then, the new ones would have
 to recover the journal, and reads would wait for that. During a handoff, reads go on.
 
-No server tells a worker that it reloads. So a worker counts as replaced if its master has lately started another one.
+No server tells a worker that it reloads. So a worker counts as replaced if its master has lately started a process.
+
+A master may also start commands and helpers. So a worker waits only for a process that says that it is a worker, by a
+lock (`_masters.py`) or through its server. A worker of 0.7.0 takes that lock only when its node starts. A process that
+runs the same program as this worker has a few seconds to say so.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
+import re
 import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from ... import _native
+from .._masters import identity, is_worker_of
+from .._servers import SERVERS
 from .._shutdown import shutdown
 from .custody import JOURNAL_WHOLE, Custody
 from .heartbeat_keeper import KEPT_S_MAX
@@ -24,6 +31,7 @@ LARGE_SETS = 50_000         # below both sizes a recovery takes a fraction of a 
 LARGE_BYTES = 256 << 20
 RECENT_S = 60.0             # a successor has started at most so long ago: this worker's last requests came in between
 BOOT_S_MAX = 30.0           # a successor that has not joined by this age is not waited for
+UNDECLARED_S = 3.0          # a worker has this time from its start to say that it is one
 POLL_S = 0.1
 PORT_RANGE = 16             # the default of PEER_PORT_RANGE
 
@@ -53,16 +61,25 @@ class Successors:
         """Return whether some successors are no members yet, and can get a port of the range while this worker stays.
 
         A member does not tell its pid, so they are counted."""
-        ages, host = self._ages(BOOT_S_MAX), self._native.address().rpartition(":")[0] + ":"
+        ages = [age for pid, age in self._ages(BOOT_S_MAX).items() if self._may_be_worker(pid, age)]
+        host = self._native.address().rpartition(":")[0] + ":"
         local = [member for member in self._native.members() if member.address.startswith(host)]
         since_ms = (time.time() - max(ages, default=0)) * 1000
         joined = sum(member.started_ms >= since_ms and not (member.self or member.guest or member.observer)
                      for member in local)
         return 0 < len(ages) - joined <= self._ports - len(local)
 
-    def _ages(self, age_s_max: float) -> list[float]:
-        """Return the age in seconds of each living successor that is younger than `age_s_max`."""
-        ages: list[float] = []
+    def _may_be_worker(self, pid: int, age_s: float) -> bool:
+        if is_worker_of(identity(self._master_pid), pid) or any(server.is_worker(pid) for server in SERVERS):
+            return True
+        if any(server.next_master(self._master_pid) == pid for server in SERVERS):      # it starts the successors
+            return True
+        return age_s < UNDECLARED_S and _program_of(pid) in (_program_of(os.getpid()), _program_of(self._master_pid))
+
+    def _ages(self, age_s_max: float) -> dict[int, float]:
+        """Return the age in seconds, by its pid, of each living new child of the master that is younger than
+        `age_s_max`."""
+        ages: dict[int, float] = {}
         with contextlib.suppress(OSError):      # without /proc there are none
             now, ticks_per_s = _uptime(), os.sysconf("SC_CLK_TCK")
             for pid in set(filter(str.isdecimal, os.listdir("/proc"))) - self._others:
@@ -72,8 +89,15 @@ class Successors:
                     if int(fields[1]) != self._master_pid or fields[0] == b"Z" or started <= self._since:
                         self._others.add(pid)
                     elif now - started < age_s_max:
-                        ages.append(now - started)
+                        ages[int(pid)] = now - started
         return ages
+
+
+def _program_of(pid: int) -> bytes:
+    """Return a process's command line without its numbers, in which the workers of one server may differ."""
+    with contextlib.suppress(OSError):
+        return re.sub(rb"\d+", b"", Path(f"/proc/{pid}/cmdline").read_bytes())
+    return b""
 
 
 def _limit_s(*, has_journal: bool) -> float:
