@@ -14,6 +14,7 @@ import pytest
 import sqlalchemy as sa
 import sqlalchemy_rows
 from django.db import connection, transaction
+from django.db.models import FilteredRelation
 from django.http import HttpResponse
 from django.urls import path
 from django.utils import translation
@@ -311,6 +312,8 @@ def test_an_edit_between_the_query_and_its_row(in_django):
     lambda pk: next(django_rows.Declared.objects.filter(pk=pk).iterator()),
     lambda pk: django_rows.Line.objects.select_related("declared").get(declared=pk).declared,
     lambda pk: django_rows.Line.objects.select_related().get(declared=pk).declared,
+    lambda pk: django_rows.Line.objects.annotate(chosen=FilteredRelation("declared")).select_related("chosen").get(
+        declared=pk).chosen,
     lambda pk: django_rows.Line.objects.prefetch_related("declared").get(declared=pk).declared])
 def test_each_way_of_loading_a_row_dates_it(in_django, load):
     django_rows.Line.objects.create(declared_id=in_django.pk)
@@ -554,7 +557,8 @@ def test_libraries_are_watched_only_for_the_functions_and_rows_that_need_it():
         settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
         django.setup()
         from django.core.handlers.base import BaseHandler
-        from django.db import connection, models
+        from django.db.models import FilteredRelation
+from django.db import connection, models
 
         def watched():
             wrapped = (BaseHandler.get_response, models.query.ModelIterable.__iter__,

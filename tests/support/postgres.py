@@ -31,7 +31,8 @@ class Postgres:
         return f"postgresql://postgres@127.0.0.1:{self.port}/postgres"
 
     def start(self):
-        options = f"-p {self.port} -c listen_addresses=127.0.0.1 -c unix_socket_directories= -c fsync=off"
+        options = (f"-p {self.port} -c listen_addresses=127.0.0.1 -c unix_socket_directories= -c fsync=off "
+                   "-c max_prepared_transactions=4")
         self.control("start", "-l", f"{self.folder}/log", "-o", options)
 
     def execute(self, statement):

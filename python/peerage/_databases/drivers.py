@@ -1,4 +1,4 @@
-"""Finds out from a database driver whether a transaction can still commit.
+"""Asks a database driver about its connection: whether it is lost, and whether its transaction can still commit.
 
 After some errors, PostgreSQL takes a COMMIT for a rollback, and MySQL and SQLite have rolled back already. The COMMIT
 then succeeds, although the writes are gone.
@@ -10,17 +10,35 @@ would begin a new transaction, and hide the loss. That statement changes no stat
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import enum
-from collections.abc import Callable, Sequence
+import math
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
-LIBPQ_IDLE, LIBPQ_FAILED, LIBPQ_BROKEN = 0, 3, 4
+LIBPQ_IDLE, LIBPQ_ACTIVE, LIBPQ_FAILED, LIBPQ_BROKEN = 0, 1, 3, 4
+PG_TERMINATED = "57P"       # the class of errors with which a server process says that it ends
+CLOSED_BEFORE_S = 0.1       # a connection that fails so soon was closed before the statement was sent
+MYSQL_LOST = 2006, 2013, 2055       # the client's codes for a lost connection
 MARIADB_PROBE = "SELECT @@in_transaction"
 # MySQL lacks that variable, and some of its drivers hide the status flag. So a setting gets the value that it has,
 # which MySQL refuses inside a transaction.
 MYSQL_PROBE = "SET SESSION session_track_gtids = @@SESSION.session_track_gtids"
 ER_UNKNOWN_SYSTEM_VARIABLE, ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1193, 1766
+
+_MYSQL_REPLICA = "SELECT CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF')"
+REPLICA_PROBES = {"postgresql": "SELECT pg_catalog.pg_is_in_recovery()", "mysql": _MYSQL_REPLICA,
+                  "mariadb": _MYSQL_REPLICA}
+
+
+class LostConnection(BaseException):
+    """Carries the driver's error for a query of ours past our own handlers, to the application's statement.
+
+    That statement would have raised this error. On the closed connection, it would now raise another."""
+
+    def __init__(self, error: Exception) -> None:
+        self.error = error
 
 
 class Fate(enum.Enum):
@@ -48,6 +66,32 @@ class Driver(NamedTuple):
     database: str       # the kind of database, as Django and SQLAlchemy name it
     connection: Any
     cursor: Callable[[], Cursor]    # makes a blocking cursor, also for an async driver
+    is_disconnect: Callable[[Exception], bool] | None = None        # the library's own test of an error
+
+    def is_lost(self, error: Exception) -> bool:
+        """Return whether this error has left the connection unusable."""
+        with contextlib.suppress(Exception):
+            if self.is_disconnect is not None and self.is_disconnect(error):
+                return True
+        with contextlib.suppress(Exception):
+            if self.database == "postgresql":
+                return self.connection.info.transaction_status in (LIBPQ_ACTIVE, LIBPQ_BROKEN)
+            return any(_has_code(error, code) for code in MYSQL_LOST) or not self.connection.open
+        return False
+
+    def knows_outcome(self, error: BaseException | None, waited_s: float = math.inf) -> bool:
+        """Return whether the server is done with a statement. It may not be if the client has stopped waiting."""
+        if not isinstance(error, Exception):
+            return error is None
+        if isinstance(error, (TimeoutError, asyncio.TimeoutError)):
+            return False
+        states = [getattr(each, name, None) for each in (error, error.__cause__) for name in ("sqlstate", "pgcode")]
+        was_terminated = any(str(state).startswith(PG_TERMINATED) for state in states)
+        return was_terminated or waited_s < CLOSED_BEFORE_S or not (isinstance(error, OSError) or self.is_lost(error))
+
+    def is_replica(self) -> bool:
+        """Ask whether the server applies the writes of another one. Raise whatever the driver raises."""
+        return self.database in REPLICA_PROBES and bool(int(self._ask(REPLICA_PROBES[self.database])))
 
     def is_inside(self) -> bool | None:
         """Return whether a transaction has begun on the server, or None if the driver does not report that."""
@@ -79,19 +123,24 @@ class Driver(NamedTuple):
 
     def _probe(self) -> Fate:
         try:
+            try:
+                return Fate.INTACT if int(self._ask(MARIADB_PROBE)) else Fate.UNDONE
+            except Exception as error:
+                if not _has_code(error, ER_UNKNOWN_SYSTEM_VARIABLE):
+                    raise
             with contextlib.closing(self.cursor()) as cursor:
-                try:
-                    cursor.execute(MARIADB_PROBE)
-                except Exception as error:
-                    if not _has_code(error, ER_UNKNOWN_SYSTEM_VARIABLE):
-                        raise
-                    cursor.execute(MYSQL_PROBE)
-                    return Fate.UNDONE
-                [row] = cursor.fetchall()
-                [is_inside] = row.values() if isinstance(row, dict) else row
-                return Fate.INTACT if int(is_inside) else Fate.UNDONE
+                cursor.execute(MYSQL_PROBE)
+            return Fate.UNDONE
         except Exception as error:
             return Fate.INTACT if _has_code(error, ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION) else Fate.UNKNOWN
+
+    def _ask(self, query: str) -> Any:
+        """Return the only value of a query, whatever kind of row the application has chosen."""
+        with contextlib.closing(self.cursor()) as cursor:
+            cursor.execute(query)
+            [row] = cursor.fetchall()
+        [value] = row.values() if isinstance(row, Mapping) else row
+        return value
 
 
 def text_of(statement: object, connection: object) -> str:

@@ -9,6 +9,7 @@ from typing import ParamSpec, TypeVar
 from .._patches import note_failure
 from .._warnings import warn_once
 from . import libraries
+from .drivers import LostConnection
 
 LIBRARY_HAS_CHANGED = AttributeError, TypeError     # what our code raises if a library's objects or calls differ
 
@@ -37,6 +38,8 @@ def guarded(listener: Callable[P, T]) -> Callable[P, T | None]:
     def call(*args: P.args, **kwargs: P.kwargs) -> T | None:
         try:
             return listener(*args, **kwargs)
+        except LostConnection as lost:
+            raise lost.error from None
         except Exception as error:
             _report(listener.__module__, listener.__qualname__, error)
             return None

@@ -15,14 +15,16 @@ from typing import NamedTuple
 from ..._log_lines import printable
 from ..._warnings import warn_once
 from ...errors import text_of
-from ..drivers import Driver
+from ..drivers import Driver, LostConnection
 from ..sql import Kind, is_plain_write, sources_of, words_of
 from ..tables.invalidation import ANY_WRITES, Site
 from .facts import read_facts
 from .touched_tables import ALL, Catalog, Touched
 
 CATALOG_S = 300.0
-RETRY_S = 10.0              # after a failure
+READING_S = 5.0             # the longest that other threads wait for the one that reads
+RETRY_S = 10.0              # after a failure, for the connection that had it
+FAILURES_MAX = 3            # after so many in a row, all connections wait that long
 DOUBTS_MAX = 32             # the most times in CATALOG_S that an unknown name has the catalog read
 NAMES_MAX = 10_000          # the most unknown names that are remembered
 SEARCHED_MAX = 16           # the most new names for which the remembered statements are searched
@@ -55,11 +57,12 @@ class Options(NamedTuple):
 class Reading:
     """Holds the catalog as it was at one moment, with the statements that were looked up in it."""
 
-    def __init__(self, catalog: Catalog, moment: int, skipped: Skipped) -> None:
-        self.catalog, self.moment, self._skipped = catalog, moment, skipped
+    def __init__(self, catalog: Catalog, moment: int, membership: int | None, skipped: Skipped) -> None:
+        self.catalog, self.moment, self.membership, self._skipped = catalog, moment, membership, skipped
         self.until = time.monotonic() + CATALOG_S
         self.memo: dict[str, Touched] = {}
         self.plain: dict[str, Touched] = {}     # the queries without a routine among them, and the plain writes
+        self._distinct: dict[Touched, Touched] = {}     # one query may read a thousand partitions, so these are shared
         self._characters = 0
         self._has_forgotten = False     # `memo` lacks some statements
 
@@ -67,10 +70,10 @@ class Reading:
         if (found := self.memo.get(sql)) is None:
             reads, writes, *rest = self.catalog.touched_by(sql, kind)
             found = Touched(self._skipped.remove_from(reads), self._skipped.remove_from(writes), *rest)
-            self._characters += (size := len(sql) + 64 * len(found.reads) + 500)
             if self._characters > MEMO_CHARACTERS_MAX:
-                self.memo, self.plain, self._characters, self._has_forgotten = {}, {}, size, True
-            self.memo[sql] = found
+                self.memo, self.plain, self._distinct, self._characters, self._has_forgotten = {}, {}, {}, 0, True
+            self._characters += len(sql) + 500 + (0 if found in self._distinct else 64 * len(found.reads))
+            found = self.memo[sql] = self._distinct.setdefault(found, found)
             if (kind is Kind.QUERY and not found.has_calls) or (found.writes and is_plain_write(sql)):
                 self.plain[sql] = found
         return found
@@ -91,28 +94,36 @@ class Reading:
 
 
 class Database:
-    """Holds the last reading of one database's catalog. Threads share it, and two may both read the catalog."""
+    """Holds the last reading of one database's catalog. Threads share it, and one of them reads for all."""
 
     def __init__(self, options: Options) -> None:
         self.options, self.site = options, options.site
         self.reading: Reading | None = None
-        self.has_failed = False     # the last try to read the catalog has failed
-        self._retry_at = self._doubts_until = 0.0
+        self._failures = 0      # how many readings in a row have failed
+        self._retry_at = self._doubts_until = self._claimed_until = 0.0
         self._doubts = 0
         self._unknown: set[str] = set()     # the names for whose sake the catalog has been read
         self.site.databases.add(self)
 
+    @property
+    def is_unreadable(self) -> bool:
+        return self._failures >= FAILURES_MAX
+
     def current(self) -> Reading | None:
-        """Return the reading, unless the schema has changed since."""
-        reading = self.reading
-        return None if reading is None or self.site.is_redefined_since(reading.moment) else reading
+        """Return the reading, unless the schema may have changed since."""
+        if (reading := self.reading) is None:
+            return None
+        if self.site.membership not in (None, reading.membership) or self.site.is_redefined_since(reading.moment):
+            reading.plain = {}      # so that the next statement finds the catalog due
+            return None
+        return reading
 
     def is_due(self, sql: str) -> bool:
         """Return whether the catalog should be read before this statement is looked up."""
         reading, now = self.current(), time.monotonic()
         if now < self._retry_at:
             return False
-        if reading is None or now > reading.until:
+        if reading is None or now > max(reading.until, self._claimed_until):    # while one thread reads, others go on
             return True
         if now > self._doubts_until:
             self._doubts, self._doubts_until = 0, now + CATALOG_S
@@ -121,27 +132,47 @@ class Database:
     def _unknown_in(self, sql: str, reading: Reading) -> list[str]:
         return [name for name in sources_of(sql) - self._unknown if not reading.catalog.knows(name)]
 
-    def read(self, sql: str, driver: Driver, moment: int, *, is_in_transaction: bool) -> None:
-        """Read the catalog for the sake of a statement. The connection sees the schema as of `moment`, or later."""
-        earlier = self.current()
+    def claim(self) -> bool:
+        """Return whether it is the caller's turn to `read`. A claim ends by itself, because a fork inherits it."""
+        if (now := time.monotonic()) < self._claimed_until:
+            return False
+        self._claimed_until = now + READING_S
+        return True
+
+    def read(self, sql: str, driver: Driver, moment: int, *, is_in_transaction: bool) -> bool:
+        """Read the catalog for the sake of a statement, and return whether that has worked.
+
+        The connection sees the schema as of `moment`, or later."""
+        try:
+            return self._read(sql, driver, moment, is_in_transaction)
+        finally:
+            self._claimed_until = 0.0
+
+    def _read(self, sql: str, driver: Driver, moment: int, is_in_transaction: bool) -> bool:
+        earlier, membership = self.current(), self.site.membership
         self._doubts += 1
         try:
             catalog = Catalog(read_facts(driver, is_in_transaction=is_in_transaction))
         except Exception as error:
-            self.has_failed, self._retry_at = True, time.monotonic() + RETRY_S
+            if driver.is_lost(error):
+                raise LostConnection(error) from None
+            self._failures += 1
+            if self.is_unreadable:
+                self._retry_at = time.monotonic() + RETRY_S
             if earlier is None or time.monotonic() > earlier.until:
                 self.reading = None
             warn_once(f"The catalog of a {driver.database} database can't be read, so results with tables=True that "
                       "query it are not cached, and its writes invalidate all tables: "
                       f"{printable(text_of(error))[:300]}")
-            return
-        self.reading = reading = Reading(catalog, moment, self.options.skipped)
-        self.has_failed = False
+            return False
+        self.reading = reading = Reading(catalog, moment, membership, self.options.skipped)
+        self._failures = 0
         if len(self._unknown) > NAMES_MAX:
             self._unknown = set()
         self._unknown.update(self._unknown_in(sql, reading))
         if earlier is not None and (_has_new_links(earlier.catalog, catalog) or earlier.may_have_missed(catalog)):
             self.site.invalidate_soon(ANY_WRITES)
+        return True
 
 
 def _has_new_links(old: Catalog, new: Catalog) -> bool:

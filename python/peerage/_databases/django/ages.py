@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import functools
 import weakref
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 import django
 from django.core.exceptions import FieldDoesNotExist
 from django.db import connections
-from django.db.models import Model, query, signals
+from django.db.models import FilteredRelation, Model, query, signals
 
 from ..._patches import failures, install, note_failure
 from ..ages import rows
@@ -24,7 +24,8 @@ from ..listeners import LIBRARY_HAS_CHANGED, listener_of
 from ..moments import Moments, earliest, moments
 from . import LIBRARY
 
-Path = tuple[Any, ...]      # the relations that lead from the row of a query to one of its `select_related`
+# The steps that lead from the row of a query to one of its `select_related`. Each takes a row and a default.
+Path = tuple[Callable[[Model, None], Model | None], ...]
 Iterate = Callable[["query.BaseIterable[Model]"], Iterator[Model]]
 
 SESSIONS: SessionAdapter[Any] | None = None
@@ -111,9 +112,9 @@ def _dating(iterate: Iterate) -> Iterate:
             if since is None:       # `queryset.db` would ask the routers again, which may take replicas in turn
                 since = _in_snapshot(began, row)
             for path in paths:
-                found: Any = row
-                for relation in path:
-                    found = None if found is None else relation.get_cached_value(found, None)
+                found: Model | None = row
+                for step in path:
+                    found = None if found is None else step(found, None)
                 if found is not None:
                     ages[found._state] = since
             yield row
@@ -124,7 +125,8 @@ def _dating(iterate: Iterate) -> Iterate:
             queryset = iterable.queryset
             selected = getattr(queryset.query, "select_related", False)
             may_be_dated = selected or queryset.model in rows.dated
-            paths = may_be_dated and list(_paths(queryset.model, selected, getattr(queryset.query, "max_depth", 0)))
+            paths = may_be_dated and list(_paths(queryset.model, selected, getattr(queryset.query, "max_depth", 0),
+                                                 getattr(queryset.query, "_filtered_relations", {})))
         except LIBRARY_HAS_CHANGED as error:
             note_failure("django.rows", error)
             return iterate(iterable)
@@ -133,7 +135,8 @@ def _dating(iterate: Iterate) -> Iterate:
     return watched
 
 
-def _paths(model: type[Model], selected: bool | dict[str, Any], depth: int) -> Iterator[Path]:
+def _paths(model: type[Model], selected: bool | dict[str, Any], depth: int,
+           filtered: Mapping[str, FilteredRelation]) -> Iterator[Path]:
     """Yield the paths to the dated rows that a query loads.
 
     `selected` is a tree of names, or True for all foreign keys that can't be null, down to `depth`."""
@@ -148,12 +151,23 @@ def _paths(model: type[Model], selected: bool | dict[str, Any], depth: int) -> I
         }
     for name, further in selected.items() if selected else ():
         try:
-            relation = model._meta.get_field(name)
-        except FieldDoesNotExist:       # a FilteredRelation, or a mistake that Django will report
+            relation = _field_of(model, name, filtered)
+        except FieldDoesNotExist:       # a mistake that Django will report
             continue
-        if relation.many_to_one or relation.one_to_one:
-            for path in _paths(relation.related_model, further, depth - 1) if relation.related_model else ():
-                yield relation, *path
+        if relation.related_model and (name in filtered or relation.many_to_one or relation.one_to_one):
+            step = (lambda row, _, name=name: vars(row).get(name)) if name in filtered else relation.get_cached_value
+            yield from ((step, *path) for path in _paths(relation.related_model, further, depth - 1, {}))
+
+
+def _field_of(model: type[Model], name: str, filtered: Mapping[str, FilteredRelation]) -> Any:
+    """Return a model's field. The name of a FilteredRelation stands for the last field on its way."""
+    if name not in filtered:
+        return model._meta.get_field(name)
+    first, *further = filtered[name].relation_name.split("__")
+    field = _field_of(model, first, {other: each for other, each in filtered.items() if other != name})
+    for part in further:
+        field = field.related_model._meta.get_field(part)
+    return field
 
 
 # -- saving ----------------------------------------------------------------------------------------------

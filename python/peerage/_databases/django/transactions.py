@@ -22,7 +22,7 @@ from django.db.utils import DatabaseErrorWrapper
 
 from ..._patches import failures, install
 from .. import own_invalidations
-from ..drivers import Driver, text_of
+from ..drivers import Driver, LostConnection, text_of
 from ..listeners import guarded
 from ..moments import Moments, moments
 from ..sql import is_snapshot
@@ -197,14 +197,18 @@ class _ConnectionWatch:
     def _end_by(self, connection: BaseDatabaseWrapper, end: Callable[..., None], commits: bool, /, *args: object,
                 **kwargs: object) -> None:
         """Call the connection's own `commit` or `rollback`, and then end our record of the transaction."""
-        ending, has_succeeded = self._before_end(connection), False
+        ending, has_succeeded, is_known = self._before_end(connection), False, True
         try:
             end(*args, **kwargs)
             has_succeeded = True
+        except BaseException as error:
+            if commits and self._tables is not None and connection.connection is not None:
+                is_known = driver_of(connection).knows_outcome(error)
+            raise
         finally:
             try:        # tables come first, because a result with tags may be made of one that follows them
                 if self._tables is not None and not connection.in_atomic_block:
-                    self._tables.end(is_certain=has_succeeded)
+                    self._tables.end(is_outcome_known=is_known)
             finally:
                 if ending is not None:
                     self._after_end(ending, commits, has_succeeded)
@@ -230,10 +234,15 @@ class _ConnectionWatch:
         text = sql if isinstance(sql, str) else text_of(sql, connection.connection)
         transaction = self._note_statement(connection, text)
         try:
-            tables = self._tables or (LIBRARY.tables and self.tables_of(connection))
-            if tables and tables.before(connection, text, transaction):
-                statement = functools.partial(execute, sql, params, many, context)
-                return tables.execute(statement, context["cursor"], text, transaction)
+            if tables := self._tables or (LIBRARY.tables and self.tables_of(connection)):
+                try:
+                    needs_after = tables.before(connection, text, transaction)
+                except LostConnection as lost:
+                    with connection.wrap_database_errors:
+                        raise lost.error from None
+                if needs_after:
+                    statement = functools.partial(execute, sql, params, many, context)
+                    return tables.execute(statement, context["cursor"], text, transaction)
             return execute(sql, params, many, context)
         except BaseException:
             if transaction is not None:

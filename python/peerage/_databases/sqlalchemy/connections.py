@@ -5,9 +5,10 @@ from __future__ import annotations
 import contextlib
 from typing import TYPE_CHECKING
 
-from sqlalchemy.engine import Connection
+from sqlalchemy.engine import Connection, Dialect
+from sqlalchemy.pool import PoolProxiedConnection
 
-from ..drivers import Driver
+from ..drivers import Driver, LostConnection
 from ..sql import is_snapshot
 
 if TYPE_CHECKING:
@@ -33,8 +34,12 @@ def record_of(connection: Connection) -> ConnectionRecord:
 
 
 def driver_of(connection: Connection) -> Driver:
-    pooled = connection.connection
-    return Driver(connection.dialect.name, pooled.driver_connection, pooled.cursor)
+    return driver_in_pool(connection.dialect, connection.connection)
+
+
+def driver_in_pool(dialect: Dialect, pooled: PoolProxiedConnection) -> Driver:
+    return Driver(dialect.name, pooled.driver_connection, pooled.cursor,
+                  lambda error: dialect.is_disconnect(error, pooled, None))  # type: ignore[arg-type]
 
 
 def has_autocommit_on(connection: Connection) -> bool:
@@ -55,5 +60,7 @@ def ask_for_level(connection: Connection, record: ConnectionRecord) -> None:
         if driver is not None and not is_snapshot(record.level) and dialect.name in ("postgresql", "mysql", "mariadb"):
             try:
                 record.level = dialect.get_isolation_level(driver)
-            except Exception:       # the transaction is aborted, so a later one asks again
-                record.level = None
+            except Exception as error:
+                record.level = None     # if the transaction is only aborted, a later one asks again
+                if driver_of(connection).is_lost(error):
+                    raise LostConnection(error) from None

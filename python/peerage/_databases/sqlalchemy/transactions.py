@@ -26,7 +26,7 @@ from sqlalchemy.pool import PoolProxiedConnection
 from sqlalchemy.util import await_only
 
 from ..._patches import failures, install
-from ..drivers import Driver, Fate
+from ..drivers import Driver, Fate, text_of
 from ..listeners import guarded
 from ..moments import Moments
 from ..sql import begins, commits, is_snapshot
@@ -35,7 +35,7 @@ from ..transactions.held_results import HeldResult
 from ..transactions.invalidations import PastInvalidation
 from ..transactions.transaction import Savepoint, Transaction, note_query, numbers, watchers
 from . import LIBRARY, sessions
-from .connections import KEY, ConnectionRecord, ask_for_level, driver_of, has_autocommit_on, record_of
+from .connections import KEY, ConnectionRecord, ask_for_level, driver_in_pool, driver_of, has_autocommit_on, record_of
 from .sessions import transaction_of
 
 if TYPE_CHECKING:
@@ -189,7 +189,7 @@ class _Idle(Tracked):
 # -- connections -----------------------------------------------------------------------------------------
 
 
-def _on_statement(_cursor: object, statement: str, *rest: DefaultExecutionContext | None) -> None:
+def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext | None) -> None:
     if (context := rest[-1]) is None:
         return note_query(None)
     connection = context.root_connection
@@ -197,6 +197,7 @@ def _on_statement(_cursor: object, statement: str, *rest: DefaultExecutionContex
         record = record_of(connection)
     except NotImplementedError:     # the dialect is learning about its server, on a connection without `info`
         return note_query(None)
+    statement = given if isinstance(given, str) else text_of(given, connection.connection.driver_connection)
     record.has_own_begin |= begins(statement)
     transaction = record.transaction
     if connection.get_transaction() is None:
@@ -263,27 +264,46 @@ class _Ending(functools.partial[None]):
 def _wrap_ends(dialect: Dialect) -> None:
     with install("sqlalchemy.transactions", fall_back=LIBRARY.turn_cache_off) as patch:
         for name in "do_rollback_twophase", "do_rollback":
-            patch.wrap(dialect, name, lambda end: _Ending(_end_by, end, False))
+            patch.wrap(dialect, name, lambda end: _Ending(_end_by, dialect, end, False))
         for name in "do_commit_twophase", "do_commit":
-            patch.wrap(dialect, name, lambda end: _Ending(_end_by, end, True))
+            patch.wrap(dialect, name, lambda end: _Ending(_end_by, dialect, end, True))
 
 
-def _end_by(end: Callable[..., None], is_commit: bool, connection: Connection | PoolProxiedConnection, *args: object,
-            **kwargs: object) -> None:
+def _end_by(dialect: Dialect, end: Callable[..., None], is_commit: bool, connection: Connection | PoolProxiedConnection,
+            *args: object, **kwargs: object) -> None:
+    if kwargs.get("recover") and is_commit and isinstance(connection, Connection):
+        _note_recovery(connection)
     if (record := _existing_record(connection)) is None:
         return end(connection, *args, **kwargs)
-    ending, has_succeeded = record.transaction and _before_end(record.transaction, is_commit), False
+    ending, has_succeeded, is_known = record.transaction and _before_end(record.transaction, is_commit), False, True
     try:
         end(connection, *args, **kwargs)
         has_succeeded = True
+    except BaseException as error:
+        is_known = not (is_commit and record.tables) or _knows_outcome(dialect, connection, error)
+        raise
     finally:
         try:        # the task may be cancelled while it waits for its tables
             if record.tables is not None:
                 record.tables.sessions = []
-                record.tables.end(is_certain=has_succeeded)
+                record.tables.end(is_outcome_known=is_known)
         finally:
             if ending is not None:
                 _after_end(ending, is_commit, has_succeeded)
+
+
+@guarded
+def _note_recovery(connection: Connection) -> None:
+    """Note the commit of a transaction that another connection has prepared. psycopg sends it past SQLAlchemy."""
+    if (tables := tables_of(connection, record_of(connection))) is not None:
+        tables.note_foreign_commit()
+
+
+def _knows_outcome(dialect: Dialect, connection: Connection | PoolProxiedConnection, error: BaseException) -> bool:
+    with contextlib.suppress(Exception):        # SQLAlchemy may have dropped the connection already
+        pooled = connection.connection if isinstance(connection, Connection) else connection
+        return driver_in_pool(dialect, pooled).knows_outcome(error)
+    return False
 
 
 @guarded

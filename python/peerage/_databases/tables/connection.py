@@ -26,19 +26,22 @@ from ... import greenlets
 from ..._native import collecting
 from ..._warnings import warn_once
 from .. import sql
-from ..catalog.refresh import Database, Reading
+from ..catalog.refresh import RETRY_S, Database, Reading
 from ..catalog.touched_tables import ALL, ANYTHING, NOTHING, REDEFINITION, Catalog, Touched
-from ..drivers import Cursor, Driver, Fate
+from ..drivers import Cursor, Driver, Fate, LostConnection
 from ..listeners import guarded
 from ..moments import Moments, moments
 from ..sql import Kind
+from ..sql.two_phase import step_of
 from ..transactions.transaction import Transaction
 from . import run_reads
 from .invalidation import NO_WRITES, Writes
 
 Handle = TypeVar("Handle")      # the library's own object for a connection
 
-_WITHOUT_CATALOG = {Kind.CONTROL: NOTHING, Kind.DYNAMIC: ANYTHING, Kind.DEFINITION: REDEFINITION}
+POLL_S = 0.005      # between two looks at a catalog that another thread is reading
+
+_WITHOUT_CATALOG = {Kind.DYNAMIC: ANYTHING, Kind.DEFINITION: REDEFINITION}
 _UNKNOWN_QUERY = Touched(frozenset({ALL}))
 _PUT_OFF = Touched(frozenset({ALL}))        # the tables of this statement are looked up once it has run
 
@@ -60,6 +63,10 @@ class Connection(Generic[Handle]):
         self._begun: Moments | None = None      # when a BEGIN statement has opened the transaction
         self._transaction: Transaction | None = None        # the one that has been told of `writes`
         self._last = NOTHING                    # the tables of the statement that runs
+        self._sent_at = 0.0                     # when that was sent, if it is one that `after` may follow
+        self._prepared = "", NO_WRITES          # the name and the writes of the last transaction that it has prepared
+        self._retry_at = 0.0                    # after it has failed to read the catalog
+        self._server: tuple[Reading, bool] | None = None        # whether it leads to a replica, as of that reading
 
     # -- what a library says of its connection -----------------------------------------------------
 
@@ -98,6 +105,7 @@ class Connection(Generic[Handle]):
                 self.note_reads(connection, known.reads, None)
                 return False
         touched = self._last = self._examine(connection, text, transaction)
+        self._sent_at = time.monotonic()
         if touched.writes:
             self._note_writes(touched, transaction)
             return not (self._state is State.MANAGED and sql.is_plain_write(text)) or self.is_in_test(connection)
@@ -111,10 +119,14 @@ class Connection(Generic[Handle]):
         reads = run_reads.current()
         try:
             touched = self._look_up(connection, text, transaction)
+            if touched.writes and not self.writes.tables and self.database.site.has_yet_to_join:
+                self.wait_for(self.database.site.join)      # only a member hears of migrations
+                self.writes = NO_WRITES
+                touched = self._look_up(connection, text, transaction)
             if touched.reads:
                 self.note_reads(connection, touched.reads, reads)
                 if reads is not None:
-                    self._tell(reads, connection, touched.reads, transaction)
+                    self._tell(reads, connection, text, touched.reads, transaction)
             return touched
         except Exception as error:
             warn_once(f"A statement counts for all tables, because watching it raised {type(error).__name__}")
@@ -129,9 +141,12 @@ class Connection(Generic[Handle]):
         reading = None if redefines else database.current()
         if reading is not None and (found := reading.memo.get(text)) is not None and time.monotonic() <= reading.until:
             return self._dated(found, reading.moment)
-        if (kind := sql.kind_of(text)) in _WITHOUT_CATALOG:
+        if (kind := sql.kind_of(text)) is Kind.CONTROL:
+            return self._committed_by(text)
+        if kind in _WITHOUT_CATALOG:
             return _WITHOUT_CATALOG[kind]
-        if not redefines and database.is_due(text) and not sql.must_follow_closely(text):
+        is_due = not redefines and time.monotonic() > self._retry_at and database.is_due(text)
+        if is_due and not sql.must_follow_closely(text):
             driver = self.driver(connection)
             # SQLite does not wait for the write lock if its transaction has read before.
             if driver.database == "sqlite" and kind is not Kind.QUERY and not has_run and driver.is_inside():
@@ -142,33 +157,67 @@ class Connection(Generic[Handle]):
             return self._dated(reading.touched_by(text, kind), reading.moment)
         return _without_catalog(text, kind, database.reading)
 
+    def _committed_by(self, text: str) -> Touched:
+        """Return the tables of a prepared transaction, if this statement commits one. Remember those of a new one."""
+        phase, name = step_of(text)
+        if phase == 1:
+            self._prepared = name, self.writes
+        if phase != 2:
+            return NOTHING
+        prepared, writes = self._prepared
+        return Touched(writes=writes.tables, redefines=writes.redefines) if name == prepared else _foreign_commit()
+
     def _dated(self, touched: Touched, moment: int) -> Touched:
         if touched.writes and self.writes.known_at is None:
             self.writes = Writes(self.writes.tables, self.writes.redefines, moment)
         return touched
 
     def _read_catalog(self, connection: Handle, driver: Driver, text: str, transaction: Transaction | None) -> None:
-        """Read the catalog, unless this connection can't see the present one."""
-        site, is_inside = self.database.site, driver.is_inside()
+        """Read the catalog, or wait for the thread that does, unless this connection can't see the present one."""
+        database, site, is_inside = self.database, self.database.site, driver.is_inside()
         moment = site.node.native.moment()
         if is_inside and (began := transaction.began if transaction else self._begun) is not None:
             moment = began.get(weakref.ref(site.node.native), 0)
         is_aborted = (transaction and transaction.is_aborted) or driver.reported_fate() is Fate.ABORTED
-        if not (is_aborted or site.is_redefined_since(moment)):
-            is_in_transaction = bool(is_inside) or not self.autocommits(connection)
-            self.database.read(text, driver, moment, is_in_transaction=is_in_transaction)
+        if is_aborted or site.is_redefined_since(moment):
+            return
+        may_block_reader = driver.database == "sqlite" and is_inside
+        while not (database.claim() or may_block_reader):
+            self.wait_for(functools.partial(time.sleep, POLL_S))
+            if not database.is_due(text):
+                return
+        is_in_transaction = bool(is_inside) or not self.autocommits(connection)
+        if not database.read(text, driver, moment, is_in_transaction=is_in_transaction):
+            self._retry_at = time.monotonic() + RETRY_S
 
-    def _tell(self, reads: run_reads.Reads, connection: Handle, tables: frozenset[str],
+    def _is_replica(self, connection: Handle, text: str, reading: Reading) -> bool | None:
+        """Return whether this connection leads to a replica, or None if the server can't be asked now.
+
+        One address may lead to several servers, and a server may change its role. So each connection asks once for
+        each reading of the catalog."""
+        if self._server is None or self._server[0] is not reading:
+            if sql.must_follow_closely(text):
+                return None
+            driver = self.driver(connection)
+            try:
+                self._server = reading, driver.is_replica()
+            except Exception as error:
+                if driver.is_lost(error):
+                    raise LostConnection(error) from None
+                return None
+        return self._server[1]
+
+    def _tell(self, reads: run_reads.Reads, connection: Handle, text: str, tables: frozenset[str],
               transaction: Transaction | None) -> None:
         """Add the tables of a query to its run, or say why the run's result can't be shared."""
         reading = self.database.reading
         if self.database.site.node.native is not reads.node:
             reads.refuse(run_reads.OTHER_PEERS)
-        elif (ALL in tables or reading is None) and self.database.has_failed:
+        elif (ALL in tables or reading is None) and self.database.is_unreadable:
             reads.refuse(run_reads.UNREADABLE)
-        elif ALL in tables or reading is None:
+        elif ALL in tables or reading is None or (is_replica := self._is_replica(connection, text, reading)) is None:
             reads.withhold()
-        elif reading.catalog.is_replica:
+        elif is_replica:
             reads.refuse(run_reads.REPLICA)
         elif transaction is not None:
             reads.add(tables, transaction.snapshot())
@@ -184,6 +233,10 @@ class Connection(Generic[Handle]):
     def note_unseen(self, tables: frozenset[str], transaction: Transaction) -> None:
         """Add tables that the application has written past its library."""
         self._note_writes(Touched(writes=tables), transaction)
+
+    def note_foreign_commit(self) -> None:
+        """Note that the library is about to commit a transaction that another connection has prepared."""
+        self._note_writes(_foreign_commit(), None)
 
     def _note_writes(self, touched: Touched, transaction: Transaction | None) -> None:
         tables, redefines, known_at = self.writes
@@ -201,10 +254,14 @@ class Connection(Generic[Handle]):
         if self._last is _PUT_OFF:
             self._last = ANYTHING if error else self._look_up(connection, text, transaction, has_run=True)
             self._note_writes(self._last, transaction)
-        reported = None if error else self.driver(connection).is_inside()
+        driver = self.driver(connection)
+        reported = None if error else driver.is_inside()
         state = self._state_after(connection, text, reported)
-        if state is State.IDLE:     # a statement that was interrupted may yet take effect
-            self.end(is_certain=error is None or isinstance(error, Exception))
+        is_known = driver.knows_outcome(error, time.monotonic() - self._sent_at)
+        if not is_known and (state is State.IDLE or sql.may_commit(text)):
+            self.end(is_outcome_known=False)
+        elif state is State.IDLE:
+            self.end()
         elif self.is_in_test(connection):
             self._invalidate(self.writes.tables if sql.first_word(text) == "rollback" else self._last.writes)
         else:
@@ -239,10 +296,10 @@ class Connection(Generic[Handle]):
     # -- the end of a transaction ------------------------------------------------------------------
 
     @guarded
-    def end(self, *, is_certain: bool = True) -> None:
-        """Invalidate all writes. Unless it is certain that the server has ended them, that is repeated soon."""
-        if self.writes.tables and not is_certain:
-            self.database.site.invalidate_soon(self.writes)
+    def end(self, *, is_outcome_known: bool = True) -> None:
+        """Invalidate all writes. If the server may still be working on them, that is repeated for a while."""
+        if self.writes.tables and not is_outcome_known:
+            self.database.site.invalidate_repeatedly(self.writes)
         try:
             self._invalidate(self.writes.tables)
         finally:
@@ -255,6 +312,12 @@ class Connection(Generic[Handle]):
         if tables:
             writes = self.writes if tables is self.writes.tables else self.writes._replace(tables=tables)
             self.wait_for(functools.partial(self.database.site.invalidate, writes))
+
+
+def _foreign_commit() -> Touched:
+    warn_once("The commit of a transaction that another connection has prepared invalidates all results with "
+              "tables=True, because its writes are unknown")
+    return Touched(writes=frozenset({ALL}))
 
 
 def _without_catalog(text: str, kind: Kind, older: Reading | None) -> Touched:

@@ -7,7 +7,9 @@ nodes remember for good and pass on to new ones: it tells each process that its 
 
 from __future__ import annotations
 
+import contextlib
 import logging
+import time
 import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple, Protocol
@@ -15,6 +17,7 @@ from typing import TYPE_CHECKING, NamedTuple, Protocol
 from ..._changes import DELETE, Change, Outcome, Report, Verb
 from ..._diagnosis.rows import SCHEMA_SOURCE, TABLE_SOURCE
 from ..._native import ClosedError, Error, Node
+from ..._warnings import warn_once
 from ...keys import KEY_BYTES_MAX, MARKS
 from ..catalog.touched_tables import ALL
 from ..moments import add_node
@@ -27,6 +30,8 @@ log = logging.getLogger("peerage")
 PREFIX, SCHEMA = TABLE_SOURCE.encode(), SCHEMA_SOURCE.encode()
 CHANNEL = PREFIX.removesuffix(b"/")
 
+UNKNOWN_OUTCOME_S = 300.0       # for so long, a write whose client has stopped waiting may yet take effect
+
 _SCHEMA_PLACES = [(SCHEMA, MARKS)]
 
 
@@ -34,10 +39,14 @@ class Member(Protocol):
     """Has what the tables need of this process's member of the fleet (node.py)."""
 
     native: Node
+    enabled: bool   # it has peers
     life: int       # how often the native node was replaced
 
     @property
     def is_running(self) -> bool: ...
+    @property
+    def is_guest(self) -> bool: ...
+    def ready(self) -> object: ...
     def on_members(self, function: Callable[[], None], /) -> object: ...
     def each_second(self, function: Callable[[], None], /) -> object: ...
 
@@ -85,12 +94,28 @@ class Site:
         self.node, self.sender = node, sender
         self.databases: weakref.WeakSet[Database] = weakref.WeakSet()
         self._owed: list[Writes] = []       # the invalidations that the next tick sends
+        self._unknown: dict[Writes, tuple[float, float]] = {}       # when each has ended, and when it is repeated next
         self._lost = node.life, 0       # the node's life, and how many workers it had lost at the last tick
         self._is_failing = False    # the last invalidation has failed, and the log has said so
 
     def is_redefined_since(self, moment: int) -> bool:
         """Return whether a schema may have changed. A node that has not started knows of no change."""
         return self.node.is_running and self.node.native.last_invalidations(_SCHEMA_PLACES)[0] > moment
+
+    @property
+    def membership(self) -> int | None:
+        """Stands for the time since a guest has joined. Unlike a worker, it hears of no earlier change of a schema."""
+        node = self.node
+        return node.life if node.enabled and node.is_running and node.is_guest else None
+
+    @property
+    def has_yet_to_join(self) -> bool:
+        return self.node.enabled and not self.node.is_running
+
+    def join(self) -> None:
+        """Start the node, as the next commit would. It blocks, and that commit reports a failure."""
+        with contextlib.suppress(Error):
+            self.node.ready()
 
     def invalidate(self, writes: Writes) -> None:
         """Invalidate tables after their commit. It blocks, and a failure never reaches the caller of the commit."""
@@ -114,6 +139,13 @@ class Site:
         if (owed := writes._replace(known_at=None)) not in self._owed:
             self._owed.append(owed)
 
+    def invalidate_repeatedly(self, writes: Writes) -> None:
+        """Invalidate tables again and again, because the server may yet carry out a write.
+
+        The pauses grow, but none is longer than a second or a quarter of the time so far."""
+        now = time.monotonic()
+        self._unknown[Writes(writes.tables, writes.redefines)] = now, now
+
     def catch_up(self) -> None:
         """Send what is owed. A lost worker may have committed anything, so all tables are owed for it."""
         try:
@@ -121,8 +153,16 @@ class Site:
         except Error:
             return
         if lost != self._lost and lost[1]:
+            warn_once("A worker has vanished, perhaps between a commit and its invalidation, so all results with "
+                      "tables=True were invalidated")
             self.invalidate_soon(ANY_WRITES)
-        self._lost = lost
+        self._lost, now = lost, time.monotonic()
+        for writes, (ended, due) in list(self._unknown.items()):
+            if now >= due:
+                self.invalidate_soon(writes)
+                self._unknown[writes] = ended, now + (now - ended) / 4
+                if now > ended + UNKNOWN_OUTCOME_S:
+                    self._unknown.pop(writes, None)
         if owed := [self._owed.pop() for _ in range(len(self._owed))]:
             tables = frozenset().union(*(each.tables for each in owed))
             self.invalidate(Writes(tables, any(each.redefines for each in owed)))

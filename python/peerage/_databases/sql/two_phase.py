@@ -1,0 +1,18 @@
+"""Finds the steps of a two-phase commit."""
+
+from __future__ import annotations
+
+import re
+
+from . import first_word
+
+_STEP = re.compile(r"(?:(?P<prepare>prepare\s+transaction|xa\s+prepare)|commit\s+prepared|xa\s+commit)\b(?P<name>.*)",
+                   re.IGNORECASE | re.DOTALL)
+
+
+def step_of(sql: str) -> tuple[int, str]:
+    """Return the phase that a statement carries out, 1 or 2, with the name of its transaction. Others have phase 0."""
+    found = _STEP.search(sql) if first_word(sql) in ("prepare", "commit", "xa") else None
+    if found is None or "one phase" in found["name"].lower():
+        return 0, ""
+    return 1 if found["prepare"] else 2, found["name"].strip("; \t\r\n")
