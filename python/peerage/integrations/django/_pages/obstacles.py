@@ -40,7 +40,6 @@ CALLS_AUSER = Obstacle("a sync view calls request.auser(), which only an async o
 # The attributes of a request that lead to its visitor.
 TO_VISITOR = {f"{kind} {name}" for kind in ("request", "api") for name in ("user", "auser", "session")}
 TO_NONCE = {"request csp_nonce", "api csp_nonce"}
-RENDERER = f"api accepted_renderer{OF_CLASS}"
 
 
 class Inspection:
@@ -86,8 +85,6 @@ class Inspection:
         names = sorted({name.strip().lower() for name in response.get("Vary", "").split(",")} - {""})
         if is_behind_checks(self._request) and not hasattr(response, "accepted_renderer"):
             names.append("accept")      # its view adds this to `Vary` later
-        if is_behind_checks(self._request) and not self._declared.is_client:        # a client's key has the renderer
-            names.append(RENDERER)
         of_visitor = self._of_visitor(response, names)      # first, since the checks below may read the user
         found = [*_of_response(response), *self._of_csrf_secret(names), *self._watch.personal_parts(
             response, self._shown, self._inputs.csrf_template, self._inputs.has_read(TO_NONCE))]

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from asgiref.sync import iscoroutinefunction
+from django.http import HttpRequest
 
 from .anonymous import marked
 from .classes import contents_of_class
@@ -56,6 +57,14 @@ def renderer_of(request: Any) -> str:
     """
     cls: type = type(request.accepted_renderer)
     return f"{cls.__module__}.{cls.__qualname__}{contents_of_class(cls)}"
+
+
+def has_other_renderer(request: HttpRequest) -> bool:
+    """Return whether REST framework has chosen another renderer than the first that the view's class lists."""
+    if not is_behind_checks(request):
+        return False
+    listed = getattr(type(vars(request).get("parser_context", {}).get("view")), "renderer_classes", None)
+    return not (isinstance(listed, list | tuple) and type(vars(request).get("accepted_renderer")) in listed[:1])
 
 
 def is_for_browser(request: Any) -> bool:
