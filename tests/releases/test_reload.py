@@ -7,7 +7,7 @@ import sys
 
 import pytest
 from restarting.web_servers import GUNICORN, HOOKS, serving
-from rig.releases import LAST, PRESENT, ROOT, V0_2, built, since
+from rig.releases import LAST, PRESENT, ROOT, V0_2, V0_7, built, since
 
 import peerage
 from peerage import _release
@@ -90,6 +90,28 @@ except ImportError as error:
 """
     lines = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True).splitlines()
     assert len(lines) > 10 and [line for line in lines if "the server needs a restart" not in line] == []
+
+
+DEFINED = "f = peerage.cache(**options).cached(name='f', ignore=['row'])(lambda row: 1)"
+
+
+@pytest.mark.parametrize(("options", "before", "after"), [
+    ({}, "", DEFINED), ({}, "", "peerage.cache(transactions=True)"), ({}, "", "peerage.invalidate_tables()"),
+    ({"transactions": True}, DEFINED, "f(1)"), ({}, DEFINED, "peerage.cache('other', transactions=True)"),
+    ({}, DEFINED, "import sqlalchemy.orm; f(object())")])
+def test_a_master_of_0_7_asks_for_a_restart_where_it_needs_the_code_for_databases(tmp_path, options, before, after):
+    install(V0_7, tmp_path)
+    program = f"""
+import importlib, shutil, peerage
+options = {options}
+{before}
+shutil.rmtree("peerage")
+shutil.copytree({str(ROOT / "python/peerage")!r}, "peerage")
+importlib.invalidate_caches()
+{after}
+"""
+    said = subprocess.run([sys.executable, "-c", program], cwd=tmp_path, text=True, capture_output=True).stderr
+    assert "the server needs a restart" in said.splitlines()[-1]
 
 
 def test_that_check_knows_the_present_release():
