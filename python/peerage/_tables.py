@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import importlib
 from collections.abc import Iterable
-
-import peerage._release  # noqa: F401  (a master of 0.7.0 imports this path)
 
 from . import asking
 from ._changes import Report
 from ._databases.tables import watching
 from .node import Node
+
+importlib.reload(importlib.import_module("peerage._release"))       # a master of 0.7.0 imports this path
 
 
 def watch(library: str, node: Node, skip_tables: Iterable[str], engine: object = None) -> None:

@@ -102,7 +102,7 @@ DEFINED = "f = peerage.cache(**options).cached(name='f', ignore=['row'])(lambda 
 def test_a_master_of_0_7_asks_for_a_restart_where_it_needs_the_code_for_databases(tmp_path, options, before, after):
     install(V0_7, tmp_path)
     program = f"""
-import importlib, shutil, peerage
+import importlib, shutil, peerage, peerage.integrations.asgi
 options = {options}
 {before}
 shutil.rmtree("peerage")

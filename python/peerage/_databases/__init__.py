@@ -7,5 +7,3 @@
 These hold the rules, and know no library. django/ and sqlalchemy/ only report what their library does, through the
 interface in libraries.py. Nothing here imports the node.
 """
-
-import peerage._release  # noqa: F401
