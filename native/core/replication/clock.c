@@ -14,6 +14,7 @@
 
 #define STEP_MAX 512u           /* a version exceeds the last by a random number of steps below this */
 #define LAG_MS 2u  /* a clock stays so far behind a faster one, or rounding would let them drive each other on */
+#define FAR_MS 16u /* a clock that is further behind takes the other's time exactly, which happens once */
 
 static uint64_t beyond(uint64_t version, uint64_t steps)
 {
@@ -53,14 +54,15 @@ uint64_t versions_successor(struct replication *r, uint64_t found, uint64_t age_
     return beyond(found, age_ms);
 }
 
-/* Move the clock forward to just behind `time_ms`, if it is slower. */
+/* Move the clock forward to `time_ms` or just behind it, if it is slower. After the wall clock was set back, each new
+ * worker takes its time from a peer or a file. A lag would add up along that chain, and reorder the writes of two sides. */
 static void catch_up(struct replication *r, uint64_t time_ms)
 {
     struct lifetime *life = &r->side.lifetime;
 
     if (time_ms <= r->ahead_ms + r->now_ms + LAG_MS)
         return;
-    uint64_t step_ms = time_ms - (r->ahead_ms + r->now_ms + LAG_MS);
+    uint64_t behind_ms = time_ms - (r->ahead_ms + r->now_ms), step_ms = behind_ms - (behind_ms > FAR_MS ? 0 : LAG_MS);
     r->ahead_ms += step_ms;
     /* A step is no time that this side has run. Else a worker that starts after the clock was set back would
      * seem older than a restored fleet, and empty it. Restored sides compare their times exactly, so theirs stay. */

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "core/replication/outside_clock.h"
 #include "sim/fleet_gossip.h"
 #include "sim/fleet_snapshot.h"
 
@@ -111,6 +112,30 @@ static void the_later_write_wins_between_hosts_that_restore_apart(void **state)
     assert_ends_with(f, "later");
 }
 
+/* Each host restores its snapshots, and a second worker takes its time from the first. */
+static void a_restore_and_a_chain_of_workers_lose_no_more_time_than_their_trips(void **state)
+{
+    struct fleet_snapshot snapshots[NODES] = {0};
+    struct fleet *f = two_hosts();
+
+    (void)state;
+    fleet_step_clocks(f, ALL, -HOUR_MS);
+    uint64_t ahead_ms = replication_ahead_ms(node_replication(fleet_node(f, 0)));
+    stop(f, ALL, snapshots);
+    part_hosts(f);
+    restore(f, 1u << 0, snapshots);
+    restore(f, 1u << 2, snapshots);
+    restore(f, 1u << 3, snapshots);
+    assert_int_equal(replication_ahead_ms(node_replication(fleet_node(f, 0))), ahead_ms);
+    assert_int_equal(replication_ahead_ms(node_replication(fleet_node(f, 3))), ahead_ms - 1);
+    const struct fleet_change *earlier = fleet_set(f, 0, KEY, "earlier", HOUR_MS);
+    fleet_run(f, 2);
+    assert_true(earlier->done);
+    set(f, 3, "later");
+    fleet_boot(f, 1u << 1);
+    assert_ends_with(f, "later");
+}
+
 static void an_old_restore_loses_against_the_host_that_kept_running(void **state)
 {
     struct fleet_snapshot snapshots[NODES] = {0};
@@ -132,6 +157,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_worker_that_starts_after_a_step_back_does_not_empty_a_restored_fleet),
         cmocka_unit_test(the_later_write_wins_between_hosts_that_restore_apart),
+        cmocka_unit_test(a_restore_and_a_chain_of_workers_lose_no_more_time_than_their_trips),
         cmocka_unit_test(an_old_restore_loses_against_the_host_that_kept_running),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
