@@ -4,7 +4,7 @@
  * others under the node's lock. The simulator calls both from one thread.
  *
  *   loop:  swim_tick, swim_receive ... -> struct swim_out; if the members changed,
- *          node_member_list() -> under the lock node_set_members()
+ *          node_member_list() -> under the lock node_set_members(), which also reads membership
  *   lock:  node_frame, node_reply, node_closed, node_tick ... -> struct effects
  */
 #ifndef PEERAGE_NODE_NODE_H

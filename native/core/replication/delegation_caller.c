@@ -228,7 +228,7 @@ static void tell_next(struct replication *r, struct write_call *c)
 {
     const struct member_list *list = r->view->list;
     bool is_first = c->delegation.state == DELEGATION_ASKING, is_sent = true;
-    bool notices_wait = is_first && c->command.verb == WRITE_SET && spread_notices_wait(r);
+    bool notices_wait = is_first && spread_notices_wait(r);
     bool notifies = c->delegation.has_copies && !notices_wait;
 
     enter_state(c, notifies ? DELEGATION_NOTIFYING : DELEGATION_TELLING);

@@ -10,7 +10,8 @@
  *      in a file if the journal is on (spread.c, wal.h). That includes a write which Redis has decided (tier.h).
  *   2. Readers may see it before that, and its caller may die meanwhile. So the owner keeps a delegated write until
  *      it hears that it is finished, and takes it over if the caller is dead or silent (delegation.h). The owner may
- *      die too, so survivors record their recent entries when a caller vanishes (wal_lose_caller).
+ *      die too, so survivors record their recent entries when a caller vanishes (wal_lose_caller). If the node that
+ *      runs a write dies, the write may be lost, and torn_writes.h makes the survivors agree on that.
  *   3. A node keeps a hint of what a replica may lack, until a handoff has delivered that (partner_state.h).
  *   4. A node that ends without a handoff leaves its marker, and the owners read all files (journal.h). A process
  *      that can't reach the directory's living workers does not take them for dead (roster.h).
