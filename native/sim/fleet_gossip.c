@@ -238,6 +238,8 @@ uint32_t fleet_running(const struct fleet *f)
     return nodes;
 }
 
+uint32_t fleet_stalled(const struct fleet *f) { return f->gossip->stalled; }
+
 uint32_t fleet_serving(struct fleet *f)
 {
     uint32_t nodes = fleet_with_access(f, ACCESS_GRANTED) & ~f->gossip->stalled & ~f->gossip->draining;

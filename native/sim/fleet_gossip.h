@@ -35,6 +35,11 @@ void fleet_trap_step(struct fleet *, unsigned i, const char *key, unsigned steps
 /* Take the trap away. A node that it has caught stays stalled for its time. */
 void fleet_untrap_step(struct fleet *);
 bool fleet_is_mid_step(const struct fleet *, unsigned i);
+/* Stop the first of these nodes that tells of a write or is about to append one, after `steps` such steps
+ * (fleet_tears.c). Some of that step's writes to Redis are lost, so the node must be killed. */
+void fleet_catch_write(struct fleet *, uint32_t nodes, unsigned steps);
+bool fleet_has_caught_write(const struct fleet *);
+void fleet_stop_catching(struct fleet *);
 /* Stall all but their membership, as when they are out of descriptors. */
 void fleet_stall_requests(struct fleet *, uint32_t nodes, uint32_t ms);
 /* Stall only a node's membership, while all else goes on. */
@@ -50,6 +55,8 @@ void fleet_step_clocks(struct fleet *, uint32_t nodes, int64_t by_ms);
 
 /* Return the nodes that have started and not ended. */
 uint32_t fleet_running(const struct fleet *);
+/* Return the nodes that stall. */
+uint32_t fleet_stalled(const struct fleet *);
 /* Return the nodes whose application makes calls: those that have started, and are neither stalled nor shutting down. */
 uint32_t fleet_serving(struct fleet *);
 /* Return whether each of these nodes lists exactly these as members, all of them ready and none suspected. */

@@ -39,6 +39,7 @@ struct fault_period {
     uint64_t apart_ms;          /* from then until healed_ms, each side had settled by itself */
     uint64_t patient_until_ms;  /* until then, no living node counts as dead, and no read has waited PEER_LOAD_TIMEOUT */
     uint32_t sides[2];          /* nodes, as bits; all others are the third side */
+    uint32_t lost;              /* the nodes that ended at loss_ms; 0: unknown */
     uint32_t may_empty;         /* the smaller sides, if the absence came near the horizon */
     bool must_empty;            /* the absence went well beyond the horizon, so those sides must empty themselves */
     bool has_journal;
@@ -62,21 +63,30 @@ struct op {
     uint64_t begin_ms, end_ms;  /* a load ends when its function begins; a call with an unknown
                                    result when it can have no more effect */
     uint64_t deadline_ms;       /* if its caller has died: the time after which no owner runs it; else 0 */
+    uint64_t lag_ms;            /* how far its node's clock was behind, because it had met nobody since a step back */
     uint64_t undone_ms;         /* when a power loss may have taken it back; or 0 */
     int64_t value;              /* read or written; 0: none */
     int64_t offered;            /* what an add or incr stores if there is no value */
     uint32_t ttl_ms;            /* 0: longer than the run */
     bool by_window;             /* a get or a failed add that has read a neighbour's memory */
     bool confirmed;             /* two nodes have confirmed it, and none was unreached */
+    uint32_t keepers;           /* the nodes that have confirmed it, as bits; 0: unknown */
     const struct fault_period *period;      /* set by the checker: the fault that the call overlaps */
+    enum fault_level level;                 /* set by the checker: how far that fault weakens the promises for it */
     const struct op *consumer;              /* set by the checker: the atomic change that has consumed this write */
 };
 
 /* All calls of one key. The first is an OP_AGREED of no value. */
 struct history {
     char key[HISTORY_NAME_BYTES];
+    bool is_function;           /* the key is that of a cached function's result */
     struct op *ops;
     size_t count, checked;
+    struct weakening {          /* from begin_ms until its period ends, a fault has this level for the key */
+        enum fault_level level;
+        uint64_t begin_ms;
+    } *weakenings;
+    size_t weakening_count;
 };
 
 struct timeline {
@@ -84,6 +94,7 @@ struct timeline {
     size_t count;
     uint32_t skew_ms;
     uint32_t horizon_ms;        /* 0: longer than the history */
+    uint32_t load_timeout_ms;
     uint32_t guests;            /* nodes, as bits */
     bool has_tier;              /* through Redis, the sides of a partition see each other's writes */
 };
@@ -94,11 +105,16 @@ struct violation {
 };
 
 void history_add(struct history *, const struct op *);
+void history_deinit(struct history *);
+/* Raise the level of the current fault for this key, from `at_ms` on. */
+void history_weaken(struct history *, enum fault_level, uint64_t at_ms);
 /* Note that the writes since `since_ms` may be lost from `at_ms` on. */
 void history_undo(struct history *, uint64_t since_ms, uint64_t at_ms);
 struct fault_period *timeline_add(struct timeline *);
 /* Check the calls that were added since the last check, and return the first violation. No call may be under way. */
 struct violation history_check(struct history *, const struct timeline *);
+/* Return whether the second tier may be the only one to have this value. Call it after history_check. */
+bool history_may_rest_on_tier(const struct history *, const struct timeline *, int64_t value);
 
 /* history_text.c */
 

@@ -61,6 +61,8 @@ static void print_op(const struct op *op, const struct violation *v, FILE *out)
         fprintf(out, ": %s", results[op->result]);
     if (!op->confirmed && (op->verb == OP_SET || op->verb == OP_DELETE || op->verb == OP_MARK))
         fputs(" (not confirmed)", out);
+    if (op->period && op->level > op->period->level)
+        fputs(op->level == LEVEL_SPLIT ? " (as in a partition)" : " (during a stall)", out);
     if (op->by_window)
         fputs(" (from windows)", out);
     fputc('\n', out);
@@ -170,7 +172,7 @@ bool history_check_file(FILE *in, FILE *out)
         }
     }
     good &= holds(&h, &timeline, out);
-    free(h.ops);
+    history_deinit(&h);
     free(timeline.periods);
     return good;
 }

@@ -44,9 +44,7 @@ static void boot(struct write_run *r, uint32_t nodes) { fleet_boot(r->fleet, nod
 static void crash(struct write_run *r, struct fault_period *p, uint32_t nodes)
 {
     nodes &= running(r);
-    r->may_have_lost |= count_bits(running(r)) == 1;    /* the last write of a lone node may be in Redis alone */
-    fleet_crash(r->fleet, nodes);
-    clients_orphan(r, nodes);
+    faults_kill(r, nodes, false);
     p->last_loss_ms = fleet_now_ms(r->fleet);
     p->loss_ms = p->loss_ms ? p->loss_ms : p->last_loss_ms;
 }
@@ -63,7 +61,11 @@ static uint32_t trap(struct write_run *r, uint32_t nodes, uint32_t stall_ms)
 
 void faults_crash_at_effect(struct write_run *r, struct fault_period *p, uint32_t nodes)
 {
-    crash(r, p, trap(r, nodes, 1000) | nodes);
+    if (r->options->is_tidy || run_below(r, 3))
+        nodes |= trap(r, nodes, 1000);
+    else
+        faults_aim_at_write(r, nodes);
+    crash(r, p, nodes);
 }
 
 static void shut_down(struct write_run *r, uint32_t nodes)
@@ -198,12 +200,11 @@ static void guest_between(struct write_run *r, struct fault_period *p)
 
 static void stall_for(struct write_run *r, struct fault_period *p, uint32_t ms)
 {
+    reach_begin(r);
     uint32_t stalled = trap(r, one_of(r, workers(r)), ms);
     uint64_t wakes_ms = fleet_now_ms(r->fleet) + ms;
     bool others_die = run_below(r, 3);
 
-    if (running(r) & r->guest)      /* GUARANTEES: "A stall of both replicas counts as a partition." */
-        p->level = LEVEL_SPLIT;
     if (ms > RUN_HORIZON_MS)        /* the guest outlives the other workers, and is then the side without any */
         p->may_empty = running(r) & r->guest;
     clients_work(r, (uint32_t)min_u64(ms / 2, 5000));
@@ -213,6 +214,7 @@ static void stall_for(struct write_run *r, struct fault_period *p, uint32_t ms)
     if (others_die || ms > RUN_HORIZON_MS / 2)
         crash(r, p, workers(r) & ~stalled);
     clients_work(r, (uint32_t)(wakes_ms - min_u64(fleet_now_ms(r->fleet), wakes_ms)));
+    reach_end(r);
     work_a_while(r);
     if (run_below(r, 3) == 0)
         faults_crash_at_effect(r, p, running(r));

@@ -32,6 +32,7 @@ static void restart_after(struct write_run *r, struct fault_period *p, int64_t s
     faults_shut_down(r, fleet_running(r->fleet) & ~(1u << last));
     stop_last(r, last, snapshots);
     fleet_step_clocks(r->fleet, all_nodes(r), step_ms);
+    r->has_set_clocks |= step_ms < 0;
     snapshots[last].saved_ms -= aged_ms;
     r->aged_ms += aged_ms;
     /* This weakens no promise: a step forward is time in which values expire, and the history's clock lacks it. */

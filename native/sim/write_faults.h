@@ -1,4 +1,4 @@
-/* The helpers that write_faults.c, restart_faults.c and window_faults.c share. */
+/* The helpers that the *_faults.c files share. */
 #ifndef PEERAGE_SIM_WRITE_FAULTS_H
 #define PEERAGE_SIM_WRITE_FAULTS_H
 

@@ -38,7 +38,7 @@ static void the_promises_hold_in_rare_schedules_of_containers(void **state)
 
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(seeds); i++)
-        assert_true(write_chaos(seeds[i], 1, &(struct write_options){.with_containers = true, .explains = true, .out = stdout}));
+        assert_true(write_chaos(seeds[i], 1, &(struct write_options){.is_tidy = true, .with_containers = true, .explains = true, .out = stdout}));
 }
 
 static void without_any_one_rule_a_promise_breaks(void **state)
@@ -60,7 +60,7 @@ static void without_any_one_rule_a_promise_breaks(void **state)
     FILE *nowhere = fopen("/dev/null", "w");
     assert_non_null(nowhere);
     for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
-        struct write_options options = {.fault = needs[i].fault, .broken_journal_rules = needs[i].rule, .out = nowhere};
+        struct write_options options = {.fault = needs[i].fault, .is_tidy = true, .broken_journal_rules = needs[i].rule, .out = nowhere};
         uint64_t seed = needs[i].rule == JOURNAL_RULE_CALLERS ? LATE_APPEND_SEED : 1;
         while (write_chaos(seed, 1, &options)) {
             if (++seed > TRIES_MAX)

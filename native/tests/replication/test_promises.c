@@ -12,6 +12,7 @@
 
 #define SEEDS SEEDS_OF(70u)
 #define TRIES_MAX 300u
+#define TORN_TRIES_MAX 200u
 #define TTL_MS 60000u
 
 static const struct fleet_config usual = {
@@ -45,7 +46,7 @@ static void the_promises_hold_in_rare_schedules(void **state)
 
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(seeds); i++)
-        assert_true(write_chaos(seeds[i], 1, &(struct write_options){.explains = true, .out = stdout}));
+        assert_true(write_chaos(seeds[i], 1, &(struct write_options){.is_tidy = true, .explains = true, .out = stdout}));
 }
 
 static void without_any_one_rule_a_promise_breaks(void **state)
@@ -71,7 +72,7 @@ static void without_any_one_rule_a_promise_breaks(void **state)
     FILE *nowhere = fopen("/dev/null", "w");
     assert_non_null(nowhere);
     for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
-        struct write_options options = {.fault = needs[i].fault, .broken_rules = needs[i].rule,
+        struct write_options options = {.fault = needs[i].fault, .is_tidy = true, .broken_rules = needs[i].rule,
                                         .out = nowhere};
         uint64_t seed = 1;
         while (write_chaos(seed, 1, &options)) {
@@ -82,6 +83,34 @@ static void without_any_one_rule_a_promise_breaks(void **state)
         assert_true(write_chaos(seed, 1, &options));
     }
     fclose(nowhere);
+}
+
+/* The seed that fails must pass with the rule, or it would prove nothing about it. */
+static void the_simulator_notices_each_missing_rule_for_torn_writes(void **state)
+{
+    static const struct {
+        enum torn_rule rule;
+        const char *fault;
+    } needs[] = {
+        {TORN_RULE_BACKUP_FIRST, "torn-crash"}, {TORN_RULE_DROP_COPIES, "torn-crash"},
+        {TORN_RULE_SETTLE_FIRST, "orphaned-result"}, {TORN_RULE_FLIGHTS, "torn-crash"}, {TORN_RULE_GUESTS, "torn-crash"},
+        {TORN_RULE_MARKS, "torn-crash"}, {TORN_RULE_PASS_ON, "torn-crash"},
+    };
+    struct write_options options = {.out = tmpfile()};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_COUNT(needs) && !IS_SANITIZED; i++) {
+        uint64_t seed = 1;
+        options.fault = needs[i].fault;
+        options.broken_torn_rules = needs[i].rule;
+        while (seed <= TORN_TRIES_MAX && write_chaos(seed, 1, &options))
+            seed++;
+        if (seed > TORN_TRIES_MAX)
+            fail_msg("no seed fails with --broken-torn %u", needs[i].rule);
+        options.broken_torn_rules = 0;
+        assert_true(write_chaos(seed, 1, &options));
+    }
+    fclose(options.out);
 }
 
 static size_t requests_of(struct fleet *f, unsigned caller, const struct fleet_write *write)
@@ -163,6 +192,7 @@ int main(void)
         cmocka_unit_test(the_promises_hold_under_every_fault),
         cmocka_unit_test(the_promises_hold_in_rare_schedules),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
+        cmocka_unit_test(the_simulator_notices_each_missing_rule_for_torn_writes),
         cmocka_unit_test(a_write_without_copies_takes_two_requests_at_4_and_at_1000_members),
         cmocka_unit_test(an_idle_fleet_frees_its_tombstones_after_the_horizon),
     };

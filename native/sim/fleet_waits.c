@@ -1,0 +1,63 @@
+/* The reasons for which a call of a fleet may wait: a stall of its own node, the files, and progress towards an
+ * answer. write_waits.c bounds the rest. */
+#include <stdlib.h>
+
+#include "sim/fleet_journal.h"
+#include "sim/fleet_state.h"
+
+#define GRAIN_MS 20u            /* moments that are closer count as one */
+
+static void note(struct moments *m, uint64_t now_ms)
+{
+    if (m->count && now_ms < m->at_ms[m->count - 1] + GRAIN_MS)
+        return;
+    m->at_ms = fleet_grow(m->at_ms, m->count, sizeof now_ms);
+    m->at_ms[m->count++] = now_ms;
+}
+
+void fleet_waits_note_progress(struct fleet *f) { note(&f->progress, f->now_ms); }
+
+void fleet_waits_follow(struct fleet *f, unsigned i)
+{
+    const struct view *v = cache_view(fleet_cache(f, i));
+    bool awaits_files = v->waits || v->lacks_files || v->directory.access == ACCESS_PENDING ||
+                        f->now_ms < max_u64(v->files_until_ms, v->clock_until_ms);
+
+    if (awaits_files || fleet_journal_is_slow(f))
+        note(&f->file_waits, f->now_ms);
+    if (v->patience.progress_ms == f->now_ms)
+        fleet_waits_note_progress(f);
+}
+
+void fleet_waits_free(struct fleet *f)
+{
+    free(f->progress.at_ms);
+    free(f->file_waits.at_ms);
+}
+
+uint64_t fleet_stalled_ms(const struct fleet *f, unsigned i)
+{
+    const struct station *at = &f->stations[i];
+
+    return at->silent_ms + (at->silent ? f->now_ms - at->silenced_ms : 0);
+}
+
+bool fleet_awaited_files(const struct fleet *f, uint64_t from_ms, uint64_t until_ms)
+{
+    for (size_t k = f->file_waits.count; k-- > 0 && f->file_waits.at_ms[k] + GRAIN_MS >= from_ms;) {
+        if (f->file_waits.at_ms[k] <= until_ms)
+            return true;
+    }
+    return false;
+}
+
+uint64_t fleet_longest_standstill_ms(const struct fleet *f, uint64_t from_ms, uint64_t until_ms)
+{
+    uint64_t longest_ms = 0;
+
+    for (size_t k = f->progress.count; k-- > 0 && f->progress.at_ms[k] > from_ms;) {
+        longest_ms = max_u64(longest_ms, until_ms - min_u64(f->progress.at_ms[k], until_ms));
+        until_ms = min_u64(until_ms, f->progress.at_ms[k]);
+    }
+    return max_u64(longest_ms, until_ms - from_ms);
+}

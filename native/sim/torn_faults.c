@@ -1,0 +1,206 @@
+/* Crashes of write_chaos.h in the middle of a write (core/replication/torn_writes.h). Random calls seldom meet that
+ * moment, and the next write of the key would hide what it has left. So the victim makes writes of its own, and their
+ * keys rest afterwards. */
+#include "sim/write_faults.h"
+
+#define SPREAD_MS 40u           /* a write or a read has ended after so long, unless another fault delays it */
+#define LONG_LOAD_MS 600u
+
+static bool has_copies(const struct write_run *r, unsigned key) { return key_has_copies(span_text(r->keys[key].key)); }
+
+static void call(struct write_run *r, uint32_t nodes, unsigned key, enum op_verb verb)
+{
+    nodes &= fleet_serving(r->fleet);
+    FLEET_EACH(i, nodes) {
+        if (r->call_count < RUN_CALLS_MAX / 2)
+            r->busy_keys &= ~clients_call(r, i, key, verb)->keys;
+    }
+}
+
+static uint32_t one_other(struct write_run *r, unsigned node)
+{
+    uint32_t others = fleet_serving(r->fleet) & ~(1u << node);
+
+    return others ? one_of(r, others) : 1u << node;
+}
+
+/* Let another node set or load the key, and give the readers a copy. */
+static void spread_copies(struct write_run *r, unsigned node, unsigned key, enum op_verb verb, uint32_t readers)
+{
+    if (verb == OP_LOAD) {
+        call(r, 1u << node, key, OP_DELETE);
+        fleet_run(r->fleet, SPREAD_MS);
+    }
+    call(r, one_other(r, node), key, verb);
+    fleet_run(r->fleet, SPREAD_MS + (verb == OP_LOAD ? r->config.load_ms : 0));
+    call(r, readers, key, OP_GET);
+    fleet_run(r->fleet, SPREAD_MS);
+}
+
+/* Let another node begin a load of the key that outlasts a handoff. */
+static void begin_load(struct write_run *r, unsigned node, unsigned key)
+{
+    call(r, 1u << node, key, OP_DELETE);
+    fleet_run(r->fleet, SPREAD_MS);
+    fleet_set_load_ms(r->fleet, LONG_LOAD_MS);
+    call(r, one_other(r, node), key, OP_LOAD);
+    fleet_run(r->fleet, SPREAD_MS);
+    fleet_set_load_ms(r->fleet, r->config.load_ms);
+}
+
+static uint32_t keys_owned_by(struct write_run *r, unsigned node)
+{
+    uint32_t keys = 0;
+
+    for (unsigned key = 0; key < RUN_KEYS; key++)
+        keys |= (run_rank(r, node, fleet_channel(r->keys[key].key), 0) >> node & 1) << key;
+    return keys;
+}
+
+static enum op_verb draw_verb(struct write_run *r, unsigned key)
+{
+    static const enum op_verb verbs[] = {OP_SET, OP_SET, OP_DELETE, OP_DELETE, OP_DELETE, OP_ADD};
+
+    return key_use(key) == USE_COUNT && run_below(r, 2) ? OP_INCR : verbs[run_below(r, ARRAY_COUNT(verbs))];
+}
+
+/* Let the node write this key and perhaps others, and return in one of the steps in which it tells of them. The node is
+ * mostly the caller too, because any other caller repeats the write. */
+static void write_until_caught(struct write_run *r, unsigned node, unsigned key, enum op_verb verb)
+{
+    fleet_catch_write(r->fleet, 1u << node, run_below(r, 1u << run_below(r, 3)));
+    for (unsigned left = 1 + run_below(r, 3); left > 0; left--) {
+        call(r, run_below(r, 4) ? 1u << node : one_other(r, node), key, verb);
+        key = run_below(r, RUN_KEYS);
+        verb = draw_verb(r, key);
+    }
+    for (unsigned ms = 0; ms < SPREAD_MS && !fleet_has_caught_write(r->fleet); ms++)
+        fleet_run(r->fleet, 1);
+    fleet_stop_catching(r->fleet);
+}
+
+static void tear_key(struct write_run *r, unsigned node, unsigned key, enum op_verb verb)
+{
+    bool is_loaded = key_use(key) == USE_LOADED;
+
+    if (is_loaded && run_below(r, 2))
+        begin_load(r, node, key);
+    else if (has_copies(r, key))
+        spread_copies(r, node, key, is_loaded && run_below(r, 2) ? OP_LOAD : OP_SET, UINT32_MAX);
+    write_until_caught(r, node, key, verb);
+}
+
+void faults_aim_at_write(struct write_run *r, uint32_t nodes)
+{
+    nodes &= fleet_serving(r->fleet);
+    if (r->options->is_tidy || !nodes || run_below(r, 4) == 0)
+        return;
+    unsigned node = run_pick(r, nodes);
+    uint32_t owned = keys_owned_by(r, node);
+    unsigned key = run_pick(r, owned && run_below(r, 4) ? owned : RUN_ALL_KEYS);
+    bool marks = run_rank(r, node, MARKS_CHANNEL, 0) >> node & 1 && run_below(r, 2);
+    tear_key(r, node, key, marks ? OP_MARK : draw_verb(r, key));
+}
+
+void faults_kill(struct write_run *r, uint32_t nodes, bool with_host)
+{
+    reach_follow(r);
+    if (!r->options->is_tidy)
+        fleet_tear_frames(r->fleet, nodes);
+    (with_host ? fleet_vanish : fleet_crash)(r->fleet, nodes);
+    clients_orphan(r, nodes);
+    reach_follow(r);
+}
+
+static void lose_writer(struct write_run *r, struct fault_period *p, unsigned node)
+{
+    p->lost = p->sides[0] = 1u << node;
+    p->loss_ms = now_ms(r);
+    faults_kill(r, p->sides[0], false);
+    clients_work(r, run_below(r, 1500));
+    if (run_below(r, 2))
+        fleet_boot(r->fleet, p->sides[0]);
+}
+
+static unsigned owner_of(struct write_run *r, struct span channel)
+{
+    return run_pick(r, run_rank(r, run_pick(r, running(r)), channel, 0));
+}
+
+static unsigned draw_key_with_copies(struct write_run *r, bool is_loaded)
+{
+    unsigned key;
+
+    do
+        key = run_below(r, RUN_KEYS);
+    while (!has_copies(r, key) || key_use(key) == USE_EXPIRING || (is_loaded && key_use(key) != USE_LOADED));
+    return key;
+}
+
+/* Kill the owner of a key with copies, or that of the marks, while it tells of a write. */
+static void torn_crash(struct write_run *r, struct fault_period *p)
+{
+    unsigned key = draw_key_with_copies(r, false);
+    bool marks = run_below(r, 5) == 0;
+    unsigned node = owner_of(r, marks ? MARKS_CHANNEL : fleet_channel(r->keys[key].key));
+
+    tear_key(r, node, key, marks ? OP_MARK : draw_verb(r, key));
+    lose_writer(r, p, node);
+}
+
+/* Kill the owner of a result of which another node has a copy. Its successor must get that before it is dropped. */
+static void orphaned_result(struct write_run *r, struct fault_period *p)
+{
+    unsigned key = draw_key_with_copies(r, true), node = owner_of(r, fleet_channel(r->keys[key].key));
+
+    r->busy_keys = 0;
+    clients_finish(r);
+    spread_copies(r, node, key, OP_LOAD, 0);
+    clients_finish(r);
+    unsigned loads = fleet_loads(r->fleet, r->keys[key].key);
+    bool has_copy = false;
+    FLEET_EACH(i, running(r) & ~(1u << node))
+        has_copy |= fleet_holds(r->fleet, i, r->keys[key].key);
+    lose_writer(r, p, node);
+    fleet_run(r->fleet, RUN_REPAIR_MS);
+    call(r, running(r), key, OP_LOAD);
+    clients_finish(r);
+    if (has_copy && fleet_loads(r->fleet, r->keys[key].key) != loads)
+        run_fail(r, key, "a result was lost although a survivor had a copy");
+}
+
+/* Cut the owner of a count off in the middle of an incr, until the others have taken its place. It misses the news of a
+ * crash, so its incr waits on after the heal. Meanwhile the nodes that have stood in get copies of the new count, and
+ * still have the receipts of the old one. */
+static void cut_count(struct write_run *r, struct fault_period *p)
+{
+    unsigned key = USE_COUNT + 2 * KEY_USES * run_below(r, RUN_KEYS / (2 * KEY_USES));
+    unsigned node = owner_of(r, fleet_channel(r->keys[key].key));
+
+    r->busy_keys = 0;
+    call(r, 1u << node, key, OP_SET);
+    fleet_run(r->fleet, SPREAD_MS);
+    call(r, 1u << node, key, OP_INCR);
+    fleet_run(r->fleet, UPDATED_MS);
+    p->sides[0] = 1u << node;
+    faults_cut_sides(r, p);
+    if (count_bits(third_side(r, p)) > 1) {
+        p->lost = one_of(r, third_side(r, p));
+        p->loss_ms = now_ms(r);
+        faults_kill(r, p->lost, false);
+    }
+    call(r, 1u << node, key, OP_INCR);
+    for (uint32_t ms = 0, heal_ms = 4000 + run_below(r, 2000); ms < 2 * UPDATED_MS; ms += POLL_MS) {
+        call(r, UINT32_MAX, key, OP_GET);
+        fleet_run(r->fleet, POLL_MS);
+        if (ms >= heal_ms)
+            fleet_heal(r->fleet);
+    }
+}
+
+const struct fault_kind torn_faults[] = {
+    {"torn-crash", LEVEL_LOSS, NEEDS_PEERS, torn_crash},
+    {"orphaned-result", LEVEL_LOSS, NEEDS_PEERS, orphaned_result},
+    {"cut-count", LEVEL_SPLIT, NEEDS_NETWORK, cut_count},
+};
+const unsigned torn_fault_count = ARRAY_COUNT(torn_faults);

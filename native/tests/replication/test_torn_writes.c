@@ -1,0 +1,299 @@
+/* Tests of core/replication/torn_writes.h. Each story is told twice: with the rule that it needs, and without it. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "core/replication/wal.h"
+#include "sim/fleet_gossip.h"
+
+#define NODES 5u
+#define ALL ((1u << NODES) - 1)
+#define TTL_MS 600000u
+#define LOAD_MS 1000u
+#define SETTLE_MS 3000u
+#define KEY "pages=k"
+
+static struct fleet_config config_without(unsigned rules)
+{
+    return (struct fleet_config){.nodes = NODES, .latency_ms = 1, .load_ms = LOAD_MS, .timeout_ms = 250,
+                                 .load_timeout_ms = 30000, .broken_torn_rules = rules, .seed = 1};
+}
+
+static struct fleet *fleet_without(unsigned rules)
+{
+    struct fleet_config config = config_without(rules);
+
+    return fleet_new(&config);
+}
+
+/* Return the number that a node reads, or 0. */
+static int64_t read_at(struct fleet *f, unsigned node)
+{
+    const struct fleet_ask *read = fleet_ask(f, node, KEY, 0, TTL_MS, 0);
+
+    while (!read->done)
+        fleet_run(f, 1);
+    return fleet_number(span_text(read->value));
+}
+
+static void set_and_copy(struct fleet *f, uint32_t readers)
+{
+    fleet_write(f, 0, &(struct fleet_write){WRITE_SET, KEY, .number = 1, .ttl_ms = TTL_MS});
+    fleet_run(f, SETTLE_MS);
+    FLEET_EACH(i, readers)
+        assert_int_equal(read_at(f, i), 1);
+    fleet_run(f, SETTLE_MS);
+}
+
+static void vanish(struct fleet *f, unsigned node)
+{
+    fleet_kill(f, node);
+    fleet_set_all_members(f, ALL & ~(1u << node));
+    fleet_run(f, SETTLE_MS);
+}
+
+/* Return whether these nodes read the same, and two of them keep it. Frees the fleet. */
+static bool agree(struct fleet *f, uint32_t nodes)
+{
+    int64_t value = read_at(f, (unsigned)__builtin_ctz(nodes));
+    unsigned replicas = 0;
+    bool are_equal = true;
+
+    FLEET_EACH(i, nodes) {
+        are_equal &= read_at(f, i) == value;
+        replicas += fleet_holds(f, i, KEY) && !fleet_holds_copy(f, i, KEY);
+    }
+    fleet_free(f);
+    return are_equal && replicas == (value ? 2 : 0);
+}
+
+static unsigned teller_of(struct fleet *f, const struct fleet_write *write)
+{
+    struct cache *cache = node_cache(fleet_node(f, 0));
+    const struct listed_member *of_marks = member_list_owner(cache_members(cache), cache_channel_hash(cache, MARKS_CHANNEL));
+
+    return write->is_mark ? fleet_index_of(f, &of_marks->addr) : fleet_rank(f, KEY, 0);
+}
+
+/* Kill the writer in each millisecond of its write, with the frames to any of the others lost. Returns how often the
+ * survivors disagree. */
+static unsigned count_disagreements(const struct fleet_write *write, unsigned broken_rules)
+{
+    unsigned count = 0;
+
+    for (uint32_t ms = 0; ms <= 4; ms += 2) {
+        for (uint32_t unreached = 0; unreached <= ALL; unreached++) {
+            struct fleet *f = fleet_without(broken_rules);
+            unsigned writer = teller_of(f, write);
+            set_and_copy(f, ALL);
+            fleet_write(f, writer, write);
+            fleet_run(f, ms);
+            fleet_delay_frames(f, writer, unreached, FLEET_FOR_EVER);
+            fleet_kill(f, writer);
+            fleet_run(f, 2);
+            fleet_set_all_members(f, ALL & ~(1u << writer));
+            fleet_run(f, SETTLE_MS);
+            count += !agree(f, ALL & ~(1u << writer));
+        }
+    }
+    return count;
+}
+
+static void the_survivors_agree_wherever_a_write_is_cut_off(void **state)
+{
+    static const char *const more[] = {"pages=other", NULL};
+    static const struct {
+        struct fleet_write write;
+        enum torn_rule needs;
+    } stories[] = {
+        {{WRITE_SET, KEY, .number = 2, .ttl_ms = TTL_MS}, TORN_RULE_DROP_COPIES},
+        {{WRITE_INCR, KEY, .amount = 1, .ttl_ms = TTL_MS}, TORN_RULE_DROP_COPIES},
+        {{WRITE_DELETE, .key = KEY}, TORN_RULE_DROP_COPIES},
+        {{WRITE_DELETE, .key = KEY}, TORN_RULE_BACKUP_FIRST},
+        {{WRITE_DELETE, KEY, .more = more}, TORN_RULE_BACKUP_FIRST},
+        {{WRITE_DELETE_CHANNEL, "pages", .is_mark = true}, TORN_RULE_MARKS},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_COUNT(stories); i++) {
+        assert_int_equal(count_disagreements(&stories[i].write, 0), 0);
+        assert_int_not_equal(count_disagreements(&stories[i].write, stories[i].needs), 0);
+    }
+}
+
+static bool agree_after_late_write(unsigned broken_rules)
+{
+    struct fleet *f = fleet_without(broken_rules);
+    unsigned owner = fleet_rank(f, KEY, 0);
+
+    set_and_copy(f, ALL);
+    fleet_write(f, owner, &(struct fleet_write){WRITE_SET, KEY, .number = 2, .ttl_ms = TTL_MS});
+    fleet_delay_frames(f, owner, ALL, 450);
+    fleet_kill(f, owner);
+    fleet_set_all_members(f, ALL & ~(1u << owner));
+    fleet_run(f, 400);
+    FLEET_EACH(i, ALL & ~(1u << owner))
+        assert_int_equal(read_at(f, i), 1);
+    fleet_run(f, SETTLE_MS);
+    return agree(f, ALL & ~(1u << owner));
+}
+
+static void a_write_that_arrives_after_its_senders_death_is_passed_on(void **state)
+{
+    (void)state;
+    assert_true(agree_after_late_write(0));
+    assert_false(agree_after_late_write(TORN_RULE_PASS_ON));
+}
+
+/* Let a node that is no replica run the function, and kill the owner after `ms`. With `deletes`, it has just told its
+ * backup of a delete. Returns how often the function has run once that node has asked again. */
+static unsigned count_loads(unsigned broken_rules, uint32_t ms, bool deletes)
+{
+    struct fleet *f = fleet_without(broken_rules);
+    unsigned owner = fleet_rank(f, KEY, 0), caller = fleet_rank(f, KEY, NODES - 1);
+
+    fleet_ask(f, caller, KEY, FLEET_LOADS, TTL_MS, 0);
+    fleet_run(f, ms);
+    if (deletes)
+        fleet_delete(f, owner, KEY);
+    fleet_run(f, 1);
+    vanish(f, owner);
+    fleet_ask(f, caller, KEY, FLEET_LOADS, TTL_MS, 0);
+    fleet_run(f, SETTLE_MS);
+    unsigned loads = fleet_loads(f, KEY);
+    fleet_free(f);
+    return loads;
+}
+
+static void a_result_that_only_a_copy_has_outlasts_its_owner(void **state)
+{
+    (void)state;
+    assert_int_equal(count_loads(0, 2 * LOAD_MS, false), 1);
+    assert_int_equal(count_loads(TORN_RULE_SETTLE_FIRST, 2 * LOAD_MS, false), 2);
+}
+
+static void a_load_that_outlasts_its_owner_counts_unless_a_torn_delete_has_outdated_it(void **state)
+{
+    (void)state;
+    assert_int_equal(count_loads(0, 10, false), 1);
+    assert_int_equal(count_loads(0, 10, true), 2);
+    assert_int_equal(count_loads(TORN_RULE_FLIGHTS, 10, true), 1);
+}
+
+static void workers_with_a_journal_keep_their_copies(void **state)
+{
+    (void)state;
+    for (unsigned has_journal = 0; has_journal < 2; has_journal++) {
+        struct fleet *f = fleet_without(0);
+        unsigned owner = fleet_rank(f, KEY, 0), reader = fleet_rank(f, KEY, NODES - 1);
+        FLEET_EACH(i, ALL)
+            wal_set_whole(node_replication(fleet_node(f, i)), has_journal);
+        set_and_copy(f, ALL);
+        vanish(f, owner);
+        assert_int_equal(fleet_holds(f, reader, KEY), has_journal);
+        fleet_free(f);
+    }
+}
+
+/* Boot one host with real membership. These nodes are guests. */
+static struct fleet *host_without(unsigned rules, uint32_t guests)
+{
+    static const unsigned hosts[NODES] = {0};
+    struct fleet_config config = config_without(rules);
+    struct fleet *f = fleet_on_hosts(&config, hosts, NULL);
+
+    fleet_boot(f, ALL & ~guests);
+    fleet_run(f, 4 * SETTLE_MS);
+    fleet_boot_guests(f, guests);
+    fleet_run(f, SETTLE_MS);
+    set_and_copy(f, ALL);
+    return f;
+}
+
+static void a_worker_that_is_killed_while_it_shuts_down_has_vanished(void **state)
+{
+    (void)state;
+    for (unsigned is_killed = 0; is_killed < 2; is_killed++) {
+        struct fleet *f = host_without(0, 0);
+        unsigned leaver = fleet_rank(f, KEY, 0), reader = fleet_rank(f, KEY, NODES - 1);
+        fleet_shut_down(f, 1u << leaver);
+        fleet_run(f, 3);
+        if (is_killed)
+            fleet_crash(f, 1u << leaver);
+        fleet_run(f, SETTLE_MS);
+        assert_int_equal(fleet_holds(f, reader, KEY), !is_killed);
+        fleet_free(f);
+    }
+}
+
+static void a_guest_drops_its_copies_too(void **state)
+{
+    const unsigned guest = NODES - 1;
+
+    (void)state;
+    for (unsigned broken_rules = 0; broken_rules <= TORN_RULE_GUESTS; broken_rules += TORN_RULE_GUESTS) {
+        struct fleet *f = host_without(broken_rules, 1u << guest);
+        fleet_crash(f, 1u << 0);
+        fleet_run(f, SETTLE_MS);
+        assert_int_equal(fleet_holds(f, guest, KEY), broken_rules != 0);
+        fleet_free(f);
+    }
+}
+
+/* A former replica keeps the receipts of the first incr, misses the notice of the second, and then gets a copy. It
+ * becomes a replica again, before the second incr is retried. Returns the count. */
+static int64_t count_after_retry(unsigned broken_rules)
+{
+    struct fleet *f = fleet_without(broken_rules);
+    unsigned owner = fleet_rank(f, KEY, 0), backup = fleet_rank(f, KEY, 1), former = fleet_rank(f, KEY, 2);
+    unsigned caller = fleet_rank(f, KEY, 3);
+
+    fleet_set_all_members(f, ALL & ~(1u << owner));
+    fleet_run(f, SETTLE_MS);
+    fleet_update(f, backup, KEY, WRITE_ADD, 0, 1, TTL_MS);
+    fleet_run(f, SETTLE_MS);
+    fleet_set_all_members(f, ALL);
+    fleet_run(f, SETTLE_MS);
+
+    const struct fleet_change *incr = fleet_update(f, caller, KEY, WRITE_INCR, 1, 0, TTL_MS);
+    fleet_silence(f, caller, true);
+    for (unsigned ms = 0; ms < SETTLE_MS; ms++) {
+        fleet_run(f, 1);
+        fleet_delay_frames(f, owner, 1u << caller | 1u << former, FLEET_FOR_EVER);
+    }
+    fleet_run(f, UPDATED_MS);
+    assert_int_equal(read_at(f, former), 2);
+    assert_true(fleet_holds_copy(f, former, KEY));
+    vanish(f, owner);
+    fleet_silence(f, caller, false);
+    fleet_run(f, SETTLE_MS);
+    assert_true(incr->done && incr->said == WRITE_YES);
+    int64_t count = read_at(f, backup);
+    fleet_free(f);
+    return count;
+}
+
+static void a_copy_carries_no_receipts(void **state)
+{
+    (void)state;
+    assert_int_equal(count_after_retry(0), 2);
+    assert_int_equal(count_after_retry(TORN_RULE_RECEIPTS), 3);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_survivors_agree_wherever_a_write_is_cut_off),
+        cmocka_unit_test(a_write_that_arrives_after_its_senders_death_is_passed_on),
+        cmocka_unit_test(a_result_that_only_a_copy_has_outlasts_its_owner),
+        cmocka_unit_test(a_load_that_outlasts_its_owner_counts_unless_a_torn_delete_has_outdated_it),
+        cmocka_unit_test(workers_with_a_journal_keep_their_copies),
+        cmocka_unit_test(a_worker_that_is_killed_while_it_shuts_down_has_vanished),
+        cmocka_unit_test(a_guest_drops_its_copies_too),
+        cmocka_unit_test(a_copy_carries_no_receipts),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
