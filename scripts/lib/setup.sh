@@ -195,6 +195,7 @@ needs_test()
     need git git has_command git
     need PostgreSQL postgresql has_postgres
     need MariaDB mariadb-server-core has_command mariadbd
+    need "MariaDB's tools" mariadb-client-core has_command my_print_defaults
     need "ip (network namespaces)" iproute2 has_command ip
     need nft nftables has_command nft
     need "vde (a long wire)" vde2 has_command vde_switch wirefilter

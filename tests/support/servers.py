@@ -29,6 +29,8 @@ def make_server(server_ports, tmp_path_factory):
             made.append(Postgres(port))
         elif kind == "mariadb":
             made.append(MariaDB(port, tmp_path_factory.mktemp(kind)))
+        elif kind == "mariadb with users":
+            made.append(MariaDB(port, tmp_path_factory.mktemp("users"), has_users=True))
         elif kind == "cluster":
             made.append(own := Ports())
             made.append(RedisCluster(own.base, tmp_path_factory.mktemp(kind)))

@@ -30,9 +30,10 @@ class Place(NamedTuple):
 
 @pytest.fixture
 def database(servers, tmp_path, stack):  # noqa: F811
-    """database(kind) -> a Place with new tables."""
-    def make(kind):
-        where = str(tmp_path / "shop.db" if kind == "sqlite" else servers(kind).port)
+    """database(kind) -> a Place with new tables. MariaDB has grants and routines only if it `has_users`."""
+    def make(kind, has_users=False):
+        server = "mariadb with users" if has_users and kind == "mariadb" else kind
+        where = str(tmp_path / "shop.db" if kind == "sqlite" else servers(server).port)
         connection = stack.enter_context(contextlib.closing(schemas.connect(kind, where)))
         schemas.create(kind, connection)
         return Place(kind, where, connection)

@@ -55,7 +55,7 @@ FURTHER = {
 }
 
 
-def connect(kind, where):
+def connect(kind, where, user="root"):
     """Return a connection of the driver, in autocommit mode. `where` is a port, or the path of SQLite's file."""
     if kind == "sqlite":
         connection = sqlite3.connect(where, isolation_level=None, timeout=60, check_same_thread=False)
@@ -65,7 +65,8 @@ def connect(kind, where):
     if kind == "mariadb":
         import pymysql
 
-        return pymysql.connect(host="127.0.0.1", port=int(where), user="root", database="shop", autocommit=True)
+        return pymysql.connect(host="127.0.0.1", port=int(where), user=user, database="shop", autocommit=True,
+                               client_flag=pymysql.constants.CLIENT.MULTI_STATEMENTS)
     import psycopg
 
     return psycopg.connect(host="127.0.0.1", port=where, user="postgres", autocommit=True)

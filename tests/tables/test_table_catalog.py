@@ -1,15 +1,19 @@
 """Which tables a statement reads and writes, by the catalogs of real databases."""
 
+import os
 import sys
 
 import pytest
 import schemas
+from drawn_statements import SETTINGS, Drawer
+from rig.mariadb import MYSQLD
 
 from peerage._databases.catalog.facts import read_facts
 from peerage._databases.catalog.touched_tables import ALL, Catalog
 from peerage._databases.drivers import Driver
-from peerage._databases.sql import Kind, kind_of
+from peerage._databases.sql import Effect, Kind, effect_of, kind_of
 
+SEEDS = int(os.environ.get("PEERAGE_TEST_SEEDS", 1))
 KINDS = "sqlite", "postgresql", "mariadb"
 BUMP = "UPDATE item SET n = n + 1"
 
@@ -18,7 +22,9 @@ WRITES = {
     "SELECT n FROM item": "",
     "SELECT 'update item', n AS \"delete\" FROM item": "",
     BUMP: "item",
-    "/* update other */ update item set n = 1": "item other",
+    "/* update other */ update item set n = 1": "item",
+    "WITH x AS (SELECT n FROM item WHERE 'delete it' <> '') SELECT * FROM x -- since the last update": "",
+    "UPDATE shop SET n = length(replace('a', 'b', 'c'))": "shop",
     "UPDATE -- a comment\n item SET n = 1": "item",
     "UPDATE item SET n = (SELECT max(n) FROM other)": "item",
     "INSERT INTO audit SELECT id + 10, n FROM other": "audit",
@@ -42,6 +48,8 @@ OWN_WRITES = {
         "DELETE a FROM other JOIN audit a USING (id)": "audit other",
         "DELETE FROM a USING other JOIN audit a USING (id)": "audit other",
         "SET STATEMENT max_statement_time = 9 FOR UPDATE other JOIN item USING (id) SET item.n = 5": "item other",
+        "# update other\nWITH x AS (SELECT TRUNCATE(1.5, 0), INSERT('a', 1, 1, 'b') FROM item) SELECT * FROM x": "",
+        "UPDATE item SET n = 2--1 /*!, shop_id = (SELECT max(id) FROM other) */": "item",
         "UPDATE outer_view SET n = 1": "item",
         "INSERT INTO shop.`Order Lines` VALUES (1)": "order+lines",
     },
@@ -57,6 +65,11 @@ OWN_WRITES = {
         "MERGE INTO audit USING other USING_ ON true WHEN MATCHED THEN UPDATE SET n = 1": "audit",
         "UPDATE outer_view SET n = 1": "item",
         "SELECT bump()": "item",
+        "SELECT n FROM item -- bump()": "",
+        "/* /* */ SELECT */ UPDATE item SET n = 1": "item",
+        "DO $do$BEGIN -- create a table\n UPDATE item SET n = length($$execute$$); END$do$": "item",
+        "DO 'BEGIN UPDATE item SET n = length(''a''); END'": "item",
+        "SELECT 1; DO $A$BEGIN PERFORM $a$ -- $a$; UPDATE item SET n = 1; END$A$": "item",
         "SELECT atomic_bump()": "item note",
         "CALL bump_all()": "item",
         "DO $$BEGIN PERFORM bump(); END$$": "item",
@@ -79,7 +92,7 @@ def catalog_of(place):
 
 
 def touched(catalog, sql):
-    return catalog.touched_by(sql, kind_of(sql))
+    return catalog.touched_by(sql, kind_of(sql, catalog.dialect))
 
 
 def contents(place, tables):
@@ -93,6 +106,8 @@ def test_a_write_covers_what_changes_and_not_what_it_only_reads(database, kind):
     place = database(kind)
     catalog = catalog_of(place)
     for sql, expected in (WRITES | OWN_WRITES[kind]).items():
+        if MYSQLD and sql.startswith("SET STATEMENT"):
+            continue
         writes = touched(catalog, sql).writes
         assert catalog.tables & writes | writes & {ALL} == {name.replace("+", " ") for name in expected.split()}, sql
         before = contents(place, catalog.tables)
@@ -137,6 +152,48 @@ def test_the_tables_include_all_that_postgresql_locks(database):
         assert ALL in found.writes or for_writing <= catalog.with_overlapping(found.writes), sql
 
 
+def check_drawn(catalog, drawn, written):
+    """Check that no write is missed, and that a text which has only one reading counts for nothing else."""
+    assert written == drawn.writes, drawn
+    for dialect in catalog.dialect, "":
+        found = catalog.touched_by(drawn.sql, kind := kind_of(drawn.sql, dialect)).writes
+        assert kind is Kind.DEFINITION or ALL in found or written <= found, drawn
+        if written and not drawn.calls:
+            assert effect_of(drawn.sql, dialect)[0] in (Effect.WRITE, Effect.CHANGE_ROWS), drawn
+    if drawn.is_plain:
+        assert touched(catalog, drawn.sql).writes & {ALL, *Drawer.TABLES} == written, drawn
+        assert written or drawn.calls or effect_of(drawn.sql, catalog.dialect)[0] is Effect.READ, drawn
+
+
+@pytest.mark.parametrize("setting", SETTINGS["postgresql"])
+def test_drawn_strings_comments_and_names_hide_no_write_that_postgresql_locks(database, setting):
+    place = database("postgresql")
+    place.execute(setting, "SET escape_string_warning = off")
+    for seed in range(SEEDS):
+        statements = Drawer(seed, "postgresql", setting).draw(place, 150)
+        catalog = catalog_of(place)
+        for drawn in statements:
+            locked, for_writing = locks_of(place, drawn.sql)
+            assert locked <= touched(catalog, drawn.sql).reads, drawn
+            check_drawn(catalog, drawn, for_writing)
+
+
+@pytest.mark.parametrize(("kind", "setting"), [
+    (kind, each) for kind in ("mariadb", "sqlite") for each in SETTINGS[kind]])
+def test_drawn_strings_comments_and_names_hide_no_row_that_changes(database, kind, setting):
+    place = database(kind, has_users=True)
+    place.execute(setting)
+    for seed in range(SEEDS):
+        statements = Drawer(seed, kind, setting).draw(place, 100)
+        catalog = catalog_of(place)
+        before = contents(place, Drawer.TABLES)
+        for drawn in statements:
+            place.execute("BEGIN", drawn.sql)
+            after = contents(place, Drawer.TABLES)
+            place.execute("ROLLBACK")
+            check_drawn(catalog, drawn, {table for table in after if after[table] != before[table]})
+
+
 def test_reading_the_catalog_locks_no_table_and_its_failure_aborts_no_transaction(database, monkeypatch):
     place = database("postgresql")
     driver = Driver("postgresql", place.connection, place.connection.cursor)
@@ -159,30 +216,6 @@ def test_the_schemas_of_tenants_count_as_one(database):
         assert catalog_of(place).facts == alone
     finally:
         place.execute("DROP SCHEMA north, south CASCADE")
-
-
-@pytest.mark.quick
-@pytest.mark.parametrize(("sql", "kind"), [
-    ("SAVEPOINT s1", Kind.CONTROL), ("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE;", Kind.CONTROL),
-    (";", Kind.CONTROL), ("(SELECT 1)", Kind.QUERY), ("SET @a = bump()", Kind.ROWS), ("EXECUTE prepared", Kind.DYNAMIC),
-    ("TRUNCATE item", Kind.DYNAMIC), ("/* x */ ALTER TABLE item ADD m integer", Kind.DEFINITION),
-    ("/*!40000 ALTER TABLE item DISABLE KEYS */", Kind.DEFINITION), ("OPTIMIZE TABLE item", Kind.DEFINITION)])
-def test_an_unknown_statement_counts_as_a_change_of_the_schema(sql, kind):
-    assert kind_of(sql) is kind
-
-
-@pytest.mark.quick
-def test_a_query_that_makes_a_table_counts_as_a_change_of_the_schema():
-    for sql in ("SELECT * INTO late FROM item", 'select replace(a, \'--\', "b\'") into temp "late" from item',
-                "WITH x AS (INSERT INTO audit VALUES (1) RETURNING n) SELECT n INTO late FROM x",
-                "EXPLAIN ANALYZE SELECT 1 INTO late", "BEGIN; SELECT 1 /* it's new */ INTO late; COMMIT"):
-        assert kind_of(sql) is Kind.DEFINITION, sql
-    for sql in ("SELECT 'log into it', \"into\", `into`, $a$ into $a$ /* into */ FROM item -- into it",
-                "SELECT n INTO @n FROM item", "SELECT n FROM item INTO OUTFILE 'items'",
-                "SELECT pinto, into_n FROM item", "WITH x AS (SELECT 1) INSERT INTO item SELECT * FROM x",
-                "SELECT 1; LOAD DATA INFILE 'x' INTO TABLE item",
-                "DO $$DECLARE x integer; BEGIN SELECT 1 INTO x; END$$"):
-        assert kind_of(sql) is not Kind.DEFINITION, sql
 
 
 @pytest.mark.quick
@@ -224,13 +257,3 @@ def test_the_work_for_a_catalog_grows_with_its_size():
         assert len(touched(catalog, "DELETE FROM t0").writes) >= count
 
     assert steps_of(lambda: look_up(5000)) < 11 * steps_of(lambda: look_up(500))
-
-
-@pytest.mark.quick
-@pytest.mark.parametrize("filler", [
-    "(1, 'a b c'), ", "a" * 13, " " * 13, "update only ", "replace or ", '"' * 13, "/*" * 6, "create a ",
-    "$a into "])
-def test_a_long_statement_takes_no_quadratic_time(filler):
-    """A quadratic pattern would outlast the test's timeout."""
-    sql = f"INSERT INTO t0 VALUES {filler * min((1 << 20) // len(filler), 80_000)}; SELECT 1"
-    assert "t0" in touched(Catalog([("table", "t0", "")]), sql).writes

@@ -1,7 +1,14 @@
-"""Reads the catalog of MySQL or MariaDB."""
+"""Reads the catalog of MySQL or MariaDB.
+
+Both list only the objects on which the user has a privilege, and show a definition only to users with a further one.
+"""
 
 from __future__ import annotations
 
+import re
+from typing import Any
+
+from ..sql import sources_of
 from .fact_kinds import Fact, Rows
 
 _OWN = "NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys')"
@@ -14,19 +21,67 @@ QUERIES = (
     f"FROM information_schema.views WHERE table_schema {_OWN}",
     *(f"SELECT DISTINCT 'on_{verb}', referenced_table_name, table_name FROM information_schema.referential_constraints "
       f"WHERE {verb}_rule NOT IN ('RESTRICT', 'NO ACTION')" for verb in ("update", "delete")),
-    "SELECT DISTINCT 'trigger', event_object_table, action_statement FROM information_schema.triggers "
-    f"WHERE trigger_schema {_OWN}",
 )
-ROUTINES = ("SELECT DISTINCT 'routine', routine_name, routine_definition FROM information_schema.routines "
-            f"WHERE routine_schema {_OWN}")
-ER_NO_SUCH_TABLE = 1146
+# Each of these gives the kind and name of a fact, the body, and three words with which SHOW CREATE finds the object.
+TRIGGERS = ("SELECT 'trigger', event_object_table, action_statement, 'TRIGGER' AS t, trigger_schema, trigger_name "
+            f"FROM information_schema.triggers WHERE trigger_schema {_OWN}")
+ROUTINES = ("SELECT IF(routine_definition IS NULL AND sql_data_access IN ('NO SQL', 'READS SQL DATA'), 'reader', "
+            "'routine'), routine_name, IF(routine_body = 'SQL', routine_definition, NULL), routine_type, "
+            f"routine_schema, specific_name FROM information_schema.routines WHERE routine_schema {_OWN}")
+ER_NO_SUCH_TABLE, ER_OPTION_PREVENTS_STATEMENT = 1146, 1290
+MARIADB_LISTS_ALL_TRIGGERS = 10, 11     # from this version on, for each table that the user may write
+
+_GRANT = re.compile(r"GRANT (.+?) ON (\*|`(?:[^`]|``)+`)\.(\*|`(?:[^`]|``)+`) TO ")
 
 
 def read_facts(rows: Rows) -> list[Fact]:
-    facts = [fact for query in QUERIES for fact in rows(query)]
+    [(version,)] = rows("SELECT VERSION()")
+    is_mariadb = "mariadb" in version.lower()
+    facts: list[Fact] = [("dialect", "mysql", ""), *(fact for query in QUERIES for fact in rows(query))]
+    facts += _views_of_hidden_tables(facts)
+    # A server that was started without its system tables has no routines and no grants.
+    found = {(kind, name, body): where for kind, name, body, *where
+             in rows(TRIGGERS) + _unless_refused(rows, ROUTINES, ER_NO_SUCH_TABLE)}
+    for (kind, name, body), where in found.items():
+        is_exact = is_mariadb or not body or not re.search("['\"]", body)
+        facts.append((kind, name, body if is_exact else _as_written(rows, *where)))
+    lists_all = is_mariadb and tuple(map(int, re.findall(r"\d+", version)[:2])) >= MARIADB_LISTS_ALL_TRIGGERS
+    if not lists_all and lacks_trigger_privilege(
+            [grant for grant, in _unless_refused(rows, "SHOW GRANTS", ER_OPTION_PREVENTS_STATEMENT)]):
+        facts.append(("hidden_triggers", "", ""))
+    return facts
+
+
+def _unless_refused(rows: Rows, query: str, code: int) -> list[Any]:
+    """Return the rows of a query, or none if it fails with this error code."""
     try:
-        return facts + rows(ROUTINES)
+        return rows(query)
     except Exception as error:
-        if ER_NO_SUCH_TABLE not in error.args[:1]:      # a server without system tables has no routines
+        if code not in (getattr(error, "errno", None), *error.args[:1]):
             raise
-        return facts
+        return []
+
+
+def _views_of_hidden_tables(facts: list[Fact]) -> list[Fact]:
+    """Return a hidden definition for each view that names a table or view which this user can't see."""
+    seen = {name.casefold() for kind, name, _ in facts if kind in ("table", "view")}
+    return [("view", name, None) for kind, name, text in facts
+            if kind == "view" and text and not sources_of(text, "mysql") <= seen]
+
+
+def _as_written(rows: Rows, object_type: str, schema: str, name: str) -> str | None:
+    """Return the definition of a trigger or routine without its first word, which would count as DDL.
+
+    MySQL's information_schema drops the escapes from strings: it shows 'it''s' as 'it's'. In that text, a write may
+    seem to be part of a string."""
+    quoted = ".".join("`" + part.replace("`", "``") + "`" for part in (schema, name))
+    [(_, _, definition, *_)] = rows(f"SHOW CREATE {object_type} {quoted}")
+    return definition.removeprefix("CREATE") if definition else None
+
+
+def lacks_trigger_privilege(grants: list[str]) -> bool:
+    """Return whether these lines of SHOW GRANTS let the user write some table whose triggers the user may not see."""
+    scopes = [(set(re.findall(r"\w+", found[1])), found[2], found[3]) for found in map(_GRANT.match, grants) if found]
+    visible = {(schema, table) for privileges, schema, table in scopes if privileges & {"ALL", "TRIGGER"}}
+    return any(visible.isdisjoint([("*", "*"), (schema, "*"), (schema, table)])
+               for privileges, schema, table in scopes if privileges & {"INSERT", "UPDATE", "DELETE"})

@@ -17,12 +17,26 @@ ACTIONS = "c", "n", "d"     # of a foreign key: CASCADE, SET NULL and SET DEFAUL
 
 RELATIONS = f"""SELECT oid::int8, relname::text, relkind::text FROM pg_catalog.pg_class
                 WHERE oid >= {FIRST_OWN_OID} AND relkind IN ('r', 'p', 'f', 'm', 'v')"""
-# A body in another language can't be read. A parsed one has no text, and the type of a command shows that it writes.
-ROUTINES = f"""SELECT p.oid::int8, proname::text, provolatile = 'v',
-                      CASE WHEN lanname IN ('sql', 'plpgsql') THEN prosrc END,
-                      CASE WHEN prosrc = '' THEN to_jsonb(p) ->> 'prosqlbody' ~ ':commandType [2-5]' END
+# A routine with BEGIN ATOMIC is stored as a tree, in which a command type from 2 to 5 is a write. Before PostgreSQL 14
+# that column does not exist, so `to_jsonb` reads it.
+ROUTINES = f"""SELECT p.oid::int8, proname::text, provolatile = 'v' AS is_volatile,
+                      lanname IN ('c', 'internal') AS is_in_c, 'text'::regtype = ANY (proargtypes) AS takes_text,
+                      CASE WHEN lanname IN ('sql', 'plpgsql') THEN prosrc END AS body,
+                      CASE WHEN prosrc = '' THEN to_jsonb(p) ->> 'prosqlbody' ~ ':commandType [2-5]' END AS writes
                FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_language l ON l.oid = prolang
-               WHERE p.oid >= {FIRST_OWN_OID} AND lanname NOT IN ('c', 'internal')"""
+               WHERE p.oid >= {FIRST_OWN_OID}"""
+EXTENSION_ROUTINES = """SELECT objid::int8 FROM pg_catalog.pg_depend
+                        WHERE classid = 'pg_proc'::regclass AND deptype = 'e'"""
+# The strings in the trees of views, rules, policies and routines. A tree lists the bytes of each constant in decimal,
+# and the first four are its length. The types are text, unknown and varchar.
+STRINGS = f"""SELECT DISTINCT system_table, oid::int8, substring(constant FROM '[[]([-0-9 ]*)') FROM (
+                  SELECT 'pg_rewrite', oid, ev_action::text FROM pg_catalog.pg_rewrite WHERE oid >= {FIRST_OWN_OID}
+                  UNION ALL SELECT 'pg_policy', oid, polqual::text FROM pg_catalog.pg_policy
+                  UNION ALL SELECT 'pg_proc', oid, to_jsonb(p) ->> 'prosqlbody' FROM pg_catalog.pg_proc p
+                  WHERE oid >= {FIRST_OWN_OID} AND prosrc = ''
+              ) AS trees (system_table, oid, tree), unnest(string_to_array(tree, ':consttype ')) AS constant
+              WHERE split_part(constant, ' ', 1) IN ('25', '705', '1043')
+              AND strpos(split_part(constant, '}}', 1), ':constisnull false') > 0"""
 # The rules, policies and defaults, each with its table, and with what it is to that table.
 PARTS = f"""SELECT 'pg_rewrite', oid::int8, ev_class::int8, CASE ev_type WHEN '1' THEN 'view' ELSE 'rule' END
             FROM pg_catalog.pg_rewrite WHERE oid >= {FIRST_OWN_OID}
@@ -43,10 +57,8 @@ def read_facts(rows: Rows) -> list[Fact]:
     relations = {oid: name for oid, name, _ in found}
     facts: set[Fact] = {("view" if kind == "v" else "table", name, "") for _, name, kind in found}
     facts.update(("replica", "", "") for is_replica, in rows("SELECT pg_catalog.pg_is_in_recovery()") if is_replica)
-    routines = {}
-    for oid, name, is_volatile, body, writes in rows(ROUTINES):
-        routines[oid] = "routine" if is_volatile else "reader", name, VERBS if writes else ""
-        facts.add((routines[oid][0], name, body))
+    facts.add(("dialect", "postgresql", ""))
+    routines = _add_routines(rows, facts)
     facts.update(_uses(rows, relations, routines, views={oid for oid, _, kind in found if kind == "v"}))
     facts.update(("trigger", relations[table], f"{routines[routine][1]}()") for table, routine in rows(TRIGGERS)
                  if table in relations and routine in routines)
@@ -59,9 +71,28 @@ def read_facts(rows: Rows) -> list[Fact]:
     return list(facts)
 
 
+def _add_routines(rows: Rows, facts: set[Fact]) -> dict[int, tuple[str, str, str]]:
+    """Add the facts of routines. Return the kind, the name and the verbs of each one that is not written in C."""
+    of_extensions = {oid for oid, in rows(EXTENSION_ROUTINES)}
+    routines, declared, own = {}, set(), set()
+    for oid, name, is_volatile, is_in_c, takes_text, body, writes in rows(ROUTINES):
+        if oid not in of_extensions:
+            own.add(name)
+        elif not is_volatile:
+            declared.add(name)
+        if not is_in_c:
+            routines[oid] = "routine" if is_volatile else "reader", name, VERBS if writes else ""
+            facts.add((routines[oid][0], name, body))
+        elif is_volatile and takes_text:
+            facts.add(("runs_text", name, ""))
+    # The text of a query does not show which overload it calls. One that is STABLE or IMMUTABLE speaks for all of them.
+    facts.update(("query_safe", name, "") for _, name, _ in routines.values() if name in declared and name not in own)
+    return routines
+
+
 def _uses(rows: Rows, relations: dict[int, str], routines: dict[int, tuple[str, str, str]],
           views: set[int]) -> Iterator[Fact]:
-    """Yield a fact for each table, view or routine that a view, rule, policy, default or parsed routine uses."""
+    """Yield a fact for each relation, routine or string that a view, rule, policy, default or parsed routine uses."""
     users = {("pg_proc", oid): routine for oid, routine in routines.items()}
     for system_table, oid, table, role in rows(PARTS):
         if table in relations and (role != "view" or table in views):       # a materialized view has its own rows
@@ -71,3 +102,12 @@ def _uses(rows: Rows, relations: dict[int, str], routines: dict[int, tuple[str, 
         if (user := users.get((system_table, oid))) is not None and used in (routines if is_routine else relations):
             kind, name, verbs = user
             yield kind, name, f"{routines[used][1]}()" if is_routine else verbs + relations[used]
+    for system_table, oid, numbers in rows(STRINGS):
+        if (user := users.get((system_table, oid))) is None:
+            continue
+        kind, name, _ = user
+        text = bytes(int(number) & 0xFF for number in numbers.split()[4:]).decode(errors="replace")
+        # The strings of a policy mostly name settings, such as 'app.tenant', so only a query counts there. Those of a
+        # view count as its policy, because a write to the view does not reach their tables.
+        if kind != "policy" or "select" in text.lower():
+            yield "policy" if kind == "view" else kind, name, "'" + text.replace("'", "''") + "'"

@@ -19,7 +19,7 @@ from ..drivers import Driver, LostConnection
 from ..sql import Kind, is_plain_write, sources_of, words_of
 from ..tables.invalidation import ANY_WRITES, Site
 from .facts import read_facts
-from .touched_tables import ALL, Catalog, Touched
+from .touched_tables import ALL, HIDDEN, Catalog, Touched
 
 CATALOG_S = 300.0
 READING_S = 5.0             # the longest that other threads wait for the one that reads
@@ -68,8 +68,10 @@ class Reading:
 
     def touched_by(self, sql: str, kind: Kind) -> Touched:
         if (found := self.memo.get(sql)) is None:
-            reads, writes, *rest = self.catalog.touched_by(sql, kind)
-            found = Touched(self._skipped.remove_from(reads), self._skipped.remove_from(writes), *rest)
+            found = self.catalog.touched_by(sql, kind)
+            if (writes := self._skipped.remove_from(found.writes)) and self.catalog.may_lack_tables:
+                writes |= self._skipped.remove_from(frozenset({HIDDEN}))        # another user may not see these tables
+            found = found._replace(reads=self._skipped.remove_from(found.reads), writes=writes)
             if self._characters > MEMO_CHARACTERS_MAX:
                 self.memo, self.plain, self._distinct, self._characters, self._has_forgotten = {}, {}, {}, 0, True
             self._characters += len(sql) + 500 + (0 if found in self._distinct else 64 * len(found.reads))
@@ -130,7 +132,8 @@ class Database:
         return self._doubts < DOUBTS_MAX and bool(self._unknown_in(sql, reading))
 
     def _unknown_in(self, sql: str, reading: Reading) -> list[str]:
-        return [name for name in sources_of(sql) - self._unknown if not reading.catalog.knows(name)]
+        return [name for name in sources_of(sql, reading.catalog.dialect) - self._unknown
+                if not reading.catalog.knows(name)]
 
     def claim(self) -> bool:
         """Return whether it is the caller's turn to `read`. A claim ends by itself, because a fork inherits it."""
@@ -167,6 +170,9 @@ class Database:
             return False
         self.reading = reading = Reading(catalog, moment, membership, self.options.skipped)
         self._failures = 0
+        if catalog.may_lack_triggers:
+            warn_once("The user of a MySQL or MariaDB database writes tables on which it lacks the privilege TRIGGER. "
+                      "The server hides their triggers, so results with tables=True miss what those triggers write")
         if len(self._unknown) > NAMES_MAX:
             self._unknown = set()
         self._unknown.update(self._unknown_in(sql, reading))

@@ -19,5 +19,7 @@ UNION SELECT 'on_update', k."table", name FROM own, pragma_foreign_key_list(name
 
 
 def read_facts(rows: Rows) -> list[Fact]:
-    return [fact for _, name, _ in rows("PRAGMA database_list")
-            for fact in rows(QUERY.format(name=name.replace('"', '""'), text=name.replace("'", "''")))]
+    facts: list[Fact] = [("dialect", "sqlite", "")]
+    for _, name, _ in rows("PRAGMA database_list"):
+        facts += rows(QUERY.format(name=name.replace('"', '""'), text=name.replace("'", "''")))
+    return facts

@@ -14,14 +14,16 @@ import collections
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from ..sql import NAME_BYTES_MAX, Code, Kind, scan, words_of
+from ..sql import NAME_BYTES_MAX, Code, Kind, first_word, scan, words_of
 from .fact_kinds import KINDS, Fact
 
 ALL = "*"       # stands for every table
+HIDDEN = "(hidden)"     # stands for the tables that MySQL and MariaDB don't list for this user. Each write includes it
 
+LINKS = "partition", "reference", "on_update", "on_delete"      # the facts whose text is the name of a table
 INVERSES = {"partition": "parent", "reference": "referent"}     # the same links, from their other end
 
-_OPAQUE = Code(frozenset(), frozenset(), is_dynamic=True)
+_UNREADABLE = Code(frozenset(), frozenset(), executes=True)      # stands for a text of None
 
 
 class Touched(NamedTuple):
@@ -31,6 +33,7 @@ class Touched(NamedTuple):
     writes: frozenset[str] = frozenset()
     redefines: bool = False     # the catalog may change
     has_calls: bool = False     # it may call a routine
+    cause: str = ""             # why it `writes` ALL, for the log. A migration has none, and no cause has a value
 
 
 NOTHING = Touched()
@@ -64,29 +67,47 @@ class Catalog:
         self.facts = frozenset(facts)
         self._texts: dict[str, dict[str, list[str | None]]] = {kind: {} for kind in (*KINDS, *INVERSES.values())}
         for kind, name, text in self.facts:
-            self._texts[kind].setdefault(name.casefold(), []).append(text and text.casefold())
+            folded = text.casefold() if text and kind in LINKS else text        # the case of a dollar quote counts
+            self._texts[kind].setdefault(name.casefold(), []).append(folded)
             if text and (inverse := INVERSES.get(kind)):
                 self._texts[inverse].setdefault(text.casefold(), []).append(name.casefold())
         self.tables, self.is_replica = frozenset(self._texts["table"]), bool(self._texts["replica"])
         self._relations = _Names(self.tables | self._texts["view"].keys())
         self._routines = _Names(self._texts["routine"].keys() | self._texts["reader"].keys())
-        self._codes: dict[tuple[str, str], list[Code]] = {}
+        self._codes: dict[tuple[str, str, bool], list[Code]] = {}
+        self.dialect = next(iter(self._texts["dialect"]), "")
+        self.may_lack_triggers = bool(self._texts["hidden_triggers"])
+        self.may_lack_tables = self.dialect == "mysql"
 
     def knows(self, name: str) -> bool:
         return name in self._relations.all or name in self._routines.all
 
     def touched_by(self, sql: str, kind: Kind) -> Touched:
         """Return the tables of a QUERY, ROWS or SCRIPT."""
-        return _Walk(self).follow(scan(sql, kind))
+        walk = _Walk(self, strings_are_code=False)
+        touched = walk.follow(sql, kind)
+        if walk.runs_text:      # any string on the way may be the statement that is run
+            again = _Walk(self, strings_are_code=True).follow(sql, kind)
+            touched = again._replace(cause="" if again.redefines else touched.cause or again.cause)
+        return touched
 
-    def codes(self, kind: str, name: str) -> list[Code]:
+    def codes(self, kind: str, name: str, strings_are_code: bool) -> list[Code]:
         """Return the scanned texts of all objects of this kind and name."""
         if (texts := self._texts[kind].get(name)) is None:
             return []
-        if (kind, name) not in self._codes:
-            as_kind = Kind.QUERY if kind in ("view", "policy") else Kind.SCRIPT
-            self._codes[kind, name] = [_OPAQUE if text is None else scan(text, as_kind) for text in texts]
-        return self._codes[kind, name]
+        if (key := (kind, name, strings_are_code)) not in self._codes:
+            is_query = kind in ("view", "policy")
+            self._codes[key] = [_UNREADABLE if text is None else scan(
+                text, self.dialect, is_query=is_query, is_script=not is_query, strings_are_code=strings_are_code)
+                for text in texts]
+        return self._codes[key]
+
+    def is_query_safe(self, routine: str) -> bool:
+        return routine in self._texts["query_safe"]
+
+    def may_run_text(self, code: Code) -> bool:
+        """Return whether the code calls a routine that has no facts here, and that may run a text that it is given."""
+        return not (self._texts["runs_text"].keys().isdisjoint(code.calls) and code.procedures <= self._routines.all)
 
     def relations_in(self, code: Code) -> set[str]:
         return self._relations.among(code.words)
@@ -119,40 +140,81 @@ class _Write(NamedTuple):
     is_partition: bool = False      # it is written through its parent, whose name covers it
 
 
+class _Step(NamedTuple):
+    """Holds a text that the walk has reached."""
+
+    code: Code
+    kind: str       # that of its fact, or "statement"
+    name: str = ""
+    is_query_safe: bool = False     # neither it nor the routines that it calls can write
+    table: str = ""     # the table whose trigger has called this routine
+
+    @property
+    def can_write(self) -> bool:
+        return self.kind in ("statement", "routine", "trigger") and not self.is_query_safe
+
+    def cause(self) -> str:
+        """Say why this text may write any table."""
+        subjects = {"statement": "a statement", "trigger": f"a trigger of {self.name}"}
+        subject = subjects.get(self.kind, f"the {self.kind} {self.name}")
+        if self.table:
+            subject = f"a trigger of {self.table} calls {subject}, which"
+        if self.code is _UNREADABLE:
+            return f"{subject} has a definition that is hidden from this user, or is not in SQL"
+        if self.code.executes:
+            return f"{subject} builds statements of its own"
+        return f"{subject} has a TRUNCATE" if self.code.truncates else f"{subject} changes the schema"
+
+
 class _Walk:
     """Follows one statement through the catalog. It visits each object once, or once for each kind of write."""
 
-    def __init__(self, catalog: Catalog) -> None:
-        self._catalog = catalog
+    def __init__(self, catalog: Catalog, *, strings_are_code: bool) -> None:
+        self._catalog, self._strings_are_code = catalog, strings_are_code
         self._read: set[str] = set()
         self._checked: set[str] = set()     # the tables that foreign keys read
         self._written: set[_Write] = set()
-        self._visited: set[tuple[str, str]] = set()
-        self._codes: list[tuple[Code, bool]] = []       # those that are yet to be followed, and whether each can write
+        self._visited: set[tuple[str, str, bool]] = set()
+        self._steps: list[_Step] = []       # those that are yet to be followed, like `_writes`
         self._writes: list[_Write] = []
-        self._reads_all = self._writes_all = False
+        self._is_query = self._reads_all = self._reads_hidden = False
+        self._causes: set[str] = set()      # why it writes all tables
+        self.runs_text = False
 
-    def follow(self, statement: Code) -> Touched:
-        self._codes.append((statement, True))
+    def follow(self, sql: str, kind: Kind) -> Touched:
+        catalog = self._catalog
+        code = scan(sql, catalog.dialect, is_query=kind is Kind.QUERY, is_script=kind is Kind.SCRIPT,
+                    strings_are_code=self._strings_are_code)
+        self._is_query = not (code.targets or code.has_hidden_target or code.procedures
+                              or first_word(sql, catalog.dialect) == "do")
+        self._steps.append(_Step(code, "statement"))
+        # Only DDL in the statement and its routines counts as a migration. In a trigger, DDL makes partitions.
         redefines = False
-        while self._codes:      # the statement and its routines come first: DDL in a trigger only makes partitions
-            redefines |= self._codes[-1][0].defines and self._codes[-1][1]
-            self._follow_code(*self._codes.pop())
-        while self._codes or self._writes:
-            if self._codes:
-                self._follow_code(*self._codes.pop())
+        while self._steps:
+            step = self._steps.pop()
+            redefines |= step.code.defines and step.can_write
+            self._follow_step(step)
+        while self._steps or self._writes:
+            if self._steps:
+                self._follow_step(self._steps.pop())
             else:
                 self._follow_write(self._writes.pop())
-        catalog, has_calls = self._catalog, any(kind in ("routine", "reader") for kind, _ in self._visited)
-        reached = catalog.tables if self._reads_all else catalog.with_overlapping(self._read | self._checked)
+        reads = catalog.tables
+        if not self._reads_all:
+            reads &= catalog.with_overlapping(self._read | self._checked)
+        elif self._reads_hidden and catalog.may_lack_tables:
+            reads |= {HIDDEN}
         writes = {write.name for write in self._written
                   if not write.is_partition and (write.name in catalog.tables or not catalog.knows(write.name))}
-        return Touched(catalog.tables & reached, frozenset({ALL} if self._writes_all else writes), redefines, has_calls)
+        has_calls = any(kind in ("routine", "reader") for kind, _, _ in self._visited)
+        return Touched(reads, frozenset({ALL} if self._causes else writes), redefines, has_calls,
+                       "" if redefines else min(self._causes, default=""))
 
-    def _visit(self, kind: str, name: str) -> None:
-        if (codes := self._catalog.codes(kind, name)) and (kind, name) not in self._visited:
-            self._visited.add((kind, name))
-            self._codes += [(code, kind in ("routine", "trigger")) for code in codes]
+    def _visit(self, kind: str, name: str, is_query_safe: bool = False, table: str = "") -> None:
+        codes = self._catalog.codes(kind, name, self._strings_are_code)
+        if codes and (kind, name, is_query_safe) not in self._visited:
+            self._visited.add((kind, name, is_query_safe))
+            self._steps += [_Step(code, kind, name, is_query_safe, table) for code in codes]
 
     def _note_read(self, name: str) -> None:
         if name not in self._read:
@@ -160,16 +222,21 @@ class _Walk:
             self._visit("view", name)
             self._visit("policy", name)
 
-    def _follow_code(self, code: Code, can_write: bool) -> None:
-        named = self._catalog.relations_in(code)
+    def _follow_step(self, step: _Step) -> None:
+        catalog, code = self._catalog, step.code
+        named = catalog.relations_in(code)
         for name in named:
             self._note_read(name)
-        for name in self._catalog.routines_in(code):
-            self._visit("routine", name)
-            self._visit("reader", name)
-        self._reads_all |= code.is_dynamic
-        if can_write:
-            self._writes_all |= code.is_dynamic or code.defines
+        for name in catalog.routines_in(code):
+            is_query_safe = step.is_query_safe or (self._is_query and catalog.is_query_safe(name))
+            for kind in "routine", "reader":
+                self._visit(kind, name, is_query_safe, step.name if step.kind == "trigger" else step.table)
+        self._reads_all |= code.executes or code.truncates
+        self._reads_hidden |= code is _UNREADABLE
+        if step.can_write:
+            self.runs_text |= code.executes or catalog.may_run_text(code)
+            if code.executes or code.truncates or code.defines:
+                self._causes.add(step.cause())
             is_plain = not code.has_hidden_target and code.targets <= named
             targets = code.targets if is_plain else code.targets | named
             self._writes += [_Write(name, code.updates, code.deletes) for name in targets]
@@ -183,8 +250,9 @@ class _Walk:
         self._visit("trigger", name)
         self._checked.update(catalog.linked("referent", name))
         self._checked.update(catalog.linked("reference", name) if write.updates else ())
-        for code in catalog.codes("view", name):
-            self._writes_all |= code.is_dynamic
+        for code in catalog.codes("view", name, self._strings_are_code):
+            if code is _UNREADABLE:
+                self._causes.add(_Step(code, "view", name).cause())
             self._writes += [_Write(base, write.updates, write.deletes) for base in catalog.relations_in(code)]
         for part in catalog.linked("partition", name):      # an update may move a row, which deletes it there
             self._writes.append(_Write(part, write.updates, write.updates, is_partition=True))

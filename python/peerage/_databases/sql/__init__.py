@@ -1,24 +1,34 @@
-"""Reads SQL. No other module looks at the text of a statement."""
+"""Reads SQL without parsing it. No other module looks at the text of a statement.
 
-from .statements import (
+Strings and comments may name tables, but contain no verbs. A word that is wrongly taken for a table costs a miss, and
+never causes a wrong answer. All functions take linear time.
+
+The argument `database` names the dialect, as `Driver.database` does. Without it, the answer holds for all dialects, and
+is more cautious where they read a text differently.
+"""
+
+from .lexer import code_of, first_word
+from .names import NAME_BYTES_MAX, names_for, sources_of, words_of
+from .statement_kinds import Kind, kind_of
+from .transaction_effects import (
     CHANGE_ROWS,
     READ,
+    WRITE,
     Effect,
     begins,
     commits,
     effect_of,
     ends,
-    first_word,
     is_plain_write,
     is_snapshot,
     may_commit,
     may_commit_implicitly,
     must_follow_closely,
 )
-from .words import NAME_BYTES_MAX, Code, Kind, kind_of, names_for, scan, sources_of, words_of
+from .writes import Code, scan
 
 __all__ = [
-    "CHANGE_ROWS", "NAME_BYTES_MAX", "READ", "Code", "Effect", "Kind", "begins", "commits", "effect_of", "ends",
-    "first_word", "is_plain_write", "is_snapshot", "kind_of", "may_commit", "may_commit_implicitly",
-    "must_follow_closely", "names_for", "scan", "sources_of", "words_of",
+    "CHANGE_ROWS", "NAME_BYTES_MAX", "READ", "WRITE", "Code", "Effect", "Kind", "begins", "code_of", "commits",
+    "effect_of", "ends", "first_word", "is_plain_write", "is_snapshot", "kind_of", "may_commit",
+    "may_commit_implicitly", "must_follow_closely", "names_for", "scan", "sources_of", "words_of",
 ]

@@ -23,6 +23,7 @@ from collections.abc import Callable
 from typing import Generic, TypeVar
 
 from ... import greenlets
+from ..._log_lines import printable
 from ..._native import collecting
 from ..._warnings import warn_once
 from .. import sql
@@ -141,13 +142,13 @@ class Connection(Generic[Handle]):
         reading = None if redefines else database.current()
         if reading is not None and (found := reading.memo.get(text)) is not None and time.monotonic() <= reading.until:
             return self._dated(found, reading.moment)
-        if (kind := sql.kind_of(text)) is Kind.CONTROL:
+        driver = self.driver(connection)
+        if (kind := sql.kind_of(text, driver.database)) is Kind.CONTROL:
             return self._committed_by(text)
         if kind in _WITHOUT_CATALOG:
             return _WITHOUT_CATALOG[kind]
         is_due = not redefines and time.monotonic() > self._retry_at and database.is_due(text)
-        if is_due and not sql.must_follow_closely(text):
-            driver = self.driver(connection)
+        if is_due and not sql.must_follow_closely(text, driver.database):
             # SQLite does not wait for the write lock if its transaction has read before.
             if driver.database == "sqlite" and kind is not Kind.QUERY and not has_run and driver.is_inside():
                 return _PUT_OFF
@@ -239,6 +240,8 @@ class Connection(Generic[Handle]):
         self._note_writes(_foreign_commit(), None)
 
     def _note_writes(self, touched: Touched, transaction: Transaction | None) -> None:
+        if touched.cause:
+            warn_once(f"All results with tables=True are invalidated, because {printable(touched.cause)}")
         tables, redefines, known_at = self.writes
         self.writes = Writes(tables | touched.writes, redefines or touched.redefines, known_at)
         if transaction is not None and transaction.isolates:

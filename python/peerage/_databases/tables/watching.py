@@ -9,7 +9,7 @@ from ..._changes import Report
 from .. import libraries
 from ..ages.argument_ages import Inputs
 from ..catalog.refresh import Options, skipped
-from ..catalog.touched_tables import ALL
+from ..catalog.touched_tables import ALL, HIDDEN
 from ..sql import names_for
 from ..transactions import callers
 from . import run_reads
@@ -33,7 +33,7 @@ def invalidate(default: Sender, tables: Iterable[str]) -> Report:
     if patterns := [name for name in given if not set(name).isdisjoint("*?[")]:
         raise ValueError(f"invalidate_tables takes names, and no pattern such as {checks.shown(patterns[0])}; "
                          "name each table, or none to invalidate all")
-    names = frozenset().union(*map(names_for, given)) or frozenset({ALL})
+    names = frozenset({HIDDEN}).union(*map(names_for, given)) if given else frozenset({ALL})
     for each in callers.current(libraries.ALL) if sites else ():
         each.note_unseen_writes(names)
     senders = [site.sender for site in list(sites.values())] or [default]

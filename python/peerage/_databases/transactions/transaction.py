@@ -15,7 +15,7 @@ from ..._native import Error
 from .. import own_invalidations
 from ..drivers import Driver, Fate
 from ..moments import Moments, moments
-from ..sql import CHANGE_ROWS, READ, Effect, effect_of
+from ..sql import CHANGE_ROWS, READ, WRITE, Effect, effect_of
 from .invalidations import EVERYTHING, PastInvalidation, repeat
 
 if TYPE_CHECKING:
@@ -151,7 +151,9 @@ class Transaction:
         for watcher in watchers.get():
             watcher.note_query(self)
         self._before = self.writes, self.is_aborted, None
-        if (found := effect_of(sql)) is CHANGE_ROWS:
+        if (found := effect_of(sql)) is WRITE and (driver := self.driver()) is not None:
+            found = effect_of(sql, driver.database)     # in this dialect, the verb may be part of a comment or string
+        if found is CHANGE_ROWS:
             self.note_write()
             self._has_changed_rows = True
         elif found is not READ:

@@ -1,0 +1,170 @@
+"""Separates the code of a text from its strings, quoted names and comments, by the rules of each dialect.
+
+The code is in lower case and has the length of the text, so a match in the code has the same place in the text:
+
+    text    UPDATE "Order" SET note = 'delete me' /* insert */ WHERE id = 1
+    code    update "_____" set note = '_________'              where id = 1
+
+A text can be read in two ways if a setting or the version of the server decides where a string or comment ends. That
+is so with a backslash before a quote, and with MySQL's executable comments. All of such a text counts as code.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+
+def _quoted(quote: str) -> str:
+    return f"{quote}[^{quote}]*(?:{quote}{quote}[^{quote}]*)*{quote}"
+
+
+def _escaped(quote: str) -> str:
+    """Return the pattern of a string in which a backslash escapes the next character."""
+    return rf"{quote}[^{quote}\\]*(?:(?:\\.|{quote}{quote})[^{quote}\\]*)*{quote}"
+
+
+def _dialect(starts: str, **tokens: str) -> re.Pattern[str]:
+    """Return a pattern with one group for each kind of token. `starts` has their first characters, which is faster."""
+    groups = "|".join(f"(?P<{kind}>{pattern})" for kind, pattern in tokens.items())
+    return re.compile(f"(?=[{starts}])(?:{groups})", re.DOTALL)
+
+
+_LETTER = r"A-Za-z_\x80-\U0010ffff"
+_NO_NAME_BEFORE = rf"(?<![{_LETTER}0-9$])"
+
+# In a `setting_string`, a setting of the server decides whether a backslash escapes. `unclosed` takes the rest of the
+# text, so that no search goes over it twice.
+_POSTGRESQL = _dialect(
+    "-/'\"$", comment=r"--[^\n\r]*", nested_comment=r"/\*", name=_quoted('"'),
+    string=rf"(?<={_NO_NAME_BEFORE}[eE])" + _escaped("'"), setting_string=_quoted("'"),
+    dollar_string=rf"{_NO_NAME_BEFORE}\$(?:[{_LETTER}][{_LETTER}0-9]*)?\$", unclosed="['\"].*")
+_MYSQL = _dialect(
+    "-/#'\"`", executable=r"/\*M?!.*?\*/", comment=r"(?:#|--(?![^\x00-\x20\x7f]))[^\n]*|/\*(?!M?!).*?\*/",
+    name=_quoted("`"), setting_string=_escaped("'") + "|" + _escaped('"'), unclosed=r"(?:['\"`]|/\*).*")
+_SQLITE = _dialect(
+    r"-/'\"`\[", comment=r"--[^\n]*|/\*.*?(?:\*/|\Z)", name=_quoted('"') + "|" + _quoted("`") + r"|\[[^\]]*\]",
+    string=_quoted("'"), unclosed=r"['\"`\[].*")
+_DIALECTS = {"postgresql": [_POSTGRESQL], "mysql": [_MYSQL], "mariadb": [_MYSQL], "sqlite": [_SQLITE]}
+_ALL_DIALECTS = [_POSTGRESQL, _MYSQL, _SQLITE]
+
+_COMMENT_EDGE = re.compile(r"/\*|\*/")
+_EXECUTABLE_START = re.compile(r"/\*m?!\d*")
+_FIRST_WORD = re.compile(r"[\s(]*(\w*)")
+_DO_BLOCK = re.compile(r"\bdo\s*(?:language\s+plpgsql\s*)?(?:e|u&)?('_*')")
+_OTHER_LANGUAGE = re.compile(r"\bdo\s+language\b(?!\s+plpgsql\b)|'\s*language\b(?!\s+plpgsql\b)")
+
+
+class _Token(NamedTuple):
+    start: int
+    end: int
+    quote: str      # stands around it in the code. A comment has none
+    is_certain: bool
+
+
+def _tokens(text: str, dialect: re.Pattern[str]) -> Iterator[_Token]:
+    """Yield the strings, quoted names and comments of a text."""
+    end = 0
+    while found := dialect.search(text, end):
+        kind, token, (start, end) = found.lastgroup, found[0], found.span()
+        if kind == "name":
+            yield _Token(start, end, '"', True)
+        elif kind in ("string", "setting_string"):
+            yield _Token(start, end, token[0], kind == "string" or "\\" + token[0] not in token.replace("\\\\", ""))
+        elif kind == "dollar_string":
+            closing = text.find(token, end)
+            end = len(text) if closing < 0 else closing + len(token)
+            yield _Token(start, end, "'", closing >= 0)
+        elif kind == "nested_comment":
+            end, is_closed = _end_of_nested_comment(text, start)
+            yield _Token(start, end, "", is_closed)
+        else:
+            yield _Token(start, end, "", kind == "comment")
+
+
+def _end_of_nested_comment(text: str, start: int) -> tuple[int, bool]:
+    """Return where the comment ends, and whether it is closed there."""
+    depth = 0
+    for edge in _COMMENT_EDGE.finditer(text, start):
+        depth += 1 if edge[0] == "/*" else -1
+        if not depth:
+            return edge.end(), True
+    return len(text), False
+
+
+def _lower(text: str) -> str:
+    """Return the text in lower case. `str.lower` alone would make two characters of a Turkish dotted I."""
+    return text.replace("\u0130", "I").lower()
+
+
+def _lex(text: str, dialect: re.Pattern[str]) -> tuple[str, bool]:
+    parts: list[str] = []
+    done, is_certain = 0, True
+    for start, end, quote, is_token_certain in _tokens(text, dialect):
+        parts += text[done:start], quote + "_" * (end - start - 2) + quote if quote else " " * (end - start)
+        done, is_certain = end, is_certain and is_token_certain
+    return _lower("".join(parts) + text[done:]), is_certain
+
+
+def lex(text: str, database: str = "") -> tuple[str, bool]:
+    """Return the code as a server with default settings reads it, and whether that is the only way to read it."""
+    first, *others = [_lex(text, dialect) for dialect in _DIALECTS.get(database, _ALL_DIALECTS)]
+    return first[0], first[1] and all(other == first for other in others)
+
+
+def all_as_code(text: str) -> str:
+    """Return code in which the strings and comments of the text count too."""
+    return _EXECUTABLE_START.sub(lambda found: " " * len(found[0]), _lower(text))
+
+
+def code_of(text: str, database: str = "") -> str:
+    """Return all that a server may run of this text. That includes the body of a DO block."""
+    code, is_certain = lex(text, database)
+    if is_certain and "do" in code:
+        code, is_certain = _open_do_blocks(text, code)
+    return code if is_certain else all_as_code(text)
+
+
+def _open_do_blocks(text: str, code: str) -> tuple[str, bool]:
+    """Put the code of each DO block in place of its string. That is certain only for PL/pgSQL in dollar quotes."""
+    parts: list[str] = []
+    done = 0
+    for block in _DO_BLOCK.finditer(code):
+        start, end = block.span(1)
+        if text[start] != "$":
+            return code, False
+        tag = text.index("$", start + 1) + 1 - start
+        body, is_certain = _lex(text[start + tag : end - tag], _POSTGRESQL)
+        if not is_certain or _DO_BLOCK.search(body) or _OTHER_LANGUAGE.search(body):
+            return code, False
+        parts += code[done:start], " " * tag, body, ";".ljust(tag)
+        done = end
+    return "".join(parts) + code[done:], not (re.search(r"\bdo\b", code) and _OTHER_LANGUAGE.search(code))
+
+
+def first_word(sql: str, database: str = "") -> str:
+    """Return the first word after any comments, in lower case. It is empty if there is none, or if it is in doubt."""
+    word, end = _word_at(sql, 0)
+    if word or end == len(sql):
+        return word
+    # A dialect that finds no word there refuses the statement, so only the others count.
+    words = {_word_after_comments(sql, dialect) for dialect in _DIALECTS.get(database, _ALL_DIALECTS)} - {""}
+    return (words.pop() or "") if len(words) == 1 else ""
+
+
+def _word_at(sql: str, start: int) -> tuple[str, int]:
+    found = _FIRST_WORD.match(sql, start)
+    return (found[1].lower(), found.end()) if found else ("", start)
+
+
+def _word_after_comments(sql: str, dialect: re.Pattern[str]) -> str | None:
+    """Return the first word, or None if an executable comment comes before it."""
+    word, end = _word_at(sql, 0)
+    for token in _tokens(sql, dialect):
+        if word or token.start != end or token.quote:
+            break
+        if not token.is_certain:
+            return None if sql.startswith(("/*!", "/*M!"), end) else ""
+        word, end = _word_at(sql, token.end)
+    return word

@@ -1,0 +1,70 @@
+"""Finds the names of tables in a text, and spells them as a catalog does."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+
+from .lexer import lex
+
+NAME_BYTES_MAX = 63     # PostgreSQL cuts longer names
+
+PART = r"""(?:\w[\w$]{0,255}|"(?:[^"]|""){1,255}"|`(?:[^`]|``){1,255}`|\[[^\]]{1,255}\])"""
+NAME = rf"(?:{PART}\.){{0,2}}({PART})(?![\w$\"`]|\s*\.)"        # its group is the last part, without the schema
+MODIFIERS = r"(?:\s+(?:only|ignore|low_priority|high_priority|delayed|quick|or\s+\w+)\b){0,3}"
+
+_WORD = re.compile(r"\w+")
+_CTE = re.compile(rf"(?<![\w$])({PART})\s*(?:\([^()]*\)\s*)?as\s*(?:not\s+)?(?:materialized\s*)?\(")
+# The first two lines match keywords after which no table stands, so that the search passes over them.
+_CLAUSE = re.compile(
+    r"\b(?:for|key|do|then|on)\s+(?:update|join)\b"
+    r"|\bdistinct\s+from\b"
+    rf"|(?P<bracket>[()])|\b(?P<query>select|delete)\b|\b(?P<source>from|join)\b{MODIFIERS}"
+    rf"|\b(?P<target>update|(?:insert|replace|merge){MODIFIERS}\s+into)\b{MODIFIERS}")
+_TARGET = re.compile(rf"\s+{NAME}")
+_SOURCE = re.compile(rf"[\s(]+(?!(?:select|with|values|table|lateral|dual|rows\s+from)\b){NAME}(?!\s*\()")
+_SYSTEM_TABLE = re.compile(r"(?i)\W*(?:pg_|sqlite_|(?:information_schema|performance_schema|mysql|sys)\W?\.)")
+
+
+def words_of(text: str) -> list[str]:
+    return _WORD.findall(text)
+
+
+def names_for(table: str) -> set[str]:
+    """Return the names that the catalog may have for a table that a model or a user names, perhaps with its schema."""
+    table = table.casefold()
+    return set(with_cut_forms(name.strip('"`') for name in (table, table.rpartition(".")[2])))
+
+
+def with_cut_forms(names: Iterable[str]) -> frozenset[str]:
+    """Return these names, and each long one also as PostgreSQL cuts it."""
+    found = frozenset(names)
+    return found.union([name.encode(errors="replace")[:NAME_BYTES_MAX].decode(errors="ignore")
+                        for name in found if len(name) > NAME_BYTES_MAX or not name.isascii()])
+
+
+def name_at(text: str, found: re.Match[str]) -> str:
+    """Return the name that a pattern has found in the code of this text, without its quotes."""
+    name = text[slice(*found.span(found.lastindex or 0))].casefold()
+    return name[1:-1].replace(name[0] * 2, name[0]) if name[0] in '"`[' else name
+
+
+def sources_of(sql: str, database: str = "") -> set[str]:
+    """Return the names that a statement uses as tables or views of the application.
+
+    Names of CTEs, functions and system tables are left out. So is a FROM that belongs to a function, as in EXTRACT."""
+    # Without a dialect, a backtick shows MySQL's.
+    code, _ = lex(sql, database or ("mysql" if "`" in sql else ""))
+    names, has_query = set(), [False]       # whether a query has begun, for each open bracket
+    for clause in _CLAUSE.finditer(code):
+        if clause[0] == "(":
+            has_query.append(False)
+        elif clause[0] == ")" and len(has_query) > 1:
+            has_query.pop()
+        elif clause["query"] or clause["target"]:
+            has_query[-1] = True
+        if clause["target"] or clause["source"] == "join" or (clause["source"] and has_query[-1]):
+            found = (_TARGET if clause["target"] else _SOURCE).match(code, clause.end())
+            if found and not _SYSTEM_TABLE.match(sql, found.start()):
+                names.add(name_at(sql, found))
+    return names - {name_at(sql, found) for found in _CTE.finditer(code)} if "with" in code else names

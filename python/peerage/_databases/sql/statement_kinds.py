@@ -1,0 +1,78 @@
+"""Tells what kind of statement a text is, as far as that is known without a catalog."""
+
+from __future__ import annotations
+
+import enum
+import itertools
+import re
+
+from .lexer import code_of, first_word, lex
+from .names import words_of
+from .writes import WRITE_VERBS
+
+
+class Kind(enum.Enum):
+    """Says what a statement does to tables."""
+
+    CONTROL = enum.auto()       # it touches no rows
+    QUERY = enum.auto()         # it is a single SELECT, which writes only through routines
+    ROWS = enum.auto()          # it reads or writes rows
+    SCRIPT = enum.auto()        # it has several statements, so it may do anything that a routine may
+    DYNAMIC = enum.auto()       # it may read and write any table
+    DEFINITION = enum.auto()    # it may also change the catalog. An unknown statement counts as one
+
+
+_BY_FIRST_WORD = {
+    "select": Kind.QUERY, "do": Kind.SCRIPT, "execute": Kind.DYNAMIC, "truncate": Kind.DYNAMIC,
+    **dict.fromkeys((*WRITE_VERBS, "with", "values", "table", "explain", "declare", "call", "handler"), Kind.ROWS),
+    **dict.fromkeys(("set", "reset", "show", "begin", "start", "commit", "end", "rollback", "abort", "savepoint",
+                     "release", "xa", "lock", "unlock", "listen", "unlisten", "notify", "analyze", "vacuum", "pragma",
+                     "fetch", "move", "close", "use", "describe", "desc", "prepare", "deallocate", "discard",
+                     "checkpoint", "attach", "detach"), Kind.CONTROL)}
+
+_HAS_ROWS = re.compile(rf"\b(?:select|{'|'.join(sorted(WRITE_VERBS))})\b|\(")
+_HAS_MORE = re.compile(r";\s*[^\s;]")
+_OPTIONS = re.compile(r"(?:\s*set\s+statement\s.*?\bfor\b)+", re.DOTALL)
+# These words decide what an INTO belongs to. An INTO before a variable or a file makes no table.
+_AROUND_INTO = re.compile(r";|\bselect\b|\b(?:insert|replace|merge)\b(?!\s*\()"
+                          r"|\binto\b(?!\s*(?:@|outfile\b|dumpfile\b))")
+
+
+def kind_of(sql: str, database: str = "") -> Kind:
+    """Return the kind of a statement."""
+    first = first_word(sql, database)
+    if first == "set" and (inner := without_options(sql, database)) is not sql:
+        return kind_of(inner, database) if first_word(inner, database) != "set" else Kind.SCRIPT
+    if (kind := _BY_FIRST_WORD.get(first)) is None:
+        return Kind.DEFINITION if first or code_of(sql, database).strip("; \t\r\n") else Kind.CONTROL
+    if kind is not Kind.SCRIPT and _selects_into_table(sql, database):
+        return Kind.DEFINITION
+    if ";" in sql and _HAS_MORE.search(code := code_of(sql, database)):
+        return Kind.CONTROL if _is_all_control(code) else Kind.SCRIPT
+    if first == "explain" and "execute" in words_of(code_of(sql, database)):
+        return Kind.DYNAMIC
+    return Kind.ROWS if first in ("set", "analyze") and _HAS_ROWS.search(code_of(sql, database)) else kind
+
+
+def without_options(sql: str, database: str) -> str:
+    """Return the statement after MariaDB's prefix `SET STATEMENT x = 1 FOR`, or else the text itself."""
+    options = _OPTIONS.match(lex(sql, database)[0]) if "for" in sql.lower() else None
+    return sql[options.end() :] if options else sql
+
+
+def _is_all_control(code: str) -> bool:
+    """Return whether no statement of a script touches rows. With an END, its BEGIN may open a block of MariaDB."""
+    firsts = {first_word(part) for part in code.split(";") if part.strip()}
+    return (all(_BY_FIRST_WORD.get(first) is Kind.CONTROL for first in firsts) and "end" not in firsts
+            and not _HAS_ROWS.search(code) and not re.search(r"\bfor\b", code))
+
+
+def _selects_into_table(sql: str, database: str) -> bool:
+    """Return whether a statement has a SELECT with an INTO that makes a table.
+
+    Strings never count here, even in a text that can be read in two ways. If they did, a query with that word in a
+    string would invalidate all results."""
+    lowered = sql.lower()
+    if "into" not in lowered or "select" not in lowered:
+        return False
+    return ("select", "into") in itertools.pairwise(_AROUND_INTO.findall(lex(sql, database)[0]))

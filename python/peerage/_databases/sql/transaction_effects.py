@@ -1,0 +1,116 @@
+"""Tells what a statement does to its transaction: whether it writes, begins or commits, or handles a savepoint."""
+
+from __future__ import annotations
+
+import enum
+import re
+
+from .lexer import code_of, first_word, lex
+from .statement_kinds import without_options
+from .writes import may_write
+
+
+class Effect(enum.Enum):
+    """Says what a statement does to its transaction."""
+
+    READ = enum.auto()
+    WRITE = enum.auto()
+    CHANGE_ROWS = enum.auto()   # a write that begins a transaction with every driver. With sqlite3, DDL begins none
+    SNAPSHOT = enum.auto()      # it raises the isolation level
+    SAVEPOINT = enum.auto()
+    RELEASE = enum.auto()
+    ROLLBACK = enum.auto()      # it goes back to the named savepoint, or else undoes everything
+
+
+READ = Effect.READ, ""
+WRITE = Effect.WRITE, ""
+CHANGE_ROWS = Effect.CHANGE_ROWS, ""
+
+_CHANGING_ROWS = {"insert", "update", "delete", "replace"}
+_READING = {"select", "set", "show", "values", "table", "declare", "fetch", "pragma", "begin", "with", "explain"}
+_SAVEPOINTS = {"savepoint": Effect.SAVEPOINT, "release": Effect.RELEASE, "rollback": Effect.ROLLBACK}
+_NEVER_COMMITTING = {*_CHANGING_ROWS, *_SAVEPOINTS, "select", "with", "set", "show"}
+
+_SAVEPOINT_NAME = re.compile(r"\W*\w+(?:\s+(?:transaction|work|to|savepoint)\b)*\s*([^\s;]*)")
+_BEGIN = re.compile(r"\b(?:begin(?!\s+not\s+atomic)|start)\b")
+_END = re.compile(r"\s*(?:(?:(?P<commit>commit|end)|rollback)(?:\s+(?:transaction|work))?[\s;]*"
+                  r"|xa\s+(?:commit|rollback)\b[^;]*;?\s*)")
+_SNAPSHOT = re.compile("repeatable|serializable|snapshot", re.IGNORECASE)
+_ABOUT_LAST_STATEMENT = re.compile(r"\b(?:found_rows|row_count)\s*\(|@@\S{0,8}(?:warning|error)_count")
+
+
+def effect_of(sql: str, database: str = "") -> tuple[Effect, str]:
+    """Return the effect, and the name of its savepoint. A statement that is not known to read counts as a write."""
+    if sql.startswith("SELECT") and ";" not in sql:
+        return READ
+    if sql.startswith(("INSERT ", "UPDATE ", "DELETE ")):
+        return CHANGE_ROWS
+    if (word := first_word(sql, database)) == "set":
+        word = first_word(sql := without_options(sql, database), database)
+    if word in _SAVEPOINTS and (name := _SAVEPOINT_NAME.match(_code_of_control(sql, database))):
+        return _SAVEPOINTS[word], sql[slice(*name.span(1))].strip('"`').lower()
+    if word in _CHANGING_ROWS:
+        return CHANGE_ROWS
+    if word not in _READING or ((word in ("with", "explain") or ";" in sql) and may_write(sql, database)):
+        return WRITE
+    return (Effect.SNAPSHOT, "") if word in ("set", "begin") and is_snapshot(sql) else READ
+
+
+def _code_of_control(sql: str, database: str = "") -> str:
+    """Return the code of a statement such as SAVEPOINT. Nearly all of those have no comment, and need no lexer."""
+    if sql.isascii() and "/*" not in sql and "--" not in sql and "#" not in sql:
+        return sql.lower()
+    return lex(sql, database or ("mysql" if "#" in sql else ""))[0]
+
+
+def is_snapshot(isolation_level: object) -> bool:
+    """Return whether a transaction at this level misses what others have committed since it began."""
+    return bool(_SNAPSHOT.search(repr(isolation_level)))
+
+
+def begins(sql: str) -> bool:
+    """Return whether the statement may begin a transaction. MariaDB's BEGIN NOT ATOMIC only begins a block."""
+    if sql.startswith(("SELECT", "INSERT", "UPDATE", "DELETE")):
+        return False
+    return first_word(sql) in ("begin", "start", "xa") and bool(_BEGIN.search(code_of(sql)))
+
+
+def _match_end(sql: str) -> re.Match[str] | None:
+    return _END.fullmatch(_code_of_control(sql)) if first_word(sql) in ("commit", "end", "rollback", "xa") else None
+
+
+def commits(sql: str) -> bool:
+    """Return whether the statement commits the transaction, and does nothing else."""
+    return bool((found := _match_end(sql)) and found["commit"])
+
+
+def ends(sql: str) -> bool:
+    """Return whether the statement commits or rolls back the whole transaction, and does nothing else."""
+    return bool(_match_end(sql))
+
+
+def may_commit(sql: str) -> bool:
+    """Return whether some part of the statement may commit the transaction."""
+    if is_plain_write(sql) or "commit" not in sql.lower():
+        return False
+    return bool(re.search(r"\b(?:auto)?commit\b", code_of(sql)))
+
+
+def may_commit_implicitly(sql: str) -> bool:
+    """Return whether MySQL may commit the open transaction before it runs this statement."""
+    return first_word(sql) not in _NEVER_COMMITTING
+
+
+def must_follow_closely(sql: str, database: str = "") -> bool:
+    """Return whether a query of ours directly before this statement would change its outcome.
+
+    Such a query begins a transaction, after which PostgreSQL refuses SET TRANSACTION, and MySQL many settings."""
+    first, lowered = first_word(sql, database), sql.lower()
+    if first == "set":
+        return database != "postgresql" or "transaction" in lowered or "begin" in lowered
+    return first in ("begin", "start") or bool(_ABOUT_LAST_STATEMENT.search(lowered))
+
+
+def is_plain_write(sql: str) -> bool:
+    """Return whether a statement is certainly a single write, which can't end its transaction."""
+    return sql.startswith(("INSERT", "UPDATE", "DELETE")) and ";" not in sql
