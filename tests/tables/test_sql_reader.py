@@ -9,6 +9,7 @@ import pytest
 from peerage._databases import sql as reader
 from peerage._databases.catalog.touched_tables import ALL, Catalog
 from peerage._databases.sql import Effect, Kind, code_of, effect_of, first_word, kind_of, sources_of
+from peerage._databases.sql.two_phase import step_of
 
 pytestmark = pytest.mark.quick
 
@@ -65,6 +66,8 @@ def test_comments_do_not_hide_the_end_of_a_transaction():
     assert reader.ends("ROLLBACK /* a */") and not reader.commits("ROLLBACK")
     assert not any(map(reader.ends, ["ROLLBACK TO a", "COMMIT AND CHAIN", "COMMIT; BEGIN"]))
     assert reader.may_commit("SELECT 1; COMMIT") and not reader.may_commit("SELECT 'commit'")
+    assert step_of("COMMIT /* a */ PREPARED 'One phase;' -- b") == (2, "'One phase;'")
+    assert step_of("COMMIT -- after prepare transaction") == step_of("XA COMMIT 'a' ONE PHASE") == (0, "")
 
 
 @pytest.mark.parametrize(("sql", "kind"), [
@@ -119,7 +122,7 @@ def read_in_every_way(sql, dialect):
     """Call each function of the reader, and return the tables of the statement."""
     for function in effect_of, first_word, sources_of, reader.must_follow_closely:
         function(sql, dialect)
-    for function in reader.begins, reader.ends, reader.may_commit:
+    for function in reader.begins, reader.ends, reader.may_commit, step_of:
         function(sql)
     return Catalog([("table", "t0", ""), ("dialect", dialect, "")]).touched_by(sql, kind_of(sql, dialect))
 
@@ -144,7 +147,8 @@ def test_drawn_texts_raise_nothing_and_keep_their_length_and_their_first_write()
 
 @pytest.mark.parametrize("filler", [
     "(1, 'a b c'), ", "a" * 13, " " * 13, "update only ", "replace or ", '"' * 13, "/*" * 6, "create a ", "$a into ",
-    "\\'", "[", "/*!", "(", "from (", "do $$a$$ ", "set statement a for ", "a (", "-- a\n", ";"])
+    "\\'", "[", "/*!", "(", "from (", "do $$a$$ ", "set statement a for ", "a (", "-- a\n", ";", ", a (",
+    "/* a */"])
 def test_a_long_statement_takes_no_quadratic_time(filler):
     """Twenty times the length may take 100 times the CPU time. A quadratic pattern would take 400 times."""
     def cpu_time_for(length):

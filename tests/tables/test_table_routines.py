@@ -137,6 +137,8 @@ def test_a_hidden_view_follows_the_writes_of_another_user_and_the_log_names_each
     assert shop.ask("total()") == (4, 1)
     shop.do("as_app('UPDATE outer_view SET n = 3'), as_app('UPDATE outer_view SET n = 4')")
     assert shop.log.count("because the view outer_view has a definition that is hidden") == 1
+    shop.sql("TRUNCATE audit", "TRUNCATE other", "ALTER TABLE audit ADD m integer")
+    assert shop.log.count("because a statement is a TRUNCATE") == shop.log.count("invalidated, because") - 1 == 1
     assert shop.log.count("lacks the privilege TRIGGER") == bool(MYSQLD)
 
 

@@ -25,5 +25,4 @@ KINDS = (
     "on_delete",        # the same, if a delete does
     "dialect",          # the name says how the server reads quotes and comments
     "hidden_triggers",  # the server may have triggers that it does not list for this user
-    "replica",          # the server applies the writes of another one
 )

@@ -16,7 +16,6 @@ _OWN = "NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys')"
 QUERIES = (
     "SELECT DISTINCT 'table', table_name, '' FROM information_schema.tables "
     f"WHERE table_schema {_OWN} AND table_type <> 'VIEW'",
-    "SELECT 'replica', '', '' FROM dual WHERE CAST(@@read_only AS CHAR) NOT IN ('0', 'OFF')",
     "SELECT DISTINCT 'view', table_name, NULLIF(REPLACE(view_definition, CONCAT('`', table_schema, '`.'), ''), '') "
     f"FROM information_schema.views WHERE table_schema {_OWN}",
     *(f"SELECT DISTINCT 'on_{verb}', referenced_table_name, table_name FROM information_schema.referential_constraints "

@@ -56,7 +56,6 @@ def read_facts(rows: Rows) -> list[Fact]:
     found = rows(RELATIONS)
     relations = {oid: name for oid, name, _ in found}
     facts: set[Fact] = {("view" if kind == "v" else "table", name, "") for _, name, kind in found}
-    facts.update(("replica", "", "") for is_replica, in rows("SELECT pg_catalog.pg_is_in_recovery()") if is_replica)
     facts.add(("dialect", "postgresql", ""))
     routines = _add_routines(rows, facts)
     facts.update(_uses(rows, relations, routines, views={oid for oid, _, kind in found if kind == "v"}))

@@ -71,7 +71,7 @@ class Catalog:
             self._texts[kind].setdefault(name.casefold(), []).append(folded)
             if text and (inverse := INVERSES.get(kind)):
                 self._texts[inverse].setdefault(text.casefold(), []).append(name.casefold())
-        self.tables, self.is_replica = frozenset(self._texts["table"]), bool(self._texts["replica"])
+        self.tables = frozenset(self._texts["table"])
         self._relations = _Names(self.tables | self._texts["view"].keys())
         self._routines = _Names(self._texts["routine"].keys() | self._texts["reader"].keys())
         self._codes: dict[tuple[str, str, bool], list[Code]] = {}

@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from typing import NamedTuple
 
 
 def _quoted(quote: str) -> str:
@@ -51,16 +50,14 @@ _ALL_DIALECTS = [_POSTGRESQL, _MYSQL, _SQLITE]
 
 _COMMENT_EDGE = re.compile(r"/\*|\*/")
 _EXECUTABLE_START = re.compile(r"/\*m?!\d*")
-_FIRST_WORD = re.compile(r"[\s(]*(\w*)")
+_NEXT_WORD = re.compile(r"[\s(]*(\w*)")
+# It passes only over comments that end at the same place in every dialect. That is ten times as fast as the lexer.
+_FIRST_WORD = re.compile(r"(?:[\s(]|--[^\n\r]*\r?\n|/\*(?!M?!)[^*/]*(?:(?:\*(?!/)|/(?!\*))[^*/]*)*\*/)*(\w*)")
 _DO_BLOCK = re.compile(r"\bdo\s*(?:language\s+plpgsql\s*)?(?:e|u&)?('_*')")
 _OTHER_LANGUAGE = re.compile(r"\bdo\s+language\b(?!\s+plpgsql\b)|'\s*language\b(?!\s+plpgsql\b)")
 
-
-class _Token(NamedTuple):
-    start: int
-    end: int
-    quote: str      # stands around it in the code. A comment has none
-    is_certain: bool
+# Its start and end, the quote that stands around it in the code (a comment has none), and whether its end is certain.
+_Token = tuple[int, int, str, bool]
 
 
 def _tokens(text: str, dialect: re.Pattern[str]) -> Iterator[_Token]:
@@ -69,18 +66,18 @@ def _tokens(text: str, dialect: re.Pattern[str]) -> Iterator[_Token]:
     while found := dialect.search(text, end):
         kind, token, (start, end) = found.lastgroup, found[0], found.span()
         if kind == "name":
-            yield _Token(start, end, '"', True)
+            yield start, end, '"', True
         elif kind in ("string", "setting_string"):
-            yield _Token(start, end, token[0], kind == "string" or "\\" + token[0] not in token.replace("\\\\", ""))
+            yield start, end, token[0], kind == "string" or "\\" + token[0] not in token.replace("\\\\", "")
         elif kind == "dollar_string":
             closing = text.find(token, end)
             end = len(text) if closing < 0 else closing + len(token)
-            yield _Token(start, end, "'", closing >= 0)
+            yield start, end, "'", closing >= 0
         elif kind == "nested_comment":
             end, is_closed = _end_of_nested_comment(text, start)
-            yield _Token(start, end, "", is_closed)
+            yield start, end, "", is_closed
         else:
-            yield _Token(start, end, "", kind == "comment")
+            yield start, end, "", kind == "comment"
 
 
 def _end_of_nested_comment(text: str, start: int) -> tuple[int, bool]:
@@ -111,6 +108,10 @@ def lex(text: str, database: str = "") -> tuple[str, bool]:
     """Return the code as a server with default settings reads it, and whether that is the only way to read it."""
     first, *others = [_lex(text, dialect) for dialect in _DIALECTS.get(database, _ALL_DIALECTS)]
     return first[0], first[1] and all(other == first for other in others)
+
+
+def may_have_comment(text: str) -> bool:
+    return "/*" in text or "--" in text or "#" in text
 
 
 def all_as_code(text: str) -> str:
@@ -145,26 +146,25 @@ def _open_do_blocks(text: str, code: str) -> tuple[str, bool]:
 
 def first_word(sql: str, database: str = "") -> str:
     """Return the first word after any comments, in lower case. It is empty if there is none, or if it is in doubt."""
-    word, end = _word_at(sql, 0)
-    if word or end == len(sql):
-        return word
+    if (found := _FIRST_WORD.match(sql)) and (word := found[1]):
+        return word.lower()
     # A dialect that finds no word there refuses the statement, so only the others count.
     words = {_word_after_comments(sql, dialect) for dialect in _DIALECTS.get(database, _ALL_DIALECTS)} - {""}
     return (words.pop() or "") if len(words) == 1 else ""
 
 
 def _word_at(sql: str, start: int) -> tuple[str, int]:
-    found = _FIRST_WORD.match(sql, start)
+    found = _NEXT_WORD.match(sql, start)
     return (found[1].lower(), found.end()) if found else ("", start)
 
 
 def _word_after_comments(sql: str, dialect: re.Pattern[str]) -> str | None:
     """Return the first word, or None if an executable comment comes before it."""
     word, end = _word_at(sql, 0)
-    for token in _tokens(sql, dialect):
-        if word or token.start != end or token.quote:
+    for start, token_end, quote, is_certain in _tokens(sql, dialect):
+        if word or start != end or quote:
             break
-        if not token.is_certain:
+        if not is_certain:
             return None if sql.startswith(("/*!", "/*M!"), end) else ""
-        word, end = _word_at(sql, token.end)
+        word, end = _word_at(sql, token_end)
     return word

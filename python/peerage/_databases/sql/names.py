@@ -14,13 +14,13 @@ NAME = rf"(?:{PART}\.){{0,2}}({PART})(?![\w$\"`]|\s*\.)"        # its group is t
 MODIFIERS = r"(?:\s+(?:only|ignore|low_priority|high_priority|delayed|quick|or\s+\w+)\b){0,3}"
 
 _WORD = re.compile(r"\w+")
-_CTE = re.compile(rf"(?<![\w$])({PART})\s*(?:\([^()]*\)\s*)?as\s*(?:not\s+)?(?:materialized\s*)?\(")
-# The first two lines match keywords after which no table stands, so that the search passes over them.
+_CTE = re.compile(rf"(?:\bwith\s+(?:recursive\s+)?|,\s*)({PART})\s*(?:\([^()]*\)\s*)?"
+                  r"as\s*(?:not\s+)?(?:materialized\s*)?\(")
 _CLAUSE = re.compile(
-    r"\b(?:for|key|do|then|on)\s+(?:update|join)\b"
-    r"|\bdistinct\s+from\b"
-    rf"|(?P<bracket>[()])|\b(?P<query>select|delete)\b|\b(?P<source>from|join)\b{MODIFIERS}"
-    rf"|\b(?P<target>update|(?:insert|replace|merge){MODIFIERS}\s+into)\b{MODIFIERS}")
+    r"(?=[()dfijkmorstu])(?:[()]|\b(?:"      # the first letters make the search faster
+    r"(?:for|key|do|then|on)\s+(?:update|join)|distinct\s+from"     # no table follows these, so they are passed over
+    rf"|(?P<query>select|delete)|(?P<source>from|join){MODIFIERS}"
+    rf"|(?P<target>update|(?:insert|replace|merge){MODIFIERS}\s+into){MODIFIERS})\b)")
 _TARGET = re.compile(rf"\s+{NAME}")
 _SOURCE = re.compile(rf"[\s(]+(?!(?:select|with|values|table|lateral|dual|rows\s+from)\b){NAME}(?!\s*\()")
 _SYSTEM_TABLE = re.compile(r"(?i)\W*(?:pg_|sqlite_|(?:information_schema|performance_schema|mysql|sys)\W?\.)")

@@ -51,7 +51,9 @@ def kind_of(sql: str, database: str = "") -> Kind:
         return Kind.CONTROL if _is_all_control(code) else Kind.SCRIPT
     if first == "explain" and "execute" in words_of(code_of(sql, database)):
         return Kind.DYNAMIC
-    return Kind.ROWS if first in ("set", "analyze") and _HAS_ROWS.search(code_of(sql, database)) else kind
+    if first in ("set", "analyze") and _HAS_ROWS.search(sql.lower()) and _HAS_ROWS.search(code_of(sql, database)):
+        return Kind.ROWS
+    return kind
 
 
 def without_options(sql: str, database: str) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import enum
 import re
 
-from .lexer import code_of, first_word, lex
+from .lexer import code_of, first_word, lex, may_have_comment
 from .statement_kinds import without_options
 from .writes import may_write
 
@@ -26,6 +26,7 @@ READ = Effect.READ, ""
 WRITE = Effect.WRITE, ""
 CHANGE_ROWS = Effect.CHANGE_ROWS, ""
 
+_ORDINARY = "SELECT", "INSERT", "UPDATE", "DELETE", "WITH"     # most statements of an ORM begin so
 _CHANGING_ROWS = {"insert", "update", "delete", "replace"}
 _READING = {"select", "set", "show", "values", "table", "declare", "fetch", "pragma", "begin", "with", "explain"}
 _SAVEPOINTS = {"savepoint": Effect.SAVEPOINT, "release": Effect.RELEASE, "rollback": Effect.ROLLBACK}
@@ -58,7 +59,7 @@ def effect_of(sql: str, database: str = "") -> tuple[Effect, str]:
 
 def _code_of_control(sql: str, database: str = "") -> str:
     """Return the code of a statement such as SAVEPOINT. Nearly all of those have no comment, and need no lexer."""
-    if sql.isascii() and "/*" not in sql and "--" not in sql and "#" not in sql:
+    if sql.isascii() and not may_have_comment(sql):
         return sql.lower()
     return lex(sql, database or ("mysql" if "#" in sql else ""))[0]
 
@@ -70,13 +71,15 @@ def is_snapshot(isolation_level: object) -> bool:
 
 def begins(sql: str) -> bool:
     """Return whether the statement may begin a transaction. MariaDB's BEGIN NOT ATOMIC only begins a block."""
-    if sql.startswith(("SELECT", "INSERT", "UPDATE", "DELETE")):
+    if sql.startswith(_ORDINARY):
         return False
-    return first_word(sql) in ("begin", "start", "xa") and bool(_BEGIN.search(code_of(sql)))
+    return first_word(sql) in ("begin", "start", "xa") and bool(_BEGIN.search(_code_of_control(sql)))
 
 
 def _match_end(sql: str) -> re.Match[str] | None:
-    return _END.fullmatch(_code_of_control(sql)) if first_word(sql) in ("commit", "end", "rollback", "xa") else None
+    if sql.startswith(_ORDINARY) or first_word(sql) not in ("commit", "end", "rollback", "xa"):
+        return None
+    return _END.fullmatch(_code_of_control(sql))
 
 
 def commits(sql: str) -> bool:

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import re
 
-from . import first_word
+from .lexer import first_word, lex
 
-_STEP = re.compile(r"(?:(?P<prepare>prepare\s+transaction|xa\s+prepare)|commit\s+prepared|xa\s+commit)\b(?P<name>.*)",
-                   re.IGNORECASE | re.DOTALL)
+_STEP = re.compile(r"\b(?:(?P<prepare>prepare\s+transaction|xa\s+prepare)|commit\s+prepared|xa\s+commit)\b"
+                   r"\s*(?P<name>[^;]*[^\s;])?")
 
 
 def step_of(sql: str) -> tuple[int, str]:
     """Return the phase that a statement carries out, 1 or 2, with the name of its transaction. Others have phase 0."""
-    found = _STEP.search(sql) if first_word(sql) in ("prepare", "commit", "xa") else None
-    if found is None or "one phase" in found["name"].lower():
+    found = _STEP.search(lex(sql)[0]) if first_word(sql) in ("prepare", "commit", "xa") else None
+    if found is None or "one phase" in found[0]:
         return 0, ""
-    return 1 if found["prepare"] else 2, found["name"].strip("; \t\r\n")
+    return 1 if found["prepare"] else 2, sql[slice(*found.span("name"))]

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from .lexer import all_as_code, code_of, first_word
+from .lexer import all_as_code, code_of, first_word, may_have_comment
 from .names import MODIFIERS, NAME, PART, name_at, with_cut_forms, words_of
 
 _ALIAS = rf"(?:\s+(?:as\s+)?{PART})??"
@@ -62,7 +62,8 @@ class Code(NamedTuple):
 
 def scan(text: str, database: str, *, is_query: bool, is_script: bool, strings_are_code: bool = False) -> Code:
     """Return what a text shows. A query has no verbs, and only a script or a routine's body can have DDL."""
-    code = all_as_code(text) if strings_are_code else code_of(text, database)
+    needs_lexer = not strings_are_code and (not is_query or may_have_comment(text))
+    code = code_of(text, database) if needs_lexer else all_as_code(text)
     words = with_cut_forms(words_of(_BY_CLAUSE.sub("", text.casefold())))
     # A call in a string counts, because a function such as crosstab runs its argument. One in a comment does not.
     calls = with_cut_forms(call[1].casefold() for call in _CALL.finditer(text) if code[call.end(1) - 1] != " ")

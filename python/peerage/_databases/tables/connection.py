@@ -42,7 +42,8 @@ Handle = TypeVar("Handle")      # the library's own object for a connection
 
 POLL_S = 0.005      # between two looks at a catalog that another thread is reading
 
-_WITHOUT_CATALOG = {Kind.DYNAMIC: ANYTHING, Kind.DEFINITION: REDEFINITION}
+_WITHOUT_CATALOG = {Kind.DYNAMIC: ANYTHING._replace(cause="a statement is a TRUNCATE or an EXECUTE"),
+                    Kind.DEFINITION: REDEFINITION}
 _UNKNOWN_QUERY = Touched(frozenset({ALL}))
 _PUT_OFF = Touched(frozenset({ALL}))        # the tables of this statement are looked up once it has run
 
@@ -197,9 +198,9 @@ class Connection(Generic[Handle]):
         One address may lead to several servers, and a server may change its role. So each connection asks once for
         each reading of the catalog."""
         if self._server is None or self._server[0] is not reading:
-            if sql.must_follow_closely(text):
-                return None
             driver = self.driver(connection)
+            if sql.must_follow_closely(text, driver.database):
+                return None
             try:
                 self._server = reading, driver.is_replica()
             except Exception as error:
@@ -329,4 +330,8 @@ def _without_catalog(text: str, kind: Kind, older: Reading | None) -> Touched:
     found = (older or Catalog(())).touched_by(text, kind)
     if not found.writes and (kind is Kind.QUERY or (older is not None and sql.first_word(text) == "set")):
         return _UNKNOWN_QUERY
-    return REDEFINITION if found.redefines else ANYTHING
+    if found.redefines:
+        return REDEFINITION
+    if older is None and sql.must_follow_closely(text):
+        return ANYTHING._replace(cause="a statement with BEGIN or SET came before the catalog could be read")
+    return ANYTHING
