@@ -117,8 +117,8 @@ class Site:
         with contextlib.suppress(Error):
             self.node.ready()
 
-    def invalidate(self, writes: Writes) -> None:
-        """Invalidate tables after their commit. It blocks, and a failure never reaches the caller of the commit."""
+    def invalidate(self, writes: Writes) -> bool:
+        """Invalidate tables after their commit, and return whether that worked. It blocks, and raises no `Error`."""
         try:
             send(self.sender, writes)
             if writes.known_at is not None and ALL not in writes.tables and self.is_redefined_since(writes.known_at):
@@ -130,9 +130,11 @@ class Site:
             if not self._is_failing:
                 self._is_failing = True
                 log.warning("The tables of a commit were not invalidated, so old results may stay: %s", error)
+            return False
         except BaseException:       # such as gevent's Timeout
             self.invalidate_soon(writes)
             raise
+        return True
 
     def invalidate_soon(self, writes: Writes) -> None:
         """Invalidate tables within a second, and don't wait."""
