@@ -9,6 +9,7 @@
     peerage clear NAME           delete all results of a function; with --all, everything in a cache
     peerage keys CACHE [PATTERN]            list the keys that match
     peerage delete-pattern CACHE PATTERN    delete them on all workers
+    peerage invalidate-tables [TABLE...]    invalidate the results that have read these tables, or any table
     peerage owner CHANNEL        print the owner and the backup of a channel
     peerage doctor               find out why nodes do not find each other, and how to fix it
     peerage migrate              convert the values that earlier releases stored in Redis
@@ -38,7 +39,7 @@ from typing import Any
 from . import _native, _replica_health, explain as explaining, metrics
 from ._commands import redis_values
 from ._config import env_file, environment
-from ._commands import clearing, explaining as explain_command, patterns
+from ._commands import clearing, explaining as explain_command, patterns, tables as tables_command
 from ._commands.output import escape_what_the_locale_lacks, print_json, print_table, say
 from ._log_lines import printable
 from ._native import Error, SettingError
@@ -357,6 +358,18 @@ def by_pattern(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     return WELL
 
 
+def invalidate_tables(options: argparse.Namespace, env: Mapping[str, str]) -> int:
+    peers = join_or_stand_in(env)
+    try:
+        if not others(peers) and not peers._node.works_on_snapshots:
+            return nobody(options.json)
+        return WELL if tables_command.invalidate(peers._node, options) else NOT_WELL
+    except ValueError as error:
+        raise Wrong(str(error)) from None
+    finally:
+        peers.close(0)
+
+
 def top(options: argparse.Namespace, env: Mapping[str, str]) -> int:
     try:
         from .top import Top
@@ -453,6 +466,7 @@ def parser() -> argparse.ArgumentParser:
         ("clear", clear, asking, "delete all results of a function, or everything in a cache"),
         ("keys", by_pattern, asking, "list the keys of a cache that match a pattern"),
         ("delete-pattern", by_pattern, asking, "delete the keys of a cache that match a pattern, on all workers"),
+        ("invalidate-tables", invalidate_tables, asking, "invalidate the results that have read these tables"),
         ("owner", owner, asking, "print the owner and the backup of a channel"),
         ("hold", hold.run, hold.options(), "keep the workers' connections to other servers while they restart"),
         ("doctor", doctor, asking, "find out why nodes do not find each other, and how to fix it"),
@@ -464,6 +478,8 @@ def parser() -> argparse.ArgumentParser:
             patterns.add_arguments(command, needs_pattern=name != "keys")
         if name == "clear":
             clearing.add_arguments(command)
+        if run is invalidate_tables:
+            tables_command.add_arguments(command)
         if name == "migrate":
             command.add_argument("--trust-unsealed", action="store_true",
                                  help="also values stored without PEER_ENCRYPTION, whose writer can't be verified")

@@ -52,7 +52,7 @@ log = logging.getLogger("peerage")
 
 class Finding(NamedTuple):
     level: str      # ok, note, fault
-    about: str      # settings, ports, patches, or the address of a peer
+    about: str      # settings, ports, patches, polls, or the address of a peer
     kind: str       # one word for programs: secret, clock, udp-out...
     said: str
     fix: str = ""
@@ -190,6 +190,7 @@ class Doctor:
         self.members: list[Member] = []
         self.mixed: str | None = None   # the workers that lack the others' PEER_STATE_DIR
         self.patches: dict[str, bytes | None] = {}      # each worker's list of its patches, by its address
+        self.polls: dict[str, bytes | None] = {}        # what each knows of the polling of databases
         self.given: dict[str, Any] = {}
         self.port, self.count, self.own_port = 7946, 16, 7946
 
@@ -207,6 +208,11 @@ class Doctor:
             self._fleet()
         for level, kind, said, fix in reports.findings(self.patches.values()):
             self.find(level, "patches", kind, said, fix)
+        if any(self.polls.values()):
+            from ._databases.polling import status
+
+            for level, kind, said, fix in status.findings(self.polls.values()):
+                self.find(level, "polls", kind, said, fix)
 
     def _fleet(self) -> None:
         self._own_ports()
@@ -485,12 +491,13 @@ class Doctor:
         if fault := _replica_health.journal_fault(counts):
             self.find("fault", address, "journal", fault, 'Search its log for "The journal"')
 
-    def _ask_for_patches(self, observer: Peers, address: str) -> None:
-        """Ask the workers for their patches, unless this one was among those that were asked before."""
+    def _ask_workers(self, observer: Peers, address: str) -> None:
+        """Ask the workers for their patches and polls, unless this one was among those that were asked before."""
         if address not in self.patches:
             workers = {member.address for member in observer.members() if not (member.guest or member.observer)}
             answers = observer._node.native.inquire(reports.QUESTION, b"", True)
             self.patches |= {other: said for other, said in answers if other in workers}
+            self.polls |= dict(observer._node.native.inquire("polls", b"", True))
 
     def _has(self, address: str, node_id: int) -> bool:
         """Does the peer list this node as a live member?"""
@@ -516,7 +523,7 @@ class Doctor:
                 if joined or time.monotonic() > until:
                     self.members = max(self.members, peers.members(), key=len)
                     self._journal(peers, address)
-                    self._ask_for_patches(peers, address)
+                    self._ask_workers(peers, address)
                     self.mixed = self.mixed or find_mixed_workers(peers._node.native)
                     return joined, stats, peers.address
                 time.sleep(0.1)

@@ -71,7 +71,7 @@ def families(peers: Peers) -> list[Family]:
             family = Family(f"peerage_{name}", kind, TEXTS[name], [])
             found.setdefault(name, family).samples.append((port, numbers[name]))
     return [up, info, *(found[name] for name in sorted(found)), *_schedule_families(peers), *_function_families(peers),
-            *_old_families(found, up)]
+            *_poll_families(peers), *_old_families(found, up)]
 
 
 def _old_families(found: dict[str, Family], up: Family) -> Iterator[Family]:
@@ -86,6 +86,15 @@ def _schedule_families(peers: Peers) -> Iterator[Family]:
     for name, (meaning, value) in _schedule_status.METRICS.items():
         if samples := [({"schedule": row["name"]}, float(value(row))) for row in rows if value(row) is not None]:
             yield Family(f"peerage_schedule_{name}", "gauge", meaning, samples)
+
+
+def _poll_families(peers: Peers) -> Iterator[Family]:
+    if reports := peers._node.figures.polls():
+        from ._databases.polling import status
+
+        for name, samples in status.samples(reports).items():
+            if samples:
+                yield Family(f"peerage_{name}", "gauge", status.METRICS[name], samples)
 
 
 def _function_families(peers: Peers) -> Iterator[Family]:

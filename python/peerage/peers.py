@@ -374,6 +374,10 @@ class Peers:
     def stats(self) -> dict[str, Any]:
         """Statistics of this node by name, and its `state` in words. docs/STATISTICS.md explains each."""
         stats = self._node.native.stats()
+        if self._node.figures.polled:
+            from ._databases.polling.status import statistics
+
+            stats |= statistics(self._node.figures.polls())
         return {**stats, "state": self.state} | {old: stats[new] if new else 0 for old, new in STATISTICS.items()}
 
     def explain(self, key: Any, *args: Any, channel: str | bytes | None = None, **kwargs: Any) -> Place:

@@ -194,6 +194,7 @@ needs_test()
     need curl curl has_command curl
     need git git has_command git
     need PostgreSQL postgresql has_postgres
+    need PgBouncer pgbouncer has_command pgbouncer
     need MariaDB mariadb-server-core has_command mariadbd
     need "MariaDB's tools" mariadb-client-core has_command my_print_defaults
     need "ip (network namespaces)" iproute2 has_command ip

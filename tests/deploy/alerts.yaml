@@ -122,3 +122,15 @@ tests:
           - {labels: '{alertname="PeerageRepairsFrequent", instance="a"}', value: 1}
           - {labels: '{alertname="PeerageSetValuesLost", instance="b"}', value: 1}
           - {labels: '{alertname="PeerageJournalFails", instance="b"}', value: 1}
+
+  - name: a database that is not polled has one alert, and a pause after a slow poll has none
+    interval: 30s
+    input_series:
+      - {series: 'peerage_poll_age_seconds{job="web", instance="a", database="db:5432/shop"}', values: 0+30x20}
+      - {series: 'peerage_poll_age_seconds{job="web", instance="b", database="db:5432/shop"}', values: 0+30x20}
+      - {series: 'peerage_poll_age_seconds{job="web", instance="a", database="db:5432/blog"}', values: 1x17 30 60 90}
+    promql_expr_test:
+      - {expr: ALERTS, eval_time: 2m}
+      - expr: count by (alertname, database) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="PeeragePollsFail", database="db:5432/shop"}', value: 1}]

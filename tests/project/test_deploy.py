@@ -16,6 +16,7 @@ import pytest
 
 import peerage
 from peerage import metrics
+from peerage._databases.polling import status
 
 ROOT = Path(__file__).resolve().parents[2]
 DEPLOY = ROOT / "deploy"
@@ -225,6 +226,7 @@ def test_alerts_and_dashboard_use_metrics_that_exist():
         peers.every("1d")(lambda: None)
         text = metrics.text(peers)
     exist = set(re.findall(r"^(peerage_\w+)", text, re.MULTILINE))
+    exist |= {f"peerage_{name}" for name in status.METRICS}      # only a polled database has them
     for name in ("prometheus-rules.yaml", "grafana-dashboard.json"):
         asked = set(re.findall(r"\bpeerage_\w+", (DEPLOY / name).read_text()))
         assert len(asked) > 10

@@ -21,6 +21,7 @@ settings.configure(
     DATABASES={"default": DATABASE}, INSTALLED_APPS=["peerage.integrations.django"], ALLOWED_HOSTS=["*"],
     CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
     PEERAGE_WATCH_TABLES="TEST_UNWATCHED" not in os.environ,
+    PEERAGE_WATCH_OTHER_WRITES=json.loads(os.environ.get("TEST_OTHER_WRITES", "false")),
     PEERAGE_SKIP_TABLES=os.environ.get("TEST_SKIP", "").split())
 django.setup()
 

@@ -33,7 +33,8 @@ def make_engine():
 
 engine, cache = make_engine(), peerage.cache()
 if "TEST_UNWATCHED" not in os.environ:
-    watch_tables(engine, skip_tables=os.environ.get("TEST_SKIP", "").split())
+    watch_tables(engine, skip_tables=os.environ.get("TEST_SKIP", "").split(),
+                 other_writes=json.loads(os.environ.get("TEST_OTHER_WRITES", "false")))
 invalidate_tag = cache.invalidate_tag
 sessions, savepoints = [], []
 

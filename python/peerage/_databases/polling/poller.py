@@ -1,0 +1,151 @@
+"""Takes the turn to poll a database when it is free, and invalidates what the polls find.
+
+Each worker has one thread for each database. Only the one with the turn has a connection.
+
+              the turn is free                   a poll fails
+    waiting ------------------> polling ---------------------------> pausing
+       ^                           |                                    |  it keeps the turn without a connection,
+       |   the turn has passed on  |                                    |  so that nobody else tries at once
+       '---------------------------'------------------------------------'
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import time
+from collections.abc import Callable
+
+from ... import greenlets
+from ..._log_lines import printable
+from ..._native import Error
+from ...errors import text_of
+from ..tables.invalidation import Site
+from .choice import Choice
+from .counters import TIMEOUT_S, Poll, Replica, Unfit
+from .reader import Failure, Reader
+from .shared import LastSnapshot, Store, Turn
+from .source import Source
+from .status import Report, Status
+
+log = logging.getLogger("peerage")
+
+POLL_S = 1.0
+REST = 10           # a pause is at least so many times as long as the server has worked on the poll before it
+RETRY_S = 2.0       # the shortest pause after a failure
+UNFIT_S = 60.0      # the pause after an unfit server, which may be promoted or upgraded
+ANSWER_S = TIMEOUT_S + 2.0      # after so long, a server counts as silent
+TURN_S = ANSWER_S + 2.0         # the turn outlasts a pause by so much
+WARN_S = 60.0
+CLOSE_S = 1.0       # the wait for a connection to close
+STUCK_MAX = 3       # a process opens no further connection while so many wait for a silent server
+
+
+class Poller:
+    """Runs the thread of one process for one database, until it is stopped or no longer `is_wanted`."""
+
+    def __init__(self, site: Site, source: Source, choice: Choice, store: Store, address: str,
+                 is_wanted: Callable[[], bool]) -> None:
+        self._site, self._source, self._choice = site, source, choice
+        self._address, self._is_wanted = address, is_wanted
+        self._turn, self._last = Turn(store), LastSnapshot(store)
+        self._status = Status(began_at=time.time())
+        self._reader: Reader | None = None      # while it is polling
+        self._stuck: list[Reader] = []
+        self._wakeup, self._is_stopped = greenlets.Wakeup(), False
+        self._thread = greenlets.start_thread("poll", self._run)
+
+    @property
+    def is_alive(self) -> bool:
+        return self._thread.is_alive()
+
+    def report(self) -> Report:
+        return self._status.report(self._source.name, is_poller=self._reader is not None)
+
+    def stop(self) -> None:
+        """Close the connection, and leave the turn and the snapshot to a successor. It blocks."""
+        self._is_stopped = True
+        self._wakeup.set()
+        self._thread.join(CLOSE_S + 2.0)
+
+    def _run(self) -> None:
+        while self._goes_on():
+            with contextlib.suppress(Error):        # the fleet does not answer, and a turn of ours runs out
+                if (told := self._turn.of_another()) is not None:
+                    self._status = self._status.updated_by(told)
+                elif self._turn.take(status := self._status._replace(poller=""), TURN_S):
+                    self._status = status
+                    self._use_turn()
+            self._wait(POLL_S)
+
+    def _goes_on(self) -> bool:
+        return not self._is_stopped and self._is_wanted()
+
+    def _wait(self, seconds: float, reader: Reader | None = None) -> None:
+        """Wait for so long, or until the reader has answered. It ends early if the thread is to end."""
+        until = time.monotonic() + seconds
+        while (left := until - time.monotonic()) > 0 and self._goes_on() and not (reader and reader.answer):
+            self._wakeup.wait(min(left, POLL_S))
+
+    def _use_turn(self) -> None:
+        self._last.load()
+        failure = self._poll_until_failure()
+        self._last.flush()
+        if failure is None:
+            self._turn.give_up()
+        else:
+            self._pause_after(failure)
+
+    def _poll_until_failure(self) -> Failure | None:
+        """Return None if the turn has passed on, or the thread is to end."""
+        self._stuck = [reader for reader in self._stuck if reader.is_alive]
+        if len(self._stuck) >= STUCK_MAX:
+            return Failure(TimeoutError(f"{STUCK_MAX} earlier connections still wait for the server"))
+        try:
+            self._reader = reader = Reader(self._source, self._choice, self._wakeup)
+        except RuntimeError as error:       # no thread can be started
+            return Failure(error)
+        try:
+            while self._goes_on():
+                reader.ask()
+                self._wait(ANSWER_S, reader)
+                if not self._goes_on():
+                    break
+                if not isinstance(answer := reader.answer, Poll):
+                    return answer or Failure(TimeoutError(f"the server gave no answer within {ANSWER_S:g} s"))
+                self._invalidate(answer)
+                if not self._turn.renew(self._status, (pause := max(POLL_S, REST * answer.seconds)) + TURN_S):
+                    break
+                self._wait(pause)
+            return None
+        finally:
+            self._reader = None
+            self._stuck.append(reader)
+            reader.close(CLOSE_S)
+
+    def _invalidate(self, poll: Poll) -> None:
+        """Invalidate what has changed. If that fails, the next poll finds the same changes, also in a successor."""
+        writes = poll.snapshot.writes_since(self._last.snapshot)
+        if not writes.tables or self._site.invalidate(writes):
+            self._last.advance(poll.snapshot)
+            self._status = self._status._replace(
+                poller=self._address, succeeded_at=time.time(), failure="", is_replica=False, unmatched=poll.unmatched,
+                warned_unfit="")
+
+    def _pause_after(self, failure: Failure) -> None:
+        error, status = failure.error, self._status
+        is_unfit = isinstance(error, Unfit)
+        reason = str(error) if is_unfit else printable(" ".join(text_of(error).split()))[:300]
+        status = status._replace(poller="", failure=reason, is_replica=isinstance(error, Replica))
+        if is_unfit and status.warned_unfit != reason:
+            status = status._replace(warned_unfit=reason)
+            log.warning("The database %s is not polled for the writes of other programs, because %s",
+                        printable(self._source.name), reason)
+        elif not is_unfit and abs(time.time() - status.warned_at) > WARN_S:
+            status = status._replace(warned_at=time.time())
+            log.warning("A poll of the database %s has failed, so the writes of other programs go unnoticed until one "
+                        "succeeds: %s", printable(self._source.name), reason)
+        self._status = status
+        pause = UNFIT_S if is_unfit else max(RETRY_S, REST * min(failure.seconds, TIMEOUT_S))
+        self._turn.renew(status, pause)
+        self._wait(pause)

@@ -1,0 +1,80 @@
+"""Keeps the polling connection in a thread of its own, so that a silent server holds up nothing else."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import time
+from typing import NamedTuple
+
+from ... import greenlets
+from ...processes._fork_delay import delaying_forks
+from .choice import Choice
+from .counters import Counters, Poll
+from .source import Source
+
+
+class Failure(NamedTuple):
+    """Holds the outcome of a poll that has failed."""
+
+    error: Exception
+    seconds: float = 0.0        # how long the server may have worked on it
+
+
+class Reader:
+    """Connects, and polls at each `ask`, until it is closed or a poll fails. It sets `answered` after each poll."""
+
+    def __init__(self, source: Source, choice: Choice, answered: greenlets.Wakeup) -> None:
+        self._source, self._choice, self._answered = source, choice, answered
+        self._asked = greenlets.Wakeup()
+        self._is_closed = False
+        self.answer: Poll | Failure | None = None       # None while a poll is under way
+        self._thread = greenlets.start_thread("poll-reader", self._run)
+
+    @property
+    def is_alive(self) -> bool:
+        return self._thread.is_alive()
+
+    def ask(self) -> None:
+        """Begin a poll, and don't wait."""
+        self.answer = None
+        self._asked.set()
+
+    def close(self, timeout: float) -> None:
+        """Close the connection. If the thread waits for the server, it does so when that wait ends."""
+        self._is_closed = True
+        self._asked.set()
+        self._thread.join(timeout)
+
+    def _run(self) -> None:
+        try:
+            self._source.run(self._serve)
+        except Exception as error:
+            self._tell(Failure(error))
+
+    def _serve(self) -> None:
+        self._asked.wait(math.inf)      # or the first `ask` could erase a failure to connect
+        if self._is_closed:
+            return
+        with delaying_forks():
+            connection = self._source.connect()
+        try:
+            counters = Counters(connection, self._choice)
+            while not self._is_closed and isinstance(self._tell(_poll(counters)), Poll):
+                self._asked.wait(math.inf)
+        finally:
+            with contextlib.suppress(Exception):
+                connection.close()
+
+    def _tell(self, answer: Poll | Failure) -> Poll | Failure:
+        self.answer = answer
+        self._answered.set()
+        return answer
+
+
+def _poll(counters: Counters) -> Poll | Failure:
+    began = time.monotonic()
+    try:
+        return counters.poll()
+    except Exception as error:
+        return Failure(error, time.monotonic() - began)

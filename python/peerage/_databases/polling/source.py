@@ -1,0 +1,39 @@
+"""Defines what a database library provides for polling. django/polling.py and sqlalchemy/polling.py implement it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol
+
+from ..drivers import Cursor
+
+DEFAULT_PORT = 5432
+
+
+class Connection(Protocol):
+    """Has what we use of a driver's connection."""
+
+    autocommit: bool
+
+    def cursor(self) -> Cursor: ...
+    def rollback(self) -> None: ...
+    def close(self) -> None: ...
+
+
+class Source(Protocol):
+    """Opens connections to one database. They are from no pool, and neither the library nor peerage watches them."""
+
+    name: str       # it is the same in all workers, and has no password
+
+    def is_under_test(self) -> bool:
+        """Return whether the library's test runner is at work in this process."""
+
+    def run(self, work: Callable[[], None], /) -> None:
+        """Call a function in the present thread, so that it can connect and query. It blocks."""
+
+    def connect(self) -> Connection: ...
+
+
+def name_of(host: object, port: object, database: object) -> str:
+    """Return the name of a source."""
+    return f"{host or 'localhost'}:{port or DEFAULT_PORT}/{database}"

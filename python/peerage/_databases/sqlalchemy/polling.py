@@ -1,0 +1,57 @@
+"""Opens the polling connections to the database of an engine, plain or async."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import weakref
+from collections.abc import Callable
+from typing import cast
+
+from sqlalchemy.engine import Dialect, Engine
+from sqlalchemy.util import greenlet_spawn
+
+from ..polling.source import Connection, name_of
+
+_numbers: weakref.WeakKeyDictionary[Dialect, int] = weakref.WeakKeyDictionary()     # of the engines with a vague URL
+_next_number = itertools.count(1)
+
+
+class EngineSource:
+    """Connects as the engine's pool does, with `connect_args` and `do_connect` listeners, but past that pool."""
+
+    def __init__(self, engine: Engine) -> None:
+        if engine.dialect.name != "postgresql":
+            raise ValueError(
+                f"other_writes needs PostgreSQL 15 or newer, but this engine is for {engine.dialect.name}; "
+                "leave it out, and give a short ttl to the results that other programs change")
+        self.name, self._is_async = _name_of(engine), engine.dialect.is_async
+        self._create = cast("Callable[[None], Connection]", engine.pool._invoke_creator)
+
+    def is_under_test(self) -> bool:
+        return False        # SQLAlchemy has no test runner
+
+    def run(self, work: Callable[[], None]) -> None:
+        """An async driver gets an event loop of its own, so that the application's loop never waits for a poll."""
+        if not self._is_async:
+            work()
+            return
+        with contextlib.closing(asyncio.new_event_loop()) as loop:
+            loop.run_until_complete(greenlet_spawn(work))
+
+    def connect(self) -> Connection:
+        return self._create(None)
+
+
+def _name_of(engine: Engine) -> str:
+    """If the URL leaves the place to `connect_args` or `creator`, equal URLs may mean different databases. Such engines
+    are numbered, in the order in which every worker makes them."""
+    url = engine.url
+    host = url.host or url.query.get("host")
+    name = name_of(host, url.port or url.query.get("port"), url.database or "")
+    if host and url.database:
+        return name
+    if engine.dialect not in _numbers:
+        _numbers[engine.dialect] = next(_next_number)
+    return f"{name} (engine {_numbers[engine.dialect]})"

@@ -1,0 +1,112 @@
+"""Connects the polling of databases (_databases/polling) to a node, which that package does not import."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+
+from ._databases.polling.choice import Choice
+from ._databases.polling.poller import Poller
+from ._databases.polling.source import Source
+from ._databases.polling.status import Report, Status
+from ._databases.tables.invalidation import sites
+from ._native import ClosedError, Error
+from .cache import Cache
+from .node import Node
+
+FORMAT = 1      # of the turn and the snapshot. Workers with different formats each have a poller
+
+
+def poll(node: Node, source: Source, choice: Choice) -> None:
+    """Let this node share in polling a database whose tables it watches. A second call for the same changes nothing."""
+    key = hashlib.sha256(repr((source.name, choice.listed, choice.skipped)).encode()).hexdigest()[:16]
+    if key not in node.figures.polled:
+        node.figures.polled[key] = polled = PolledDatabase(node, key, source, choice)
+        node.each_second(polled.tick)
+
+
+class PolledDatabase:
+    """Keeps a poller running while this process should have one: anew after a fork or a restart of the node."""
+
+    def __init__(self, node: Node, key: str, source: Source, choice: Choice) -> None:
+        self._node, self._key, self._source, self._choice = node, key, source, choice
+        self._cache = Cache(node, "peerage.polls", FORMAT, (), False, {})
+        self._poller: Poller | None = None
+        self._life = self._left_life = -1       # those of the node in which the poller has begun, and has been stopped
+
+    def report(self) -> Report | None:
+        """Return the state of the polling, or None if this process takes no part in it."""
+        if not self._takes_part():
+            return None
+        if self._poller is None or self._life != self._node.life:
+            return Status().report(self._source.name, is_poller=False)
+        return self._poller.report()
+
+    def covers(self, table: str) -> bool:
+        return self._choice.covers([table])
+
+    def tick(self) -> None:
+        """It runs on the callback thread, which waits neither for the database nor for the fleet."""
+        node, life = self._node, self._node.life
+        if self._life != life:
+            self._poller, self._life = None, life
+            node.before_leaving(self._stop)
+        if (self._poller and self._poller.is_alive) or not self._is_wanted(life):
+            return
+        with contextlib.suppress(Error, RuntimeError):      # the latter: no thread can be started now
+            if not any(member.self and member.joining for member in node.native.members()):
+                self._poller = Poller(sites[node], self._source, self._choice, FleetStore(node, self._cache, self._key),
+                                      node.native.address() or f"process {os.getpid()}", lambda: self._is_wanted(life))
+
+    def _stop(self) -> None:
+        self._left_life = self._life
+        if self._poller is not None:
+            self._poller.stop()
+
+    def _is_wanted(self, life: int) -> bool:
+        return self._node.life == life != self._left_life and self._node.is_running and self._takes_part()
+
+    def _takes_part(self) -> bool:
+        """Nobody polls in tests. A guest leaves it to the workers, also if it has yet to find them on other hosts."""
+        node = self._node
+        if node.is_under_test or self._source.is_under_test():
+            return False
+        if not (node.enabled and node.is_running and node.is_guest):
+            return True
+        with contextlib.suppress(Error):
+            has_workers = not all(each.guest or each.observer for each in node.native.members())
+            return not (has_workers or node.native.stats()["host_alone"])
+        return False
+
+
+class FleetStore:
+    """Keeps the turn and the snapshot in the fleet's cache, during one life of the node.
+
+    A process without peers keeps nothing, and so always has the turn: no other's invalidations would reach it, even if
+    they share a Redis."""
+
+    def __init__(self, node: Node, cache: Cache, prefix: str) -> None:
+        self._node, self._cache, self._prefix = node, cache, prefix
+        self._life, self._has_peers = node.life, node.enabled
+
+    def get(self, key: str) -> str | None:
+        value: str | None = self._cache.get(self._whole(key)) if self._has_peers else None
+        return value
+
+    def add(self, key: str, value: str, ttl: float) -> bool:
+        return not self._has_peers or self._cache.add(self._whole(key), value, ttl=ttl)
+
+    def set(self, key: str, value: str, ttl: float) -> None:
+        if self._has_peers:
+            self._cache.set(self._whole(key), value, ttl=ttl)
+
+    def delete(self, key: str) -> None:
+        if self._has_peers:
+            self._cache.delete(self._whole(key))
+
+    def _whole(self, key: str) -> str:
+        """Return the key in the cache. Raise if the node has left, because a call of the cache would start it again."""
+        if self._node.life != self._life or not self._node.is_running:
+            raise ClosedError("the node has left")
+        return f"{self._prefix} {key}"
