@@ -10,6 +10,7 @@ from pathlib import Path
 from string import ascii_uppercase
 from typing import Any, NamedTuple
 
+from . import other_writes
 from .figures import FILE, Figures, read
 from .verbs import LIMITS, READ_LIMITS, WORKERS
 
@@ -113,6 +114,10 @@ TABLES = {
         "a SELECT": "tables_select", "an UPDATE in a transaction": "tables_update",
         **{f"a commit of {what}, {workers} workers": f"tables_commit_{workers}_{count}"
            for workers in (4, 40) for count, what in ((1, "one table"), (5, "five tables"))}}),
+    "other_writes_delay": Table("other_writes_delay", {"median delay": "ours", "worst": "worst"}, {
+        label: f"other_writes_delay_{writer}" for writer, label in other_writes.WRITERS.items()}),
+    "other_writes_cpu": Table("other_writes_cpu", {"with updates": "ours", "with `TRUNCATE`": "{}_truncate:ours"}, {
+        f"{count:,} tables": f"other_writes_cpu_{count}" for count in other_writes.TABLES}),
     "rows": Table("row_arguments", BASELINE | {"ratio": "ratio"}, {
         "Django: a hit": "row_hit", "`invalidate`": "row_invalidation", "`invalidate_tag`": "row_tag_invalidation",
         "a query for one row": "row_get", "a query for 20 rows": "row_query", "SQLAlchemy: a hit": "row_hit_sqlalchemy",
