@@ -5,6 +5,9 @@ connections and thread-locals, so a tenant that lives there is unknown on the lo
 may in turn be unknown on the thread. So both places are asked, and the thread counts unless only the loop knows a
 tenant.
 
+asgiref's `Local` lives in the context, but shows only on a thread to which asgiref has carried it. A loop that got its
+task by `run_coroutine_threadsafe` is no such thread, so the loop adopts those values before it is asked.
+
 The thread may itself be waiting for the call, so it gets one second to answer. A verb waits longer only if a thread's
 answer has once been the one that counts, and the loop knows no tenant.
 """
@@ -21,6 +24,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple, TypeVar, cast
 
+import asgiref.sync
 from asgiref.sync import SyncToAsync, sync_to_async
 from django.conf import settings
 
@@ -70,6 +74,12 @@ class Found(NamedTuple):
 def is_wanted() -> bool:
     """Return whether Django is in use, and the site has not declared that its keys need no thread."""
     return settings.configured and bool(getattr(settings, SETTING, True))
+
+
+def adopt_locals() -> None:
+    """Show this thread what the task's context has of each `Local`, as `sync_to_async` does when it returns."""
+    if restore := getattr(asgiref.sync, "_restore_context", None):
+        restore(contextvars.copy_context())
 
 
 def _tried(function: Callable[[], Any]) -> Any:

@@ -2,13 +2,14 @@
 
 A subclass may add its tenant in `get`, `set` and `add` alone, so no other verb may pass them by. A verb that the
 subclass overrides itself stays as it is, since it has done its own part when it calls `super()`. For the same reason,
-a verb that an override calls goes straight to the cache.
+a verb that an override calls goes straight to the cache. A patch of the class counts as an override while it lasts.
 """
 
 from __future__ import annotations
 
 import contextlib
 import functools
+import inspect
 from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
 from types import MethodType
@@ -34,44 +35,75 @@ WITHOUT_ANSWER = "set", "delete_many"       # their async twins return None
 
 # The backend whose override is running.
 _overriding: ContextVar[object] = ContextVar("peerage.django.overriding", default=None)
+_originals: dict[str, Verb] = {}
+
+
+def note_originals(base: type) -> None:
+    """Remember the verbs of the base class, before anybody can patch them."""
+    _originals.update((name, getattr(base, name)) for verb in (*TWINS, *THROUGH) for name in (verb, f"a{verb}"))
 
 
 def route(backend: PeerageCache, base: type) -> None:
-    """Give the backend its own version of each verb that must go through an override of `base`."""
+    """Give the backend its own version of each verb that must go through an override of `base`, unless it has one."""
     cls: type = type(backend)
-    for name, verb in _verbs(cls, base).items():
-        setattr(backend, name, MethodType(verb, backend))
+    overridden = frozenset(name for name in TWINS if getattr(cls, name) is not getattr(base, name))
+    for name, verb in _verbs(cls, overridden).items():
+        vars(backend).setdefault(name, MethodType(verb, backend))
 
 
 @functools.cache
-def _verbs(cls: type, base: type) -> dict[str, Verb]:
-    def is_overridden(*names: str) -> bool:
-        return any(getattr(cls, name) is not getattr(base, name) for name in names)
-
-    verbs = {name: _unless_in_override(verb, getattr(base, name))
-             for name, (verb, used) in THROUGH.items() if is_overridden(*used) and not is_overridden(name)}
-    verbs |= {f"a{name}": _twin_of(name) for name in TWINS
-              if (name in verbs or is_overridden(name)) and not is_overridden(f"a{name}")}
-    if is_overridden("get", "add") and not is_overridden("aget_or_set"):
+def _verbs(cls: type, overridden: frozenset[str]) -> dict[str, Verb]:
+    verbs = {name: _unless_in_override(name, verb) for name, (verb, used) in THROUGH.items() if overridden & {*used}}
+    verbs |= {f"a{name}": _twin_of(name) for name in TWINS if name in verbs or name in overridden}
+    if "get_or_set" in verbs:
         verbs["aget_or_set"] = aget_or_set_through
-    return verbs | {name: _noting_override(name) for name in BASIC if is_overridden(name)}
+    verbs = {name: _unless_replaced(name, verb) for name, verb in verbs.items()}
+    verbs |= {name: _noting_override(name) for name in BASIC if name in overridden}
+    for name, verb in verbs.items():
+        if inspect.isfunction(member := getattr(cls, name)):
+            functools.update_wrapper(verb, member, updated=())
+    return verbs
+
+
+def _of_class(backend: PeerageCache, name: str) -> Any:
+    """Return what `backend.name` would be without the backend's own version. A mock, for one, takes no `self`."""
+    found = next(vars(cls)[name] for cls in type(backend).__mro__ if name in vars(cls))
+    return found.__get__(backend, type(backend)) if hasattr(type(found), "__get__") else found
+
+
+def _is_inherited(backend: PeerageCache, name: str) -> bool:
+    """Return whether the class has the original verb. A tracer's wrapper on the base class must not lose the tenant."""
+    found, original = getattr(type(backend), name), _originals[name]
+    return found is original or (found is getattr(backend._direct, name) and inspect.unwrap(found) is original)
+
+
+def _unless_replaced(name: str, verb: Verb) -> Verb:
+    """Leave a call to the class if that has another verb at this moment, by an override or by a test's patch."""
+    def call(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
+        if _is_inherited(backend, name):
+            return verb(backend, *args, **kwargs)
+        return _of_class(backend, name)(*args, **kwargs)
+
+    async def acall(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
+        return await call(backend, *args, **kwargs)
+
+    return acall if inspect.iscoroutinefunction(verb) else call
 
 
 def _noting_override(name: str) -> Verb:
-    def call(backend: PeerageCache, *args: Any, **kwargs: Any) -> Any:
+    def call(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
         token = _overriding.set(backend)
         try:
-            return getattr(type(backend), name)(backend, *args, **kwargs)
+            return _of_class(backend, name)(*args, **kwargs)
         finally:
             _overriding.reset(token)
 
     return call
 
 
-def _unless_in_override(verb: Verb, direct: Verb) -> Verb:
-    @functools.wraps(direct)
-    def call(backend: PeerageCache, *args: Any, **kwargs: Any) -> Any:
-        return (direct if _overriding.get() is backend else verb)(backend, *args, **kwargs)
+def _unless_in_override(name: str, verb: Verb) -> Verb:
+    def call(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
+        return (getattr(backend._direct, name) if _overriding.get() is backend else verb)(backend, *args, **kwargs)
 
     return call
 
@@ -84,6 +116,7 @@ def _twin_of(name: str) -> Verb:
         return None if name in WITHOUT_ANSWER else answer
 
     async def run(backend: PeerageCache, twin: Callable[[], Any]) -> Any:
+        request_thread.adopt_locals()
         source = backend._key_source()
         if source.has_task_set_loop(backend._probe):
             return twin()
