@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import contextvars
+import functools
 import hashlib
 import threading
 import time
@@ -10,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import django_site  # noqa: F401
 import pytest
+from asgiref.local import Local
 from asgiref.sync import ThreadSensitiveContext, async_to_sync, sync_to_async
 from django.core.cache import cache as django_cache
 from django.core.cache import caches
@@ -186,6 +188,53 @@ def test_a_verb_that_waits_for_the_thread_can_be_cancelled_and_the_log_says_why_
         in_request(lambda: while_the_thread_waits(work))
     said = [record.levelname for record in caplog.records if "PEERAGE_KEYS_NEED_THREAD" in record.message]
     assert said == ["INFO", "WARNING"]
+
+
+class Logged(PeerageCache):
+    def get(self, *args, **kwargs):
+        return super().get(*args, **kwargs)
+
+
+@pytest.mark.parametrize("backend", [BACKEND, f"{__name__}.Logged"])
+@pytest.mark.parametrize("way", ["goes on", "waits", "needs no thread"])
+def test_a_task_on_a_background_loop_has_the_local_of_the_view_that_made_it(monkeypatch, peers, backend, way):
+    current, background = Local(), asyncio.new_event_loop()
+    monkeypatch.setattr(request_thread, "STEPS", 1 if way == "waits" else 600)
+
+    def tenant():
+        return f"{getattr(current, 'tenant', 'public')} {variable.get()}"
+
+    varied = peers.cache("varied", vary=tenant)
+
+    @cached(name="of_tenant")
+    async def of_tenant():
+        return await sync_to_async(tenant, thread_sensitive=False)()
+
+    def view(name, call):
+        current.tenant = name
+        variable.set("de")
+        django_cache.set("k", tenant()), varied.set("k", tenant())
+        handed = asyncio.run_coroutine_threadsafe(call(), background)
+        if way == "waits":
+            handed.result()
+        return handed
+
+    async def handle(name, call):
+        return await asyncio.wrap_future(await sync_to_async(view)(name, call))
+
+    async def read():
+        return await django_cache.aget("k")
+
+    (thread := threading.Thread(target=background.run_forever)).start()
+    entry = {"BACKEND": backend, "KEY_FUNCTION": lambda key, *_: f"{tenant()}:{key}".replace(" ", "-")}
+    try:
+        with override_settings(CACHES={"default": entry}, PEERAGE_KEYS_NEED_THREAD=way != "needs no thread"):
+            for call in read, lambda: varied.aget("k"), of_tenant:
+                found = [in_request(functools.partial(handle, name, call)) for name in ("north", "south")]
+                assert found == ["north de", "south de"]
+    finally:
+        background.call_soon_threadsafe(background.stop)
+        thread.join(), background.close()
 
 
 def test_a_site_can_declare_that_its_keys_need_no_thread():

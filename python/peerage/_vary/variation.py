@@ -70,11 +70,14 @@ class Variation:
         return self._has_own or self._supplies_tenant()
 
     def source(self) -> KeySource | None:
-        """Return the way to the request's thread, or None if that thread can't have a tenant for these keys."""
+        """Return the way to the request's thread, or None if that thread can't have a tenant for these keys.
+
+        Async code calls it before it asks the functions, which may then see a tenant that the task has inherited."""
         if "django.db" not in sys.modules or not (self._may_read_thread or self._scope_needs_thread()):
             return None
         from . import request_thread
 
+        request_thread.adopt_locals()
         self._source = self._source or request_thread.KeySource()
         return self._source if request_thread.is_wanted() else None
 
@@ -114,8 +117,9 @@ class Variation:
             return self.end()
         if at_owner:
             return await self._end_at_owner()
+        source = self.source()
         ends = [when_called, self.end_if_any()]
-        if self.source() is not None:
+        if source is not None:
             from .request_thread import Failure, ask
 
             if (on_thread := await ask(self.end)) is Failure.BUSY:
