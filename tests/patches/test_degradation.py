@@ -198,6 +198,19 @@ print(row.price, db.scalars(sa.select(Product).options(orm.load_only(Product.id)
 """) == (["10", "11"], [patch])
 
 
+EXPIRY = [("sqlalchemy.expiry", SQLALCHEMY, "orm.loading._new_runid = object")]
+
+
+@cases(EXPIRY)
+def test_without_the_patch_for_expiry_a_row_that_lacks_a_column_is_not_stored(patch, setting, change):
+    assert run(setting + change + """
+import peerage
+query = sa.select(Product).from_statement(sa.text("SELECT id FROM product"))
+product = peerage.cache().cached(name="row", pickle=True, session="db")(lambda db: db.scalar(query))
+print(*[product.lookup(orm.Session(engine)).tier for _ in range(2)])
+""") == (["load", "load"], [patch])
+
+
 # -- servers ---------------------------------------------------------------------------------------------
 
 APPLICATION = """

@@ -3,6 +3,7 @@
 A result with rows is an ordinary pickle, so each release reads it, and a reader without `session=` gets detached rows.
 
     storing.py      which results may be stored, and the check that makes a row with other columns a miss
+    lost_columns.py whether a row has lost a column, or its query has not selected it
     joining.py      puts the rows of a hit into the caller's session
     renewal.py      lets the first query that finds such a row renew its columns
     search.py       finds the rows of a value

@@ -9,6 +9,7 @@ from typing import Any
 
 from .._keys.rows.models import model_of
 from .._warnings import warn_once
+from .lost_columns import has_lost_column
 from .search import rows_in
 
 EAGER = "joined", "selectin", "subquery", "immediate"       # every query loads such a relationship
@@ -61,7 +62,7 @@ def _flaw_of(state: Any, named: Origin | None) -> str:
 
     A row outside of any session may be edited or lack a column, since a hit then gives just what the run did."""
     session = state.session
-    if state.expired or (session is not None and _has_expired_column(state)):
+    if state.expired or (session is not None and has_lost_column(state)):
         return "that is expired, as after a commit. Refresh it, or set expire_on_commit=False"
     if session is not None and (_is_edited(state, named) or not state.persistent or state in session._deleted):
         return "with changes that are not flushed. Flush the session first"
@@ -87,15 +88,6 @@ def _has_filtered_relation(state: Any) -> bool:
 
     return any(getattr(step, "_extra_criteria", None) and ("query_expression", True) not in (step.strategy or ())
                for step in steering(state))
-
-
-def _has_expired_column(state: Any) -> bool:
-    """Return whether a row has lost a column, as one that the server computes at a flush.
-
-    SQLAlchemy also lists as expired what no query has loaded: deferred columns, and those of a subclass."""
-    lacking = state.expired_attributes.difference(state.dict)
-    return bool(lacking) and any(
-        column.key in lacking and not column.deferred for column in state.mapper.base_mapper.column_attrs)
 
 
 def columns_of(cls: type) -> str:
