@@ -55,6 +55,11 @@ class Shop:
         return number * factor
 
     @cached
+    def resolver(root, number: int, factor: Factor = 1, *, unit: str = "kg") -> int:      # noqa: N805
+        """Multiply."""
+        return number * factor
+
+    @cached
     async def async_method(self, number: int, factor: Factor = 1, *, unit: str = "kg") -> int:
         """Multiply."""
         return number * factor
@@ -75,6 +80,24 @@ class Shop:
     def static_method(number: int, factor: Factor = 1, *, unit: str = "kg") -> int:
         """Multiply."""
         return number * factor
+
+    @classmethod
+    @cached
+    def inner_class_method(cls, number: int, factor: Factor = 1, *, unit: str = "kg") -> int:
+        """Multiply."""
+        return number * factor
+
+    @staticmethod
+    @cached
+    def inner_static_method(number: int, factor: Factor = 1, *, unit: str = "kg") -> int:
+        """Multiply."""
+        return number * factor
+
+    @property
+    @cached
+    def inner_size(self) -> int:
+        """The size."""
+        return 3
 
     @cached
     @property

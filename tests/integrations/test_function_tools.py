@@ -6,6 +6,7 @@ import doctest
 import functools
 import importlib.util
 import inspect
+import operator
 import pickle
 import pydoc
 import sys
@@ -37,7 +38,10 @@ import peerage.testing
 pytestmark = pytest.mark.quick
 MODULE = "function_forms"
 FORMS = ("plain", "coroutine", "wrapped", "listed", "shop.method", "Shop.method", "shop.async_method",
-         "shop.listed_method", "Shop.class_method", "Shop.static_method", "Shop.size")
+         "shop.resolver", "shop.listed_method", "Shop.class_method", "Shop.static_method", "Shop.inner_static_method",
+         "Shop.size")
+METHODS = ("method", "resolver", "async_method", "listed_method", "class_method", "static_method", "inner_class_method",
+           "inner_static_method")
 
 
 class Form(NamedTuple):
@@ -162,6 +166,26 @@ def mocked(form):
     return results
 
 
+def assertions(double, arguments):
+    """Call a mock, and return which assertions hold."""
+    awaited(double(*arguments))
+    checks = (lambda: double.assert_called_once_with(*arguments), lambda: double.assert_any_call(*arguments),
+              lambda: double.assert_has_calls([mock.call(*arguments)]), lambda: double.assert_called_with(4),
+              double.assert_not_called, lambda: double.assert_awaited_once_with(*arguments))
+    return [outcome(operator.methodcaller("__call__"), check) for check in checks]
+
+
+def in_mocked_holder(form):
+    """Mock the module, the class or the object that has the function."""
+    if form.name == "size":
+        return None
+    doubles = [mock.create_autospec(form.holder), mock.create_autospec(form.holder, spec_set=True)]
+    if inspect.isclass(form.holder):
+        doubles = [*doubles, doubles[0](), mock.create_autospec(form.holder, instance=True)]
+    found = [assertions(getattr(double, form.name), form.arguments[-1:]) for double in doubles]
+    return found, doubles[0].mock_calls[0], doubles[0].assert_has_calls(doubles[0].mock_calls)
+
+
 def documented(form):
     page = pydoc.plain(pydoc.render_doc(form.function))
     return page.splitlines()[2:], [test.name for test in doctest.DocTestFinder().find(sys.modules[MODULE])]
@@ -225,12 +249,12 @@ def in_flask(form):
 
 
 TOOLS = (kinds, parameters, source, file, attributes, members, hints, identity, pickled, copied, rewrapped, mocked,
-         documented, validated, in_model, as_task, in_migration, as_receiver, in_template, in_asgiref, in_fastapi,
-         in_starlette, in_flask)
+         in_mocked_holder, documented, validated, in_model, as_task, in_migration, as_receiver, in_template, in_asgiref,
+         in_fastapi, in_starlette, in_flask)
 # A method in its class is no function, or class decorators would wrap it. These tools need one.
 AS_WITH_LRU_CACHE = {
-    **dict.fromkeys((kinds, validated, as_task, in_starlette), ("Shop.method", "Shop.size")),
-    file: ("shop.method", "Shop.method", "shop.async_method", "shop.listed_method", "Shop.size")}
+    **dict.fromkeys((kinds, validated, as_task, in_starlette), ("Shop.method",)),
+    file: ("shop.method", "Shop.method", "shop.async_method", "shop.resolver", "shop.listed_method")}
 
 
 def outcome(tool, form):
@@ -256,13 +280,94 @@ def test_a_tool_treats_each_form_as_its_uncached_twin(decorators, tool):
         assert outcome(tool, Form.of(module, path)) == result, path
 
 
-@pytest.mark.parametrize("path", FORMS[:-1])
+@pytest.mark.parametrize("path", FORMS[:-2])
 def test_a_mock_with_autospec_has_the_methods_of_the_cache(decorators, path):
     form = Form.of(load(*decorators), path)
     with mock.patch.object(form.holder, form.name, autospec=True):
         form.function.invalidate(3)
         form.function.invalidate.assert_called_once_with(3)
         assert not hasattr(form.function, "invalidat")
+
+
+def traced(cls):
+    """Wrap each function of a class, and rebuild each descriptor around its wrapped function."""
+    def trace(function):
+        return function and functools.wraps(function)(lambda *args: function(*args))
+
+    for name, member in list(vars(cls).items()):
+        if isinstance(member, property):
+            setattr(cls, name, type(member)(fget=trace(member.fget), fset=trace(member.fset), doc=member.__doc__))
+        elif isinstance(member, staticmethod):
+            setattr(cls, name, type(member)(trace(member.__func__)))
+        elif inspect.isfunction(member) and not name.startswith("_"):
+            setattr(cls, name, trace(member))
+    return cls
+
+
+@pytest.mark.parametrize("library, name", [("typeguard", "typechecked"), ("beartype", "beartype"), (None, None)])
+def test_a_class_decorator_leaves_each_member_working_and_cached(decorators, library, name):
+    rebuild = getattr(pytest.importorskip(library), name) if library else traced
+
+    def answers(shop):
+        calls = [Form(shop, method) for method in METHODS]
+        return [form.call(form.function) for form in calls], shop.size, shop.inner_size, type(shop).size.__doc__
+
+    expected = answers(rebuild(load(unchanged, unchanged).Shop)())
+    shop = rebuild(load(*decorators).Shop)()
+    assert answers(shop) == expected
+    # beartype puts its wrapper between `classmethod` and `cached`, so that `invalidate` gets no class.
+    for form in (Form(shop, method) for method in METHODS if (library, method) != ("beartype", "inner_class_method")):
+        loads = form.function.cache_info().load
+        form.call(form.function), form.function.invalidate(*form.arguments), form.call(form.function)
+        assert form.function.cache_info().load == loads + 1, form.name
+    size = type(shop).size.fget if library == "beartype" else type(shop).size       # it builds a plain property
+    assert size.cache_info().load == 1 and size.invalidate(shop) is not None
+    assert shop.size == 3 and size.cache_info().load == 2
+
+
+def test_a_metaclass_finds_no_function_in_a_method_whatever_it_calls_its_object(cache):
+    def list_functions(_name, _bases, members):
+        return [name for name, member in members.items() if inspect.isfunction(member)]
+
+    class Functions(metaclass=list_functions):
+        def plain(self): ...
+
+        @cache.cached
+        def resolver(root): ...     # noqa: N805
+
+        renamed = cache.cached(name="renamed")(plain)
+
+    assert Functions == ["plain"]
+
+
+def test_a_computed_field_sees_the_return_annotation(decorators):
+    cached = decorators[0]
+    load(*decorators)
+
+    class Square(pydantic.BaseModel):
+        side: int
+
+        @pydantic.computed_field
+        @cached
+        @property
+        def area(self) -> int:
+            return self.side**2
+
+        @pydantic.computed_field
+        @property
+        @cached
+        def outline(self) -> float:
+            return self.side * 4.0
+
+        @pydantic.computed_field
+        @cached
+        @functools.cached_property
+        def label(self) -> str:
+            return "square"
+
+    assert Square(side=3).model_dump() == {"side": 3, "area": 9, "outline": 12.0, "label": "square"}
+    fields = Square.model_json_schema(mode="serialization")["properties"]
+    assert [field["type"] for field in fields.values()] == ["integer", "integer", "number", "string"]
 
 
 def test_a_mock_of_a_bound_method_knows_its_parameters(decorators):

@@ -8,6 +8,7 @@ import time
 import types
 from concurrent.futures import ThreadPoolExecutor
 
+import fastapi
 import pytest
 import sqlalchemy as sa
 from rig.workers import until_waiting
@@ -443,6 +444,47 @@ def test_a_function_within_one_with_a_session_keeps_its_own_rules(cache, warm, e
     assert inner.lookup().tier == "local"
 
 
+@pytest.mark.parametrize("template", [None, "{pk}"])
+def test_a_session_is_left_out_of_the_key_as_if_ignore_named_it(cache, engine, db, template):
+    def find(db, pk):
+        return db.get(Product, pk)
+
+    repeated = cache.cached(template, name="find", **JOINING)(find).key(db, 1)
+    find = cache.cached(template, name="find", pickle=True, session="db")(find)
+    assert find.key(db, 1) == find.key(pk=1) == repeated
+    for forget in (lambda: find.invalidate(db, 1), lambda: find.invalidate(None, 1), lambda: find.invalidate(pk=1)):
+        with Session(engine) as first, Session(engine) as second:
+            assert [find.lookup(first, 1).tier, find.lookup(pk=1, db=second).tier] == ["load", "local"]
+        forget()
+
+
+def test_a_list_and_a_route_need_no_ignore_for_their_session(cache, engine, db, caplog):
+    @cache.cached_many(pickle=True, session="db")
+    def products(ids, db):
+        return {pk: db.get(Product, pk) for pk in ids}
+
+    @cache.cached(pickle=True, session="db")
+    def route(pk, db=fastapi.Depends(list)):        # noqa: B008
+        return db.get(Product, pk)
+
+    for _ in range(2):
+        with Session(engine) as other:
+            assert products([1, 2], other)[2].price == 5 and route(2, db=other).price == 5
+    assert products.cache_info().local == 2 and route.cache_info().local == 1 and route.key(2) == route.key(2, db)
+    assert route.invalidate(2).existed and products.invalidate([1]).existed and not caplog.messages
+
+
+def test_a_row_that_stands_for_its_session_stays_in_the_key(cache, db):
+    @cache.cached(pickle=True, session="row")
+    def price(row):
+        return row and row.price
+
+    rows = db.get(Product, 1), db.get(Product, 2), None
+    assert [price(row) for row in rows * 2] == [100, 5, None] * 2
+    price.invalidate(rows[0])
+    assert [price.lookup(row).tier for row in rows] == ["load", "local", "local"]
+
+
 # -- what is not stored ----------------------------------------------------------------------------------
 
 
@@ -470,6 +512,22 @@ def test_an_expired_or_unflushed_row_is_not_stored_and_the_next_one_is(cache, en
             found.append(load.lookup(db))
     assert [hit.tier for hit in found] == ["load", "load", "local"] and found[2].value["rows"][0].price == 100
     assert said in caplog.messages[0]
+
+
+@pytest.mark.parametrize("session", ["db", None])
+@pytest.mark.parametrize("lost", [[], ["price"]])
+def test_a_row_that_sql_text_has_loaded_in_part_is_stored_unless_it_has_lost_a_column(cache, engine, session, lost):
+    @cache.cached(**{**JOINING, "session": session})
+    def load(db):
+        row = db.scalar(sa.select(Product).from_statement(sa.text("SELECT id, price FROM rows_product WHERE id = 1")))
+        if lost:
+            db.expire(row, lost)
+        return row
+
+    for tier in "load", "load" if lost else "local":
+        with Session(engine) as db:
+            hit = load.lookup(db)
+            assert (hit.tier, hit.value.price) == (tier, 100) and (session is None or hit.value.shop_id == 1)
 
 
 def test_a_row_that_lacks_the_servers_default_is_not_stored(cache, engine):

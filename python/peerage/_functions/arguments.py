@@ -18,8 +18,9 @@ from uuid import UUID
 from .. import key_values
 from .._keys import responses
 from .._keys.hints import evaluate
+from .._keys.markers import is_marker
 from .._keys.signatures import POSITIONAL
-from ..call_keys import VARIABLE, Arguments, Signature
+from ..call_keys import ANY_SESSION, VARIABLE, Arguments, Signature
 from .descriptions import UNIONS
 
 log = logging.getLogger("peerage")
@@ -68,6 +69,8 @@ class Readings:
         meant += [completed for call in meant if (completed := self.with_ignored(*call))]
         if len(meant) > 1:      # if no call fits the signature, the last one is kept to raise the error
             meant = [call for call in meant if self._signature.accepts(*call)] or meant[-1:]
+        if self._signature.session:
+            meant += [other for call in meant for other in self._with_other_sessions(*call)]
         return meant + [declared for call in meant if (declared := self._with_declared_defaults(*call))]
 
     @property
@@ -129,11 +132,25 @@ class Readings:
         return args, kwargs | added
 
     def with_ignored(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
-        """Return the call with None added for each ignored argument that it lacks, or None if it lacks none."""
-        lacking = [
-            p.name for p in self._omitted(args, kwargs) if p.default is p.empty and p.name in self._signature.ignored
-        ]
-        return self._with(args, kwargs, dict.fromkeys(lacking)) if lacking else None
+        """Return the call with a stand-in for each ignored argument or session that it lacks, or None if it lacks none."""
+        omitted = self._omitted(args, kwargs)
+        lacking: dict[str, Any] = {p.name: None for p in omitted if p.default is p.empty and p.name in self._signature.ignored}
+        lacking |= {p.name: ANY_SESSION for p in omitted
+                    if p.name == self._signature.session and (p.default is p.empty or is_marker(p.default))}
+        return self._with(args, kwargs, lacking) if lacking else None
+
+    def _with_other_sessions(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Arguments]:
+        """Return the call with a session, with None and with the default, which have a key each, unless it has a row."""
+        name = self._signature.session
+        [parameter] = [p for p in self._parameters if p.name == name]
+        at = self._positional.index(name) if name in self._positional[: len(args)] else None
+        given = kwargs.get(name, parameter.default) if at is None else args[at]
+        if not (given is None or given is parameter.default or self._signature.is_session(name, given)):
+            return []
+        others = [other for other in (ANY_SESSION, None, parameter.default) if other is not parameter.empty]
+        if at is None:
+            return [self._with(args, kwargs, {name: other}) for other in others]
+        return [((*args[:at], other, *args[at + 1 :]), kwargs) for other in others]
 
     def _with_declared_defaults(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
         """Return the call as FastAPI makes it, which passes 1 for a parameter whose default is `Query(1)`.
@@ -142,7 +159,7 @@ class Readings:
         """
         declared = {}
         for p in self._omitted(args, kwargs):
-            if p.name in self._signature.ignored or p.default is p.empty:
+            if p.name in (*self._signature.ignored, self._signature.session) or p.default is p.empty:
                 continue
             if (default := _declared_default(p.default)) is not Parameter.empty:
                 declared[p.name] = default

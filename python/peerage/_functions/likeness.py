@@ -6,9 +6,11 @@ attributes, and its `__class__` names that type, which `isinstance` accepts. `ty
 It must not pass for one where a real function would then take its place, since that lacks the cache's methods:
 
 - A method in its class is no function, as with `functools.lru_cache`. Class decorators and metaclasses wrap each
-  function that they find, and `shop.price.invalidate` would no longer get `shop`.
+  function that they find, and `shop.price.invalidate` would no longer get `shop`. Below another decorator, such as
+  `property` or `staticmethod`, it is no member itself, and so is a function.
 - Two interfaces of the standard library build a new function from the attributes: the `reducer_override` of a pickler,
   and `create_autospec`. They use the same `isinstance` as other tools, so only the code that asks tells them apart.
+  A bound method needs no such exception, and always passes for one (members.py).
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from __future__ import annotations
 import functools
 import inspect
 import sys
+from collections.abc import Mapping
 from types import FrameType, FunctionType
 from typing import Any
 
@@ -34,7 +37,7 @@ def passing_for(kind: type) -> Any:
         asker = sys._getframe().f_back
         if asker and _rebuilds(asker):
             return type(self)
-        if kind is not CachedMethod and not (kind is FunctionType and _takes_self(vars(self).get("definition"))):
+        if kind is not CachedMethod and not (kind is FunctionType and _is_method(self)):
             return kind
         # Django asks for the class before it consults its serializers, so no process has to import them in advance.
         if found := getattr(sys.modules.get("django.db.migrations.serializer"), "__dict__", None):
@@ -51,8 +54,23 @@ def _rebuilds(asker: FrameType) -> bool:
         type(autospec) is FunctionType and autospec.__globals__ is asker.f_globals)
 
 
-def _takes_self(definition: Any) -> bool:
-    return definition is not None and any(first.name == "self" for first in definition.signature.parameters[:1])
+def running_class_body() -> Mapping[str, object] | None:
+    """Return the namespace of the class whose body is calling the decorator, directly or through other functions.
+
+    `__set_name__` would come too late, because a metaclass sees the members before that."""
+    frame: FrameType | None = sys._getframe()
+    while frame is not None and frame.f_code.co_flags & inspect.CO_OPTIMIZED:
+        frame = frame.f_back
+    return frame.f_locals if frame is not None and "__qualname__" in frame.f_locals else None
+
+
+def _is_method(cached: Any) -> bool:
+    """Return whether it is a member of the class in whose body it was made. If it was made in none, `self` says so."""
+    if (definition := vars(cached).get("definition")) is None:
+        return False
+    if definition.class_body is None:
+        return definition.signature.parameter_names[:1] == ["self"]
+    return any(member is cached for member in list(definition.class_body.values()))
 
 
 @functools.cache
