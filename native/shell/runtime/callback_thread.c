@@ -1,6 +1,7 @@
 /* The callback thread: the application's thread that waits for the node's messages (notices.h).
  * Meanwhile it frees expired entries. Each store_put does so too, but an application may store
- * nothing any more. It also gives the memory of entries that have gone back to the system.
+ * nothing any more. It also gives the memory of entries that have gone back to the system. If the node has no
+ * loop thread, it begins the early refreshes too.
  */
 #include "peerage.h"
 
@@ -10,6 +11,7 @@
 
 #include "core/base/errors.h"
 #include "shell/runtime/inbox.h"
+#include "shell/runtime/locked.h"
 #include "shell/runtime/runtime.h"
 #include "shell/system/clock.h"
 
@@ -48,6 +50,24 @@ static void tick_alone(struct peerage *p, uint64_t now_ms)
     bus_unlock(p, true);
 }
 
+/* Without a loop thread, only locked sections check the deadlines, and a hit is none. So begin one if an early
+ * refresh is due. Return when to come back. */
+static uint64_t tick_early(struct peerage *p, uint64_t now_ms)
+{
+    struct locked t;
+
+    pthread_mutex_lock(&p->lock);
+    bool is_ours = p->loop_wakes_ms == NEVER_MS && !p->closed;
+    uint64_t due_ms = is_ours ? cache_early_due_ms(node_cache(p->node)) : NEVER_MS;
+    p->early_wakes_ms = due_ms;
+    pthread_mutex_unlock(&p->lock);
+    if (due_ms > now_ms)
+        return due_ms;
+    locked_begin(p, &t);
+    locked_end(p, &t);
+    return now_ms + 1;
+}
+
 /* glibc keeps freed values that lie between others, unless it is asked to trim. A value of another size,
  * or from another thread's arena, can't reuse that memory. So evicted entries count as expired ones do. */
 static void give_back(struct peerage *p)
@@ -72,7 +92,8 @@ int peerage_next_notice(peerage *p, uint32_t timeout_ms, struct peerage_notice *
     give_back(p);
     tick_alone(p, now_ms);
     for (;;) {
-        uint64_t wake_ms = max_u64(min_u64(until_ms, p->sweep.due_ms), now_ms);
+        uint64_t due_ms = min_u64(p->sweep.due_ms, tick_early(p, now_ms));
+        uint64_t wake_ms = max_u64(min_u64(until_ms, due_ms), now_ms);
         int rc = notice_take(&p->notices, (uint32_t)(wake_ms - now_ms), out);
         now_ms = clock_now_ms();
         if (rc != 0 || now_ms >= until_ms)

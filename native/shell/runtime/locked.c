@@ -165,6 +165,17 @@ static void wake_clients(struct locked *t)
     }
 }
 
+/* The callback thread may sleep past an early refresh that this section has planned. */
+static void wake_for_early(struct peerage *p)
+{
+    uint64_t due_ms = cache_early_due_ms(node_cache(p->node));
+
+    if (p->loop_wakes_ms == NEVER_MS && due_ms < p->early_wakes_ms) {
+        p->early_wakes_ms = due_ms;
+        notice_wake(&p->notices);
+    }
+}
+
 void locked_end(struct peerage *p, struct locked *t)
 {
     window_sharing_follow(&p->windows, t->on_loop ? t->now_ms : 0);
@@ -180,6 +191,7 @@ void locked_end(struct peerage *p, struct locked *t)
     pthread_cond_broadcast(&p->changed);
     wake_loop |= !t->on_loop && p->loop_wakes_ms != NEVER_MS &&
                  node_due_ms(p->node) < p->loop_wakes_ms;
+    wake_for_early(p);
     struct blob *dropped = store_take_dropped(cache_store(node_cache(p->node)));
     pthread_mutex_unlock(&p->lock);
     blob_free_all(dropped);

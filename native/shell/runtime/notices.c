@@ -155,6 +155,14 @@ void notice_pool(struct notices *n)
     pthread_mutex_unlock(&n->lock);
 }
 
+void notice_wake(struct notices *n)
+{
+    pthread_mutex_lock(&n->lock);
+    n->is_woken = true;
+    pthread_cond_signal(&n->changed);
+    pthread_mutex_unlock(&n->lock);
+}
+
 void notice_asked(struct notices *n, struct span what, const struct peerage_asker *asker)
 {
     pthread_mutex_lock(&n->lock);
@@ -201,7 +209,8 @@ int notice_take(struct notices *n, uint32_t timeout_ms, struct peerage_notice *o
     pthread_mutex_lock(&n->lock);
     do {
         rc = take_one(n, out) ? 1 : n->closed ? ERR_CLOSED : 0;
-    } while (rc == 0 && wait_until(&n->changed, &n->lock, until_ms));
+    } while (rc == 0 && !n->is_woken && wait_until(&n->changed, &n->lock, until_ms));
+    n->is_woken = false;
     pthread_mutex_unlock(&n->lock);
     return rc;
 }

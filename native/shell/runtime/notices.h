@@ -22,6 +22,7 @@ struct notices {
     unsigned count;
     unsigned pool_wanted;           /* threads to start */
     bool closed;
+    bool is_woken;                  /* notice_take is to return, also without a notice */
     uint64_t line_ms;               /* when the last line would be due at an even rate */
     uint64_t left_out[LOG_ERROR / 10 + 1];      /* by level / 10 */
 };
@@ -42,6 +43,8 @@ void notice_limited(struct notices *, struct log_limit *, int level, const char 
 /* The newest replaces one of its kind that still waits. */
 void notice_latest(struct notices *, int kind, const char *line);
 void notice_pool(struct notices *);
+/* End the present or next wait of notice_take. */
+void notice_wake(struct notices *);
 void notice_asked(struct notices *, struct span what, const struct peerage_asker *);
 /* Nothing is added any more; what waits is still given. */
 void notice_close(struct notices *);

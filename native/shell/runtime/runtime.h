@@ -67,6 +67,7 @@ struct peerage {
     atomic_bool restored;           /* it has merged a snapshot */
     bool closed;                    /* no new questions */
     uint64_t loop_wakes_ms;         /* when the loop thread checks flights; NEVER_MS: never */
+    uint64_t early_wakes_ms;        /* when the callback thread begins early refreshes, if no loop thread does */
     atomic_uint_fast64_t hits_again;    /* of peerage_hit_again, which takes no lock */
     atomic_uint_fast64_t away_ms;   /* if this passes, the process stood still (locked.c). NEVER_MS:
                                        it does not matter. Written under the lock */
