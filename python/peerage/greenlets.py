@@ -210,10 +210,12 @@ class HubNode:
     def __init__(self, node: Node, run_load: Callable[[Load], None]) -> None:
         import gevent
         from gevent.event import AsyncResult  # type: ignore[import-untyped]
+        from gevent.pool import Group  # type: ignore[import-untyped]
 
         hub = gevent.get_hub()
         self._node, self._new_result, self._waiting = node, AsyncResult, 0
-        self.client = LoopClient(node, hub, lambda load: gevent.spawn(run_load, load))
+        self._background = background = Group()
+        self.client = LoopClient(node, hub, lambda load: background.spawn(run_load, load))
         self._watcher = hub.loop.io(self.client.fileno(), READ)
         self._watcher.ref = False       # or gevent.wait() would wait for it
         self._watcher.start(self.client.run)
@@ -225,6 +227,10 @@ class HubNode:
     def disown(self) -> None:
         """In a forked child, which has closed the descriptor. libev would abort."""
         self._watcher.stop()
+
+    def kill_background(self) -> None:
+        """End the greenlets that run loads at the owner, such as early refreshes, at the hub's next turn."""
+        self._background.kill(block=False)
 
     def end(self) -> None:
         """After close: tell those who wait, then leave the hub alone."""

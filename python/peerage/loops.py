@@ -4,6 +4,7 @@ descriptor. The first loop also runs the async functions that are loaded at thei
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import contextvars
 import math
 import sys
@@ -26,6 +27,7 @@ class Loops:
         """As before the first start: after a fork, and when the node is opened again."""
         self._first: Callable[[], Any] = _nothing
         self.first_is_temporary = False
+        self._background: weakref.WeakSet[asyncio.Task[Any]] = weakref.WeakSet()
 
     def client(self, loop: Any) -> LoopClient:
         """This loop's client. The loop's own reader handle keeps it."""
@@ -71,7 +73,17 @@ class Loops:
 
     def _load(self, load: Load) -> None:
         if (task := self._serve(load, True)) is not None:
-            self.keep(load, task)
+            self._background.add(self.keep(load, task))
+
+    def cancel_background(self) -> None:
+        """Cancel the loads that are no caller's own task, such as early refreshes. Any thread may call it."""
+        for task in list(self._background):
+            loop = task.get_loop()
+            with contextlib.suppress(RuntimeError):     # the loop is closed
+                if loop.is_running() and loop is not asyncio._get_running_loop():
+                    loop.call_soon_threadsafe(task.cancel)
+                else:
+                    task.cancel()
 
     def keep(self, load: Load, task: asyncio.Task[Any]) -> asyncio.Task[Any]:
         """Let the client, and so the loop, keep the task of a load. If the loop ends, the load is lost, and those who

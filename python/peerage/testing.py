@@ -28,7 +28,7 @@ MEET_S = 20.0
 def clean() -> None:
     """Call it before each test. Every `Peers` of this process gets the default settings, whatever the environment
     says: it is alone, with empty caches and counters. Decorated functions stay. It forgets each `done`, and tests
-    that run in parallel share no leases."""
+    that run in parallel share no leases. It cancels a background refresh, or waits up to five seconds for one on a thread."""
     if not _made:
         configure()     # or the first cache would read the environment
     node.isolate_all()

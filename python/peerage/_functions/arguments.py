@@ -132,15 +132,15 @@ class Readings:
         return args, kwargs | added
 
     def with_ignored(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Arguments | None:
-        """Return the call with a stand-in for each ignored argument or session that it lacks, or None if it lacks none."""
-        omitted = self._omitted(args, kwargs)
-        lacking: dict[str, Any] = {p.name: None for p in omitted if p.default is p.empty and p.name in self._signature.ignored}
+        """Return the call with a stand-in for each missing session or ignored argument, or None if it lacks none."""
+        omitted, ignored = self._omitted(args, kwargs), self._signature.ignored
+        lacking: dict[str, Any] = {p.name: None for p in omitted if p.default is p.empty and p.name in ignored}
         lacking |= {p.name: ANY_SESSION for p in omitted
                     if p.name == self._signature.session and (p.default is p.empty or is_marker(p.default))}
         return self._with(args, kwargs, lacking) if lacking else None
 
     def _with_other_sessions(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Arguments]:
-        """Return the call with a session, with None and with the default, which have a key each, unless it has a row."""
+        """Return the call with a session, with None and with the default, unless it has a row. Each has a key."""
         name = self._signature.session
         [parameter] = [p for p in self._parameters if p.name == name]
         at = self._positional.index(name) if name in self._positional[: len(args)] else None
