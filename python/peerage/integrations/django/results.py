@@ -22,6 +22,7 @@ from ...cache import Cache, is_property
 from ...keys import Vary
 from .._spelling import nearest
 from ._definitions import defined
+from ._locale import language, zone_name
 from ._scope import forget_settings, has_scope, needs_thread, scope
 
 if TYPE_CHECKING:
@@ -34,8 +35,7 @@ if TYPE_CHECKING:
 
 libraries.watch()       # from now on, so that no transaction begins unseen
 
-LOCALE = (Supplied(translation.get_language, restore=translation.override),
-          Supplied(timezone.get_current_timezone_name, restore=timezone.override))
+LOCALE = Supplied(language, restore=translation.override), Supplied(zone_name, restore=timezone.override)
 # A key can't be turned back into a tenant, so `around` must set it.
 SCOPE = Supplied(scope, is_tenant=has_scope, needs_thread=needs_thread)
 
