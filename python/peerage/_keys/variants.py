@@ -30,7 +30,7 @@ class UncachedError(TypeError):
 
 
 def plain(text: bytes) -> bytes:
-    return _DIGEST.sub(b"", text).replace(VARIANT, b"")
+    return _DIGEST.sub(b"", text).replace(VARIANT, b"") if VARIANT in text else text
 
 
 def unknown(reason: str) -> bytes:

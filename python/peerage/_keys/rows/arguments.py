@@ -54,7 +54,7 @@ class Objects(NamedTuple):
                 if _model(found).is_record:
                     _announce_context(type(found).__name__)
                 version = Version(found, _model(found), covered)
-                version.digest()
+                version.find_rows()
                 versioned.update((id(row), row) for row in version.rows)
                 left_out.update({(id(row), name): (row, table, name) for row, table, name in version.left_out()})
                 if version.siblings and len(version.rows) >= SIBLINGS_MANY:

@@ -72,6 +72,13 @@ class Version:
             return variants.unknown(f"a {name} holds a value that can't be read ({type(error).__name__}). {CURE}")
         return _hashed(packed)
 
+    def find_rows(self) -> None:
+        """Read the row as `digest` does, for a caller that needs only `rows`, `siblings` and `left_out`."""
+        if not self._model.is_expired(self.rows[0]):
+            with contextlib.suppress(Exception):        # `digest` has put the reason into the key
+                for row in self.rows:
+                    self._read_row(row, False)
+
     def left_out(self) -> list[tuple[Any, str, str]]:
         """Return the row, the table and the name of each prefetched collection that `digest` has left out."""
         parents: list[Any] = [(row, model_of(type(row))) for row in self.rows if id(row) in self._behind]
