@@ -29,8 +29,8 @@ from pathlib import Path
 
 from benching import (
     application, arenas, batches, bus, chart, django_application, figures, first_request, fleet, holder, invalidation,
-    journal, kept, leases, local, lock, other_writes, owner, page_hits, page_requests, patterns, pieces, redis_load,
-    relays, repair, restarts, row_arguments, sessions, tables, transactions, verbs, watched_tables,
+    journal, kept, leases, local, lock, misses, other_writes, owner, page_hits, page_requests, patterns, pieces,
+    redis_load, relays, repair, restarts, row_arguments, sessions, tables, transactions, verbs, watched_tables,
 )  # fmt: skip
 from benching.measure import Row, Size
 from benching.rivals import Missing
@@ -69,6 +69,8 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     **{f"tables_commit_{count}": partial(watched_tables.tables_commit, workers=count) for count in watched_tables.WORKERS},
     "other_writes_delay": other_writes.other_writes_delay,
     "other_writes_cpu": other_writes.other_writes_cpu,
+    **{f"miss_cost_{count}": partial(misses.miss_cost, workers=count) for count in misses.WORKERS},
+    "miss_cost_rows": misses.rows_followed,
     "row_arguments": row_arguments.row_arguments,
     "hit_ratio": kept.hit_ratio,
     "hit_ratio_public": kept.hit_ratio_public,

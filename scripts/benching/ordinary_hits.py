@@ -6,6 +6,7 @@ The baseline is cachebox's decorator with a TTL. result_hits.py has the rows abo
 from __future__ import annotations
 
 import asyncio
+import contextvars
 import dataclasses
 import enum
 import secrets
@@ -53,6 +54,17 @@ CASES = {
 }
 
 
+class Locale(NamedTuple):
+    goal: float
+    language: str = ""
+    zone: str = ""
+    is_in_key: bool = True
+
+
+LOCALES = {"django": Locale(0.5), "django_language": Locale(0.9, "de"),
+           "django_both": Locale(1.6, "de", "Europe/Berlin"), "django_unlocalized": Locale(2.0, is_in_key=False)}
+
+
 def _function(kind: str) -> Function:
     """It fails at its second run, so that only hits are measured."""
     once = [1]
@@ -86,31 +98,35 @@ def _row(name: str, subjects: dict[str, Callable[[int], None]], loops: int, goal
 
 
 def _rows_of(kind: str, cache: peerage.Cache, size: Size) -> Iterator[Row]:
-    from django.utils.timezone import get_current_timezone_name
-    from django.utils.translation import get_language
-
-    from peerage.integrations.django import cached
-
     ignore = ("self",) if kind == "method" else ()
     for name, case in CASES.items():
         ours = cache.cached(name=f"{kind} {name}", ignore=ignore)(_function(kind))
         theirs = _boxed(_function(kind))
         subjects = {"ours": _calling(kind, ours, case.argument), "cachebox": _calling(kind, theirs, case.argument)}
         yield _row(f"{kind}_{name}", subjects, 2000, case.goal, size)
+    for name, locale in LOCALES.items():
+        yield contextvars.Context().run(_django_row, kind, name, locale, size)      # which has activated nothing
 
+
+def _django_row(kind: str, name: str, locale: Locale, size: Size) -> Row:
+    from django.utils import timezone, translation
+    from django.utils.timezone import get_current_timezone_name
+    from django.utils.translation import get_language
+
+    from peerage.integrations.django import cached
+
+    if locale.language:
+        translation.activate(locale.language)
+    if locale.zone:
+        timezone.activate(locale.zone)
     box = _boxed(_function(kind))
     in_scope: Function = (
         (lambda self, argument: box(self, (argument, get_language(), get_current_timezone_name()))) if kind == "method"
         else lambda argument: box((argument, get_language(), get_current_timezone_name())))
-    ours = cached(name=secrets.token_hex(4), ttl=3600, ignore=ignore)(_function(kind))       # new in each run
-    subjects = {"ours": _calling(kind, ours, 7), "cachebox": _calling(kind, in_scope, 7)}
-    yield _row(f"{kind}_django", subjects, 200, 1.3, size)
-
-    if kind == "function":
-        for_all = cached(name=secrets.token_hex(4), ttl=3600, localized=False)(_function(kind))
-        subjects = {"ours": _calling(kind, for_all, 7), "localized": subjects["ours"]}
-        timed = time_cpu(subjects, size.calls(200, 5), size)
-        yield row_of("ordinary_hit_unlocalized", "ns", timed, "localized", 0.5)
+    new_name, ignore = secrets.token_hex(4), ("self",) if kind == "method" else ()
+    ours = cached(name=new_name, ttl=3600, ignore=ignore, localized=locale.is_in_key)(_function(kind))
+    subjects = {"ours": _calling(kind, ours, 7), "cachebox": _calling(kind, in_scope if locale.is_in_key else box, 7)}
+    return _row(f"{kind}_{name}", subjects, 200, locale.goal, size)
 
 
 def rows(size: Size) -> Iterator[Row]:

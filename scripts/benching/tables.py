@@ -18,7 +18,7 @@ UNMEASURED = "–"
 UNITS = {"us": " µs", "us CPU": " µs", "us per entry": " µs", "ns": " ns", "ms": " ms", "ms more": " ms", "s": " s",
          "KB": " KB", "MB": " MB", "MiB": " MiB", "bytes": " B", "bytes per entry": " B", "requests/s": "/s",
          "writes/s": "/s", "hits/s": "/s",
-         "% hits": "%", "% of a core": "%", "% of subscriptions": "%"}
+         "% hits": "%", "% of calls": "%", "% of a core": "%", "% of subscriptions": "%"}
 
 
 class Table(NamedTuple):
@@ -88,9 +88,8 @@ TABLES = {
         "ratio": "ordinary_hit_function_{}:ratio", "ratio, async": "ordinary_hit_async_{}:ratio",
         "ratio, method": "ordinary_hit_method_{}:ratio"
     }, {**{f"argument: {name}": name.lower() for name in ("int", "UUID", "date", "enum", "dataclass", "model")},
-        "Django's `cached`": "django"}),
-    "unlocalized": Table("ordinary_hit", {"`localized=False`": "ours", "default": "localized", "ratio": "ratio"}, {
-        "Django's `cached`": "ordinary_hit_unlocalized"}),
+        "Django's `cached`": "django", "with an active language": "django_language",
+        "with an active language and time zone": "django_both", "with `localized=False`": "django_unlocalized"}),
     "result_hit": Table("result_hit", {
         **{heading: f"result_hit_{{}}:{who}" for heading, who in (BASELINE | {"ratio": "ratio"}).items()},
         "ratio, full cache": "result_hit_full_{}:ratio"
@@ -118,6 +117,11 @@ TABLES = {
         label: f"other_writes_delay_{writer}" for writer, label in other_writes.WRITERS.items()}),
     "other_writes_cpu": Table("other_writes_cpu", {"with updates": "ours", "with `TRUNCATE`": "{}_truncate:ours"}, {
         f"{count:,} tables": f"other_writes_cpu_{count}" for count in other_writes.TABLES}),
+    "misses": Table("miss_cost", beside("django-redis") | {
+        "ratio": "ratio", "pays from": "{}_pays:ours", "django-redis pays from": "{}_pays:django-redis"
+    }, {**{f"{label}, {workers} workers": f"miss_cost_{workers}_{kind}" for workers in (4, 40) for label, kind in (
+            ("a plain function", "plain"), ("`tables=True`", "tables"), ("the same with a row as argument", "row"))},
+        "rows followed, 4 workers": "miss_cost_rows_followed"}),
     "rows": Table("row_arguments", BASELINE | {"ratio": "ratio"}, {
         "Django: a hit": "row_hit", "`invalidate`": "row_invalidation", "`invalidate_tag`": "row_tag_invalidation",
         "a query for one row": "row_get", "a query for 20 rows": "row_query", "SQLAlchemy: a hit": "row_hit_sqlalchemy",

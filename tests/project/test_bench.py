@@ -173,6 +173,14 @@ def test_the_benchmark_compares_lists_of_ids_with_dogpile():
         check_row(row)
 
 
+def test_the_benchmark_compares_a_miss_with_django_redis():
+    pytest.importorskip("django_redis")
+    rows = rows_of("--only", "miss_cost_4")
+    assert set(rows) == {f"miss_cost_4_{kind}{what}" for kind in ("plain", "tables", "row") for what in ("", "_pays")}
+    for row in rows.values():       # a difference of two short times may have any sign
+        assert row["ratio"] == pytest.approx(row["ours"] / row["others"]["django-redis"]), row
+
+
 def test_the_benchmark_measures_snapshots():
     rows = rows_of("--only", "snapshot")
     assert set(rows) == {f"snapshot_{what}{size}" for what in ("save", "restore") for size in ("", "_tenfold")}
