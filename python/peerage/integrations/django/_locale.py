@@ -1,8 +1,8 @@
 """Reads the active language and time zone as Django does, but quickly if none has been activated.
 
 Django learns that from exceptions in asgiref, which would take three quarters of a hit's time. So this module first
-looks at the context variable in which asgiref keeps the values. Django is asked if that variable is set, if asgiref keeps
-the values in another way, or if the application has replaced one of Django's functions.
+looks at the context variable in which asgiref keeps the values. Django is asked if that variable is set, if asgiref
+keeps the values in another way, or if the application has replaced one of Django's functions.
 """
 
 from __future__ import annotations
