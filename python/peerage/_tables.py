@@ -20,4 +20,6 @@ def watch(library: str, node: Node, skip_tables: Iterable[str], engine: object =
 
 def invalidate(node: Node, tables: Iterable[str]) -> Report:
     """Invalidate tables through the nodes that watch some, or else through this one."""
-    return watching.invalidate(lambda change: asking.change(node, change), tables)
+    report = watching.invalidate(lambda change: asking.change(node, change), tables)
+    node.note_table_write()
+    return report

@@ -10,6 +10,7 @@ from contextlib import ExitStack, contextmanager
 from typing import Any
 
 from . import _native, checks, node
+from ._databases.transactions import callers
 from ._log_lines import printable
 from ._native import Hit
 from ._values.sameness import are_same
@@ -28,10 +29,12 @@ MEET_S = 20.0
 def clean() -> None:
     """Call it before each test. Every `Peers` of this process gets the default settings, whatever the environment
     says: it is alone, with empty caches and counters. Decorated functions stay. It forgets each `done`, and tests
-    that run in parallel share no leases. It cancels a background refresh, or waits up to five seconds for one on a thread."""
+    that run in parallel share no leases. It cancels a background refresh, or waits up to five seconds for one on a thread.
+    For `tables=True`, each open transaction of SQLAlchemy then counts for all callers, because a fixture may share one."""
     if not _made:
         configure()     # or the first cache would read the environment
     node.isolate_all()
+    callers.share_among_callers()
 
 
 def advance(by: Seconds) -> None:

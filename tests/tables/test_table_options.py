@@ -39,6 +39,18 @@ def test_skip_tables_needs_tables(peers, cache):
             declare(skip_tables=["item"])
 
 
+def test_acknowledge_names_known_warnings_and_needs_tables(cache):
+    for declare in functools.partial(cache.cached, ttl="1h"), functools.partial(cache_page, "1h"), functools.partial(
+            ResponseCache, print, cache):
+        assert declare(tables=True, acknowledge=["clock", "cache"])
+        with pytest.raises(ValueError, match="knows no warning 'time'"):
+            declare(tables=True, acknowledge=["time"])(lambda: 1)
+        with pytest.raises(TypeError, match="pass several warnings for acknowledge"):
+            declare(tables=True, acknowledge="clock")(lambda: 1)
+        with pytest.raises(ValueError, match="acknowledge needs tables=True"):
+            declare(acknowledge=["clock"])(lambda: 1)
+
+
 def test_the_tables_of_a_cache_count_for_skip_tables(peers):
     cache = peers.cache(ttl="1h", tables=True, skip_tables=["item"])
     assert cache.cached(name="skipping_more", skip_tables=["item", "shop"])(lambda: 1)

@@ -80,6 +80,9 @@ class TableAdapter(Protocol[Record]):
     def record_for(self, connection: Any, /) -> Record | None:
         """Return a new record for a connection, or None if its database is not watched."""
 
+    def note_unwatched(self, connection: Any, text: str, /) -> None:
+        """Hear of a statement on a connection that has no record."""
+
     def tables_of(self, row: object, /) -> Iterable[str]:
         """Return the tables of a row and of its loaded relations. A row of another library has none."""
 

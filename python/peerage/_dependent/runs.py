@@ -9,22 +9,11 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from .._changes import Item, Place
-from .._native import (
-    ERROR_TYPE,
-    OVERTAKEN,
-    PASS_TYPE,
-    PLAIN_TYPE,
-    TOO_MANY,
-    UNHEARD,
-    USES_TYPE_AT,
-    WHOLE_BYTES_MAX,
-    Collector,
-    Node,
-    collecting,
-)
+from .._native import OVERTAKEN, PASS_TYPE, TOO_MANY, UNHEARD, WHOLE_BYTES_MAX, Collector, Node, collecting
 from ..greenlets import restore
 from ..terms import FOREVER_MS, PASS_MS, Loaded, Terms, to_ttl_ms
 from . import threads
+from .headers import NO_HEADER, Header, HeldHeader
 
 HEADERS_BYTES_MAX = 16 << 20        # of one run. Each id of a list gets all that the run has used
 
@@ -95,6 +84,18 @@ def current() -> Run | None:
     return run if run is not None and run.is_open else None
 
 
+def note_values(keys: Iterable[bytes]) -> None:
+    """Tell a run that follows tables that a framework's cache has found these full keys for it."""
+    if (run := current()) is not None and (tables := run.tables) is not None:
+        tables.unfollowed.note_values(keys)
+
+
+def note_own_values(keys: Iterable[bytes]) -> None:
+    """Tell a run that follows tables that it writes or computes the values of these full keys itself."""
+    if (run := current()) is not None and (tables := run.tables) is not None:
+        tables.unfollowed.note_own_values(keys)
+
+
 class Uses:
     """Opens a Run around a function, and passes the outcome on to the run around it, `outer`.
 
@@ -103,11 +104,13 @@ class Uses:
 
     def __init__(self, node: Node, terms: Terms, outer: Run | None) -> None:
         self._node, self._terms, self._outer = node, terms, outer
-        self._header = b""
-        self._ttl_ms: int | None = None
+        self.header = NO_HEADER
+        self.held = HeldHeader()        # for the present run, if a transaction holds its result
         self._is_sealed = False
 
     def __enter__(self) -> None:
+        if self._is_sealed:     # a list of ids may take several runs
+            self.header, self.held = NO_HEADER, HeldHeader()
         self.run, self._is_sealed = Run(self._node), False
         self.run.terms = self._terms
         if reason := threads.follow():
@@ -127,7 +130,7 @@ class Uses:
 
     def seal(self, made: Collection[list[Item]], place: Place, *, is_withheld: bool) -> bool:
         """Put the header in front of each value that the run has made, in place. Return False if others must not get
-        them. `place` is that of any of its calls. `is_withheld`: a transaction or an old argument has kept a result."""
+        them now. `place` is that of any of its calls. `is_withheld`: a transaction or an old argument has kept one."""
         run, outer, self._is_sealed = self.run, self._outer, True
         if is_withheld and outer is not None:
             outer.withhold()
@@ -137,40 +140,44 @@ class Uses:
             run.tables.finish()
         if run.oldest_moment is not None and run.invalidated_since(run.oldest_moment):
             run.withhold()
-        self._header, self._ttl_ms = run.seal()
+        header = Header(*run.seal())
         refusal = run.refusal or REASONS.get(run.flaws & UNHEARD or run.flaws & TOO_MANY, "")
+        items = [item for each in made for item in each if item.value_type >= 0]        # the others are errors
+        refusal = refusal or _why_too_large(header, items)
+        if header.names and not refusal:
+            header = self._hold_or_share(header, items)
         if outer is not None:
-            outer.add_call(self._node, *place, b"", self._ttl_ms, self._header)
+            outer.add_call(self._node, *place, b"", header.ttl_ms, header.names)
             outer.add_flaws(run.flaws)
             outer.refuse(run.refusal)
             outer.is_private |= run.is_private
-        items = [item for each in made for item in each if item.value_type >= 0]        # the others are errors
-        if refusal := refusal or self._why_too_large(items):
+        if refusal:
             self._terms.report_unshared(ValueError(refusal))
-            self._header = b""
+        self.header = NO_HEADER if refusal else header
         for each in made if items else ():
-            each[:] = [Item(b"", PASS_TYPE, b"", PASS_MS)] if refusal else map(self._with_header, each)
-        return bool(self._header or (refusal and items))
+            each[:] = [Item(b"", PASS_TYPE, b"", PASS_MS)] if refusal else map(header.wrap, each)
+        return bool(self.header.names or (refusal and items))
 
-    def _why_too_large(self, items: list[Item]) -> str:
-        size = len(self._header)
-        is_too_large = size * len(items) > HEADERS_BYTES_MAX or any(
-            size + len(item.content) > WHOLE_BYTES_MAX for item in items if item.value_type != PASS_TYPE)
-        return TOO_LARGE if is_too_large else ""
-
-    def _with_header(self, item: Item) -> Item:
-        if item.value_type == PASS_TYPE or not self._header:
-            return item
-        content, ttl_ms = self.wrap(item.value_type, item.content, item.ttl_ms)
-        return item._replace(value_type=PLAIN_TYPE, content=content, ttl_ms=ttl_ms)
-
-    def wrap(self, value_type: int, content: bytes, ttl_ms: int) -> tuple[bytes, int]:
-        """Return a value or an error with the sealed header in front, and its ttl, which no used result's is below."""
-        header = self._header
-        if self._ttl_ms is not None and (self._ttl_ms < ttl_ms or ttl_ms == FOREVER_MS):
-            ttl_ms = self._ttl_ms - (self._ttl_ms == FOREVER_MS)
-        return b"".join((header[:USES_TYPE_AT], bytes([value_type]), header[USES_TYPE_AT + 1 :], content)), ttl_ms
+    def _hold_or_share(self, header: Header, items: list[Item]) -> Header:
+        """Keep the header of a good result for a commit. Return it, unless the result has to wait for that."""
+        if (tables := self.run.tables) is None:
+            self.held.keep(header, lambda: True)
+            return header
+        self.held.keep(header, tables.writers.have_committed)
+        if ttls := [item.ttl_ms for item in items if item.value_type != PASS_TYPE]:
+            tables.unfollowed.report(header.limit(min(ttls)))
+        if tables.writers.have_committed():
+            return header
+        self.run.withhold()
+        return header._replace(names=b"")
 
     def wrap_error(self, encoded: bytes, ttl_ms: int) -> tuple[bytes, int]:
         """Return the encoded exception of the run as it is shared, and how long it may be kept."""
-        return self.wrap(ERROR_TYPE, encoded, ttl_ms) if self._terms.dependent else (encoded, ttl_ms)
+        return self.header.wrap_error(encoded, ttl_ms) if self._terms.dependent else (encoded, ttl_ms)
+
+
+def _why_too_large(header: Header, items: list[Item]) -> str:
+    size = len(header.names)
+    is_too_large = size * len(items) > HEADERS_BYTES_MAX or any(
+        size + len(item.content) > WHOLE_BYTES_MAX for item in items if item.value_type != PASS_TYPE)
+    return TOO_LARGE if is_too_large else ""

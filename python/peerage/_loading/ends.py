@@ -7,6 +7,7 @@ import contextlib
 from .. import errors, greenlets
 from .._changes import CHANGES_AT_ONCE, Place
 from .._databases.transactions.isolation import ERROR
+from .._dependent.headers import Header, HeldHeader
 from .._native import HAS_RESULT, LOADS, PASS_TYPE, WHOLE_BYTES_MAX, Error, Load, Node
 from ..terms import Item, Request, Terms
 
@@ -39,7 +40,15 @@ def withdraw(node: Node, places: list[Place]) -> None:
             node.change_many(places[at : at + CHANGES_AT_ONCE], [], True)
 
 
-def share_late(node: Node, terms: Terms, basis: bytes, place: Place, items: list[Item]) -> None:
+def share_dependent_late(node: Node, terms: Terms, basis: bytes, held: HeldHeader, place: Place,
+                         items: list[Item]) -> None:
+    """Share a dependent result that a transaction has held, unless something that it has used has changed since."""
+    if (header := held.release(node, place)) is not None:
+        share_late(node, terms, basis, place, items, header)
+
+
+def share_late(node: Node, terms: Terms, basis: bytes, place: Place, items: list[Item],
+               header: Header | None = None) -> None:
     """Finish a new load with a result that a transaction has held until its commit. It blocks.
 
     Nothing is stored if the key was invalidated since the first load, whose `basis` tells (native/core/cache/basis.c).
@@ -55,10 +64,12 @@ def share_late(node: Node, terms: Terms, basis: bytes, place: Place, items: list
         if isinstance(errors.rebuild(first.content), terms.expected):
             withdraw(node, [place] if node.has_older(load.load_id) else [])
             node.expect_error(load.load_id)
-        node.fail(load.load_id, first.content, None, first.ttl_ms, first.tags)
+        encoded, ttl_ms = header.wrap_error(first.content, first.ttl_ms) if header else (first.content, first.ttl_ms)
+        node.fail(load.load_id, encoded, None, ttl_ms, first.tags)
     else:
         try:
-            finish(node, terms, load.load_id, [first, *filter(None, further)])
+            good = [first, *filter(None, further)]
+            finish(node, terms, load.load_id, list(map(header.wrap, good)) if header else good)
         except BaseException:
             node.lose(load.load_id)
             raise

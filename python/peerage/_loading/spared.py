@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from .._changes import Place
 from .._databases.tables.invalidation import PREFIX, name_of
-from .._native import SKIP_LOADS, Collector, Hit, Node
+from .._native import LOADS, SKIP_LOADS, Collector, Hit, Load, Node
 from ..terms import Request
+from .steps import UNCOUNTED
 
 if TYPE_CHECKING:
     from .attempt import Attempt
@@ -24,11 +25,18 @@ class _Origins(dict[bytes, bytes]):
 
 
 async def find_spared(caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place]) -> dict[Hashable, Hit]:
-    """Return the stored results of these calls that have read no table in `attempt.written`. It waits for no load."""
+    """Return the stored results of these calls that have read no table in `attempt.written`. It waits for no load.
+
+    For a call without a result, it takes the load and passes it on. The commit needs its basis to share the result."""
     node, found = attempt.node, {}
     origins: Any = _Origins()
-    request = Request.of(attempt.terms, SKIP_LOADS)
-    answers = await caller.ask_batch(attempt.terms, list(places.values()), request, [], origins)
+    flags, loader = (LOADS | SKIP_LOADS, UNCOUNTED) if attempt.shares_late else (SKIP_LOADS, b"")
+    request = Request.of(attempt.terms, flags, loader=loader)
+    answers = await caller.ask_batch(attempt.terms, list(places.values()), request, attempt.claims, origins)
+    for key, answer in zip(places, answers, strict=True):
+        if type(answer) is Load:
+            attempt.take_privately(key, answer)
+    attempt.end_claims()
     written = _hashes_of(node, map(name_of, attempt.written)) - _hashes_of(node, [PREFIX]) if origins else set()
     for (key, place), answer in zip(places.items(), answers, strict=True):
         if type(answer) is Hit and (origin := origins.get(place[0])) is not None:

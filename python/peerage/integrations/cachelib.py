@@ -94,9 +94,11 @@ class PeerageCache(BaseCache):
 
     def __get(self, key: str) -> Any:
         prefix = self.__prefix()
-        value = self._cache.get(_full(prefix, key), MISS)
+        value = self._cache.get(name := _full(prefix, key), MISS)
         if value is MISS and prefix and (hit := self._unprefixed.lookup(prefix, key)):
-            return hit.value
+            value = hit.value
+        if value is not MISS:
+            _integration_api.note_found(self._cache, [name])
         return value
 
     def get(self, key: str) -> Any:
@@ -107,6 +109,7 @@ class PeerageCache(BaseCache):
         prefix = self.__prefix()
         names = [_full(prefix, key) for key in keys]
         found = self._cache.get_many(names)
+        _integration_api.note_found(self._cache, found)
         missing = [key for key, name in zip(keys, names, strict=True) if name not in found]
         older = self._unprefixed.get_many(prefix, missing) if prefix and missing else {}
         return [found.get(name, older.get(key)) for key, name in zip(keys, names, strict=True)]

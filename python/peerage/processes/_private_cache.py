@@ -19,13 +19,20 @@ class PrivateCache:
     process is.
 
     A command of Django or Flask is warned of any write. Another program may want a cache of its own, but not if it
-    deletes before it has stored anything."""
+    deletes before it has stored anything, or writes to a watched table."""
 
     def __init__(self, native: _native.Node, has_secret: bool) -> None:
         self._native, self._is_command = native, is_command()
-        self._is_watched = not (has_secret or recognise().kind != "other" or is_development() or is_test_run())
+        self._is_suspect = not (has_secret or recognise().kind != "other" or is_development() or is_test_run())
+        self._is_watched = self._is_suspect
         if has_secret and not is_development():
             warn_once(UNUSED_SECRET)
+
+    def note_table_write(self) -> None:
+        """Warn of a commit to a watched database, whose invalidation the workers need."""
+        if self._is_suspect:
+            self._is_suspect = self._is_watched = False
+            warn_once(UNSHARED_WRITE)
 
     def check(self, has_deleted: bool = False) -> None:
         """Warn if this process has written in vain. It reads the statistics, so that a write costs nothing more.

@@ -29,6 +29,8 @@ def watch(options: Options, _engine: None) -> None:
 
 
 class WatchedConnection(Connection[BaseDatabaseWrapper]):
+    note_parameters = staticmethod(run_reads.note_parameters)
+
     def driver(self, connection: BaseDatabaseWrapper) -> Driver:
         return driver_of(connection)
 
@@ -64,6 +66,10 @@ def record_for(connection: BaseDatabaseWrapper) -> WatchedConnection | None:
         return None
     address = connection.alias, *(str(connection.settings_dict.get(name)) for name in ("HOST", "PORT", "NAME"))
     return WatchedConnection(_databases.get(address) or _databases.setdefault(address, Database(_options)))
+
+
+def note_unwatched(_connection: BaseDatabaseWrapper, _text: str) -> None:
+    """Do nothing, because Django's databases are watched all together."""
 
 
 def tables_of(row: object) -> list[str]:

@@ -20,6 +20,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 from django.db.utils import DatabaseErrorWrapper
 
+from ..._native import collecting
 from ..._patches import failures, install
 from .. import own_invalidations
 from ..drivers import Driver, LostConnection, text_of
@@ -235,6 +236,8 @@ class _ConnectionWatch:
         transaction = self._note_statement(connection, text)
         try:
             if tables := self._tables or (LIBRARY.tables and self.tables_of(connection)):
+                if collecting.get() is not None:
+                    tables.note_parameters(text, params)
                 try:
                     needs_after = tables.before(connection, text, transaction)
                 except LostConnection as lost:

@@ -23,6 +23,7 @@ class ConnectionRecord:
 
     transaction: Tracked | None = None
     tables: WatchedConnection | None = None
+    migration: WatchedConnection | None = None      # if Alembic uses it, and its engine is not watched
     level: str | None = None    # the isolation level that its server has reported, or "" if it is not known
     has_own_begin = False       # the application sends BEGIN itself
 

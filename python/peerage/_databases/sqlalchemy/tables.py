@@ -19,6 +19,7 @@ from sqlalchemy.orm import Mapper, Session, SessionTransaction
 from sqlalchemy.sql.util import find_tables
 from sqlalchemy.util import await_only
 
+from ..._native import collecting
 from ..._patches import install
 from ..catalog.refresh import Database, Options
 from ..drivers import Driver
@@ -26,9 +27,10 @@ from ..listeners import guarded
 from ..tables import run_reads
 from ..tables.connection import Connection
 from ..tables.fetched_cursor import Fetched
+from ..tables.invalidation import ANY_WRITES
 from ..tables.run_reads import Reads
 from ..transactions.transaction import Transaction
-from . import transactions
+from . import other_engines, transactions
 from .connections import KEY, ask_for_level, driver_of, has_autocommit_on, record_of
 from .session_ages import has_rows
 from .sessions import SessionRecord, count_unflushed, transaction_of
@@ -44,6 +46,7 @@ def watch(options: Options, engine: Engine) -> None:
         database = _databases.setdefault(engine.dialect, Database(options))
     if database.options != options:
         raise ValueError("this engine is watched already, with other peers or skip_tables; call watch_tables once")
+    other_engines.note_watched(engine.url, database)
 
 
 # -- connections -----------------------------------------------------------------------------------------
@@ -76,8 +79,14 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
 
     def follow(self, context: DefaultExecutionContext, sql: str, transaction: Transaction | None) -> None:
         """Note a statement that is about to run, and arrange to hear of its end if that is needed."""
+        if collecting.get() is not None:
+            run_reads.note_parameters(sql, context.parameters[0] if context.parameters else ())
         if self.before(context.root_connection, sql, transaction) and STATEMENT not in vars(context):
             vars(context).update(dict.fromkeys(("post_exec", STATEMENT), _Statement(self, context, sql, transaction)))
+
+    def note_migration(self) -> None:
+        """Have everything invalidated when the transaction ends."""
+        self.writes = ANY_WRITES
 
     def note_error(self, failure: ExceptionContext) -> None:
         if (statement := getattr(failure.execution_context, STATEMENT, None)) is not None:
@@ -89,6 +98,18 @@ def record_for(connection: sqlalchemy.Connection) -> WatchedConnection | None:
         run_reads.note_unwatched_query()
         return None
     return WatchedConnection(database, is_async=connection.dialect.is_async)
+
+
+def note_unwatched(connection: sqlalchemy.Connection, text: str) -> None:
+    """Let a migration through another engine of a watched database invalidate everything, and report other writes."""
+    if (other := other_engines.find(connection)) is None:
+        return
+    if other_engines.is_migration(text):
+        record = record_of(connection)
+        record.migration = record.migration or WatchedConnection(other.database, is_async=connection.dialect.is_async)
+        record.migration.note_migration()
+    else:
+        other.note_statement(connection, text)
 
 
 class _Statement:
@@ -158,8 +179,10 @@ class Objects:
         since = {} if own is None else own.memory()
         reads.add(self._earlier, since)
         reads.add_named(self._held | self._attached, since)
-        if any(count_unflushed(session)) or (own is not None and own.has_changes()):
+        if any(count_unflushed(session)):
             reads.withhold()
+        elif own is not None and own.has_changes():
+            reads.add_writer(own)
         self._held = frozenset()
 
 

@@ -211,6 +211,8 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
         transaction.note_statement(statement)
     if LIBRARY.tables is not None and (tables := record.tables or tables_of(connection, record)) is not None:
         tables.follow(context, statement, transaction)
+    elif LIBRARY.tables is not None:
+        LIBRARY.tables.note_unwatched(connection, statement)
     if transaction is None:
         return
     if transaction.reads_snapshot:      # a statement has raised the level, perhaps for later transactions too
@@ -287,6 +289,8 @@ def _end_by(dialect: Dialect, end: Callable[..., None], is_commit: bool, connect
             if record.tables is not None:
                 record.tables.sessions = []
                 record.tables.end(is_outcome_known=is_known)
+            if record.migration is not None:
+                record.migration.end()
         finally:
             if ending is not None:
                 _after_end(ending, is_commit, has_succeeded)

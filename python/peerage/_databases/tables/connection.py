@@ -125,6 +125,8 @@ class Connection(Generic[Handle]):
                 self.wait_for(self.database.site.join)      # only a member hears of migrations
                 self.writes = NO_WRITES
                 touched = self._look_up(connection, text, transaction)
+            if reads is not None and touched.writes:
+                reads.add_writes(touched.writes)
             if touched.reads:
                 self.note_reads(connection, touched.reads, reads)
                 if reads is not None:
@@ -316,6 +318,7 @@ class Connection(Generic[Handle]):
         if tables:
             writes = self.writes if tables is self.writes.tables else self.writes._replace(tables=tables)
             self.wait_for(functools.partial(self.database.site.invalidate, writes))
+            self.database.site.node.note_table_write()
 
 
 def _foreign_commit() -> Touched:

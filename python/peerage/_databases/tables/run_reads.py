@@ -10,13 +10,17 @@ from ..._dependent.runs import Run
 from ..._native import Node, collecting
 from ..._patches import failures, install
 from ...terms import DATABASE_LIBRARIES
+from ...usage import OWN_WRITE, shown
 from .. import libraries
 from ..catalog.refresh import skipped
 from ..catalog.touched_tables import ALL
+from ..listeners import guarded
 from ..moments import Moments
 from ..sql import names_for
 from ..transactions.transaction import Transaction
+from . import middleware, unfollowed
 from .invalidation import PREFIX, SCHEMA, name_of, sites
+from .writers import Writers
 
 LABELS_MAX = 256        # a result names so many tables. Further ones count all the same, with PREFIX as their label
 
@@ -62,6 +66,13 @@ def note_unwatched_query() -> None:
         reads.refuse(UNWATCHED)
 
 
+@guarded
+def note_parameters(text: str, parameters: object) -> None:
+    """Show a statement to the caller's run, which reports a use of the present time."""
+    if (reads := current()) is not None and (clock := reads.unfollowed.clock) is not None:
+        clock.note_query(text, parameters)
+
+
 class Reads:
     """Collects the tables of one run."""
 
@@ -71,8 +82,11 @@ class Reads:
         self.node, self._skipped = node, skipped(run.terms.skip_tables)
         self._run = run
         self._tables: set[str] = set()
-        self._writers: set[Transaction] = set()     # the transactions whose uncommitted rows it may have read
+        self._written: frozenset[str] = frozenset()     # by the run itself
+        self.writers, self.unfollowed = Writers(), unfollowed.Unfollowed(run.terms)
         adapt()
+        if libraries.SQLALCHEMY in wanted:
+            middleware.check(run.terms)
         run.add_mark(SCHEMA, SCHEMA)
         run.add_mark(name_of(ALL), name_of(ALL))
 
@@ -92,8 +106,12 @@ class Reads:
             self._run.note_age(since.get(weakref.ref(self.node), 0))
 
     def add_writer(self, transaction: Transaction) -> None:
-        """Note a query within a transaction that has written. The result is withheld unless that commits first."""
-        self._writers.add(transaction)
+        """Note a query within a transaction that has written. The result is withheld until that commits."""
+        self.writers.add(transaction)
+
+    def add_writes(self, tables: frozenset[str]) -> None:
+        """Note tables that the run writes, for the diagnosis."""
+        self._written |= tables
 
     def behind(self, names: Iterable[str]) -> frozenset[str] | None:
         """Return the tables behind the names in models, which may be views. Return None if a name is in no catalog."""
@@ -125,8 +143,10 @@ class Reads:
         usage = self._run.terms.usage
         if len(usage.tables) < LABELS_MAX and not self._tables <= usage.tables:
             usage.tables = frozenset(sorted(usage.tables.union(list(self._tables)))[:LABELS_MAX])
-        has_new_library = adapt()       # the run has imported it, so its first queries were unseen
-        if has_new_library or not all(writer.has_committed for writer in self._writers):
+            unfollowed.note_tables(usage)
+        for table in self._written & self._tables & usage.tables:
+            usage.note(OWN_WRITE + shown(table))
+        if adapt():     # the run has imported a library, so its first queries were unseen
             self.withhold()
         if _may_miss_queries():
             self.refuse(UNFOLLOWED)

@@ -38,6 +38,9 @@ from .transaction import (
 
 followed: set[str] = set()      # the libraries whose transactions some cache follows. Others are watched for `stale`
 
+_is_testing = False         # the program has called `peerage.testing.clean`
+_has_middleware = False     # it has made a middleware that gives its requests a `RequestScope`
+
 
 def follow(node: Node, terms: Terms, of_libraries: frozenset[str]) -> set[Transaction]:
     """Make a cache follow the transactions of these libraries. Return the set that its hits check as `detours`."""
@@ -120,9 +123,18 @@ def invalidators(terms: Terms) -> list[Transaction]:
 
 def written_tables() -> frozenset[str]:
     """Return the watched tables that the caller's transactions have written. It is quick while there are none."""
-    if not any(transaction.tables for transaction in list(invalidating)):
+    if not (writers := [transaction for transaction in list(invalidating) if transaction.tables]):
         return frozenset()
-    return frozenset().union(*(transaction.tables for transaction in current(libraries.ALL)))
+    shared = [each for each in writers if _is_testing and each.library == libraries.SQLALCHEMY and each.is_open()]
+    return frozenset().union(*(transaction.tables for transaction in (*current(libraries.ALL), *shared)))
+
+
+def share_among_callers() -> None:
+    """Let the written tables of each open SQLAlchemy transaction count for all callers from now on.
+
+    A test's fixture gives all requests one transaction, and a hit may come before a request has used that."""
+    global _is_testing
+    _is_testing = True
 
 
 def renew(terms: Terms, key: bytes) -> None:
@@ -180,6 +192,16 @@ class RequestScope:
         with contextlib.suppress(IndexError):
             while self.is_open:
                 writer.note_invalidation(self.early.popleft())
+
+
+def note_middleware() -> None:
+    global _has_middleware
+    _has_middleware = True
+
+
+def has_middleware() -> bool:
+    """Return whether this process has made the middleware `Transactions`."""
+    return _has_middleware
 
 
 @contextlib.contextmanager

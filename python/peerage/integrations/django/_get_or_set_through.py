@@ -76,6 +76,7 @@ def get_or_set_through(
     backend: PeerageCache, key: Any, default: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
 ) -> Any:
     def load() -> Loaded[Any]:
+        _integration_api.note_computed(backend._cache, filling.name)
         filling.value = source.load().value
         with filling.taking_add():
             through(backend, store, key, filling.value, **given(timeout, version))
@@ -104,6 +105,7 @@ async def aget_or_set_through(
     backend: PeerageCache, key: Any, default: Any, timeout: Any = DEFAULT_TIMEOUT, version: int | None = None
 ) -> Any:
     async def load() -> Loaded[Any]:
+        _integration_api.note_computed(backend._cache, filling.name)
         filling.value = (await source.aload()).value
         with filling.taking_add():
             await store(key, filling.value, **given(timeout, version))

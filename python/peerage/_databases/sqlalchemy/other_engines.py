@@ -1,0 +1,107 @@
+"""Notices the writes of an engine that is not watched, to a database that is.
+
+Such an engine stays unwatched, because it may be there for temporary tables or counters, which would end all hits. It
+gets no statement of ours either. Its first write is logged, unless it belongs to a migration by Alembic.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import sys
+import weakref
+
+from sqlalchemy.engine import URL, Connection, Dialect
+
+from ...processes._stacks import callers, package_of
+from .. import sql
+from ..catalog.refresh import Database
+from ..catalog.touched_tables import ALL
+from ..sql import Kind
+from ..tables import unfollowed
+
+OPTION = "peerage_unwatched"        # an execution option, with which the application acknowledges the warning
+STATEMENTS_MAX = 1000               # the most harmless statements of one engine that are remembered
+NAMES_MAX = 10_000                  # the same for its temporary tables
+
+_BEFORE_NAME = "create", "global", "local", "temp", "temporary", "table", "if", "not", "exists"
+
+_watched: weakref.WeakValueDictionary[tuple[str, str], Database] = weakref.WeakValueDictionary()
+_others: weakref.WeakKeyDictionary[Dialect, OtherEngine | None] = weakref.WeakKeyDictionary()
+
+
+def _name_of(url: URL) -> tuple[str, str] | None:
+    """Return what all engines of one database have in common. A migration may have another driver, user, host and port,
+    as when it bypasses PgBouncer."""
+    system = url.get_backend_name().replace("mariadb", "mysql")
+    if system != "sqlite":
+        return (system, url.database) if url.database else None
+    if not url.database or ":memory:" in url.database or url.query.get("mode") == "memory":
+        return None
+    return system, os.path.realpath(url.database.removeprefix("file:"))
+
+
+def note_watched(url: URL, database: Database) -> None:
+    if (name := _name_of(url)) is not None and name not in _watched:
+        _watched[name] = database
+        for dialect in [dialect for dialect, found in list(_others.items()) if found is None]:
+            _others.pop(dialect, None)
+
+
+def find(connection: Connection) -> OtherEngine | None:
+    """Return the record of an unwatched connection's engine, or None if its database is not watched either."""
+    if (dialect := connection.dialect) not in _others:
+        name = _name_of(connection.engine.url)
+        database = None if name is None else _watched.get(name)
+        _others[dialect] = None if database is None else OtherEngine(database)
+    return _others.get(dialect)
+
+
+def is_migration(text: str) -> bool:
+    """Return whether Alembic changes the database by this statement."""
+    return ("alembic" in sys.modules and sql.kind_of(text) not in (Kind.QUERY, Kind.CONTROL)
+            and any(package_of(frame) == "alembic" for frame in callers(sys._getframe())))
+
+
+class OtherEngine:
+    """Looks at the statements of one such engine, until one of them writes to a table that results follow."""
+
+    def __init__(self, database: Database) -> None:
+        self.database, self._has_reported = database, False
+        self._harmless: set[str] = set()
+        self._temporary: set[str] = set()       # the names of its temporary tables
+
+    def note_statement(self, connection: Connection, text: str) -> None:
+        if self._has_reported or text in self._harmless or connection.get_execution_options().get(OPTION):
+            return
+        followed = self.database.options.skipped.remove_from(self._written_by(text))
+        if tables := frozenset(itertools.filterfalse(self.database.site.node.polls, followed)):
+            self._has_reported = True
+            unfollowed.note_unwatched_write(tables, unfollowed.calling_code(("peerage.", "sqlalchemy.", "sqlmodel.")))
+        else:
+            if len(self._harmless) >= STATEMENTS_MAX:
+                self._harmless.clear()
+            self._harmless.add(text)
+
+    def _written_by(self, text: str) -> frozenset[str]:
+        """Return the lasting tables that a statement writes. The watched engine may not have read the catalog yet."""
+        kind, reading = sql.kind_of(text), self.database.reading
+        if kind in (Kind.DEFINITION, Kind.DYNAMIC):
+            return self._changed_by_definition(sql.first_word(text), sql.words_of(text.casefold()))
+        if kind is Kind.CONTROL or sql.effect_of(text) is sql.READ:
+            return frozenset()
+        targets = sql.scan(text, "", is_query=False, is_script=False).targets
+        if reading is None:
+            return targets - self._temporary
+        if targets and not any(map(reading.catalog.knows, targets)):
+            return frozenset()
+        writes = reading.catalog.touched_by(text, kind).writes
+        return reading.catalog.tables if ALL in writes else writes & reading.catalog.tables
+
+    def _changed_by_definition(self, verb: str, words: list[str]) -> frozenset[str]:
+        """Return the tables whose rows DDL may change, and remember a temporary table that it makes."""
+        if verb == "create" and not {"temp", "temporary"}.isdisjoint(words[:3]) and len(self._temporary) < NAMES_MAX:
+            self._temporary.update([word for word in words if word not in _BEFORE_NAME][:1])
+        reading = self.database.reading
+        changes_rows = verb in ("alter", "drop", "truncate")
+        return reading.catalog.tables.intersection(words) if reading and changes_rows else frozenset()

@@ -1,0 +1,72 @@
+"""Puts the names that a run has used in front of its result, at once or when a transaction commits."""
+
+from __future__ import annotations
+
+import contextlib
+import time
+from collections.abc import Callable
+from typing import NamedTuple
+
+from .._changes import Item, Place
+from .._native import ERROR_TYPE, PASS_TYPE, PLAIN_TYPE, USES_TYPE_AT, Collector, Node
+from ..terms import FOREVER_MS
+
+
+class Header(NamedTuple):
+    """Holds the sealed names of a run (native/core/store/uses.h). It is empty if the result can't be shared."""
+
+    names: bytes = b""
+    ttl_ms: int | None = None       # the shortest that a used result has left
+
+    def limit(self, ttl_ms: int) -> int:
+        """Return a result's ttl, shortened so that it outlives no result that it has used."""
+        if self.ttl_ms is not None and (self.ttl_ms < ttl_ms or ttl_ms == FOREVER_MS):
+            return self.ttl_ms - (self.ttl_ms == FOREVER_MS)
+        return ttl_ms
+
+    def wrap(self, item: Item) -> Item:
+        """Return a value with the header in front."""
+        if item.value_type == PASS_TYPE or not self.names:
+            return item
+        content = self._before(item.value_type, item.content)
+        return item._replace(value_type=PLAIN_TYPE, content=content, ttl_ms=self.limit(item.ttl_ms))
+
+    def wrap_error(self, encoded: bytes, ttl_ms: int) -> tuple[bytes, int]:
+        """Return an encoded exception with the header in front, and how long it may be kept."""
+        return self._before(ERROR_TYPE, encoded), self.limit(ttl_ms)
+
+    def _before(self, value_type: int, content: bytes) -> bytes:
+        return b"".join((self.names[:USES_TYPE_AT], bytes([value_type]), self.names[USES_TYPE_AT + 1 :], content))
+
+
+NO_HEADER = Header()
+
+
+class HeldHeader:
+    """Keeps the header of a result that a transaction holds, for the commit.
+
+    The commit invalidates its tables before it shares its results. So the ledger refuses a result that has read one of
+    them, as it does one that was slow on its way. The comparison in `release` only spares the messages."""
+
+    __slots__ = ("_header", "_is_committed", "_sealed")
+
+    def __init__(self) -> None:
+        self._header = NO_HEADER
+
+    def keep(self, header: Header, is_committed: Callable[[], bool]) -> None:
+        """`is_committed` says whether all the rows that the run may have read are committed."""
+        self._header, self._is_committed, self._sealed = header, is_committed, time.monotonic()
+
+    def release(self, node: Node, place: Place) -> Header | None:
+        """Return the header with the ttl that is left, or None if its result must not be shared."""
+        names, ttl_ms = self._header
+        if not (names and self._is_committed()):
+            return None
+        with contextlib.closing(Collector(node)) as used:
+            used.add_call(node, *place, b"", None, names)
+            if used.flaws:
+                return None
+        if ttl_ms is None:
+            return self._header
+        left_ms = ttl_ms - int((time.monotonic() - self._sealed) * 1000)
+        return Header(names, left_ms) if left_ms > 0 else None
