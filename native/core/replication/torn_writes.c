@@ -32,6 +32,12 @@ void torn_note_vanished(struct replication *r, const struct partner *p)
         store_drop_copies(r->store, r->view);
 }
 
+/* Return whether the partner would keep its copies, or lack a mark, unless it is warned. */
+static bool needs_warning(const struct replication *r, const struct partner *p)
+{
+    return !partner_holds(p) || (r->torn.may_be_unfiled && !p->sync.drops_copies && !is_legacy(p->member));
+}
+
 void torn_settle(struct replication *r)
 {
     if (r->torn.state != TORN_SETTLING)
@@ -42,7 +48,7 @@ void torn_settle(struct replication *r)
     if (doubts_copies(r) && keeps_torn_rule(r, TORN_RULE_SETTLE_FIRST))
         store_drop_copies(r->store, r->view);
     FOREACH_PARTNER(r, p) {
-        if (!partner_holds(p) && keeps_torn_rule(r, TORN_RULE_GUESTS))
+        if (needs_warning(r, p) && keeps_torn_rule(r, TORN_RULE_GUESTS))
             partners_warn(r, p);
     }
 }

@@ -9,7 +9,8 @@
  *   3. They do so only when the view has settled. Until then the handoff uses copies of results that have lost their
  *      owner, and a new copy could come from a replica that has yet to hear of the write.
  *   4. A load or a lookup that is under way meanwhile leaves no copy either (cache/flight.h).
- *   5. A guest's view never settles, so the workers warn the guests when theirs has.
+ *   5. A guest's view never settles, so the workers warn the guests when theirs has. They also warn the workers of
+ *      releases up to 0.7.0, which then drop their copies and fetch the marks, as after any missed write.
  *   6. The survivors exchange their marks, which all nodes get at once and no handoff carries.
  *   7. A write that arrives after the news of its sender's end may have missed all that. Its receiver passes it on.
  *   8. A copy has no receipts. Those that its node still keeps belong to an older value, and must not travel with it.
@@ -17,7 +18,7 @@
  * With the journal, a write is in a file before anybody hears of it, and the recovery warns all members if it finds a
  * recent one (wal_recovery.c). So notices don't wait, and workers keep their copies.
  *
- * No message is needed beyond those of the repair. A node of a release up to 0.7.0 keeps its copies.
+ * No message is needed beyond those of the repair. A writer of an older release still breaks step 1 for a delete.
  *
  *     CALM -- a member vanishes --> SETTLING -- the view settles --> CLEANING -- the cleanup ends --> CALM
  *                                      ^                                |

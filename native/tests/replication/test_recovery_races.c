@@ -180,6 +180,66 @@ static void files_that_a_worker_is_removing_are_not_reported_as_missing(void **s
     }
 }
 
+/* The owner dies when only its backup has heard of a set. The handoff brings that to the new backup before the recovery
+ * does, and with the journal nobody drops a copy at a death. */
+static void a_recovery_warns_of_a_recent_write_that_it_holds_already(void **state)
+{
+    static const char key[] = "pages=k";
+    struct fleet_config config = config_of(5, 1);
+    struct fleet *f = fleet_new(&config);
+    unsigned owner = fleet_rank(f, key, 0), backup = fleet_rank(f, key, 1), reader = fleet_rank(f, key, 4);
+    uint32_t survivors = 31u & ~(1u << owner);
+    struct store_hit hit;
+
+    (void)state;
+    for (unsigned i = 0; i < config.nodes; i++)
+        wal_set_whole(replication_of(f, i), true);
+    fleet_set(f, owner, key, "old", TTL_MS);
+    fleet_run(f, 100);
+    fleet_ask(f, reader, key, 0, TTL_MS, 0);
+    fleet_run(f, 100);
+    fleet_set(f, owner, key, "new", TTL_MS);
+    fleet_delay_frames(f, owner, ~(1u << backup), FLEET_FOR_EVER);
+    fleet_run(f, 1);
+    fleet_kill(f, owner);
+    fleet_set_all_members(f, survivors);
+    fleet_run(f, 1000);
+    assert_true(fleet_holds_value(f, reader, key, "old"));
+
+    assert_true(fleet_find(f, backup, key, &hit));
+    recover(f, backup, (struct replica){.item = store_item_of_hit(span_text(key), &hit), .has_value = true});
+    fleet_run(f, 1000);
+    assert_false(fleet_holds(f, reader, key));
+    fleet_free(f);
+}
+
+/* No append ends here unless the test says so. The caller hands its delete back, the owner answers BUSY, and the caller
+ * sends the delete again. */
+static void a_delegated_delete_reports_its_value_although_the_disk_is_slow(void **state)
+{
+    struct fleet_config config = config_of(3, 1);
+    struct fleet *f = fleet_new(&config);
+    unsigned owner = fleet_rank(f, KEY, 0), caller = fleet_rank(f, KEY, 2);
+    struct effects fx;
+
+    (void)state;
+    fleet_set(f, owner, KEY, "a code", TTL_MS);
+    fleet_run(f, 100);
+    for (unsigned i = 0; i < config.nodes; i++)
+        wal_set_mode(replication_of(f, i), WAL_ON);
+    const struct fleet_change *delete = fleet_write(f, caller, &(struct fleet_write){WRITE_DELETE, KEY, .by_thread = true});
+    fleet_run(f, 900);
+    assert_false(delete->done);
+    effects_init(&fx);
+    wal_done(replication_of(f, owner), wal_status(replication_of(f, owner))->ticket, true, fleet_now_ms(f), &fx);
+    fleet_apply(f, owner, &fx);
+    effects_deinit(&fx);
+    fleet_run(f, 100);
+    assert_true(delete->done);
+    assert_int_equal(delete->sum, 1);
+    fleet_free(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -187,6 +247,8 @@ int main(void)
         cmocka_unit_test(a_warning_does_not_let_a_refused_write_in_through_the_files),
         cmocka_unit_test(a_slow_recovery_does_not_postdate_the_last_write),
         cmocka_unit_test(files_that_a_worker_is_removing_are_not_reported_as_missing),
+        cmocka_unit_test(a_recovery_warns_of_a_recent_write_that_it_holds_already),
+        cmocka_unit_test(a_delegated_delete_reports_its_value_although_the_disk_is_slow),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -123,6 +123,37 @@ static void the_survivors_agree_wherever_a_write_is_cut_off(void **state)
     }
 }
 
+/* Only the backup follows the rules, or not even that. The last frames of a set or a clear reach nobody else. */
+static bool older_workers_agree(const struct fleet_write *write, bool has_newer)
+{
+    struct fleet *f = fleet_without(UINT32_MAX);
+    unsigned writer = teller_of(f, write), backup = fleet_rank(f, KEY, fleet_rank(f, KEY, 1) != writer);
+
+    if (has_newer)
+        replication_break_torn_rules(node_replication(fleet_node(f, backup)), 0);
+    set_and_copy(f, ALL & ~(1u << fleet_rank(f, KEY, 2)));      /* the repair of the new backup's copy would warn all */
+    fleet_write(f, writer, write);
+    fleet_run(f, write->is_mark ? 2 : 0);       /* a mark first collects the clocks */
+    fleet_delay_frames(f, writer, ALL & ~(1u << backup), FLEET_FOR_EVER);
+    fleet_run(f, 1);
+    vanish(f, writer);
+    return agree(f, ALL & ~(1u << writer));
+}
+
+static void a_newer_worker_warns_those_of_older_releases(void **state)
+{
+    static const struct fleet_write writes[] = {
+        {WRITE_SET, KEY, .number = 2, .ttl_ms = TTL_MS},
+        {WRITE_DELETE_CHANNEL, "pages", .is_mark = true},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_COUNT(writes); i++) {
+        assert_true(older_workers_agree(&writes[i], true));
+        assert_false(older_workers_agree(&writes[i], false));
+    }
+}
+
 static bool agree_after_late_write(unsigned broken_rules)
 {
     struct fleet *f = fleet_without(broken_rules);
@@ -286,6 +317,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_survivors_agree_wherever_a_write_is_cut_off),
+        cmocka_unit_test(a_newer_worker_warns_those_of_older_releases),
         cmocka_unit_test(a_write_that_arrives_after_its_senders_death_is_passed_on),
         cmocka_unit_test(a_result_that_only_a_copy_has_outlasts_its_owner),
         cmocka_unit_test(a_load_that_outlasts_its_owner_counts_unless_a_torn_delete_has_outdated_it),
