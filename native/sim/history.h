@@ -39,10 +39,11 @@ struct fault_period {
     uint64_t apart_ms;          /* from then until healed_ms, each side had settled by itself */
     uint64_t patient_until_ms;  /* until then, no living node counts as dead, and no read has waited PEER_LOAD_TIMEOUT */
     uint32_t sides[2];          /* nodes, as bits; all others are the third side */
-    uint32_t lost;              /* the nodes that ended at loss_ms; 0: unknown */
+    uint32_t lost;              /* the nodes that have ended without a handoff; 0: unknown */
     uint32_t may_empty;         /* the smaller sides, if the absence came near the horizon */
     bool must_empty;            /* the absence went well beyond the horizon, so those sides must empty themselves */
     bool has_journal;
+    bool has_slow_disk;         /* so a write may be retried although its owner lives */
 };
 
 enum op_verb {
@@ -70,7 +71,7 @@ struct op {
     uint32_t ttl_ms;            /* 0: longer than the run */
     bool by_window;             /* a get or a failed add that has read a neighbour's memory */
     bool confirmed;             /* two nodes have confirmed it, and none was unreached */
-    uint32_t keepers;           /* the nodes that have confirmed it, as bits; 0: unknown */
+    bool has_second;            /* two nodes have confirmed it, whoever was unreached */
     const struct fault_period *period;      /* set by the checker: the fault that the call overlaps */
     enum fault_level level;                 /* set by the checker: how far that fault weakens the promises for it */
     const struct op *consumer;              /* set by the checker: the atomic change that has consumed this write */

@@ -247,6 +247,7 @@ static void power_loss(struct write_run *r, struct fault_period *p)
 static void slow_disk(struct write_run *r, struct fault_period *p)
 {
     r->journal->slow_ms = (uint32_t)min_u64(1u << (4 + run_below(r, 7)), r->config.load_timeout_ms / 10);
+    p->has_slow_disk = true;
     clients_work(r, 3000);
     clients_rush(r, workers(r));
     fleet_run(r->fleet, run_below(r, 12));

@@ -169,38 +169,57 @@ static void orphaned_result(struct write_run *r, struct fault_period *p)
         run_fail(r, key, "a result was lost although a survivor had a copy");
 }
 
-/* Cut the owner of a count off in the middle of an incr, until the others have taken its place. It misses the news of a
- * crash, so its incr waits on after the heal. Meanwhile the nodes that have stood in get copies of the new count, and
- * still have the receipts of the old one. */
-static void cut_count(struct write_run *r, struct fault_period *p)
+/* Restart the owner of a count, and increment that meanwhile. Returns the nodes that have been its replicas, and have
+ * its receipts. */
+static uint32_t count_without_owner(struct write_run *r, unsigned key, unsigned owner)
+{
+    struct span channel = fleet_channel(r->keys[key].key);
+
+    faults_shut_down(r, 1u << owner);
+    faults_await_members(r);
+    call(r, one_other(r, owner), key, OP_SET);
+    clients_finish(r);
+    call(r, one_other(r, owner), key, OP_INCR);
+    clients_finish(r);
+    unsigned viewer = run_pick(r, running(r));
+    uint32_t replicas = run_rank(r, viewer, channel, 0) | run_rank(r, viewer, channel, 1);
+    fleet_boot(r->fleet, 1u << owner);
+    faults_await_journal(r);
+    fleet_run(r->fleet, RUN_REPAIR_MS);
+    return replicas;
+}
+
+/* Let a caller miss the answer to its incr, and stall. A former replica misses the notice, and later gets a copy of the new
+ * count. Then the owner crashes, so that this node is a replica again when the caller retries. */
+static void late_retry(struct write_run *r, struct fault_period *p)
 {
     unsigned key = USE_COUNT + 2 * KEY_USES * run_below(r, RUN_KEYS / (2 * KEY_USES));
-    unsigned node = owner_of(r, fleet_channel(r->keys[key].key));
+    unsigned owner = owner_of(r, fleet_channel(r->keys[key].key));
 
     r->busy_keys = 0;
-    call(r, 1u << node, key, OP_SET);
-    fleet_run(r->fleet, SPREAD_MS);
-    call(r, 1u << node, key, OP_INCR);
+    uint32_t replicas = count_without_owner(r, key, owner), others = running(r) & ~replicas & ~(1u << owner);
+    if (!others)
+        return;
+    uint32_t former = replicas & ~run_rank(r, owner, fleet_channel(r->keys[key].key), 1), caller = one_of(r, others);
+    reach_begin(r);
+    call(r, caller, key, OP_INCR);
+    fleet_stall_requests(r->fleet, caller, UPDATED_MS + 2 * RUN_REPAIR_MS);
+    for (unsigned ms = 0; ms < RUN_REPAIR_MS / 2; ms++) {
+        fleet_run(r->fleet, 1);
+        fleet_delay_frames(r->fleet, owner, caller | former, FLEET_FOR_EVER);
+    }
     fleet_run(r->fleet, UPDATED_MS);
-    p->sides[0] = 1u << node;
-    faults_cut_sides(r, p);
-    if (count_bits(third_side(r, p)) > 1) {
-        p->lost = one_of(r, third_side(r, p));
-        p->loss_ms = now_ms(r);
-        faults_kill(r, p->lost, false);
-    }
-    call(r, 1u << node, key, OP_INCR);
-    for (uint32_t ms = 0, heal_ms = 4000 + run_below(r, 2000); ms < 2 * UPDATED_MS; ms += POLL_MS) {
-        call(r, UINT32_MAX, key, OP_GET);
-        fleet_run(r->fleet, POLL_MS);
-        if (ms >= heal_ms)
-            fleet_heal(r->fleet);
-    }
+    call(r, former, key, OP_GET);
+    fleet_run(r->fleet, SPREAD_MS);
+    lose_writer(r, p, owner);
+    while (fleet_stalled(r->fleet))
+        linger(r);
+    reach_end(r);
 }
 
 const struct fault_kind torn_faults[] = {
     {"torn-crash", LEVEL_LOSS, NEEDS_PEERS, torn_crash},
     {"orphaned-result", LEVEL_LOSS, NEEDS_PEERS, orphaned_result},
-    {"cut-count", LEVEL_SPLIT, NEEDS_NETWORK, cut_count},
+    {"late-retry", LEVEL_STALL, NEEDS_PEERS, late_retry},
 };
 const unsigned torn_fault_count = ARRAY_COUNT(torn_faults);

@@ -94,7 +94,7 @@ static void the_simulator_notices_each_missing_rule_for_torn_writes(void **state
     } needs[] = {
         {TORN_RULE_BACKUP_FIRST, "torn-crash"}, {TORN_RULE_DROP_COPIES, "torn-crash"},
         {TORN_RULE_SETTLE_FIRST, "orphaned-result"}, {TORN_RULE_FLIGHTS, "torn-crash"}, {TORN_RULE_GUESTS, "torn-crash"},
-        {TORN_RULE_MARKS, "torn-crash"}, {TORN_RULE_PASS_ON, "torn-crash"},
+        {TORN_RULE_MARKS, "torn-crash"}, {TORN_RULE_PASS_ON, "torn-crash"}, {TORN_RULE_RECEIPTS, "late-retry"},
     };
     struct write_options options = {.out = tmpfile()};
 
