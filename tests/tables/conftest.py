@@ -8,6 +8,7 @@ from typing import Any, NamedTuple
 import pytest
 import schemas
 from rig import DEADLINE_S, until
+from rig.mariadb import MYSQLD
 from rig.servers import make_server, server_ports, servers  # noqa: F401
 
 SHOP = [sys.executable, str(Path(__file__).with_name("tables_shop.py"))]
@@ -25,7 +26,8 @@ class Place(NamedTuple):
 
     def variables(self, library):
         """Return the environment in which tables_shop.py uses this database."""
-        return {"TEST_LIBRARY": library, "TEST_DATABASE": self.kind, "TEST_WHERE": self.where}
+        return {"TEST_LIBRARY": library, "TEST_DATABASE": self.kind, "TEST_WHERE": self.where,
+                "TEST_MYSQLD": MYSQLD or ""}
 
 
 @pytest.fixture

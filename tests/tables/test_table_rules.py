@@ -4,10 +4,12 @@ import contextlib
 
 import pytest
 from rig import until
+from rig.mariadb import MYSQLD
 
 SUM, COUNT, AUDIT = "SELECT sum(n) FROM item", "SELECT count(*) FROM other", "SELECT sum(n) FROM audit"
 BUMP = "UPDATE item SET n = n + 1 WHERE id = 1"
 READ = f"query({SUM!r})"
+BLOCK = "DO 1" if MYSQLD else "BEGIN NOT ATOMIC DO 1; END"      # MySQL has no such blocks
 
 
 class Shop:
@@ -234,7 +236,7 @@ def test_a_write_with_rows_in_sqlite_is_invalidated_after_its_commit(shop, libra
     ("postgresql", [["with driver().transaction(): sql(BUMP)"],
                     ["sql('BEGIN')", "sql('CREATE TEMP TABLE once (n integer UNIQUE INITIALLY DEFERRED)')",
                      "sql('INSERT INTO once VALUES (1), (1)')", "raised('sql(\"END\")')"]]),
-    ("mariadb", [["sql('BEGIN NOT ATOMIC DO 1; END')"], ["sql('BEGIN')", "sql('COMMIT /* done */')"],
+    ("mariadb", [[f"sql({BLOCK!r})"], ["sql('BEGIN')", "sql('COMMIT /* done */')"],
                  ["sql('BEGIN')", "driver().commit()"]])])
 def test_a_write_in_autocommit_is_invalidated_however_the_last_transaction_has_ended(shop, kind, scripts):
     shop = shop("django", kind)
@@ -265,7 +267,7 @@ def test_each_statement_that_begins_a_transaction_in_mariadb_is_followed(shop):
         assert shop.do(f"in_thread(query, {SUM!r})") == [[count]], begin
         shop.sql(*end)
         assert shop.do(f"in_thread(query, {SUM!r})") == [[count + 1]], begin
-    shop.sql("BEGIN NOT ATOMIC DO 1; END", BUMP)
+    shop.sql(BLOCK, BUMP)
     shop.cache()
 
 
@@ -338,7 +340,7 @@ def test_a_function_runs_uncached_if_its_database_can_not_be_followed(shop):
     shop.define("from peerage._databases.catalog import mysql\n"
                 "mysql.QUERIES = ['SELECT * FROM information_schema.absent']")
     assert shop.ask("through('closed'), through('closed')") == ([1, 1], 2)
-    assert "The catalog of a mariadb database can't be read" in shop.log
+    assert f"The catalog of a {'mysql' if MYSQLD else 'mariadb'} database can't be read" in shop.log
     shop.define("with closed.begin() as db: db.execute(sa.text('UPDATE other SET n = 1'))")
     assert shop.ask()[1] == 1
 

@@ -22,6 +22,8 @@ URL = {
     "postgresql": f"postgresql+{'asyncpg' if IS_ASYNC else 'psycopg'}://postgres@127.0.0.1:{WHERE}/postgres",
     "mariadb": f"mariadb+{'aiomysql' if IS_ASYNC else 'pymysql'}://root@127.0.0.1:{WHERE}/shop",
 }[KIND]
+if os.environ.get("TEST_MYSQLD"):
+    URL = URL.replace("mariadb+", "mysql+")
 
 
 def make_engine():
