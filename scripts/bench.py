@@ -30,7 +30,7 @@ from pathlib import Path
 from benching import (
     application, arenas, batches, bus, chart, django_application, figures, first_request, fleet, holder, invalidation,
     journal, kept, leases, local, lock, misses, other_writes, owner, page_hits, page_requests, patterns, pieces,
-    redis_load, relays, repair, restarts, row_arguments, sessions, tables, transactions, verbs, watched_tables,
+    redis_load, relays, repair, restarts, row_arguments, sessions, shop, tables, transactions, verbs, watched_tables,
 )  # fmt: skip
 from benching.measure import Row, Size
 from benching.rivals import Missing
@@ -67,6 +67,8 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "transactions": transactions.transactions,
     "tables_hit": watched_tables.tables_hit,
     **{f"tables_commit_{count}": partial(watched_tables.tables_commit, workers=count) for count in watched_tables.WORKERS},
+    "shop_requests": shop.shop,
+    "shop_import": shop.shop_import,
     "other_writes_delay": other_writes.other_writes_delay,
     "other_writes_cpu": other_writes.other_writes_cpu,
     **{f"miss_cost_{count}": partial(misses.miss_cost, workers=count) for count in misses.WORKERS},

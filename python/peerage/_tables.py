@@ -13,9 +13,9 @@ from .node import Node
 importlib.reload(importlib.import_module("peerage._release"))       # a master of 0.7.0 imports this path
 
 
-def watch(library: str, node: Node, skip_tables: Iterable[str], engine: object = None) -> None:
+def watch(library: str, node: Node, skip_tables: Iterable[str], engine: object = None, *, rows: bool = False) -> None:
     """Watch the databases of a library, and invalidate their tables through this node."""
-    watching.watch(library, node, lambda change: asking.change(node, change), skip_tables, engine)
+    watching.watch(library, node, lambda change: asking.change(node, change), skip_tables, engine, rows=rows)
 
 
 def invalidate(node: Node, tables: Iterable[str]) -> Report:

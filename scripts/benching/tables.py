@@ -113,6 +113,11 @@ TABLES = {
         "a SELECT": "tables_select", "an UPDATE in a transaction": "tables_update",
         **{f"a commit of {what}, {workers} workers": f"tables_commit_{workers}_{count}"
            for workers in (4, 40) for count, what in ((1, "one table"), (5, "five tables"))}}),
+    "shop": Table("shop_requests", {
+        "rows": "ours", **{who: who for who in ("tables", "tags", "django-cacheops", "django-cachalot", "no cache")}}, {
+        "hits": "shop_hits", "statements": "shop_statements", "wrong answers": "shop_wrong", "a hit": "shop_hit"}),
+    "shop_import": Table("shop_import", {"rows": "ours", "limit": "limit"}, {
+        "the largest growth of a worker": "shop_import_memory", "results lost": "shop_import_lost"}),
     "other_writes_delay": Table("other_writes_delay", {"median delay": "ours", "worst": "worst"}, {
         label: f"other_writes_delay_{writer}" for writer, label in other_writes.WRITERS.items()}),
     "other_writes_cpu": Table("other_writes_cpu", {"with updates": "ours", "with `TRUNCATE`": "{}_truncate:ours"}, {

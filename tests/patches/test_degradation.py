@@ -145,6 +145,19 @@ def test_without_a_patch_for_tables_their_functions_run_uncached(patch, setting,
     assert run(only_one_library + setting + change + WATCHED) == (["10", "10", "11", "3"], [patch])
 
 
+SLICES = [
+    ("django.slices", DJANGO, "del models.lookups.IntegerFieldExact"),
+    ("sqlalchemy.slices", SQLALCHEMY, "del sa.sql.selectable.FromGrouping"),
+]
+
+
+@cases(SLICES)
+def test_without_a_patch_for_slices_whole_tables_are_followed(patch, setting, change):
+    only_one_library = f"import sys, django; sys.modules[{'sqlalchemy' if setting is DJANGO else 'django'!r}] = None"
+    watched = WATCHED.replace("())", "(), rows=True)", 1).replace("(engine)", "(engine, rows=True)")
+    assert run(only_one_library + setting + change + watched) == (["10", "10", "11", "2"], [patch])
+
+
 EDITED = """
 import threading, peerage
 runs = []
@@ -361,4 +374,5 @@ def test_a_program_goes_on_without_a_patch(patch, setting, change):
 
 @pytest.mark.quick
 def test_each_patch_is_broken_by_a_case_of_this_file():
-    assert {case[0] for case in TRANSACTIONS + TABLES + ROWS + RENEWAL + REQUESTS + SERVERS + OTHERS} == set(CATALOG)
+    tables = TRANSACTIONS + TABLES + SLICES + ROWS + RENEWAL + REQUESTS + SERVERS + OTHERS
+    assert {case[0] for case in tables} == set(CATALOG)

@@ -4,6 +4,7 @@
     ages/           finds the arguments that are older than an invalidation
     tables/         implements `tables=True`, by what sql/ reads in a statement and catalog/ knows of its database
     polling/        invalidates the tables that other programs have written
+    slices/         narrows tables down to rows
 
 These hold the rules, and know no library. django/ and sqlalchemy/ only report what their library does, through the
 interface in libraries.py. Nothing here imports the node.

@@ -137,7 +137,7 @@ class Uses:
         if not self._terms.dependent:
             return True
         if run.tables is not None:
-            run.tables.finish()
+            run.tables.finish(sum(map(len, made)))
         if run.oldest_moment is not None and run.invalidated_since(run.oldest_moment):
             run.withhold()
         header = Header(*run.seal())

@@ -29,10 +29,22 @@ def of_busy_table(total: WorkerRow, table: str) -> str:
         return (f"{cause} That table is polled, so each of your own writes invalidates it twice, and as a whole even "
                 "if rows are followed. If no other program writes it, leave it out of the list in "
                 "`PEERAGE_WATCH_OTHER_WRITES` or `other_writes=`.")
+    if (read := total["slices"].get(table)) is not None:
+        return f"{cause} {_of_slices(read)}"
     where = "" if is_own else " of the cached function that reads it"
-    by_tag = f"needs only a few of its rows, name it in `skip_tables=`{where}, and invalidate those results by a tag."
+    by_tag = ("needs only a few of its rows, follow rows on PostgreSQL, with PEERAGE_WATCH_ROWS or "
+              f"watch_tables(rows=True), or name it in `skip_tables=`{where}, and invalidate those results by a tag.")
     if is_own and total["misses"]["new"] <= SOLE_KEY_NEW_MAX:       # one result for all callers mostly needs all rows
         return (f"{cause} If the writes change only a column that the result does not need, such as a counter, move "
                 "that to a table of its own. If the result sums up the whole table, use a short `ttl` in place of "
                 f"`tables=True`. Only if it {by_tag}")
     return f"{cause} If each result {by_tag} Otherwise use a short `ttl` in place of `tables=True`."
+
+
+def _of_slices(read: str) -> str:
+    """Return the advice for a function that follows rows already. `read` says what it reads of the table."""
+    if read.startswith("all, "):
+        return (f"It reads the whole table, {read.removeprefix('all, ')}. If that can't change, use a short `ttl`, or "
+                "`skip_tables=` and a tag.")
+    return (f"It reads only {read}. If those are seldom written, look for raw SQL, upserts, cascades and large writes, "
+            "which reach all rows.")

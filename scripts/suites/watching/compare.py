@@ -60,7 +60,8 @@ def compare(suite: ET.Element, url: str, canary: str, arguments: list[str]) -> N
 def main() -> None:
     canary, *arguments = sys.argv[1:]
     suite = ET.Element("testsuite")
-    compare(suite, "sqlite://", canary, arguments)
+    if os.environ.get("WATCH") != "slices":     # rows are followed only on PostgreSQL
+        compare(suite, "sqlite://", canary, arguments)
     with contextlib.closing(Ports()) as ports, contextlib.closing(Postgres(ports.base)) as server:
         server.execute("CREATE SCHEMA test_schema; CREATE SCHEMA test_schema_2")      # SQLAlchemy's tests expect these
         compare(suite, server.url, canary, arguments)

@@ -1,17 +1,22 @@
 """A pytest plugin that lets peerage watch the transactions and tables of the tests, as an application does.
 
-With WATCH=rows, it notes the ages of all SQLAlchemy's rows instead."""
+With WATCH=rows, it notes the ages of all SQLAlchemy's rows instead. With WATCH=slices, it also follows rows, and each
+test is the run of a cached function."""
 
 from __future__ import annotations
 
+import functools
 import os
 import sys
+from collections.abc import Callable
 from typing import Any
 
 import pytest
 
 import peerage
 from peerage import _patches
+
+FOLLOWS_ROWS = os.environ.get("WATCH") == "slices"
 
 
 @pytest.hookimpl(trylast=True)
@@ -37,19 +42,29 @@ def watch_tables() -> None:
     if "DJANGO_SETTINGS_MODULE" in os.environ:
         from peerage._tables import watch
 
-        watch("django", peerage.get_peers()._node, ())
+        watch("django", peerage.get_peers()._node, (), rows=FOLLOWS_ROWS)
+        if FOLLOWS_ROWS:        # most tests are TestCases, whose writes would be left alone
+            vars(sys.modules["peerage._databases.django.slices"])["blocks_of_test_case"] = lambda _connection: 0
         return
     from sqlalchemy import Dialect
 
     from peerage.integrations import sqlalchemy as integration
 
     dialects: Any = Dialect
-    dialects.engine_created = staticmethod(integration.watch_tables)
+    watch_engine = functools.partial(integration.watch_tables, rows=FOLLOWS_ROWS)
+    dialects.engine_created = staticmethod(watch_engine)
     for config in sys.modules["sqlalchemy.testing.config"].Config.all_configs():
-        integration.watch_tables(config.db)
+        watch_engine(config.db)
 
 
-def pytest_runtest_setup() -> None:
+def pytest_runtest_setup(item: Any) -> None:
     """Let each test be watched. Some fire events with dummies, after which peerage would leave new classes alone."""
     if os.environ.get("WATCH") == "rows":
         _patches.failures.pop("sqlalchemy.rows", None)
+    elif FOLLOWS_ROWS and "canary" not in item.path.name:
+        item.runtest = functools.partial(_run_cached, item.nodeid, item.runtest)
+
+
+def _run_cached(name: str, test: Callable[[], None]) -> None:
+    """Run a test so that its queries count as those of a function with `tables=True`."""
+    peerage.cache("tests", ttl="1h", tables=True).get_or_load(str(hash(name)), test)

@@ -7,16 +7,18 @@ as it was.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, TypeVar
 
 from ..drivers import Driver
 from . import mysql, postgresql, sqlite
-from .fact_kinds import Fact
+from .fact_kinds import Fact, Rows
 
 READERS = {"postgresql": postgresql.read_facts, "mysql": mysql.read_facts, "mariadb": mysql.read_facts,
            "sqlite": sqlite.read_facts}
 SAVEPOINT = "peerage_catalog"
+
+T = TypeVar("T")
 
 
 def read_facts(driver: Driver, *, is_in_transaction: bool) -> list[Fact]:
@@ -24,6 +26,11 @@ def read_facts(driver: Driver, *, is_in_transaction: bool) -> list[Fact]:
     if (read := READERS.get(driver.database)) is None:
         raise NotImplementedError("only PostgreSQL, MariaDB, MySQL and SQLite are supported, "
                                   f"and not {driver.database}")
+    return read_with(read, driver, is_in_transaction=is_in_transaction)
+
+
+def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: bool) -> T:
+    """Let a function query the catalog."""
     with contextlib.closing(driver.cursor()) as cursor:
         def rows(query: str) -> list[Any]:
             cursor.execute(query)

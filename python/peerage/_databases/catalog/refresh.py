@@ -10,7 +10,7 @@ import fnmatch
 import functools
 import re
 import time
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from ..._log_lines import printable
 from ..._warnings import warn_once
@@ -20,6 +20,10 @@ from ..sql import Kind, is_plain_write, sources_of, words_of
 from ..tables.invalidation import ANY_WRITES, Site
 from .facts import read_facts
 from .touched_tables import ALL, HIDDEN, Catalog, Touched
+
+if TYPE_CHECKING:
+    from ..slices.fleet import SiteSlices
+    from ..slices.keys import Table
 
 CATALOG_S = 300.0
 READING_S = 5.0             # the longest that other threads wait for the one that reads
@@ -52,6 +56,7 @@ class Options(NamedTuple):
 
     site: Site
     skipped: Skipped
+    slices: SiteSlices | None = None        # it follows rows
 
 
 class Reading:
@@ -60,6 +65,7 @@ class Reading:
     def __init__(self, catalog: Catalog, moment: int, membership: int | None, skipped: Skipped) -> None:
         self.catalog, self.moment, self.membership, self._skipped = catalog, moment, membership, skipped
         self.until = time.monotonic() + CATALOG_S
+        self.keys: dict[str, Table] = {}        # they are read only if the database follows rows
         self.memo: dict[str, Touched] = {}
         self.plain: dict[str, Touched] = {}     # the queries without a routine among them, and the plain writes
         self._distinct: dict[Touched, Touched] = {}     # one query may read a thousand partitions, so these are shared
@@ -168,7 +174,10 @@ class Database:
                       "query it are not cached, and its writes invalidate all tables: "
                       f"{printable(text_of(error))[:300]}")
             return False
-        self.reading = reading = Reading(catalog, moment, membership, self.options.skipped)
+        reading = Reading(catalog, moment, membership, self.options.skipped)
+        if self.options.slices is not None:
+            reading.keys = self.options.slices.read_keys(driver, is_in_transaction=is_in_transaction)
+        self.reading = reading
         self._failures = 0
         if catalog.may_lack_triggers:
             warn_once("The user of a MySQL or MariaDB database writes tables on which it lacks the privilege TRIGGER. "

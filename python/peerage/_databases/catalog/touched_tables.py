@@ -34,6 +34,7 @@ class Touched(NamedTuple):
     redefines: bool = False     # the catalog may change
     has_calls: bool = False     # it may call a routine
     cause: str = ""             # why it `writes` ALL, for the log. A migration has none, and no cause has a value
+    indirect: frozenset[str] = frozenset()      # those that it also reaches through the catalog, such as by a view
 
 
 NOTHING = Touched()
@@ -172,6 +173,7 @@ class _Walk:
     def __init__(self, catalog: Catalog, *, strings_are_code: bool) -> None:
         self._catalog, self._strings_are_code = catalog, strings_are_code
         self._read: set[str] = set()
+        self._indirect: set[str] = set()
         self._checked: set[str] = set()     # the tables that foreign keys read
         self._written: set[_Write] = set()
         self._visited: set[tuple[str, str, bool]] = set()
@@ -208,7 +210,8 @@ class _Walk:
                   if not write.is_partition and (write.name in catalog.tables or not catalog.knows(write.name))}
         has_calls = any(kind in ("routine", "reader") for kind, _, _ in self._visited)
         return Touched(reads, frozenset({ALL} if self._causes else writes), redefines, has_calls,
-                       "" if redefines else min(self._causes, default=""))
+                       "" if redefines else min(self._causes, default=""),
+                       catalog.tables if self._reads_all else frozenset(self._indirect))
 
     def _visit(self, kind: str, name: str, is_query_safe: bool = False, table: str = "") -> None:
         codes = self._catalog.codes(kind, name, self._strings_are_code)
@@ -225,6 +228,8 @@ class _Walk:
     def _follow_step(self, step: _Step) -> None:
         catalog, code = self._catalog, step.code
         named = catalog.relations_in(code)
+        if step.kind != "statement":
+            self._indirect |= named
         for name in named:
             self._note_read(name)
         for name in catalog.routines_in(code):
@@ -258,3 +263,5 @@ class _Walk:
             self._writes.append(_Write(part, write.updates, write.updates, is_partition=True))
         self._writes += [_Write(child, True, False) for child in catalog.linked("on_update", name) if write.updates]
         self._writes += [_Write(child, True, True) for child in catalog.linked("on_delete", name) if write.deletes]
+        self._indirect.update(catalog.linked("on_update", name) if write.updates else (),
+                              catalog.linked("on_delete", name) if write.deletes else ())

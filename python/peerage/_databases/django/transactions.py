@@ -280,6 +280,12 @@ def _watch_of(connection: BaseDatabaseWrapper) -> _ConnectionWatch | None:
     return next((wrapper for wrapper in wrappers if isinstance(wrapper, _ConnectionWatch)), None)
 
 
+def tables_of(connection: BaseDatabaseWrapper) -> WatchedConnection | None:
+    """Return the record of a connection's tables, or None if they are not watched."""
+    watch = _watch_of(connection)
+    return watch.tables_of(connection) if watch else None
+
+
 def _begin_watch(connection: BaseDatabaseWrapper) -> _ConnectionWatch | None:
     """Begin to watch a connection. Return None if this version of Django does not fit the patch."""
     if "django.transactions" not in failures:

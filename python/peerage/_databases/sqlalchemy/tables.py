@@ -45,7 +45,8 @@ def watch(options: Options, engine: Engine) -> None:
     if (database := _databases.get(engine.dialect)) is None:
         database = _databases.setdefault(engine.dialect, Database(options))
     if database.options != options:
-        raise ValueError("this engine is watched already, with other peers or skip_tables; call watch_tables once")
+        raise ValueError("this engine is watched already, with other peers or skip_tables or rows; "
+                         "call watch_tables once")
     other_engines.note_watched(engine.url, database)
 
 
@@ -64,7 +65,7 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
     def autocommits(self, connection: sqlalchemy.Connection) -> bool:
         return has_autocommit_on(connection)
 
-    def wait_for(self, function: Callable[[], None]) -> None:
+    def wait_for(self, function: Callable[[], object]) -> None:
         if self._is_async:
             await_only(asyncio.shield(asyncio.to_thread(function)))
         else:

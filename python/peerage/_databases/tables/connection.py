@@ -61,6 +61,7 @@ class Connection(Generic[Handle]):
 
     def __init__(self, database: Database) -> None:
         self.database, self.writes = database, NO_WRITES
+        self.slices = None if database.options.slices is None else database.options.slices.for_connection(database)
         self._state = State.IDLE
         self._begun: Moments | None = None      # when a BEGIN statement has opened the transaction
         self._transaction: Transaction | None = None        # the one that has been told of `writes`
@@ -83,7 +84,7 @@ class Connection(Generic[Handle]):
         """Return whether a test has wrapped all statements in a transaction, in which each write counts at once."""
         return False
 
-    def wait_for(self, function: Callable[[], None]) -> None:
+    def wait_for(self, function: Callable[[], object]) -> None:
         """Call a function that blocks its thread."""
         greenlets.run_blocking(function)
 
@@ -104,12 +105,14 @@ class Connection(Generic[Handle]):
                 needs_nothing = not (written and state is State.MANUAL)
             if needs_nothing:
                 self._last = known
+                if known.writes and self.slices is not None:
+                    self.slices.note_write(text, known)
                 self.note_reads(connection, known.reads, None)
                 return False
         touched = self._last = self._examine(connection, text, transaction)
         self._sent_at = time.monotonic()
         if touched.writes:
-            self._note_writes(touched, transaction)
+            self._note_writes(touched, transaction, text)
             return not (self._state is State.MANAGED and sql.is_plain_write(text)) or self.is_in_test(connection)
         if touched is _PUT_OFF or (self.writes.tables and self._state is State.MANUAL):
             return True
@@ -130,6 +133,8 @@ class Connection(Generic[Handle]):
             if touched.reads:
                 self.note_reads(connection, touched.reads, reads)
                 if reads is not None:
+                    if self.slices is not None and reads.slices is not None:
+                        self.slices.note_query(text, touched, self.writes.tables, reads.slices)
                     self._tell(reads, connection, text, touched.reads, transaction)
             return touched
         except Exception as error:
@@ -224,13 +229,13 @@ class Connection(Generic[Handle]):
         elif is_replica:
             reads.refuse(run_reads.REPLICA)
         elif transaction is not None:
-            reads.add(tables, transaction.snapshot())
+            reads.add(tables, transaction.snapshot(), are_whole=self.slices is None)
             if transaction.has_changes():
                 reads.add_writer(transaction)
         elif self.is_in_test(connection):
-            reads.add(tables)
+            reads.add(tables, are_whole=self.slices is None)
         else:       # the application may have begun a transaction by a statement
-            reads.add(tables, self._begun)
+            reads.add(tables, self._begun, are_whole=self.slices is None)
             if self.writes.tables:
                 reads.withhold()
 
@@ -242,10 +247,12 @@ class Connection(Generic[Handle]):
         """Note that the library is about to commit a transaction that another connection has prepared."""
         self._note_writes(_foreign_commit(), None)
 
-    def _note_writes(self, touched: Touched, transaction: Transaction | None) -> None:
+    def _note_writes(self, touched: Touched, transaction: Transaction | None, text: str = "") -> None:
+        if self.slices is not None:
+            self.slices.note_write(text, touched)
         if touched.cause:
             warn_once(f"All results with tables=True are invalidated, because {printable(touched.cause)}")
-        tables, redefines, known_at = self.writes
+        tables, redefines, known_at, _ = self.writes
         self.writes = Writes(tables | touched.writes, redefines or touched.redefines, known_at)
         if transaction is not None and transaction.isolates:
             self._transaction = transaction
@@ -310,6 +317,8 @@ class Connection(Generic[Handle]):
             self._invalidate(self.writes.tables)
         finally:
             self.writes, self._state, self._begun = NO_WRITES, State.IDLE, None
+            if self.slices is not None:
+                self.slices.end_transaction()
             if self._transaction is not None:
                 self._transaction.note_tables(self.writes.tables)
                 self._transaction = None
@@ -317,6 +326,8 @@ class Connection(Generic[Handle]):
     def _invalidate(self, tables: frozenset[str]) -> None:
         if tables:
             writes = self.writes if tables is self.writes.tables else self.writes._replace(tables=tables)
+            if self.slices is not None:
+                writes = writes._replace(slices=self.slices.names())
             self.wait_for(functools.partial(self.database.site.invalidate, writes))
             self.database.site.node.note_table_write()
 

@@ -11,7 +11,7 @@ import contextlib
 import logging
 import time
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from ..._changes import DELETE, Change, Outcome, Report, Verb
@@ -24,11 +24,13 @@ from ..moments import add_node
 
 if TYPE_CHECKING:
     from ..catalog.refresh import Database
+    from ..slices.fleet import SiteSlices
 
 log = logging.getLogger("peerage")
 
 PREFIX, SCHEMA = TABLE_SOURCE.encode(), SCHEMA_SOURCE.encode()
 CHANNEL = PREFIX.removesuffix(b"/")
+ROWS_SCHEMA = SCHEMA + b".rows"     # takes the place of SCHEMA for the results that follow rows (slices/fleet.py)
 
 UNKNOWN_OUTCOME_S = 300.0       # for so long, a write whose client has stopped waiting may yet take effect
 
@@ -59,6 +61,7 @@ class Writes(NamedTuple):
     tables: frozenset[str] = frozenset()
     redefines: bool = False         # the catalog may have changed
     known_at: int | None = None     # the moment of the oldest catalog by which the tables were found
+    slices: Mapping[str, Collection[str]] | None = None     # the names that replace a table whose rows are known
 
 
 NO_WRITES, ANY_WRITES = Writes(), Writes(frozenset({ALL}), redefines=True)
@@ -84,9 +87,13 @@ def site_of(node: Member, sender: Sender) -> Site:
 
 def send(sender: Sender, writes: Writes) -> Report:
     """Invalidate tables, and block until the workers have confirmed it."""
-    places = [(name_of(table), CHANNEL) for table in ([ALL] if ALL in writes.tables else writes.tables)]
-    change = Change(Verb.DELETE_CHANNEL, _SCHEMA_PLACES) if writes.redefines else Change(DELETE, places)
-    return sender(change).report
+    if writes.redefines:
+        return sender(Change(Verb.DELETE_CHANNEL, [*_SCHEMA_PLACES, (ROWS_SCHEMA, MARKS)])).report
+    tables, slices = frozenset({ALL}) if ALL in writes.tables else writes.tables, writes.slices or {}
+    names = [name_of(name) for table in tables for name in slices.get(table, [table])]
+    if not tables.isdisjoint(slices):
+        names.append(SCHEMA)        # for the results of the processes that follow no rows
+    return sender(Change(DELETE, [(name, CHANNEL) for name in names])).report
 
 
 class Site:
@@ -95,6 +102,7 @@ class Site:
     def __init__(self, node: Member, sender: Sender) -> None:
         self.node, self.sender = node, sender
         self.databases: weakref.WeakSet[Database] = weakref.WeakSet()
+        self.slices: SiteSlices | None = None       # it is set once one of them follows rows
         self._owed: list[Writes] = []       # the invalidations that the next tick sends
         self._unknown: dict[Writes, tuple[float, float]] = {}       # when each has ended, and when it is repeated next
         self._lost = node.life, 0       # the node's life, and how many workers it had lost at the last tick
@@ -122,6 +130,8 @@ class Site:
     def invalidate(self, writes: Writes) -> bool:
         """Invalidate tables after their commit, and return whether that worked. It blocks, and raises no `Error`."""
         try:
+            if writes.slices and self.slices is not None:
+                writes = writes._replace(slices=self.slices.affordable(writes.slices))
             send(self.sender, writes)
             if writes.known_at is not None and ALL not in writes.tables and self.is_redefined_since(writes.known_at):
                 send(self.sender, Writes(frozenset({ALL})))     # a new trigger may have written any table
@@ -140,7 +150,7 @@ class Site:
 
     def invalidate_soon(self, writes: Writes) -> None:
         """Invalidate tables within a second, and don't wait."""
-        if (owed := writes._replace(known_at=None)) not in self._owed:
+        if (owed := writes._replace(known_at=None, slices=None)) not in self._owed:
             self._owed.append(owed)
 
     def invalidate_repeatedly(self, writes: Writes) -> None:

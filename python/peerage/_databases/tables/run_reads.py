@@ -19,7 +19,7 @@ from ..moments import Moments
 from ..sql import names_for
 from ..transactions.transaction import Transaction
 from . import middleware, unfollowed
-from .invalidation import PREFIX, SCHEMA, name_of, sites
+from .invalidation import PREFIX, ROWS_SCHEMA, SCHEMA, name_of, sites
 from .writers import Writers
 
 LABELS_MAX = 256        # a result names so many tables. Further ones count all the same, with PREFIX as their label
@@ -87,7 +87,9 @@ class Reads:
         adapt()
         if libraries.SQLALCHEMY in wanted:
             middleware.check(run.terms)
-        run.add_mark(SCHEMA, SCHEMA)
+        self.slices = next((site.slices.for_run() for site in list(sites.values())
+                            if site.slices is not None and site.node.native is node), None)
+        run.add_mark(SCHEMA if self.slices is None else ROWS_SCHEMA, SCHEMA)
         run.add_mark(name_of(ALL), name_of(ALL))
 
     def refuse(self, reason: str) -> None:
@@ -96,8 +98,11 @@ class Reads:
     def withhold(self) -> None:
         self._run.withhold()
 
-    def add(self, tables: frozenset[str], since: Moments | None = None) -> None:
-        """Add tables before they are read. Their rows may be as old as `since`."""
+    def add(self, tables: frozenset[str], since: Moments | None = None, *, are_whole: bool = True) -> None:
+        """Add tables before they are read. Their rows may be as old as `since`. Unless they `are_whole`, `slices` has
+        heard of their query."""
+        if are_whole and self.slices is not None:
+            self.slices.add_whole(tables)
         for table in self._skipped.remove_from(tables - self._tables):
             name = name_of(table)
             self._run.add_mark(name, name if len(self._tables) < LABELS_MAX else PREFIX)
@@ -138,9 +143,14 @@ class Reads:
         adapters = [library.tables for library in libraries.BY_NAME.values() if library.tables is not None]
         self.add_named(name for row in rows for adapter in adapters for name in adapter.tables_of(row))
 
-    def finish(self) -> None:
-        """Call it before the result is sealed."""
+    def finish(self, results: int) -> None:
+        """Call it before the run's results are sealed."""
         usage = self._run.terms.usage
+        for table, names, description in self.slices.finish(list(self._tables), results) if self.slices else ():
+            for name in names:
+                self._run.add_mark(name_of(name), name_of(table) if len(self._tables) <= LABELS_MAX else PREFIX)
+            if len(usage.slices) < LABELS_MAX or table in usage.slices:
+                usage.slices[table] = description
         if len(usage.tables) < LABELS_MAX and not self._tables <= usage.tables:
             usage.tables = frozenset(sorted(usage.tables.union(list(self._tables)))[:LABELS_MAX])
             unfollowed.note_tables(usage)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 
 from ... import checks
 from ..._changes import Report
+from ..._patches import install
 from .. import libraries
 from ..ages.argument_ages import Inputs
 from ..catalog.refresh import Options, skipped
@@ -13,18 +15,35 @@ from ..catalog.touched_tables import ALL, HIDDEN
 from ..sql import names_for
 from ..transactions import callers
 from . import run_reads
-from .invalidation import Member, Sender, Writes, send, site_of, sites
+from .invalidation import Member, Sender, Site, Writes, send, site_of, sites
+
+if TYPE_CHECKING:
+    from ..slices.fleet import SiteSlices
 
 
-def watch(library: str, node: Member, sender: Sender, skip_tables: Iterable[str], engine: object = None) -> None:
-    """Watch the databases of a library that the program has imported."""
+def watch(library: str, node: Member, sender: Sender, skip_tables: Iterable[str], engine: object = None, *,
+          rows: bool = False) -> None:
+    """Watch the databases of a library that the program has imported. With `rows`, follow those too."""
     patterns = checks.table_names("skip_tables", skip_tables)
-    options = Options(site_of(node, sender), skipped(patterns))
+    site = site_of(node, sender)
+    options = Options(site, skipped(patterns), _slices_of(site) if rows else None)
     run_reads.wanted.add(library)
     run_reads.adapt()
     if (adapter := libraries.BY_NAME[library].tables) is not None:
         adapter.watch(options, engine)
+        if rows:
+            with install("django.slices") if library == libraries.DJANGO else install("sqlalchemy.slices"):
+                libraries.BY_NAME[library].load("slices").watch(engine)
     Inputs.needs_rows = True
+
+
+def _slices_of(site: Site) -> SiteSlices:
+    from ..slices.fleet import SiteSlices
+
+    if site.slices is None:
+        site.slices = SiteSlices(site)
+        site.slices.start()
+    return site.slices
 
 
 def invalidate(default: Sender, tables: Iterable[str]) -> Report:

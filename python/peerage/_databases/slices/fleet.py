@@ -1,0 +1,102 @@
+"""Lets processes that follow rows share a fleet with those that don't, such as the workers of 0.7.0 (rule 8).
+
+Their writes send a table's own name or `*`, and every result uses both. But a write of known rows sends neither, so it
+needs another way to reach their results. Those use one further name that a message can carry, SCHEMA:
+
+    a write of known rows   deletes the key SCHEMA. That is no mark, so no catalog is read again
+    a change of the schema  marks SCHEMA and ROWS_SCHEMA
+    a result                uses ROWS_SCHEMA if its process follows rows, and else SCHEMA
+
+For a change of the schema, 0.7.0 marks only SCHEMA. Nodes remember marks for good, so each process that follows rows
+sees that at its next tick, and adds ROWS_SCHEMA. Until then, such a write has not reached the results that follow rows.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Collection, Mapping
+
+from ... import greenlets
+from ..._changes import Change, Verb
+from ..._log_lines import printable
+from ..._native import Error
+from ..._warnings import warn_once
+from ...errors import text_of
+from ...keys import MARKS
+from ..catalog.facts import read_with
+from ..catalog.refresh import Database
+from ..drivers import Driver, LostConnection
+from ..tables.invalidation import ROWS_SCHEMA, SCHEMA, Site
+from .connection import ConnectionSlices
+from .keys import Table, read_tables
+from .names import Budget
+from .reads import RunSlices
+
+OLDER_RELEASE = (
+    "A process of peerage 0.7.0 is in this fleet, which follows rows. Its DDL and its invalidate_tables() without a "
+    "name reach the results of this process up to a second late, and each write here drops its own results with "
+    "tables=True. Upgrade it, and turn the option on there too")
+
+
+class SiteSlices:
+    """Follows rows for one node. Through it, the other packages get all that they need of this one."""
+
+    def __init__(self, site: Site) -> None:
+        self._site = site
+        self._budget = Budget(self._count_members)
+        self._met: set[int] = set()     # the members that have been asked for their release
+        self._has_new_members = True
+
+    def start(self) -> None:
+        self._site.node.each_second(self._tick)
+        self._site.node.on_members(self._note_members)
+
+    def for_run(self) -> RunSlices:
+        return RunSlices()
+
+    def for_connection(self, database: Database) -> ConnectionSlices:
+        return ConnectionSlices(lambda: {} if (reading := database.current()) is None else reading.keys)
+
+    def read_keys(self, driver: Driver, *, is_in_transaction: bool) -> dict[str, Table]:
+        """Return the tables of a connection's database. If there are none, it follows whole tables."""
+        if driver.database != "postgresql":
+            warn_once(f"Whole tables are followed in a {driver.database} database, because rows need PostgreSQL")
+            return {}
+        try:
+            return read_with(read_tables, driver, is_in_transaction=is_in_transaction)
+        except Exception as error:
+            if driver.is_lost(error):
+                raise LostConnection(error) from None
+            warn_once("Whole tables are followed in a postgresql database, because its keys can't be read: "
+                      f"{printable(text_of(error))[:300]}")
+            return {}
+
+    def affordable(self, written: Mapping[str, Collection[str]]) -> dict[str, Collection[str]]:
+        """Return the tables whose names of slices may be sent now (rule 6)."""
+        return {table: names for table, names in written.items() if self._budget.allows(table, names)}
+
+    def _count_members(self) -> int:
+        return len(self._site.node.native.members()) if self._site.node.is_running else 1
+
+    def _note_members(self) -> None:
+        self._has_new_members = True
+
+    def _tick(self) -> None:
+        with contextlib.suppress(Error):
+            native = self._site.node.native
+            by_any, by_ours, *_ = native.last_invalidations([(SCHEMA, MARKS), (ROWS_SCHEMA, MARKS)])
+            if by_any > by_ours:
+                self._site.sender(Change(Verb.DELETE_CHANNEL, [(ROWS_SCHEMA, MARKS)]))
+            if self._has_new_members:
+                self._has_new_members = False
+                others = {member.node_id for member in native.members() if not (member.self or member.observer)}
+                if not others <= self._met:     # the answers need the callback threads, so this one must not wait
+                    greenlets.start_thread("releases", self._warn_of_older_release)
+                self._met = others
+
+    def _warn_of_older_release(self) -> None:
+        with contextlib.suppress(Error, ValueError):
+            for _, said in greenlets.run_blocking(self._site.node.native.inquire, "figures", b"", True)[1:]:
+                if said and str(json.loads(said).get("release")).startswith("0.7."):
+                    warn_once(OLDER_RELEASE)

@@ -1,0 +1,87 @@
+"""Tells whether the text of a PostgreSQL statement bears out the restrictions in an ORM's tree (slices/).
+
+A tree may hold pieces of raw SQL, and the libraries put no parentheses around some of them.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+
+from .lexer import lex
+
+REMEMBERED_CHARACTERS_MAX = 10_000      # the answers for longer texts are not kept
+
+_PART = r'(?:"[^"%]+"|\w+)'
+_TARGET = re.compile(rf"(?:UPDATE|DELETE FROM) ((?:{_PART}\.)?{_PART}) (?:SET|WHERE) ")
+_LOGIC = re.compile(r"[();]|\b(?:or|and|where)\b")
+_COMMENT_START = re.compile(r"--|/\*")
+_UPSERT = re.compile(r"\bdo\s+update\b")
+_RETURNING = re.compile(r"\breturning\b")
+
+
+def count_mentions(text: str, table: str) -> int:
+    """Count the words that may stand for a table, also in strings. One in front of a dot only qualifies a column."""
+    return len(re.findall(rf'\b{re.escape(table)}\b(?!"?\.| by\b)', text.casefold()))
+
+
+def doubt_about(text: str) -> str:
+    """Return what may undo a condition at the top of a WHERE, or else an empty string."""
+    return (_doubt_about if len(text) > REMEMBERED_CHARACTERS_MAX else _remembered_doubt_about)(text)
+
+
+def _doubt_about(text: str) -> str:
+    code, is_certain = lex(text, "postgresql")
+    if not is_certain:
+        return "a string whose end depends on a setting"
+    if _has_inner_comment(text, code):
+        return "a comment"
+    levels: list[set[str]] = [set()]        # the words so far, for each open parenthesis
+    for word in _LOGIC.findall(code):
+        if word == "(":
+            levels.append(set())
+        elif word == ";" or (word == ")" and len(levels) == 1):
+            return "several statements"
+        elif word == ")":
+            levels.pop()
+        elif word == "where":       # an OR before it belongs to the columns or to a join
+            levels[-1] = {word}
+        else:
+            levels[-1].add(word)
+            if "or" in levels[-1] and len(levels[-1]) > 1 and (len(levels) > 1 or "where" in levels[-1]):
+                return "an OR without parentheses"
+    return ""
+
+
+_remembered_doubt_about = functools.lru_cache(maxsize=1000)(_doubt_about)
+
+
+def _has_inner_comment(text: str, code: str) -> bool:
+    """Return whether a comment may hide a condition. Tracers put theirs before or behind the statement, in /* */."""
+    first, last = len(code) - len(code.lstrip()), len(code.rstrip())
+    return any(code[found.start()] == " " and (found[0] == "--" or first < found.start() < last)
+               for found in _COMMENT_START.finditer(text))
+
+
+def only_adds_comments(text: str, compiled: str) -> bool:
+    """Return whether a text is the statement that a library has compiled, with at most comments around it."""
+    if text is compiled or text == compiled:
+        return True
+    before, found, after = text.partition(compiled)
+    return bool(found) and not any(lex(part, "postgresql")[0].strip() for part in (before, after))
+
+
+def is_simple_write(text: str, table: str) -> bool:
+    """Return whether a statement inserts, updates or deletes rows of a table, and uses that in no other way."""
+    if not text.startswith(("INSERT INTO ", "UPDATE ", "DELETE FROM ")) or count_mentions(text, table) != 1:
+        return False
+    return not doubt_about(text) and not (text.startswith("INSERT") and _UPSERT.search(text.lower()))
+
+
+def has_returning(text: str) -> bool:
+    return bool(_RETURNING.search(text.lower()))
+
+
+def target_of(text: str) -> str | None:
+    """Return the table of an UPDATE or DELETE as the text has it, with its schema. It must have no alias."""
+    return found[1] if (found := _TARGET.match(text)) else None

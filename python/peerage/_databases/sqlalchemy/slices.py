@@ -1,0 +1,358 @@
+"""Reports the restrictions and written values of SQLAlchemy's statements to slices/, plain and async.
+
+A statement's shape is noted once, while it is compiled. Each execution fills in the values.
+
+SQLAlchemy sends many rows by `executemany`, which returns none. So the keys of written rows take one further query, and
+only within a transaction. It follows an UPDATE, which has locked its rows by then. Before a DELETE, it must take the
+locks itself, so it is sent only if it is certain which rows the DELETE locks, and in which order.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import re
+import weakref
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from sqlalchemy import event
+from sqlalchemy.engine import Dialect, Engine
+from sqlalchemy.sql import crud, operators
+from sqlalchemy.sql.compiler import SQLCompiler
+from sqlalchemy.sql.elements import BinaryExpression, BindParameter, BooleanClauseList, ColumnClause, Grouping
+from sqlalchemy.sql.selectable import Alias, FromGrouping, Join, TableClause
+from sqlalchemy.types import TypeDecorator
+
+from ..._patches import failures, install, note_failure
+from ..drivers import Fate
+from ..slices.connection import ConnectionSlices
+from ..slices.keys import VALUES_MAX
+from ..slices.occurrences import UNKNOWN, Occurrence, plain_name
+from ..slices.writes import Change, Insert
+from ..sql import restrictions
+from ..tables import run_reads
+from .connections import driver_of, has_autocommit_on, record_of
+
+PATCH = "sqlalchemy.slices"
+SHAPE = "_peerage_shape"        # the attribute of a compiled statement that has its `_Shape`
+FIRST_BATCH = "_peerage_insert"     # that of a context that has the `Insert` of its first batch
+RESULT = "_setup_result_proxy"      # the method of a context that follows its last statement
+
+_PLACEHOLDER = re.compile(r"%\((\w+)\)s(?:::(?:INTEGER|BIGINT|SMALLINT|UUID))?")
+_STYLES = {"numeric_dollar": "${}", "format": "%s", "pyformat": "%s"}       # of the drivers' placeholders
+
+_dialects: weakref.WeakSet[Dialect] = weakref.WeakSet()     # those of the engines that follow rows
+
+
+class _Aborted(Exception):
+    """Carries the error with which a query of ours has aborted the application's transaction."""
+
+
+@contextlib.contextmanager
+def _guard() -> Iterator[None]:
+    """Keep our errors from the application. The statement then stays unexplained.
+
+    An error such as a deadlock or a timeout is passed on. The statement would have met it too, and can't go on."""
+    try:
+        yield
+    except _Aborted as aborted:
+        raise aborted.args[0] from None
+    except Exception as error:
+        note_failure(PATCH, error)
+
+
+# -- shapes ----------------------------------------------------------------------------------------------
+
+
+class _From(NamedTuple):
+    """Describes an occurrence of a table, with parameters in place of values."""
+
+    table: str
+    conditions: list[tuple[str, BindParameter[Any]]]
+
+
+class _Write(NamedTuple):
+    """Describes an INSERT, UPDATE or DELETE."""
+
+    table: TableClause
+    where: _From
+    has_one_condition: bool
+    # For each column that it sets, the parameter in each row of its text. That is None for any other expression.
+    assigned: dict[str, list[str | None]]
+
+
+class _Shape:
+    """Holds the occurrences in all SELECTs of a compiled statement, and what it writes."""
+
+    def __init__(self) -> None:
+        self.selects: list[_From] = []
+        self.write: _Write | None = None
+
+
+def _conjuncts(parts: Iterable[Any]) -> Iterator[Any]:
+    for part in parts:
+        if isinstance(part, Grouping):
+            yield from _conjuncts([part.element])
+        elif isinstance(part, BooleanClauseList) and part.operator is operators.and_:
+            yield from _conjuncts(part.clauses)
+        else:
+            yield part
+
+
+def _is_plain(element: object) -> bool:
+    """Return whether SQLAlchemy itself defines an element. Another class may be compiled in any way."""
+    return all(cls.__module__.startswith("sqlalchemy.") and "_compiler_dispatcher" not in vars(cls)
+               for cls in type(element).__mro__ if hasattr(cls, "_compiler_dispatch"))
+
+
+def _conditions(source: Any, conjuncts: Sequence[Any]) -> list[tuple[str, BindParameter[Any]]]:
+    """Return the columns of a table or alias that are compared with a parameter. The ORM's are annotated copies."""
+    return [(column.name, value) for part in conjuncts
+            if isinstance(part, BinaryExpression) and part.operator in (operators.eq, operators.in_op)
+            and _is_plain(part)
+            for column, value in ((part.left, part.right), (part.right, part.left))
+            if isinstance(column, ColumnClause) and not column.is_literal and column.table is not None
+            and column.table._deannotate() is source._deannotate()
+            and isinstance(value, BindParameter) and not value.type._has_bind_expression]
+
+
+def _froms(source: Any, conjuncts: Sequence[Any]) -> list[_From]:
+    if isinstance(source, FromGrouping):
+        return _froms(source.element, conjuncts)
+    if isinstance(source, Join):
+        return _froms(source.left, conjuncts) + _froms(source.right, conjuncts)
+    table = source.element if isinstance(source, Alias) else source
+    return [_From(plain_name(table.name), _conditions(source, conjuncts))] if isinstance(table, TableClause) else []
+
+
+def _shape_of(compiled: SQLCompiler) -> _Shape:
+    shape: _Shape = vars(compiled).setdefault(SHAPE, _Shape())
+    return shape
+
+
+def _noting_select(compose: Callable[..., str]) -> Callable[..., str]:
+    @functools.wraps(compose)
+    def compose_select_body(compiler: SQLCompiler, *args: Any, **kwargs: object) -> str:
+        if compiler.dialect in _dialects:
+            with _guard():
+                _, select, _, _, froms, *_ = args
+                conjuncts = [] if select._suffixes else list(_conjuncts(select._where_criteria))
+                _shape_of(compiler).selects += [each for source in froms for each in _froms(source, conjuncts)]
+        return compose(compiler, *args, **kwargs)
+
+    return compose_select_body
+
+
+def _noting_write(get_parameters: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(get_parameters)
+    def get_crud_params(compiler: SQLCompiler, *args: Any, **kwargs: object) -> object:
+        found = get_parameters(compiler, *args, **kwargs)
+        if compiler.dialect in _dialects:
+            with _guard():
+                statement, _, is_top_level, *_ = args
+                if is_top_level:
+                    _shape_of(compiler).write = _write_of(statement, found.all_multi_params or [found.single_params])
+        return found
+
+    return get_crud_params
+
+
+def _write_of(statement: Any, rows: Sequence[Sequence[Any]]) -> _Write | None:
+    table, assigned = statement.table, dict[str, list[str | None]]()
+    if not isinstance(table, TableClause) or getattr(statement, "select", None) is not None:
+        return None
+    for column, _, text, *_ in (each for row in rows for each in row):
+        if not isinstance(column, ColumnClause) or column.is_literal:
+            return None
+        assigned.setdefault(column.name, []).append(found[1] if (found := _PLACEHOLDER.fullmatch(text or "")) else None)
+    conjuncts = list(_conjuncts(getattr(statement, "_where_criteria", ())))
+    return _Write(table, _From(plain_name(table.name), _conditions(table, conjuncts)), len(conjuncts) == 1, assigned)
+
+
+# -- values ----------------------------------------------------------------------------------------------
+
+
+def _sent(context: Any, name: str | None) -> Iterator[object]:
+    """Yield a parameter's values in all sets of parameters, as the driver gets them."""
+    expanded = (getattr(context, "_expanded_parameters", None) or {}).get(name, [name])
+    process = context.compiled._bind_processors.get(name)
+    for row in context.compiled_parameters:
+        for each in expanded:
+            yield UNKNOWN if each not in row else process(row[each]) if process else row[each]
+
+
+def _occurrence(context: Any, source: _From) -> Occurrence:
+    names = context.compiled.bind_names
+    return Occurrence(source.table, [(column, _sent(context, names.get(bind))) for column, bind in source.conditions])
+
+
+def _given(context: Any, write: _Write) -> Iterator[tuple[str, Iterator[object]]]:
+    for column, names in write.assigned.items():
+        yield column, (value for name in names for value in _sent(context, name))
+
+
+# -- statements ------------------------------------------------------------------------------------------
+
+
+def _on_statement(_cursor: object, text: str, *rest: Any) -> None:
+    """Explain a statement. The listener in transactions.py has noted it, because those of a class come first."""
+    context = rest[-1]
+    shape = getattr(getattr(context, "compiled", None), SHAPE, None)
+    if shape is None or (shape.write is None and run_reads.current() is None) or PATCH in failures:
+        return
+    with _guard():
+        record = record_of(context.root_connection).tables
+        if record is not None and record.slices is not None and _is_unchanged(context, text, rest[:-1]):
+            _explain(context, shape, record.slices, text)
+
+
+def _is_unchanged(context: Any, text: str, parameters: Sequence[object]) -> bool:
+    """Return whether no listener of the application has replaced the statement or its parameters."""
+    if context.execute_style.name == "INSERTMANYVALUES":        # SQLAlchemy makes both anew for each batch
+        return True
+    return restrictions.only_adds_comments(text, context.statement) and all(
+        each is context.parameters or each is context.parameters[0] for each in parameters)
+
+
+def _explain(context: Any, shape: _Shape, slices: ConnectionSlices, text: str) -> None:
+    """Explain a statement now, or arrange that for its end."""
+    if (write := shape.write) is None:
+        if (query := slices.take_query(text)) is not None:
+            query.explain(_occurrence(context, each) for each in shape.selects)
+    elif context.isinsert:
+        if (insert := slices.take_insert(text, write.where.table)) is not None:
+            _explain_insert(context, write, insert)
+    else:
+        columns = [column.name for column in write.table.columns]
+        if (change := slices.take_change(text, _occurrence(context, write.where), columns, write.assigned)) is not None:
+            _explain_change(context, write, change)
+
+
+def _explain_insert(context: Any, write: _Write, insert: Insert) -> None:
+    if (first := vars(context).setdefault(FIRST_BATCH, insert)) is insert:
+        for column, values in _given(context, write):
+            insert.give(column, values)
+    else:
+        insert.give_as(first)
+    # In autocommit mode, the write is invalidated before SQLAlchemy fetches its primary keys.
+    if context.compiled.implicit_returning and not has_autocommit_on(context.root_connection):
+        _After.add(context, functools.partial(_finish_insert, write, insert))
+    else:
+        insert.finish()
+
+
+def _explain_change(context: Any, write: _Write, change: Change) -> None:
+    for column, values in _given(context, write):
+        change.assign(column, values)
+    table = restrictions.target_of(context.statement)
+    may_query = context.dialect.paramstyle in _STYLES and not has_autocommit_on(context.root_connection)
+    if table is None or not (change.needs_rows and may_query):
+        change.finish()
+    elif context.isupdate:
+        _After.add(context, functools.partial(_finish_update, table, change))
+    else:
+        _finish_delete(table, change, _deleted_ids(context, write, change), context)
+
+
+class _After:
+    """Stands in for a context's last step, and then explains its statements. It refers to the context weakly, so that
+    no cycle keeps the connection."""
+
+    def __init__(self, context: object) -> None:
+        self._context = weakref.ref(context)
+        self._steps: list[Callable[[Any], None]] = []
+
+    @classmethod
+    def add(cls, context: object, step: Callable[[Any], None]) -> None:
+        if not hasattr(type(context), RESULT):
+            raise AttributeError(f"a context lacks {RESULT}")
+        vars(context).setdefault(RESULT, cls(context))._steps.append(step)
+
+    def __call__(self, *args: object, **kwargs: object) -> object:
+        context = self._context()
+        result = getattr(type(context), RESULT)(context, *args, **kwargs)
+        with _guard():
+            for step in self._steps:
+                step(context)
+        return result
+
+
+def _finish_insert(write: _Write, insert: Insert, context: Any) -> None:
+    """Add the primary keys that the database has made."""
+    rows = context.inserted_primary_key_rows
+    returned = {each.name for each in context.compiled.implicit_returning if isinstance(each, ColumnClause)}
+    for at, column in enumerate(write.table.primary_key if len(rows) == len(context.compiled_parameters) else ()):
+        if column.name in returned and not isinstance(column.type, TypeDecorator):
+            insert.give(column.name, (UNKNOWN if row[at] is None else row[at] for row in rows))
+    insert.finish()
+
+
+def _finish_update(table: str, change: Change, context: Any) -> None:
+    """Read the rows by the restricted keys that the UPDATE has left alone. It holds their locks by now."""
+    where = {column: list(values) for column, values in change.restricted.items() if column not in change.assigned}
+    if where:
+        change.learn(_select(context, table, change, where, f"LIMIT {VALUES_MAX + 1}"))
+    change.finish()
+
+
+def _deleted_ids(context: Any, write: _Write, change: Change) -> list[str]:
+    """Return the primary keys of a DELETE in its order, if locking them first changes nothing for other transactions.
+
+    After each row of a referenced table, the DELETE may lock rows that refer to it. So only one may be locked early."""
+    table = change.table
+    if not (table.may_lock and write.has_one_condition and table.primary in change.restricted):
+        return []
+    [(column, sent)] = _occurrence(context, write.where).conditions
+    ids = [each for value in sent for each in table.keys[column].values_of([value]) or ()]
+    is_one_by_one = len(ids) == len(context.compiled_parameters)
+    return ids if is_one_by_one and (len(ids) == 1 or not table.is_referenced) else []
+
+
+def _finish_delete(table: str, change: Change, ids: list[str], context: Any) -> None:
+    if ids and (primary := change.table.primary) is not None:
+        order = f'ORDER BY array_position({_array(context, change, primary, 2)}, "{primary}"{_cast(change, primary)})'
+        rows = _select(context, table, change, {primary: ids}, f"{order} FOR UPDATE", ids)
+        if len(rows) == len(set(ids)):      # a missing row may be added before the DELETE
+            change.learn(rows)
+    change.finish()
+
+
+def _cast(change: Change, column: str) -> str:
+    return "::uuid" if change.table.keys[column].is_uuid else "::int8"
+
+
+def _array(context: Any, change: Change, column: str, number: int) -> str:
+    return f"CAST({_STYLES[context.dialect.paramstyle].format(number)} AS text[]){_cast(change, column)}[]"
+
+
+def _select(context: Any, table: str, change: Change, where: Mapping[str, list[str]], rest: str,
+            *further: list[str]) -> list[Sequence[object]]:
+    """Query the keys of some rows. The text has no values, so that a driver prepares it only once."""
+    keys = ", ".join(f'"{column}"::text AS "{column}"' for column in change.columns)
+    conditions = " AND ".join(f'"{column}" = ANY ({_array(context, change, column, number)})'
+                              for number, column in enumerate(where, 1))
+    with contextlib.closing(context.root_connection.connection.cursor()) as cursor:
+        try:
+            cursor.execute(f"SELECT {keys} FROM {table} WHERE {conditions} {rest}", (*where.values(), *further))
+        except Exception as error:
+            if driver_of(context.root_connection).reported_fate() is Fate.INTACT:
+                raise
+            raise _Aborted(error) from None
+        return [list(row.values()) if isinstance(row, Mapping) else row for row in cursor.fetchall()]
+
+
+def watch(engine: Engine) -> None:
+    """Follow the rows of an engine. The statements that it has compiled before have no shape."""
+    if engine.dialect.name == "postgresql" and engine.dialect not in _dialects and PATCH not in failures:
+        with install(PATCH):
+            for name in "do_execute", "do_executemany", "do_execute_no_params":
+                event.listen(engine, name, _on_statement)
+            _dialects.add(engine.dialect)
+            engine.clear_compiled_cache()
+
+
+with install(PATCH) as _patch:
+    _patch.wrap(SQLCompiler, "_compose_select_body", _noting_select,
+                takes=("text", "select", "compile_state", "inner_columns", "froms"))
+    _patch.wrap(crud, "_get_crud_params", _noting_write, takes=("stmt", "compile_state", "toplevel"))

@@ -1,0 +1,168 @@
+#!/usr/bin/env python3
+"""Takes out each condition of the rules for following rows, and shows that a seeded history notices it.
+
+    scripts/slice_rules.py [--seeds 200] [WORDS ...]
+
+It changes the code in running workers, and runs the histories of tests/slices until one fails. With words, it takes
+out only the conditions whose names contain one of them. It fails if a condition was not missed.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import itertools
+import sys
+import tempfile
+from pathlib import Path
+from typing import NamedTuple
+
+import psycopg
+from rig import Ports
+from rig.environment import changed, new_fleet
+from rig.postgres import Postgres
+from rig.workers import Worker
+
+TESTS = Path(__file__).resolve().parents[1] / "tests" / "slices"
+sys.path.insert(0, str(TESTS))
+from carts_histories import History, start_workers  # noqa: E402
+
+
+class Removal(NamedTuple):
+    """Describes how to take out one condition."""
+
+    file: str       # in peerage/_databases
+    text: str
+    replacement: str
+
+
+READS, WRITES, NAMES, CONNECTION = (f"slices/{name}.py" for name in ("reads", "writes", "names", "connection"))
+DJANGO, SQLALCHEMY, TEXT = "django/slices.py", "sqlalchemy/slices.py", "sql/restrictions.py"
+
+REMOVALS = {
+    "1: each occurrence": Removal(READS, 'return UNRESTRICTED.format(" or ".join(sorted(table.keys)))', "continue"),
+    "1: no further mention": Removal(READS, " or len(occurrences) != restrictions.count_mentions(self.text, name)", ""),
+    "1: no view or routine": Removal(READS, "if name in self._touched.indirect:", "if False:"),
+    "1: no bare OR": Removal(TEXT, 'return "an OR without parentheses"', "pass"),
+    "1: no comment": Removal(TEXT, 'return "a comment"', "pass"),
+    "1: Django, no NOT": Removal(DJANGO, " and not node.negated", ""),
+    "1: Django, only AND": Removal(DJANGO, "node.connector == AND or len(node.children) == 1", "True"),
+    "1: Django, only equality": Removal(DJANGO, "type(each) in _EQUALITIES", 'hasattr(each, "rhs_is_direct_value")'),
+    "1: Django, the right table": Removal(DJANGO, " and each.lhs.alias == alias", ""),
+    "1: SQLAlchemy, only AND": Removal(SQLALCHEMY, " and part.operator is operators.and_", ""),
+    "1: SQLAlchemy, only equality": Removal(SQLALCHEMY, " and part.operator in (operators.eq, operators.in_op)", ""),
+    "1: SQLAlchemy, the right table": Removal(SQLALCHEMY, "column.table._deannotate() is source._deannotate()", "True"),
+    "1: SQLAlchemy, no suffix": Removal(SQLALCHEMY, "[] if select._suffixes else ", ""),
+    "2: old slices": Removal(WRITES, "union(self._old.get(column), self._new.get(column))",
+                             "(self._new if column in self.assigned else self._old).get(column)"),
+    "2: new slices": Removal(WRITES, "union(self._old.get(column), self._new.get(column))", "self._old.get(column)"),
+    "2: readers of the whole table": Removal(NAMES, "yield of_whole_table(table.name)", "pass"),
+    "2: unknown values": Removal(NAMES, 'yield f"{table.name}#{column}"\n    yield from', "\n    yield from"),
+    "2: more than 256 values": Removal("slices/keys.py", "> VALUES_MAX:\n                return None",
+                                       "== VALUES_MAX:\n                break"),
+    "2: all statements of a commit": Removal(
+        WRITES, "union(earlier[column], values.get(column))", "values.get(column)"),
+    "3: no old value from an instance": Removal(
+        WRITES, "known = self._new if column in self.assigned else self._old",
+        "known = self._new if column in self.assigned else self._old; self._old.setdefault(column, values)"),
+    "3: Django, the test of xmax": Removal(DJANGO, "AND peerage_old.xmax = {table}.xmin ", ""),
+    "3: SQLAlchemy, only unassigned keys": Removal(SQLALCHEMY, " if column not in change.assigned}", "}"),
+    "3: SQLAlchemy, the lock before a delete": Removal(SQLALCHEMY, "{order} FOR UPDATE", "{order}"),
+    "3: SQLAlchemy, the tenant's table": Removal(
+        SQLALCHEMY, "table = restrictions.target_of(context.statement)", "table = write.table.name"),
+    "5: unexplained statements": Removal(WRITES, "if not self._unexplained[name]}", "}"),
+    "5: readers use the table's name": Removal("tables/run_reads.py", "            self._run.add_mark(name, name if",
+                                               "            self.slices or self._run.add_mark(name, name if"),
+    "5: upserts": Removal(TEXT, '_UPSERT.search(text.lower())', "False"),
+    "5: a write's bare OR": Removal(TEXT, "return not doubt_about(text) and not", "return not"),
+    "5: cascades": Removal(CONNECTION, " - write[1].indirect", ""),
+    "5: triggers": Removal("slices/keys.py", "WHERE NOT tgisinternal", "WHERE false"),
+    "5: a column that has become a key": Removal(NAMES, "for column in table.candidates:", "for column in table.keys:"),
+    "5: a new column": Removal(NAMES, 'yield f"{table.name}#{table.width}"', "pass"),
+    "8: results without the option": Removal("tables/invalidation.py", "names.append(SCHEMA)", "pass"),
+}
+
+
+# This runs in a worker. It gives a module's functions and constants their code from a changed source.
+REPLACE = """
+import ast, gc, importlib, pathlib, types
+from peerage._databases.sql import restrictions
+from peerage._databases.tables.invalidation import sites
+
+def codes_in(code):
+    yield (code.co_name, code.co_firstlineno), code
+    for each in code.co_consts:
+        yield from codes_in(each) if isinstance(each, types.CodeType) else ()
+
+def replace(file, text, replacement, *, reads_catalog):
+    if Now.block or Now.session:
+        end(commits=False)
+    module = importlib.import_module("peerage._databases." + file.removesuffix(".py").replace("/", "."))
+    source = pathlib.Path(module.__file__).read_text()
+    assert not text or source.count(text) == 1, f"{file} does not have {text!r} once; update this script"
+    tree = ast.parse(source.replace(text, replacement))
+    codes = dict(codes_in(compile(tree, module.__file__, "exec")))
+    for each in gc.get_objects():
+        if type(each) is types.FunctionType and each.__globals__ is vars(module) and each.__code__.co_name[0] != "<":
+            each.__code__ = codes.get((each.__code__.co_name, each.__code__.co_firstlineno), each.__code__)
+    queries = [each for each in tree.body if isinstance(each, ast.Assign) and isinstance(each.value, ast.JoinedStr)]
+    exec(compile(ast.Module(queries, []), module.__file__, "exec"), vars(module))
+    restrictions._remembered_doubt_about.cache_clear()
+    for engine in engines.values():
+        engine.clear_compiled_cache()
+    for database in [each for site in sites.values() for each in site.databases if reads_catalog]:
+        database.reading = None
+"""
+
+
+def first_failure(removal: Removal, seeds: int, workers: list[Worker], connection: object) -> str | None:
+    """Return the first seed that gets an old answer without a condition, with that answer."""
+    def replace(text: str, replacement: str) -> None:
+        for number, worker in enumerate(workers[:3]):       # the third keeps its catalog from before the migration
+            worker(f"replace({removal.file!r}, {text!r}, {replacement!r}, reads_catalog={number < 2})")
+
+    replace(removal.text, removal.replacement)
+    try:
+        for seed in range(seeds):
+            try:
+                History(seed, workers, connection).run()
+            except AssertionError as error:
+                if "old answer" not in (last := str(error).splitlines()[-1]):
+                    raise
+                return f"seed {seed}, worker {last}"
+        return None
+    finally:
+        replace("", "")
+        workers[3]("(Now.block or Now.session) and end(commits=False)")
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--seeds", type=int, default=200)
+    parser.add_argument("words", nargs="*")
+    options, unnoticed = parser.parse_args(), 0
+    with contextlib.ExitStack() as stack:
+        folder, numbers = Path(stack.enter_context(tempfile.TemporaryDirectory())), itertools.count()
+        ports, fleet_ports = (stack.enter_context(contextlib.closing(Ports())) for _ in range(2))
+        server = stack.enter_context(contextlib.closing(Postgres(ports.base)))
+        env = new_fleet(fleet_ports.base, PEER_ROLE="worker", PEER_TIMEOUT=5, TEST_PORT=server.port)
+
+        def start(**changes: object) -> Worker:
+            worker = Worker(changed(env, **changes), folder / f"{next(numbers)}.log",
+                            [sys.executable, str(TESTS / "carts_shop.py")])
+            stack.callback(worker.end)
+            worker(REPLACE, "exec")
+            return worker
+
+        connection = stack.enter_context(psycopg.connect(server.url, autocommit=True))
+        workers = start_workers(start, connection)
+        for name, removal in REMOVALS.items():
+            if not options.words or any(word in name for word in options.words):
+                found = first_failure(removal, options.seeds, workers, connection)
+                print(f"rule {name}: {found or 'NOT NOTICED'}", flush=True)
+                unnoticed += found is None
+    return int(unnoticed > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,232 @@
+"""An application that uses the tables of carts_schema.py with Django and SQLAlchemy, and evaluates a test's commands.
+
+TEST_PORT names the database. It follows rows, unless TEST_WHOLE is set. It also runs on 0.7.0.
+"""
+
+import asyncio
+import contextlib
+import json
+import logging
+import os
+import sys
+import uuid
+
+import django
+import sqlalchemy as sa
+from carts_schema import SHOPS
+from django.conf import settings
+from sqlalchemy import orm
+from sqlalchemy.dialects import postgresql  # noqa: F401  (commands use it)
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+
+import peerage
+from peerage.integrations.sqlalchemy import watch_tables
+
+logging.basicConfig(stream=sys.stderr, level="WARNING")
+PORT, OPTION = os.environ["TEST_PORT"], {} if "TEST_WHOLE" in os.environ else {"rows": True}
+settings.configure(
+    DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres",
+                           "HOST": "127.0.0.1", "PORT": PORT}},
+    INSTALLED_APPS=["peerage.integrations.django"], ALLOWED_HOSTS=["*"],
+    CACHES={"default": {"BACKEND": "peerage.integrations.django.PeerageCache"}},
+    **{"PEERAGE_WATCH_ROWS" if OPTION else "PEERAGE_WATCH_TABLES": True})
+django.setup()
+
+from django.db import connection, models, transaction  # noqa: E402
+from django.db.models import Exists, F, Func, OuterRef, Q, Subquery, Sum, Window  # noqa: E402, F401
+from django.db.models.expressions import RawSQL  # noqa: E402, F401
+
+# -- Django ----------------------------------------------------------------------------------------------
+
+
+def _model(name, **fields):
+    meta = type("Meta", (), {"app_label": "peerage", "db_table": name.lower()})
+    return type(name, (models.Model,), {"__module__": __name__, "Meta": meta, **fields})
+
+
+def _to(model, **options):
+    return models.ForeignKey(model, models.DO_NOTHING, null=True, **options)
+
+
+def _n():
+    return models.IntegerField(default=0)
+
+
+Person, Shop = _model("Person", n=_n()), _model("Shop", id=models.UUIDField(primary_key=True))
+Cart = _model("Cart", person=_to(Person), shop=_to(Shop), n=_n())
+Line = _model("Line", cart=_to(Cart), person=_to(Person), n=_n())
+Node, Note = _model("Node", parent=_to("self"), n=_n()), _model("Note", person=_to(Person), n=_n())
+carts, lines = Cart.objects, Line.objects
+
+
+def sql(text):
+    with connection.cursor() as cursor:
+        cursor.execute(text)
+        return cursor.description and sorted(map(repr, cursor))
+
+
+def rows(query, *columns):
+    return sorted(map(repr, query.values_list(*columns)))
+
+
+def own(person):
+    return rows(carts.filter(person=person))
+
+
+def raw_condition(text):
+    """Return a condition that Django puts into the WHERE as it is."""
+    return Func(template=text, output_field=models.BooleanField())
+
+
+# -- SQLAlchemy ------------------------------------------------------------------------------------------
+
+
+class Base(orm.DeclarativeBase):
+    pass
+
+
+def _mapped(name, **columns):
+    return type(name, (Base,), {"__tablename__": name, "id": sa.Column(sa.Integer, primary_key=True),
+                                "n": sa.Column(sa.Integer, default=0), **columns})
+
+
+P = _mapped("person")
+C = _mapped("cart", person_id=sa.Column(sa.ForeignKey("person.id"), server_default="2"), shop_id=sa.Column(sa.Uuid))
+L = _mapped("line", cart_id=sa.Column(sa.ForeignKey("cart.id")), person_id=sa.Column(sa.Integer),
+            cart=orm.relationship(C))
+N, T = _mapped("node", parent_id=sa.Column(sa.Integer)), _mapped("note", person_id=sa.Column(sa.Integer))
+Other, CARTS = orm.aliased(C), sa.select(C.id, C.person_id, C.shop_id, C.n)
+S = [None, *map(uuid.UUID, SHOPS)]
+
+# Neither driver keeps prepared statements, which a pool in front of the database may not have.
+URL = f"://postgres@127.0.0.1:{PORT}/postgres"
+engines = {
+    "psycopg": sa.create_engine(f"postgresql+psycopg{URL}", connect_args={"prepare_threshold": None}),
+    "psycopg2": sa.create_engine(f"postgresql+psycopg2{URL}"),
+    "asyncpg": create_async_engine(f"postgresql+asyncpg{URL}?prepared_statement_cache_size=0", connect_args={
+        "statement_cache_size": 0, "prepared_statement_name_func": lambda: f"_{uuid.uuid4().hex}"})}
+for _engine in engines.values():
+    watch_tables(_engine, **OPTION)
+engines["autocommit"] = engines["psycopg"].execution_options(isolation_level="AUTOCOMMIT")
+loop = asyncio.new_event_loop()
+
+
+class Now:
+    """Holds what the present command works with."""
+
+    tenant, driver = "public", "psycopg"
+    session = block = None      # of an open transaction
+
+
+def _engine_now():
+    engine = engines[Now.driver]
+    return engine if Now.tenant == "public" else engine.execution_options(schema_translate_map={None: Now.tenant})
+
+
+async def _in_async_session(step):
+    async with AsyncSession(_engine_now()) as session, session.begin():
+        return await session.run_sync(step)
+
+
+def db(step):
+    """Call a function with the open session, or else with one that commits afterwards."""
+    if Now.session is not None:
+        return step(Now.session), Now.session.flush()
+    if Now.driver == "asyncpg":
+        return loop.run_until_complete(_in_async_session(step))
+    with orm.Session(_engine_now()) as session, session.begin():
+        return step(session)
+
+
+def run(statement, *parameters):
+    db(lambda session: session.execute(statement, *parameters) and None)
+
+
+def fetch(query):
+    return db(lambda session: sorted(map(repr, session.execute(query))))
+
+
+def mine(person):
+    return CARTS.where(C.person_id == person)
+
+
+def stale(session, cls, **values):
+    """Return an object of the session that holds these values, whatever its row has by now."""
+    orm.make_transient_to_detached(row := cls(**values))
+    return session.merge(row, load=False)
+
+
+# -- commands --------------------------------------------------------------------------------------------
+
+peers, runs = peerage.get_peers(), []
+cache = peerage.cache("carts", ttl="1h", transactions=True)
+
+
+def within(tenant, driver, line):
+    """Evaluate a line for a tenant."""
+    Now.tenant, Now.driver = tenant, driver
+    with contextlib.ExitStack() as stack:
+        stack.callback(lambda: (setattr(Now, "tenant", "public"), setattr(Now, "driver", "psycopg")))
+        if tenant != "public" and Now.block is None:
+            stack.enter_context(transaction.atomic())
+            sql(f"SET LOCAL search_path = {tenant}")
+        return eval(line, globals())
+
+
+@cache.cached(tables=True, name="answer")
+def answer(line, tenant="public", driver="psycopg"):
+    runs.append(line)
+    return within(tenant, driver, line)
+
+
+def probe(line, tenant="public", driver="psycopg"):
+    """Return the cached answer, whether it was a hit, and the answer without the cache."""
+    runs.clear()
+    return answer(line, tenant, driver), not runs, within(tenant, driver, line)
+
+
+def judge(line, tenant, driver="psycopg"):
+    """Return whether the cached answer is right, and whether it was a hit. Only a hit needs a further query."""
+    runs.clear()
+    found = answer(line, tenant, driver)
+    return bool(runs) or found == within(tenant, driver, line), not runs
+
+
+def attempt(line, tenant="public", driver="psycopg"):
+    """Evaluate a write. Return the error with which the database or a library has refused it, if any."""
+    try:
+        within(tenant, driver, line)
+    except (django.db.DatabaseError, django.core.exceptions.ObjectDoesNotExist, sa.exc.SQLAlchemyError) as error:
+        return f"{type(error).__name__}: {error}".splitlines()[0]
+    return None
+
+
+def begin(library, tenant="public"):
+    if library == "django":
+        Now.block = transaction.atomic()
+        Now.block.__enter__()
+        sql(f"SET LOCAL search_path = {tenant}")
+    else:
+        Now.session = within(tenant, "psycopg", "orm.Session(_engine_now())")
+
+
+def end(*, commits=True):
+    block, session, Now.block, Now.session = Now.block, Now.session, None, None
+    if session is None:
+        block.__exit__(*((None, None, None) if commits else (ValueError, ValueError(), None)))
+    else:
+        with session:
+            (session.commit if commits else session.rollback)()
+
+
+def is_settled(count):
+    return sum(m.owns and not m.joining for m in peers.members()) == count and not peers.stats()["rebalancing"]
+
+
+if __name__ == "__main__":
+    print(json.dumps({"id": 0, "value": os.getpid()}), flush=True)
+    for asked in map(json.loads, sys.stdin):
+        if asked["args"]:
+            exec(asked["do"], globals())
+        value = None if asked["args"] else eval(asked["do"])
+        print(json.dumps({"id": asked["id"], "value": value}, default=str), flush=True)
