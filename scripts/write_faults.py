@@ -7,7 +7,10 @@ simulator's checker judges the history of every key.
     scripts/write_faults.py --seconds 1200 --redis
     scripts/write_faults.py --seconds 600 --redis --redis-full volatile-lru
     scripts/write_faults.py --seconds 60 --fault split --longest 3
+    scripts/write_faults.py --seconds 300 --fault torn-write --old-workers 3
 
+`torn-write` kills a worker in the middle of a write, which needs a C compiler. Workers of the last release keep their
+weaker promises. So beside new workers they write and are killed, but only the new ones read.
 The hosts are network namespaces, so it needs root, ip and nft. Several runs can run concurrently. All hosts share one
 clock, and no fault reaches the horizon: `peerage-sim --writes` covers skew and long absences.
 The server is the first redis-server or valkey-server in PATH.
@@ -27,7 +30,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from rig import new_fleet
-from rig.cluster import Cluster
+from rig.cluster import Cluster, fatal_sends
 from rig.hosts import HUB, why_not
 from rig.redis_server import PROGRAM, RedisServer
 from writing.clients import KEYS, CheckedKey, Clients
@@ -42,7 +45,7 @@ def audit(faults: Faults, key: CheckedKey) -> Iterator[str]:
     Loaded values may differ, and values with a ttl may expire meanwhile.
     """
     clients = faults.clients
-    reads = [clients.call(node, key, "get") for node in faults.running]
+    reads = [clients.call(node, key, "get") for node in faults.running if node not in clients.blind]
     clients.wait()
     values = {max(read.value, 0) for read in reads}
     if key.use == "expiring" or (key.use == "loaded" and values == {0}):
@@ -71,7 +74,7 @@ def play_fault(faults: Faults, name: str) -> Iterator[str]:
         clients.busy = set(faults.random.sample(KEYS, len(KEYS) * 3 // 4))
         inject(faults, period)
         period.healed_ms = period.healed_ms or now_ms()
-        clients.busy = set(faults.random.sample(KEYS, len(KEYS) // 4))
+        clients.busy = set(faults.random.sample(KEYS, len(KEYS) // 4 if clients.busy else 0))
         faults.await_repair()
     period.end_ms = now_ms()
     print(f"[{period.begin_ms}] {name} for {(period.healed_ms - period.begin_ms) / 1000:.1f} s; "
@@ -108,6 +111,8 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seconds", type=float, default=120, help="begin no further fault after this time")
     parser.add_argument("--longest", type=float, default=30, metavar="SECONDS", help="of a fault")
     parser.add_argument("--fault", action="append", choices=KINDS, help="only this kind; may be repeated")
+    parser.add_argument("--old-workers", type=int, choices=range(len(NODES) + 1), default=0, metavar="COUNT",
+                        help="how many of the six workers run the last release")  # fmt: skip
     parser.add_argument("--redis", action="store_true", help="with a Redis server, which fails too")
     parser.add_argument("--redis-full", choices=POLICIES, help="another program keeps it full, under this policy")
     parser.add_argument("--timeout", default="0.25", metavar="SECONDS", help="PEER_TIMEOUT; raise it on a busy machine")
@@ -138,12 +143,14 @@ def main() -> int:
         folder = (arguments.keep or Path(stack.enter_context(tempfile.TemporaryDirectory()))).resolve()
         folder.mkdir(parents=True, exist_ok=True)
         stack.callback(lambda: (folder / "history").write_text(history.text()))
+        env |= fatal_sends(folder) if "torn-write" in arguments.fault else {}
         cluster = stack.enter_context(contextlib.closing(Cluster(env, folder, HOSTS)))
         policy = arguments.redis_full
         redis = stack.enter_context(contextlib.closing(start_redis(cluster, policy))) if arguments.redis else None
         if redis and policy:
             stack.enter_context(contextlib.closing(Neighbour(redis, arguments.seed)))
-        for wrong in run(Faults(cluster, clients, redis, arguments.longest), arguments.fault, arguments.seconds):
+        faults = Faults(cluster, clients, redis, arguments.longest, arguments.old_workers)
+        for wrong in run(faults, arguments.fault, arguments.seconds):
             print("FAILED", wrong, flush=True)
             broken += 1
     violations = history.violations(checker)

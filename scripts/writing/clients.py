@@ -76,11 +76,12 @@ class Clients:
     def __init__(self, history: History, seed: int) -> None:
         self.history, self.random = history, random.Random(seed)
         self.busy = set(KEYS)               # the others are only read, so that no new write hides a lost one
+        self.blind: set[int] = set()        # these nodes only write
         self.made = 0
         self.errors: list[str] = []
         self._serving: dict[int, Worker] = {}
         self._open: list[tuple[RecordedCall, threading.Event]] = []
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()
 
     def admit(self, node: int, worker: Worker) -> None:
         with self._lock:
@@ -124,6 +125,13 @@ class Clients:
                 raise TimeoutError(f"a call never returned: {call}")
 
     @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        """Begin no random call during the block, and let those end first that have begun."""
+        with self._lock:
+            self.wait()
+            yield
+
+    @contextlib.contextmanager
     def working(self) -> Iterator[None]:
         over = threading.Event()
         with concurrent.futures.ThreadPoolExecutor(1) as thread:
@@ -143,7 +151,9 @@ class Clients:
             key = self.random.choice(KEYS)
             with self._lock:
                 for _ in range(self.random.randint(1, 3) if self._serving else 0):      # these calls race
-                    self.call(self.random.choice(list(self._serving)), key, self._verb(key))
+                    node, verb = self.random.choice(list(self._serving)), self._verb(key)
+                    if node not in self.blind or verb not in ("get", "load"):
+                        self.call(node, key, verb)
 
     def _verb(self, key: CheckedKey) -> str:
         if key not in self.busy:

@@ -11,10 +11,11 @@ import time
 from collections.abc import Callable, Sequence
 
 from rig import Worker, until
-from rig.cluster import Cluster, agree, stalled
+from rig.cluster import MARKS, Cluster, agree, stalled
 from rig.redis_server import RedisServer
+from rig.releases import LAST, PRESENT
 
-from .clients import KEYS, Clients
+from .clients import KEYS, CheckedKey, Clients
 from .history import VALUE_STEP, Level, Period, now_ms
 
 HOSTS, WORKERS_PER_HOST = 3, 2
@@ -31,15 +32,22 @@ def bits(nodes: Sequence[int]) -> int:
 
 
 class Faults:
-    def __init__(self, cluster: Cluster, clients: Clients, redis: RedisServer | None, longest_s: float) -> None:
+    """Starts the workers, and injects the faults. `old_count` of the workers run the last release."""
+
+    def __init__(self, cluster: Cluster, clients: Clients, redis: RedisServer | None, longest_s: float,
+                 old_count: int = 0) -> None:  # fmt: skip
         self.cluster, self.clients, self.redis, self.longest_s = cluster, clients, redis, longest_s
         self.random = random.Random(clients.random.random())
         self.running: dict[int, Worker] = {}
         self.first_value = 1        # lower values were written by an earlier fleet, and may be in Redis alone
+        self.old = set(sorted(NODES, key=lambda node: node % WORKERS_PER_HOST)[:old_count])     # spread over the hosts
+        clients.blind = self.old if old_count < len(NODES) else set()
 
     def start_missing(self) -> None:
         nodes = [node for node in NODES if node not in self.running]
-        for node, worker in zip(nodes, self.cluster.start([n // WORKERS_PER_HOST for n in nodes]), strict=True):
+        workers = [self.cluster.spawn([node // WORKERS_PER_HOST], LAST if node in self.old else PRESENT)[0]
+                   for node in nodes]  # fmt: skip
+        for node, worker in zip(nodes, self.cluster.start_nodes(workers), strict=True):
             self.running[node] = worker
             self.clients.admit(node, worker)
 
@@ -107,6 +115,44 @@ class Faults:
 
     def crash(self, period: Period) -> None:
         self._lose(period, [self.random.choice(NODES)])
+
+    def torn_write(self, period: Period) -> None:
+        """Kill a worker at one of the sends of its write, while all workers have a copy of the old value.
+
+        The writer is mostly the key's owner, and else a caller that may tell the others itself. Nobody writes until the
+        audit, because the repair of any other write would drop the copies too.
+        """
+        clients, verb = self.clients, self.random.choice(["set", "delete", "mark", "incr"])
+        key = self.random.choice([key for key in KEYS if key.cache == "pages"
+                                  and key.use == ("count" if verb == "incr" else "session")])  # fmt: skip
+        with clients.paused():
+            node = self._owner_of(key, verb) if self.random.random() < 0.75 else self.random.choice(NODES)
+            writer = self.running[node]
+            sends = min(self._count_sends(node, key, verb) for _ in range(3))
+            clients.call(node, key, "set")
+            clients.wait()
+            for reader in set(NODES) - clients.blind:
+                clients.call(reader, key, "get")
+            clients.wait()
+            clients.busy = set()
+            writer("choose_fatal_send", self.random.choice([sends, self.random.randint(1, sends or 1)]))
+            clients.call(node, key, verb)
+            clients.wait()
+            self._lose(period, [node])
+
+    def _owner_of(self, key: CheckedKey, verb: str) -> int:
+        asked = self.running[0]
+        address = asked("owner", MARKS) if verb == "mark" else asked("owner_of_key", key.cache, key.name)
+        return next(node for node, worker in self.running.items() if worker("address") == address)
+
+    def _count_sends(self, node: int, key: CheckedKey, verb: str) -> int:
+        """Return how many sends this write takes at the node, if the key has a value."""
+        self.clients.call(node, key, "set")
+        self.clients.wait()
+        self.running[node]("choose_fatal_send", 0)
+        self.clients.call(node, key, verb)
+        self.clients.wait()
+        return int(self.running[node]("choose_fatal_send", 0))
 
     def host_loss(self, period: Period) -> None:
         """Lose a whole host. Its workers stop before its network does, or there would be a short partition first."""
@@ -177,6 +223,7 @@ class Faults:
 KINDS: dict[str, tuple[Level, Callable[[Faults, Period], None]]] = {
     "recycle": (Level.CALM, Faults.recycle),
     "crash": (Level.LOSS, Faults.crash),
+    "torn-write": (Level.LOSS, Faults.torn_write),
     "host-loss": (Level.LOSS, Faults.host_loss),
     "stall": (Level.STALL, Faults.stall),
     "stall-host": (Level.STALL, Faults.stall_host),

@@ -2,14 +2,18 @@
 
 import contextlib
 import itertools
+import os
 import signal
-import sys
+import subprocess
+from pathlib import Path
 
 from rig import Worker
 from rig.hosts import Hosts, run
+from rig.releases import PRESENT, python
 from rig.workers import stop
 
-COMMAND = [sys.executable, "-c", "import write_worker; write_worker.main()"]
+PROGRAM = "import write_worker; write_worker.main()"
+MARKS = "\0marks"       # the owner of this channel tells the others of each `clear` and `invalidate_tag`
 
 
 class Cluster:
@@ -23,9 +27,9 @@ class Cluster:
         """Start a worker on each of these hosts, and return them."""
         return self.start_nodes(self.spawn(places))
 
-    def spawn(self, places):
+    def spawn(self, places, release=PRESENT):
         """Start a process on each of these hosts, without starting its node, and return them."""
-        return [self._spawn(host) for host in places]
+        return [self._spawn(host, release) for host in places]
 
     @staticmethod
     def start_nodes(workers):
@@ -33,8 +37,8 @@ class Cluster:
             worker.address = started.result(60)
         return workers
 
-    def _spawn(self, host):
-        env, command = self.env, COMMAND
+    def _spawn(self, host, release):
+        env, command = self.env, python(release, PROGRAM)
         if self.hosts:
             address = self.hosts.address(host)
             env = {"PEERS": self.hosts.peers} | env | {"PEER_LISTEN": address, "PEER_ADVERTISE_ADDR": address}
@@ -72,6 +76,14 @@ class Cluster:
         self.kill(list(self.workers))
         if self.hosts:
             self.hosts.close()
+
+
+def fatal_sends(folder):
+    """Build fatal_send.c in the folder, and return the environment for workers that can die at a chosen send."""
+    library = folder / "fatal_send.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name("fatal_send.c")], check=True,
+                   env={name: value for name, value in os.environ.items() if name != "LD_PRELOAD"})
+    return {"LD_PRELOAD": f"{os.environ.get('LD_PRELOAD', '')} {library}".strip()}
 
 
 @contextlib.contextmanager

@@ -1,5 +1,8 @@
 """A worker (see peer_worker.py) with commands for writes. Its cache "pages" has copies, and "sessions" has none."""
 
+import ctypes
+import os
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -45,6 +48,30 @@ def replicas(cache, keys):
     return [[worker.address for worker in place.workers if worker.role and worker.has] for place in places]
 
 
+def owner_of_key(cache, key):
+    return peers.explain(caches[cache].key(key)).workers[0].address
+
+
+def choose_fatal_send(number):
+    """Die at the send with this number, or at none for 0. Return the number of sends since the last call.
+
+    The worker needs the environment of `rig.cluster.fatal_sends`."""
+    return ctypes.CDLL(None).fatal_send_choose(number)
+
+
+def count_sends(*write):
+    choose_fatal_send(0)
+    call(*write)
+    return choose_fatal_send(0)
+
+
+def die_during(send, *write):
+    """Die at that send of the write, or else after it."""
+    choose_fatal_send(send)
+    call(*write)
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
 def health():
     return peerage.health.health(peers)
 
@@ -58,5 +85,6 @@ def exposition():
 
 
 def main():
-    commands = call, each, at_once, load, replicas, health, verdict, exposition
+    commands = (call, each, at_once, load, replicas, owner_of_key, choose_fatal_send, count_sends, die_during, health,
+                verdict, exposition)
     peer_worker.main({command.__name__: command for command in commands})
