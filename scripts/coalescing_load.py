@@ -70,6 +70,8 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--redis-delay-ms", type=delay, default=0.0, metavar="MS",
                         help="delay that is added to each round trip to Redis (0)")
     parser.add_argument("--encryption", action="store_true", help="set PEER_ENCRYPTION in every worker")
+    parser.add_argument("--journal", action="store_true", help="give the workers a PEER_STATE_DIR, and so a journal")
+    parser.add_argument("--no-backup", action="store_true", help="set PEER_BACKUP=false in every worker")
     parser.add_argument("--at-caller", action="store_true",
                         help="functions run in the worker that was asked, not at the key's owner")
     parser.add_argument("--kill-every", type=positive, metavar="S",
@@ -100,7 +102,7 @@ async def run_all(args: argparse.Namespace, errors: Console) -> list[Result]:
             plan = Plan(
                 Settings(args.nodes, mode, args.encryption and mode != "none", args.ttl,
                          redis_delay_ms=args.redis_delay_ms if mode == "redis" else 0.0,
-                         at_caller=args.at_caller),
+                         journal=args.journal, backup=not args.no_backup, at_caller=args.at_caller),
                 args.rate, args.seconds, args.seed,
                 args.kill_every, args.recycle_every, args.join_every,
                 args.logs and args.logs / f"{mode}-{number + 1}")

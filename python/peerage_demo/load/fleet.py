@@ -44,6 +44,8 @@ class Settings:
     upstream_delay_ms: float = 150.0
     redis_delay_ms: float = 0.0
     at_caller: bool = False
+    journal: bool = False
+    backup: bool = True
 
 
 class Worker:
@@ -125,7 +127,10 @@ class Fleet:
             "PEER_LISTEN": "127.0.0.1",
             "PEER_ADVERTISE_ADDR": "127.0.0.1",
             "PEER_ENCRYPTION": "true" if settings.encryption else "false",
+            "PEER_BACKUP": "true" if settings.backup else "false",
         }
+        if settings.journal:        # these workers have no master, so only a state directory gives them one
+            self._env["PEER_STATE_DIR"] = tempfile.mkdtemp(dir=self._folder.name)
         if "PEER_TIMEOUT" in os.environ:        # the only setting that a fleet takes from the shell
             self._env["PEER_TIMEOUT"] = os.environ["PEER_TIMEOUT"]
         if settings.coordination == "redis":

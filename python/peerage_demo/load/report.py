@@ -47,7 +47,8 @@ def title(plan: Plan) -> str:
     sealed = ", encrypted" if plan.settings.encryption else ""
     away = f", {plan.settings.redis_delay_ms:g} ms away" if plan.settings.redis_delay_ms else ""
     where = ", at the caller" if plan.settings.at_caller else ""
-    return f"{plan.settings.nodes} nodes, {plan.settings.coordination}{away}{sealed}{where}"
+    kept = (", with a journal" if plan.settings.journal else "") + ("" if plan.settings.backup else ", no backup")
+    return f"{plan.settings.nodes} nodes, {plan.settings.coordination}{away}{sealed}{where}{kept}"
 
 
 def remarks(result: Result) -> list[str]:
