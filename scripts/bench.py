@@ -88,6 +88,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "sessions": sessions.sessions,
     "snapshot": restarts.snapshot,
     "journal_set": journal.journal_set,
+    "invalidation": invalidation.invalidation,
     "journal_recovery": journal.journal_recovery,
     "journal_read_pause": journal.journal_read_pause,
     "idle": fleet.idle,

@@ -1,13 +1,30 @@
-"""Does `invalidate_all` cost the same for many results as for few?"""
+"""Rows about invalidations: their cost without the journal, and that of `invalidate_all` for many results."""
 
 from __future__ import annotations
 
+import random
 import time
 from collections.abc import Iterator
 
 from .measure import Row, Size, row_of
+from .verbs import fleet
 
 BATCH = 1000
+
+
+def invalidation(size: Size) -> Iterator[Row]:
+    """Two fleets of four take turns, in random order. Each worker has a copy of each result."""
+    workers = ["invalidation_node"] * 4
+    with fleet(size, workers, 4, PEER_JOURNAL="false") as off, fleet(size, workers, 4) as on:
+        fleets = {"ours": off, "journal": on}
+        for verb in "invalidate", "invalidate_tag":
+            timed: dict[str, list[float]] = {who: [] for who in fleets}
+            for _ in range(size.calls(31, 1)):
+                for who in random.sample(list(fleets), len(fleets)):
+                    for worker in fleets[who]:
+                        worker("call_all")
+                    timed[who].append(fleets[who][0]("time_verb", verb))
+            yield row_of(f"invalidation_{verb}", "us", timed, "journal", None)
 
 
 def times_of_run(numbers: list[int]) -> dict[int, float]:

@@ -189,6 +189,8 @@ TABLES = {
         "save": "snapshot_save", "restore": "snapshot_restore"}),
     "journal_set": Table("journal_set", beside("no journal", "floor") | {"ratio": "ratio"}, {
         "`set`": "journal_set", "`set_many`, 100 keys": "journal_set_many", "`get`": "journal_get"}),
+    "invalidation": Table("invalidation", {"no journal": "ours", "journal": "journal", "ratio": "ratio"}, {
+        f"`{verb}`": f"invalidation_{verb}" for verb in ("invalidate", "invalidate_tag")}),
     "journal_recovery": Table("journal_recovery", {
         "64 MiB": "ours", "640 MiB": "{}_tenfold:ours", "64 MiB, with discovery": "with discovery"
     }, {"recovery": "journal_recovery"}),

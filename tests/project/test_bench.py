@@ -199,8 +199,8 @@ def test_the_benchmark_compares_a_crash_and_a_reload_with_a_restart_of_redis():
 def test_the_benchmark_measures_the_journal(native_build):
     native_build("check")
     pytest.importorskip("django")
-    rows = rows_of("--only", "journal_")
-    assert set(rows) == {"journal_" + what for what in (
+    rows = rows_of("--only", "journal_", "--only", "invalidation")
+    assert set(rows) == {"invalidation_invalidate", "invalidation_invalidate_tag"} | {"journal_" + what for what in (
         "set", "set_many", "get", "recovery", "recovery_tenfold", "read_pause", "size")}
     for row in rows.values():
         check_row(row)
