@@ -1,4 +1,5 @@
 """Seeded histories of reads and writes on three workers, a command and a Celery worker. Nothing invalidates by hand.
+One history has a worker of 0.7.0 among the three.
 
 PEERAGE_TEST_SEEDS=20 draws more histories, for each library with each database.
 """
@@ -11,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from queues import application
-from rig import DEADLINE_S, until
+from rig import DEADLINE_S, releases, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
 
@@ -41,6 +42,11 @@ OWN_STATEMENTS = {
                ["UPDATE item SET n = {n} RETURNING n"]],
 }
 
+# The site skips the table `tally`. A commit changes only its `visits`, so nobody else may ever see another `n`.
+TALLY = "CREATE TABLE tally (n integer, visits integer)", "INSERT INTO tally VALUES (0, 0)"
+VISITS = "UPDATE other SET n = {n}", "UPDATE tally SET visits = {n}", "UPDATE item SET n = {n} WHERE id = 1"
+UNDONE = "UPDATE tally SET n = {n}"
+
 
 def reads_for(kind):
     texts = QUERIES + OWN_QUERIES.get(kind, [])
@@ -62,6 +68,7 @@ class History:
         self.numbers = itertools.count(1000 * (seed + 1), 2)
         self.reads = self.random.sample(reads_for(kind), 6)
         self.writer, self.depth, self.snapshots, self.hits = None, 0, [], 0
+        self.shared_at_commit = 0
 
     def do(self, actor, line):
         self.lines.append(f"{[*self.workers, *self.others].index(actor)}: {line}")
@@ -123,8 +130,29 @@ class History:
             self.gate.unlink(missing_ok=True)
             running.result(DEADLINE_S)
 
+    def visit(self):
+        """Call a function within a transaction that has written, perhaps after a savepoint, and ask again after it."""
+        if self.writer or not self.idle():
+            return
+        worker, how = self.random.choice(self.idle()), self.random.choice(("query", "query", "outer", "many"))
+        text = f"SELECT sum(item.n), sum(tally.n) FROM item, tally WHERE item.id < {next(self.numbers)}"
+        ends, read = [], f"{how}({text!r})"
+        for _ in range(self.random.choice((1, 1, 2, 3))):
+            ends.append(self.random.choice(("commit()", "commit()", "rollback()")))
+            write = self.random.choice((*VISITS, UNDONE, UNDONE) if "rollback()" in ends else VISITS)
+            self.do(worker, f"begin(), sql({write.format(n=next(self.numbers))!r})")
+        self.do(worker, read)
+        for end in reversed(ends):
+            if self.random.random() < 0.2:
+                self.do(worker, f"sql({self.random.choice(VISITS).format(n=next(self.numbers))!r})")
+            self.do(worker, end)
+        hits = self.hits
+        for asked in self.random.sample(self.idle(), len(self.idle())):
+            self.check(asked, read)
+        self.shared_at_commit += self.hits - hits == len(self.idle())
+
     def run(self):
-        steps = [self.read] * 10 + [self.write, self.write, self.begin, self.end, self.end, self.end]
+        steps = [self.read] * 10 + [self.visit] * 4 + [self.write, self.write, self.begin, self.end, self.end, self.end]
         for _ in range(STEPS):
             self.random.choice([*steps, self.page, self.page, self.toggle_snapshot, self.overtake])()
         while self.writer:
@@ -148,15 +176,38 @@ def celery_worker(spawn, peer_env, tmp_path):
     return start
 
 
+def run_histories(kind, workers, others, gate):
+    shared_at_commit = 0
+    for seed in range(SEEDS):
+        history = History(seed, kind, workers, others, gate)
+        history.run()
+        assert history.hits > 10
+        shared_at_commit += history.shared_at_commit
+    assert shared_at_commit
+
+
+@pytest.mark.parametrize(("library", "kind"), ALL if SEEDS > 1 else [("django", "sqlite")])
+def test_no_answer_is_wrong_beside_a_worker_of_0_7(database, shops, launch, peer_env, tmp_path, library, kind):
+    place = database(kind)
+    place.execute(*TALLY)
+    workers = shops(library, place, 2, TEST_SKIP="tally")
+    folder = str(Path(__file__).parent)
+    old = launch(peer_env(PEER_ROLE="worker", PEER_LOAD_TIMEOUT=3600, TEST_SKIP="tally", **place.variables(library)),
+                 releases.python(releases.V0_7, f"import runpy; sys.path.insert(0, {folder!r})\n"
+                                                f"runpy.run_path({folder!r} + '/tables_shop.py', run_name='__main__')"))
+    old("peers.start() and None")
+    until(lambda: all(worker("is_settled(3)") for worker in (*workers, old)))
+    run_histories(kind, [*workers, old], [], tmp_path / "gate")
+
+
 @pytest.mark.parametrize(("library", "kind"), ALL if SEEDS > 1 else SOME)
 def test_no_call_after_a_commit_gets_an_older_answer(database, shops, celery_worker, tmp_path, library, kind):
     place = database(kind)
-    workers = shops(library, place, 3)
-    others = [celery_worker(place.variables(library)), *shops(library, place, PEER_ROLE="guest")]
-    for seed in range(SEEDS):
-        history = History(seed, kind, workers, others, tmp_path / "gate")
-        history.run()
-        assert history.hits > 10
+    place.execute(*TALLY)
+    workers = shops(library, place, 3, TEST_SKIP="tally")
+    others = [celery_worker(place.variables(library) | {"TEST_SKIP": "tally"}),
+              *shops(library, place, PEER_ROLE="guest", TEST_SKIP="tally")]
+    run_histories(kind, workers, others, tmp_path / "gate")
     for worker in workers:
         assert "skipped" not in worker.log.read_text()
         assert "watching it raised" not in worker.log.read_text()
