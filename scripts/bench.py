@@ -66,6 +66,7 @@ ROWS: dict[str, Callable[[Size], Iterator[Row]]] = {
     "cached_many": batches.cached_many,
     "transactions": transactions.transactions,
     "tables_hit": watched_tables.tables_hit,
+    "tables_unfollowed": watched_tables.tables_unfollowed,
     **{f"tables_commit_{count}": partial(watched_tables.tables_commit, workers=count) for count in watched_tables.WORKERS},
     "shop_requests": shop.shop,
     "shop_import": shop.shop_import,

@@ -108,9 +108,11 @@ TABLES = {
     "transactions": Table("transactions", BASELINE | {"ratio": "ratio"}, {
         "a hit outside a transaction": "transactions_hit", "a query by primary key": "transactions_query",
         "the same in a new session": "transactions_session"}),
-    "tables": Table("tables_hit tables_commit", BASELINE | {"no cache": "no cache"}, {
+    "tables": Table("tables_hit tables_unfollowed tables_commit", BASELINE | {"no cache": "no cache"}, {
         "a hit of a function with five queries": "tables_hit", "the same hit": "tables_hit_option",
         "a SELECT": "tables_select", "an UPDATE in a transaction": "tables_update",
+        "Django's `get` outside a run": "tables_get", "a commit after 1,000 misses": "tables_misses_commit",
+        "the same with 4 workers": "tables_misses_commit_fleet",
         **{f"a commit of {what}, {workers} workers": f"tables_commit_{workers}_{count}"
            for workers in (4, 40) for count, what in ((1, "one table"), (5, "five tables"))}}),
     "shop": Table("shop_requests", {

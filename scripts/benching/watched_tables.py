@@ -59,3 +59,26 @@ def tables_commit(size: Size, workers: int) -> Iterator[Row]:
             yield row_of(f"tables_commit_{workers}_{tables}", "us", timed, "not watched", None)
     finally:
         nodes.close_all(fleet)
+
+
+def _commit_of_misses(name: str, process: nodes.Process, size: Size) -> Row:
+    rounds = [{who: process("commit of misses", tables, size.calls(1000, 10))
+               for who, tables in (("ours", True), ("plain functions", False))} for _ in range(size.rounds + 1)]
+    return row_of(name, "ms", {who: [each[who] for each in rounds[1:]] for who in rounds[0]}, "plain functions", 2)
+
+
+def tables_unfollowed(size: Size) -> Iterator[Row]:
+    """Measure what Django's `get` pays for the warning of an older cache, and a commit that shares its results."""
+    with contextlib.closing(nodes.Process({"ENABLE_PEERS": "0"}, NODE)) as process:
+        rounds = [{who: process("get", who == "ours", size.calls(10_000, 2)) for who in ("ours", "without the check")}
+                  for _ in range(3 * size.rounds)]
+        timed = {who: [each[who] for each in rounds] for who in rounds[0]}
+        yield _with_limit(row_of("tables_get", "us", timed, "without the check", None), 0.2)
+        yield _commit_of_misses("tables_misses_commit", process, size)
+    count = 2 if size.quick else WORKERS[0]
+    environment = {**nodes.defaults(count), "PEER_ROLE": "worker"}
+    fleet = nodes.join([nodes.Process(environment, NODE) for _ in range(count)])
+    try:
+        yield _commit_of_misses("tables_misses_commit_fleet", fleet[0], size)
+    finally:
+        nodes.close_all(fleet)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import json
 import os
 import sys
@@ -16,6 +17,8 @@ import peerage
 from .nodes import owners
 
 TABLES = 5
+
+_keys = itertools.count(1)
 
 
 def _configure() -> None:
@@ -105,11 +108,64 @@ def _time(name: str, calls: int) -> float:
         return (clock() - began) / calls / 1000
 
 
+def _time_get(is_checked: bool, calls: int) -> float:
+    """Return the mean CPU microseconds of a hit of Django's `get`, with or without its check for a run around it."""
+    _subjects()
+    from django.core.cache import caches
+
+    backend: Any = caches["default"]
+    backend.set("key", 1)
+
+    def unchecked(self: Any, key: str, default: object = None, version: int | None = None) -> object:
+        name = self.make_and_validate_key(key, version)
+        return None if self._is_subclass else self._cache.get(name, default)
+
+    get = type(backend).get if is_checked else unchecked
+    began = time.thread_time_ns()
+    for _ in range(calls):
+        get(backend, "key")
+    return (time.thread_time_ns() - began) / calls / 1000
+
+
+def _time_commit_of_misses(tables: bool, misses: int) -> float:
+    """Return the milliseconds of a commit that shares so many results: CPU time, unless there are other workers."""
+    _subjects()
+    from django.db import connection, transaction
+
+    from peerage.integrations.django import cached
+
+    def execute(statement: str) -> None:
+        with connection.cursor() as cursor:
+            cursor.execute(statement)
+
+    runs: list[int] = []
+
+    @cached(ttl="1h", name=f"missing_{tables}", tables=tables)
+    def missing(key: int) -> int:
+        execute("SELECT price FROM bench_table1 WHERE id = 1")
+        runs.append(key)
+        return key
+
+    keys = list(itertools.islice(_keys, misses))
+    clock = time.perf_counter_ns if peerage.get_peers().members() else time.process_time_ns
+    with transaction.atomic():
+        execute("UPDATE bench_table0 SET price = price WHERE id = 1")
+        for key in keys:
+            missing(key)
+        began = clock()
+    spent = clock() - began
+    runs.clear()
+    if missing(keys[-1]) and runs:
+        raise RuntimeError("the commit has not shared its results")
+    return spent / 1e6
+
+
 def main() -> None:
     peers = peerage.get_peers()
     peers.cache("bench", dependent=True)        # so each worker keeps a ledger, also one that loads no Django
     commands: dict[str, Callable[..., object]] = {
-        "start": lambda: peers.start() and None, "ready": lambda: len(owners(peers)), "time": _time}
+        "start": lambda: peers.start() and None, "ready": lambda: len(owners(peers)), "time": _time,
+        "get": _time_get, "commit of misses": _time_commit_of_misses}
     for line in sys.stdin:
         do, *arguments = json.loads(line)
         print(json.dumps(commands[do](*arguments)), flush=True)
