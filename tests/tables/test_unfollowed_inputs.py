@@ -124,7 +124,11 @@ def test_the_log_says_that_a_query_uses_the_present_time(site):
         "stored = [ago(seconds=random.Random(key).uniform(60, 1e7)) for key in range(100)]\n"
         "sql('CREATE TABLE event (at text, known int, \"current_date\" text, now int)')")
     assert site.warnings("Item.objects.filter(n__gt=Now()).count()")
-    for harmless in ("where(stored[key])", "where(timezone.now().replace(second=0, microsecond=0))",
+    site.shop.sql("CREATE VIEW active AS SELECT n FROM item WHERE n > date('now')",
+                  "CREATE VIEW nested AS SELECT n FROM active")
+    assert site.warnings("sql('SELECT count(*) FROM nested')")
+    for harmless in ("sql('SELECT count(*) FROM outer_view')", "where(stored[key])",
+                     "where(timezone.now().replace(second=0, microsecond=0))",
                      "where(datetime.datetime.max)", "where('2026-13-45 99:00:00.000001')",
                      "where('now()', condition=\"n IN ('now', 'now()', 'current_date', %s) /* now() */\")",
                      "sql('SELECT count(event.\"current_date\"), count(known), count(now) FROM event')"):

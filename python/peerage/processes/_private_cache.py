@@ -31,8 +31,10 @@ class PrivateCache:
     def note_table_write(self) -> None:
         """Warn of a commit to a watched database, whose invalidation the workers need."""
         if self._is_suspect:
-            self._is_suspect = self._is_watched = False
-            warn_once(UNSHARED_WRITE)
+            self._is_suspect = False
+            if recognise().kind == "other":     # a script may have started its server since
+                self._is_watched = False
+                warn_once(UNSHARED_WRITE)
 
     def check(self, has_deleted: bool = False) -> None:
         """Warn if this process has written in vain. It reads the statistics, so that a write costs nothing more.

@@ -14,7 +14,7 @@ import collections
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from ..sql import NAME_BYTES_MAX, Code, Kind, first_word, scan, words_of
+from ..sql import NAME_BYTES_MAX, Code, Kind, first_word, reads_clock, scan, words_of
 from .fact_kinds import KINDS, Fact
 
 ALL = "*"       # stands for every table
@@ -35,6 +35,7 @@ class Touched(NamedTuple):
     has_calls: bool = False     # it may call a routine
     cause: str = ""             # why it `writes` ALL, for the log. A migration has none, and no cause has a value
     indirect: frozenset[str] = frozenset()      # those that it also reaches through the catalog, such as by a view
+    hides_clock: bool = False       # a view, policy or routine that it reaches uses the present time
 
 
 NOTHING = Touched()
@@ -76,6 +77,7 @@ class Catalog:
         self._relations = _Names(self.tables | self._texts["view"].keys())
         self._routines = _Names(self._texts["routine"].keys() | self._texts["reader"].keys())
         self._codes: dict[tuple[str, str, bool], list[Code]] = {}
+        self._clocks: dict[tuple[str, str], bool] = {}
         self.dialect = next(iter(self._texts["dialect"]), "")
         self.may_lack_triggers = bool(self._texts["hidden_triggers"])
         self.may_lack_tables = self.dialect == "mysql"
@@ -102,6 +104,12 @@ class Catalog:
                 text, self.dialect, is_query=is_query, is_script=not is_query, strings_are_code=strings_are_code)
                 for text in texts]
         return self._codes[key]
+
+    def uses_clock(self, kind: str, name: str) -> bool:
+        """Return whether an object of this kind and name asks the database for the present time."""
+        if (kind, name) not in self._clocks:
+            self._clocks[kind, name] = any(map(reads_clock, filter(None, self._texts[kind].get(name, ()))))
+        return self._clocks[kind, name]
 
     def is_query_safe(self, routine: str) -> bool:
         return routine in self._texts["query_safe"]
@@ -211,7 +219,8 @@ class _Walk:
         has_calls = any(kind in ("routine", "reader") for kind, _, _ in self._visited)
         return Touched(reads, frozenset({ALL} if self._causes else writes), redefines, has_calls,
                        "" if redefines else min(self._causes, default=""),
-                       catalog.tables if self._reads_all else frozenset(self._indirect))
+                       catalog.tables if self._reads_all else frozenset(self._indirect),
+                       not self._written and any(catalog.uses_clock(kind, name) for kind, name, _ in self._visited))
 
     def _visit(self, kind: str, name: str, is_query_safe: bool = False, table: str = "") -> None:
         codes = self._catalog.codes(kind, name, self._strings_are_code)

@@ -48,6 +48,10 @@ class ClockUse:
         self._times = 0                     # how many times its queries had
         self._likest = 1.0, 0.0             # the one that is most like a distance from now: its chance, and itself
 
+    def note_use(self) -> None:
+        """Note that a query has reached a view or routine that uses the present time."""
+        self._is_certain = True
+
     def note_query(self, text: str, parameters: object) -> None:
         if self._is_certain or sql.effect_of(text) is not sql.READ:
             return

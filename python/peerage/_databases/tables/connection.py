@@ -128,8 +128,8 @@ class Connection(Generic[Handle]):
                 self.wait_for(self.database.site.join)      # only a member hears of migrations
                 self.writes = NO_WRITES
                 touched = self._look_up(connection, text, transaction)
-            if reads is not None and touched.writes:
-                reads.add_writes(touched.writes)
+            if reads is not None and (touched.writes or touched.hides_clock):
+                reads.note_effects(touched)
             if touched.reads:
                 self.note_reads(connection, touched.reads, reads)
                 if reads is not None:

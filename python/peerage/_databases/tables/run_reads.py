@@ -13,7 +13,7 @@ from ...terms import DATABASE_LIBRARIES
 from ...usage import OWN_WRITE, shown
 from .. import libraries
 from ..catalog.refresh import skipped
-from ..catalog.touched_tables import ALL
+from ..catalog.touched_tables import ALL, Touched
 from ..listeners import guarded
 from ..moments import Moments
 from ..sql import names_for
@@ -114,9 +114,11 @@ class Reads:
         """Note a query within a transaction that has written. The result is withheld until that commits."""
         self.writers.add(transaction)
 
-    def add_writes(self, tables: frozenset[str]) -> None:
-        """Note tables that the run writes, for the diagnosis."""
-        self._written |= tables
+    def note_effects(self, touched: Touched) -> None:
+        """Note what the diagnosis and the log need of a statement: its writes, and a use of the clock behind it."""
+        self._written |= touched.writes
+        if touched.hides_clock and self.unfollowed.clock is not None:
+            self.unfollowed.clock.note_use()
 
     def behind(self, names: Iterable[str]) -> frozenset[str] | None:
         """Return the tables behind the names in models, which may be views. Return None if a name is in no catalog."""
