@@ -1,4 +1,7 @@
-"""The manual's recipes for the current user: a request needs no query for its user, and no edit is lost."""
+"""The manual's recipe for Flask-Login: a request needs no query for its user, and no edit is lost.
+
+tests/project/test_fastapi_guide.py checks the same for FastAPI.
+"""
 
 import re
 import sys
@@ -8,8 +11,6 @@ from pathlib import Path
 import flask_login
 import pytest
 import sqlalchemy as sa
-from fastapi import Request
-from fastapi.testclient import TestClient
 
 import peerage.testing
 
@@ -50,17 +51,6 @@ def check(client, engine, model, text_of):
         db.delete(db.get(model, 1))
     assert client.get("/me").status_code == 401
     engine.dispose()
-
-
-def test_with_fastapi(recipe, caplog):
-    site = recipe("The current user with FastAPI")
-
-    @site.app.get("/login")
-    def log_in(request: Request):
-        request.session["user"] = 1
-
-    check(TestClient(site.app), site.engine, site.User, lambda response: response.json())
-    assert not [record for record in caplog.records if record.name == "peerage"]
 
 
 def test_with_flask_login(recipe, caplog):

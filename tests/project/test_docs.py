@@ -14,6 +14,7 @@ import pytest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 TUTORIAL = ROOT / "docs/TUTORIAL.md"       # test_tutorial.py runs its files and commands
+FASTAPI_GUIDE = ROOT / "docs/FASTAPI.md"   # test_fastapi_guide.py saves its blocks of Python as files, and runs them
 EXAMPLE_PAGES = [page for page in PAGES if page != TUTORIAL]
 BLOCK = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
@@ -61,7 +62,7 @@ def test_every_code_block_names_its_language():
             assert match[1] in known, f"{page.name}: a block of {match[1]}"
 
 
-@pytest.mark.parametrize("page", [page for page in EXAMPLE_PAGES if blocks(page, "python")],
+@pytest.mark.parametrize("page", [page for page in EXAMPLE_PAGES if blocks(page, "python") and page != FASTAPI_GUIDE],
                          ids=lambda page: page.name)
 def test_python_examples_run(page, tmp_path):
     program = json.dumps([(str(page), *block) for block in blocks(page, "python")])

@@ -75,7 +75,7 @@ def test_an_index_links_to_every_page(index, folder):
 
 @pytest.mark.quick
 def test_formats_and_the_names_of_tests_stay_out_of_the_pages_for_users():
-    for_builders = re.compile(r"\btest_\w+|\btests/|\bnative/|make -C|big-endian|_faults\.py")
+    for_builders = re.compile(r"(?<!def )\btest_\w+|\btests/|\bnative/|make -C|big-endian|_faults\.py")
     assert not [f"{page.name}: {found}" for page in FOR_USERS for found in for_builders.findall(page.read_text())]
 
 

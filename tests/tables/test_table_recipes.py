@@ -38,6 +38,19 @@ def add(pk: int, db=Depends(database)):
     db.commit()
 """
 
+ONE_SESSION = """
+from sqlalchemy.orm import Session
+
+@pytest.fixture
+def db():
+    with engine.connect() as connection:        # closing it rolls back
+        connection.begin()
+        with Session(connection, join_transaction_mode="create_savepoint") as session:
+            app.dependency_overrides[database] = lambda: session
+            yield session
+            app.dependency_overrides.clear()
+"""
+
 TESTS = """
 import pytest
 from fastapi.testclient import TestClient
@@ -81,7 +94,7 @@ def test_a_migration_by_alembic_reaches_the_workers_and_spares_the_arbiter(datab
     alembic("init", "migrations")
     url = f"postgresql+psycopg://postgres@127.0.0.1:{place.where}/postgres"
     edit(tmp_path / "alembic.ini", lambda text: re.sub(r"(?m)^sqlalchemy.url = .*", f"sqlalchemy.url = {url}", text))
-    edit(tmp_path / "migrations/env.py", lambda text: patched(text, block("TABLES.md", "include_name")).replace(
+    edit(tmp_path / "migrations/env.py", lambda text: patched(text, block("FASTAPI.md", "include_name")).replace(
         "target_metadata = None", "import sqlalchemy\ntarget_metadata = sqlalchemy.MetaData()"))
     alembic("revision", "--autogenerate")
     [step] = (tmp_path / "migrations/versions").glob("*.py")
@@ -96,7 +109,7 @@ def test_a_migration_by_alembic_reaches_the_workers_and_spares_the_arbiter(datab
 
 def test_a_test_in_a_rolled_back_transaction_sees_its_own_rows(database, tmp_path):
     place = database("postgresql")
-    fixtures = block("TESTING.md", "def clean_caches"), block("TESTING.md", "join_transaction_mode")
+    fixtures = block("TESTING.md", "def clean_caches"), ONE_SESSION
     (tmp_path / "conftest.py").write_text("from shop import app, database, engine\n" + "".join(fixtures))
     (tmp_path / "shop.py").write_text(SHOP)
     (tmp_path / "test_shop.py").write_text(TESTS)
