@@ -18,7 +18,6 @@ from typing import Any, Protocol
 
 from .. import _native, greenlets
 from . import _exits
-from ._masters import identity, vouch_for
 from ._recognition import is_pool_child, is_tool, recognise
 from ._servers import SERVERS, embedding_server
 from ._serving import serving
@@ -116,8 +115,8 @@ class Autostart:
             if found := serving():
                 self._join(token, found.loop)
                 return True
-            if not process.in_development and (master := identity(process.master_pid)):
-                vouch_for(master)       # so the worker that this one replaces may wait for it
+            if process.master_pid and not process.in_development:
+                _say_is_worker(process.master_pid)
         elif kind != "other" or not any(node.is_unstarted for node in self._nodes()):
             return True
         if waited_s > WARN_S and (kind == "worker" or not (is_pool_child() or is_tool())):
@@ -136,6 +135,14 @@ class Autostart:
                 if self._watcher is token:
                     self._watcher = None
                 self._is_joining = False
+
+
+def _say_is_worker(master_pid: int) -> None:
+    """Tell the worker that this one replaces that it may wait for it."""
+    from ._masters import identity, vouch_for
+
+    if master := identity(master_pid):
+        vouch_for(master)
 
 
 def _start(node: Startable, loop: AbstractEventLoop | None) -> None:
