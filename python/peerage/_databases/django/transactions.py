@@ -39,7 +39,10 @@ _server_levels: dict[str, str] = {}     # the default isolation level of each Po
 
 
 def blocks_of_test_case(connection: BaseDatabaseWrapper) -> int:
-    return sum(getattr(block, "_from_testcase", False) for block in connection.atomic_blocks)
+    count = 0
+    for block in connection.atomic_blocks:
+        count += getattr(block, "_from_testcase", False)
+    return count
 
 
 def driver_of(connection: BaseDatabaseWrapper) -> Driver:
@@ -276,8 +279,10 @@ class _ConnectionWatch:
 
 
 def _watch_of(connection: BaseDatabaseWrapper) -> _ConnectionWatch | None:
-    wrappers = getattr(connection, "execute_wrappers", ())
-    return next((wrapper for wrapper in wrappers if isinstance(wrapper, _ConnectionWatch)), None)
+    for wrapper in getattr(connection, "execute_wrappers", ()):
+        if isinstance(wrapper, _ConnectionWatch):
+            return wrapper
+    return None
 
 
 def tables_of(connection: BaseDatabaseWrapper) -> WatchedConnection | None:

@@ -22,7 +22,7 @@ _SESSION = re.compile(r"""expire_date["`] > %s AND \S{1,200}\.["`]session_key["`
 def reads_clock(sql: str) -> bool:
     """Return whether a statement asks the database for the present time. Other strings and quoted names never count."""
     lowered = sql.lower()
-    if not any(hint in lowered for hint in _HINTS):
+    if not any(map(lowered.__contains__, _HINTS)):
         return False
     code, _ = lex(sql)
     strings = (sql[slice(*found.span(found.lastindex or 0))].lower() for found in _TIME_STRING.finditer(code))

@@ -73,7 +73,8 @@ def begins(sql: str) -> bool:
     """Return whether the statement may begin a transaction. MariaDB's BEGIN NOT ATOMIC only begins a block."""
     if sql.startswith(_ORDINARY):
         return False
-    return first_word(sql) in ("begin", "start", "xa") and bool(_BEGIN.search(_code_of_control(sql)))
+    return sql == "BEGIN" or (
+        first_word(sql) in ("begin", "start", "xa") and bool(_BEGIN.search(_code_of_control(sql))))
 
 
 def _match_end(sql: str) -> re.Match[str] | None:

@@ -270,7 +270,7 @@ class Connection(Generic[Handle]):
         driver = self.driver(connection)
         reported = None if error else driver.is_inside()
         state = self._state_after(connection, text, reported)
-        is_known = driver.knows_outcome(error, time.monotonic() - self._sent_at)
+        is_known = error is None or driver.knows_outcome(error, time.monotonic() - self._sent_at)
         if not is_known and (state is State.IDLE or sql.may_commit(text)):
             self.end(is_outcome_known=False)
         elif state is State.IDLE:

@@ -33,6 +33,7 @@ REPLICA = "it reads a replica, which may lag behind an invalidation. Let it read
 UNREADABLE = "the catalog of its database can't be read. The log has the cause"
 UNFOLLOWED = "its database library is too old, or a patch for it has failed, so its queries can't be seen"
 
+_ALL_NAME = name_of(ALL)
 _adapted: set[str] = set()      # the libraries whose adapter has been loaded, or could not be
 wanted: set[str] = set()        # the libraries whose databases the application has asked to watch
 
@@ -90,7 +91,7 @@ class Reads:
         self.slices = next((site.slices.for_run() for site in list(sites.values())
                             if site.slices is not None and site.node.native is node), None)
         run.add_mark(SCHEMA if self.slices is None else ROWS_SCHEMA, SCHEMA)
-        run.add_mark(name_of(ALL), name_of(ALL))
+        run.add_mark(_ALL_NAME, _ALL_NAME)
 
     def refuse(self, reason: str) -> None:
         self._run.refuse(reason)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import sys
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping, Sequence
 from typing import NamedTuple
@@ -76,6 +77,11 @@ def isolation_for(node: Node, calls: Calls) -> Isolation:
     terms = calls.terms
     if not (terms.transactions or (terms.stale_ms and not sys.modules.keys().isdisjoint(DATABASE_LIBRARIES))):
         return NO_ISOLATION
+    return _watcher_class()(node, calls)
+
+
+@functools.cache        # so that no miss runs an import statement
+def _watcher_class() -> Callable[[Node, Calls], Isolation]:
     from .run_watcher import Watcher
 
-    return Watcher(node, calls)
+    return Watcher
