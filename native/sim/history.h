@@ -36,6 +36,7 @@ struct fault_period {
     uint64_t begin_ms, healed_ms, end_ms;
     uint64_t loss_ms;           /* when a node or a host ended without a handoff */
     uint64_t last_loss_ms;      /* when the last one did, if there were several */
+    bool is_loss_noted_late;    /* the first loss was at some time between begin_ms and loss_ms */
     uint64_t apart_ms;          /* from then until healed_ms, each side had settled by itself */
     uint64_t patient_until_ms;  /* until then, no living node counts as dead, and no read has waited PEER_LOAD_TIMEOUT */
     uint32_t sides[2];          /* nodes, as bits; all others are the third side */

@@ -117,7 +117,8 @@ static bool read_period(const struct line *l, struct timeline *t)
     struct fault_period *p = timeline_add(t);
     *p = (struct fault_period){.level = (enum fault_level)l->at[0], .begin_ms = l->at[1],
                                .healed_ms = l->at[2], .end_ms = l->at[3], .loss_ms = l->at[4],
-                               .apart_ms = l->at[5], .sides = {(uint32_t)l->at[6], (uint32_t)l->at[7]}};
+                               .is_loss_noted_late = true, .apart_ms = l->at[5],
+                               .sides = {(uint32_t)l->at[6], (uint32_t)l->at[7]}};
     memcpy(p->name, l->name, sizeof p->name);
     return true;
 }

@@ -35,10 +35,11 @@ static void the_promises_hold_in_rare_schedules_of_containers(void **state)
         1983,           /* all workers die while a guest with a function asks, and it hears of the backup first */
         1970,           /* an owner without an heir stops while it spreads a delete */
     };
+    const struct write_options options = {.is_tidy = true, .with_containers = true, .explains = true, .out = stdout};
 
     (void)state;
     for (size_t i = 0; i < ARRAY_COUNT(seeds); i++)
-        assert_true(write_chaos(seeds[i], 1, &(struct write_options){.is_tidy = true, .with_containers = true, .explains = true, .out = stdout}));
+        assert_true(write_chaos(seeds[i], 1, &options));
 }
 
 static void without_any_one_rule_a_promise_breaks(void **state)
@@ -60,7 +61,8 @@ static void without_any_one_rule_a_promise_breaks(void **state)
     FILE *nowhere = fopen("/dev/null", "w");
     assert_non_null(nowhere);
     for (size_t i = 0; i < ARRAY_COUNT(needs); i++) {
-        struct write_options options = {.fault = needs[i].fault, .is_tidy = true, .broken_journal_rules = needs[i].rule, .out = nowhere};
+        struct write_options options = {.fault = needs[i].fault, .is_tidy = true,
+                                        .broken_journal_rules = needs[i].rule, .out = nowhere};
         uint64_t seed = needs[i].rule == JOURNAL_RULE_CALLERS ? LATE_APPEND_SEED : 1;
         while (write_chaos(seed, 1, &options)) {
             if (++seed > TRIES_MAX)
