@@ -9,7 +9,7 @@ from pathlib import Path
 
 import poll_faults
 import pytest
-from rig import DEADLINE_S, output_of, run_python, until
+from rig import DEADLINE_S, output_of, releases, run_python, until
 from rig.polled_site import PolledSite
 from rig.postgres import Postgres
 
@@ -180,6 +180,22 @@ def test_without_peers_each_process_polls_even_with_one_redis_and_a_fork_polls_a
     write(place, BUMP)
     await_sum(workers, 2)
     assert not logged(workers, "go unnoticed")
+
+
+@pytest.mark.slow
+def test_with_redis_a_poll_reaches_the_results_of_a_worker_of_0_7(database, launch, peer_env, redis):
+    write(place := database("postgresql"))
+    old = launch(peer_env(PEER_ROLE="worker", PEER_REDIS_URL=redis.url, **place.variables("django")),
+                 releases.python(releases.V0_7, "import tables_shop; tables_shop.peers.start(); tables_shop.serve()"))
+    new = launch(peer_env(PEER_ROLE="worker", PEER_REDIS_URL=redis.url, TEST_OTHER_WRITES="true",
+                          **place.variables("django")), [sys.executable, str(HERE / "tables_shop.py")])
+    new("peers.start() and None")
+    until(lambda: old("is_settled(2)") and new("is_settled(2)"))
+    await_polls([new])
+    until(lambda: not old(ITEM)[1] and not old(OTHER)[1])
+    write(place, BUMP)
+    await_sum([old, new], 1)
+    assert old("peerage.__version__") == "0.7.0" and old(OTHER) == [[[0]], 0]
 
 
 @pytest.mark.gevent
