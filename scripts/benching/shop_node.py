@@ -24,9 +24,9 @@ CACHE, REDIS = os.environ["BENCH_CACHE"], os.environ.get("BENCH_REDIS")
 CATEGORIES, PRODUCTS, WRITES, IMPORT_BATCH = 20, 400, 0.05, 100
 
 _SETTINGS: dict[str, dict[str, Any]] = {
-    "cacheops": {"INSTALLED_APPS": ["cacheops"], "CACHEOPS_REDIS": f"{REDIS}/1",
-                 "CACHEOPS": {"shop.*": {"ops": "all", "timeout": 3600}}},
-    "cachalot": {"INSTALLED_APPS": ["cachalot"],
+    "cacheops": {"INSTALLED_APPS": ["cacheops", "benching"], "CACHEOPS_REDIS": f"{REDIS}/1",
+                 "CACHEOPS": {"benching.*": {"ops": "all", "timeout": 3600}}},
+    "cachalot": {"INSTALLED_APPS": ["cachalot", "benching"],
                  "CACHES": {"default": {"BACKEND": "django_redis.cache.RedisCache", "LOCATION": f"{REDIS}/2"}}},
     "nothing": {}}
 settings.configure(
@@ -44,7 +44,7 @@ from peerage.integrations.django import cached, invalidate_tag  # noqa: E402
 
 
 def _model(name: str, **fields: object) -> Any:
-    meta = type("Meta", (), {"app_label": "shop"})
+    meta = type("Meta", (), {"app_label": "benching"})
     return type(name, (models.Model,), {"__module__": __name__, "Meta": meta, **fields})
 
 
