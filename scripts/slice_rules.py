@@ -48,7 +48,7 @@ REMOVALS = {
     "1: Django, no NOT": Removal(DJANGO, " and not node.negated", ""),
     "1: Django, only AND": Removal(DJANGO, "node.connector == AND or len(node.children) == 1", "True"),
     "1: Django, only equality": Removal(DJANGO, "type(each) in _EQUALITIES", 'hasattr(each, "rhs_is_direct_value")'),
-    "1: Django, the right table": Removal(DJANGO, " and each.lhs.alias == alias", ""),
+    "1: Django, the right table": Removal(DJANGO, "column.alias == alias", "True"),
     "1: SQLAlchemy, only AND": Removal(SQLALCHEMY, " and part.operator is operators.and_", ""),
     "1: SQLAlchemy, only equality": Removal(SQLALCHEMY, " and part.operator in (operators.eq, operators.in_op)", ""),
     "1: SQLAlchemy, the right table": Removal(SQLALCHEMY, "column.table._deannotate() is source._deannotate()", "True"),

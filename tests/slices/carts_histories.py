@@ -19,6 +19,7 @@ DJANGO_READS = """
     rows(carts.filter(shop=S[{s}]))
     rows(lines.filter(cart={c}))
     rows(lines.filter(person={p}))
+    [line.cart and line.cart.n for line in lines.filter(pk__in=[{c}, 4]).order_by('pk').prefetch_related('cart')]
     rows(Node.objects.filter(pk=4))
     rows(Note.objects.filter(person={p}))
     carts.aggregate(n=Sum('n'))

@@ -10,8 +10,9 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import pkgutil
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 from django.core.exceptions import EmptyResultSet, FullResultSet
@@ -32,8 +33,12 @@ from .transactions import blocks_of_test_case, tables_of
 
 PATCH = "django.slices"
 
-_EQUALITIES = {Exact, IntegerFieldExact, In, RelatedExact, RelatedIn}       # a subclass may mean something else
-_PLACEHOLDERS = re.compile(r"%s|\(%s(?:, %s)*\)")
+_OF_TUPLES: set[type] = set()       # from Django 5.2 on, for composite keys and for each prefetch of a foreign key
+with contextlib.suppress(ImportError):
+    _OF_TUPLES.update(pkgutil.resolve_name(f"django.db.models.fields.tuple_lookups:{name}")
+                      for name in ("TupleExact", "TupleIn"))
+_EQUALITIES = {Exact, IntegerFieldExact, In, RelatedExact, RelatedIn, *_OF_TUPLES}      # a subclass may differ
+_PLACEHOLDERS = re.compile(r"\(*%s(?:\)?, \(?%s)*\)*")
 
 Compiled = tuple[str, Sequence[object]]     # a text with its parameters
 
@@ -61,13 +66,19 @@ def _conjuncts(node: Any) -> Iterator[Any]:
 def _conditions(compiler: Any, where: object, alias: str) -> list[tuple[str, Sequence[object]]]:
     found = []
     for each in _conjuncts(where):
-        is_on_column = type(each) in _EQUALITIES and type(each.lhs) is Col and each.lhs.alias == alias
-        if is_on_column and each.rhs_is_direct_value():
+        columns = _columns_of(each) if type(each) in _EQUALITIES else []
+        if columns and all(column.alias == alias for column in columns) and each.rhs_is_direct_value():
             with contextlib.suppress(EmptyResultSet, FullResultSet):
                 text, values = each.process_rhs(compiler, compiler.connection)
-                if _PLACEHOLDERS.fullmatch(text):
-                    found.append((str(each.lhs.target.column), values))
+                if _PLACEHOLDERS.fullmatch(text) and text.count("%s") == len(values):
+                    found += [(column.target.column, values[at :: len(columns)]) for at, column in enumerate(columns)]
     return found
+
+
+def _columns_of(lookup: Any) -> list[Any]:
+    """Return the plain columns that a lookup compares. Its parameters take turns among them."""
+    columns = list(lookup.lhs) if type(lookup) in _OF_TUPLES and isinstance(lookup.lhs, Iterable) else [lookup.lhs]
+    return columns if all(type(column) is Col for column in columns) else []
 
 
 def _occurrences(compiler: Any) -> list[Occurrence]:
