@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 from django.core.exceptions import EmptyResultSet, FullResultSet
+from django.db.models import lookups
 from django.db.models.expressions import Col
 from django.db.models.fields.related_lookups import RelatedExact, RelatedIn
-from django.db.models.lookups import Exact, In, IntegerFieldExact
 from django.db.models.sql.compiler import SQLCompiler, SQLDeleteCompiler, SQLInsertCompiler, SQLUpdateCompiler
 from django.db.models.sql.where import AND, WhereNode
 
@@ -37,7 +37,9 @@ _OF_TUPLES: set[type] = set()       # from Django 5.2 on, for composite keys and
 with contextlib.suppress(ImportError):
     _OF_TUPLES.update(pkgutil.resolve_name(f"django.db.models.fields.tuple_lookups:{name}")
                       for name in ("TupleExact", "TupleIn"))
-_EQUALITIES = {Exact, IntegerFieldExact, In, RelatedExact, RelatedIn, *_OF_TUPLES}      # a subclass may differ
+# A subclass may mean something else. Django 4.2 has no lookup of its own for integers.
+_EQUALITIES = {lookups.Exact, getattr(lookups, "IntegerFieldExact", lookups.Exact), lookups.In, RelatedExact, RelatedIn,
+               *_OF_TUPLES}
 _PLACEHOLDERS = re.compile(r"\(*%s(?:\)?, \(?%s)*\)*")
 
 Compiled = tuple[str, Sequence[object]]     # a text with its parameters
