@@ -89,6 +89,8 @@ import ast, gc, importlib, pathlib, types
 from peerage._databases.sql import restrictions
 from peerage._databases.tables.invalidation import sites
 
+SOURCES = {str(path): path.read_text() for path in pathlib.Path(peerage.__path__[0], "_databases").rglob("*.py")}
+
 def codes_in(code):
     yield (code.co_name, code.co_firstlineno), code
     for each in code.co_consts:
@@ -98,7 +100,7 @@ def replace(file, text, replacement, *, reads_catalog):
     if Now.block or Now.session:
         end(commits=False)
     module = importlib.import_module("peerage._databases." + file.removesuffix(".py").replace("/", "."))
-    source = pathlib.Path(module.__file__).read_text()
+    source = SOURCES[module.__file__]
     assert not text or source.count(text) == 1, f"{file} does not have {text!r} once; update this script"
     tree = ast.parse(source.replace(text, replacement))
     codes = dict(codes_in(compile(tree, module.__file__, "exec")))

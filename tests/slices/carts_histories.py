@@ -16,6 +16,7 @@ DJANGO_READS = """
     rows(carts.filter(pk={c}))
     rows(carts.filter(pk__in=[{d}, 5, 6]))
     rows(carts.filter(pk=300))
+    rows(carts.filter(pk__in=[*range(400, 660), {c}]))
     rows(carts.filter(shop=S[{s}]))
     rows(lines.filter(cart={c}))
     rows(lines.filter(person={p}))

@@ -156,6 +156,10 @@ def test_every_other_write_ends_all_results_of_its_table(start):
         check(worker, write, ["own(4)", *by_id(4)], ["rows(Person.objects.filter(pk=1))"])
     check(worker, "Node.objects.filter(pk=2).delete()", ["rows(Node.objects.filter(pk=4))"])
     check(worker, "Note.objects.create(person_id=1)", ["rows(Note.objects.filter(person=2))"])
+    # Without RETURNING, SQLAlchemy queries the next id first.
+    worker("early = sa.Table('cart', sa.MetaData(), sa.Column('person_id', sa.Integer),\n"
+           "                 sa.Column('id', sa.Integer, primary_key=True), implicit_returning=False)", "exec")
+    check(worker, "run(early.insert().values(person_id=1))", ["own(1)"], ["own(4)", *by_id(4)])
     # Unknown values, or too many, stand for all slices of their key alone.
     check(worker, "carts.bulk_create([Cart(person_id=1) for _ in range(300)])", by_id(4), ["own(4)"])
     check(worker, "db(lambda s: s.add(C(shop_id=None)))", ["own(4)"], by_id(4))
@@ -236,7 +240,7 @@ def test_the_option_adds_no_lock_and_few_statements(start, direct, postgres):
 
     # Another transaction holds what the write waits for, and then takes a lock that the write does not hold yet.
     direct.execute("UPDATE person SET n = id; CREATE UNIQUE INDEX ON person (n)")
-    direct.execute("INSERT INTO line (id, cart_id) VALUES (20, 3), (21, 3)")
+    direct.execute("INSERT INTO line (id, cart_id) VALUES (2, 2), (20, 3), (21, 3)")
     for first, write, second in [
         ("INSERT INTO cart (person_id) VALUES (1)", "Person(1, 7).save()", "UPDATE person SET n = n WHERE id = 1"),
         ("UPDATE cart SET n = 0 WHERE id = 1", "run(sa.update(C), [dict(id=1, n=4), dict(id=2, n=4)])",
@@ -245,6 +249,7 @@ def test_the_option_adds_no_lock_and_few_statements(start, direct, postgres):
          "UPDATE line SET n = 0 WHERE id = 21"),
         ("UPDATE line SET n = 0 WHERE id = 3", "db(lambda s: [s.delete(stale(s, C, id=n)) for n in (3, 4)])",
          "UPDATE cart SET n = 0 WHERE id = 4"),
+        ("LOCK line IN SHARE MODE", "db(lambda s: s.delete(stale(s, L, id=2)))", "UPDATE line SET n = 0 WHERE id = 2"),
     ]:
         with psycopg.connect(postgres.url) as other:
             other.execute(first)

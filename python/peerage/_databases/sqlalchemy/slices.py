@@ -208,7 +208,9 @@ def _on_statement(_cursor: object, text: str, *rest: Any) -> None:
 
 
 def _is_unchanged(context: Any, text: str, parameters: Sequence[object]) -> bool:
-    """Return whether no listener of the application has replaced the statement or its parameters."""
+    """Return whether this is the context's own statement, and no listener has replaced it or its parameters."""
+    if not hasattr(context, "statement"):       # it is still querying the defaults of its columns
+        return False
     if context.execute_style.name == "INSERTMANYVALUES":        # SQLAlchemy makes both anew for each batch
         return True
     return restrictions.only_adds_comments(text, context.statement) and all(
@@ -292,7 +294,8 @@ def _finish_update(table: str, change: Change, context: Any) -> None:
     """Read the rows by the restricted keys that the UPDATE has left alone. It holds their locks by now."""
     where = {column: list(values) for column, values in change.restricted.items() if column not in change.assigned}
     if where:
-        change.learn(_select(context, table, change, where, f"LIMIT {VALUES_MAX + 1}"))
+        query = f"{_query_for(context, table, change, where)} LIMIT {VALUES_MAX + 1}"
+        change.learn(_fetch(context, query, *where.values()))
     change.finish()
 
 
@@ -312,7 +315,9 @@ def _deleted_ids(context: Any, write: _Write, change: Change) -> list[str]:
 def _finish_delete(table: str, change: Change, ids: list[str], context: Any) -> None:
     if ids and (primary := change.table.primary) is not None:
         order = f'ORDER BY array_position({_array(context, change, primary, 2)}, "{primary}"{_cast(change, primary)})'
-        rows = _select(context, table, change, {primary: ids}, f"{order} FOR UPDATE", ids)
+        table_lock = f"WITH peerage_lock AS (DELETE FROM {table} WHERE false)"      # the DELETE takes that one first
+        query = f"{table_lock} {_query_for(context, table, change, [primary])} {order} FOR UPDATE"
+        rows = _fetch(context, query, ids, ids)
         if len(rows) == len(set(ids)):      # a missing row may be added before the DELETE
             change.learn(rows)
     change.finish()
@@ -326,15 +331,18 @@ def _array(context: Any, change: Change, column: str, number: int) -> str:
     return f"CAST({_STYLES[context.dialect.paramstyle].format(number)} AS text[]){_cast(change, column)}[]"
 
 
-def _select(context: Any, table: str, change: Change, where: Mapping[str, list[str]], rest: str,
-            *further: list[str]) -> list[Sequence[object]]:
-    """Query the keys of some rows. The text has no values, so that a driver prepares it only once."""
+def _query_for(context: Any, table: str, change: Change, columns: Iterable[str]) -> str:
+    """Return a query for the keys of rows, with one parameter for each column. A driver prepares it only once."""
     keys = ", ".join(f'"{column}"::text AS "{column}"' for column in change.columns)
     conditions = " AND ".join(f'"{column}" = ANY ({_array(context, change, column, number)})'
-                              for number, column in enumerate(where, 1))
+                              for number, column in enumerate(columns, 1))
+    return f"SELECT {keys} FROM {table} WHERE {conditions}"
+
+
+def _fetch(context: Any, query: str, *parameters: list[str]) -> list[Sequence[object]]:
     with contextlib.closing(context.root_connection.connection.cursor()) as cursor:
         try:
-            cursor.execute(f"SELECT {keys} FROM {table} WHERE {conditions} {rest}", (*where.values(), *further))
+            cursor.execute(query, parameters)
         except Exception as error:
             if driver_of(context.root_connection).reported_fate() is Fate.INTACT:
                 raise
