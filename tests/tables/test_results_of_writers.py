@@ -137,10 +137,10 @@ def test_an_uncommitted_write_leaves_other_threads_their_hits(shop):  # noqa: F8
         assert shop.do(f"in_thread(counted, {READ!r})") == [[[0]], 0]
 
 
-def test_another_worker_and_a_guest_share_at_their_commits(database, shops):
+def test_another_worker_and_a_guest_share_at_their_commits_with_redis(database, shops, redis):
     place = database("sqlite")
-    writer, reader = shops("django", place, 2)
-    for number, actor in enumerate([writer, *shops("django", place, PEER_ROLE="guest")]):
+    writer, reader = shops("django", place, 2, PEER_REDIS_URL=redis.url)
+    for number, actor in enumerate([writer, *shops("django", place, PEER_ROLE="guest", PEER_REDIS_URL=redis.url)]):
         actor(READ)     # a guest joins
         lines = [f"query({f'{AUDIT} WHERE id > -{number}{key}'!r})" for key in range(6)]       # with either owner
         outdated = [line.replace("audit", "other") for line in lines]

@@ -4,6 +4,7 @@ import json
 import re
 
 import pytest
+from rig import output_of
 from test_table_rules import BUMP, SUM, shop  # noqa: F401
 
 PRELUDE = f"""
@@ -199,6 +200,15 @@ def test_explain_and_the_dashboard_show_it_and_it_hides_no_other_report(site):
                      "odd(False), odd(True)")
     assert "odd() can't follow the clock" in site.shop.log
     assert "odd() runs it, because its result is not shared" in site.shop.log
+
+
+def test_the_command_explain_shows_it_with_and_without_arguments(database, shops, peer_env):
+    [worker] = shops("django", database("sqlite"))
+    text = "SELECT count(*) FROM item WHERE n < current_timestamp"
+    worker(f"query({text!r})")
+    for arguments in [], [text]:
+        said = output_of("-m", "peerage", "explain", "tables_shop.query", *arguments, env=peer_env())
+        assert said.count("can't follow the clock") == 1
 
 
 def test_the_advice_for_a_table_fits_the_cause_and_the_log_repeats_it(site):
