@@ -3,6 +3,7 @@
 
     docs/REFERENCE.md       from the docstrings of python/peerage
     docs/STATISTICS.md      its tables, from python/peerage/help_texts.py
+    docs/dev/STATISTICS.md  the same, for the statistics that only trace the engine
     docs/dev/PERFORMANCE.md     its tables, from docs/dev/figures.json
     README.md               the same
 
@@ -71,6 +72,13 @@ GUIDES = {
     dashboard: "DASHBOARD.md", flask_dashboard: "DASHBOARD.md", django_dashboard: "DASHBOARD.md",
     channels: "FRAMEWORKS.md#django-channels", socketio: "FRAMEWORKS.md#python-socketio-and-flask-socketio",
 }
+# A guide has the same example as the docstrings of these, so the reference links to it in place of theirs.
+EXAMPLES = {
+    peerage.Counter: "COUNTERS.md", peerage.Bus: "MESSAGES.md#publish-and-subscribe",
+    peerage.Presence: "MESSAGES.md#presence", peerage.Lease: "LEASES.md#leases", peerage.Once: "LEASES.md#codes",
+    peerage.Owned: "OWNED.md#game-rooms", peerage.Peers.cron: "SCHEDULES.md", peerage.Peers.every: "SCHEDULES.md",
+    peerage.Cache: "WRITES.md", peerage.Cache.cached: "KEYS.md#ignoring-arguments", peerage.Cache.cached_many: "LISTS.md",
+}
 
 
 # -- docs/REFERENCE.md ------------------------------------------------------------------------------
@@ -84,7 +92,7 @@ def reference() -> str:
     parts += [entry(f"peerage.{name}", vars(peerage.Peers)[name] if name in SHORTCUTS else thing)
               for name, thing in public.items() if inspect.isfunction(thing)]
     for cls in sorted(classes, key=lambda cls: (FIRST.index(cls) if cls in FIRST else len(FIRST), cls.__name__)):
-        parts += [f"## {cls.__name__}", *construction(cls), text_of(cls)]
+        parts += [f"## {cls.__name__}", *construction(cls), shown_text_of(cls)]
         parts += methods(cls, names=METHODS[cls]) if cls in METHODS else ()
         if cls is peerage.Peers:
             parts += ["### The other methods\n" + ", ".join(f"`peers.{name}`" for name in SHORTCUTS)
@@ -128,7 +136,7 @@ def methods(cls: type, called: str = "", names: Iterable[str] = ()) -> Iterator[
 
 def entry(name: str, thing: Any, twin: str = "") -> str:
     called = "" if isinstance(thing, property) else parameters(thing)
-    return f"### `{name}{called}`{twin}\n{text_of(thing)}"
+    return f"### `{name}{called}`{twin}\n{shown_text_of(thing)}"
 
 
 def parameters(thing: Any) -> str:
@@ -156,6 +164,13 @@ def text_of(thing: Any) -> str:
                   lambda found: "```python\n" + textwrap.dedent(found[1]) + "```\n", text).strip()
 
 
+def shown_text_of(thing: Any) -> str:
+    """A docstring as the reference shows it: with a link in place of an example that a guide has too."""
+    if thing not in EXAMPLES:
+        return text_of(thing)
+    return re.sub(r"\n\n```python\n.*?```", f" See [an example]({EXAMPLES[thing]}).", text_of(thing), flags=re.DOTALL)
+
+
 def error(cls: type) -> str:
     builtin = [base.__name__ for base in cls.__bases__ if base.__module__ == "builtins" and base is not Exception]
     also = f" It is also {'an' if builtin[0][0] in 'AEIOU' else 'a'} `{builtin[0]}`." if builtin else ""
@@ -172,21 +187,34 @@ GROUPS = {
 }
 
 
-def statistics(page: str) -> str:
+# These count steps of the engine, and call for no action of an operator. So they stand among the developers' pages.
+OF_THE_ENGINE = re.compile("|".join((
+    "flights|rebalancing|tombstones|counter_keys|connections_(idle|accepted|cut|broken|refused_full)",
+    "(hits|misses|adds)_window|loads_finished|asks_by_.*|calls|served_(hits|misses|loads|not_me)",
+    "permits_.*|peeks.*|pushes.*|handoff_pages|stored_refused|evicted_copies|deletes_applied|entries_repaired",
+    "journal_(recoveries|compactions)|joins_challenged|gossip_refused|updates_refused",
+    "counter_(rounds|pages_.*|refused)|dials|dials_unix|redials|replaced_peers|busy_polls.*|frames_.*|datagrams_.*",
+    "refused_(receiver|sender|replay|bound|full|fields|value)",
+    "redis_(misses|load_leases|waits|writes|writes_refused|deletes|counters|connects)")))
+
+
+def statistics(page: str, *, of_the_engine: bool) -> str:
     """The page with its tables made anew."""
     groups: dict[str, list[str]] = {heading: [] for heading in ("Gauges", *GROUPS.values())}
     heading = ""
     for name, text in help_texts.TEXTS.items():
         heading = GROUPS.get(name, heading)
         meaning = re.sub(r"\w+_\w+", r"`\g<0>`", text)
-        groups["Gauges" if name in metrics.GAUGES else heading].append(f"| `{name}` | {meaning} |\n")
+        if bool(OF_THE_ENGINE.fullmatch(name)) == of_the_engine:
+            groups["Gauges" if name in metrics.GAUGES else heading].append(f"| `{name}` | {meaning} |\n")
     return page.split("\n## ")[0] + "".join(
         f"\n## {heading}\n| statistic | meaning |\n|---|---|\n{''.join(rows)}" for heading, rows in groups.items())
 
 
 def made() -> dict[Path, str]:
-    page = ROOT / "docs/STATISTICS.md"
-    return {ROOT / "docs/REFERENCE.md": reference(), page: statistics(page.read_text()), **tables.pages()}
+    pages = {ROOT / "docs/STATISTICS.md": False, ROOT / "docs/dev/STATISTICS.md": True}
+    return {ROOT / "docs/REFERENCE.md": reference(), **tables.pages(),
+            **{page: statistics(page.read_text(), of_the_engine=which) for page, which in pages.items()}}
 
 
 if __name__ == "__main__":

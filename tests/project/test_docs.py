@@ -75,9 +75,9 @@ def test_python_examples_run(page, tmp_path):
 def test_examples_of_docstrings_that_the_reference_leaves_out_run(tmp_path):
     import make_docs
 
-    page = tmp_path / "modules.md"
-    page.write_text("\n\n".join([make_docs.OPENING, *map(make_docs.text_of, make_docs.GUIDES)]))
-    assert len(blocks(page, "python")) > len(make_docs.GUIDES)
+    page, left_out = tmp_path / "modules.md", [*make_docs.EXAMPLES, *make_docs.GUIDES]
+    page.write_text("\n\n".join([make_docs.OPENING, *map(make_docs.text_of, left_out)]))
+    assert len(blocks(page, "python")) > len(left_out)
     test_python_examples_run(page, tmp_path)
 
 

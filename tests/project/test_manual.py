@@ -123,7 +123,7 @@ def test_the_reference_has_every_integration():
 
 def test_exactly_the_statistics_that_exist_are_documented(peers):
     page = text_of("STATISTICS")
-    assert first_column(page) == peers.stats().keys() - STATISTICS.keys()
+    assert first_column(page) ^ first_column(text_of("dev/STATISTICS")) == peers.stats().keys() - STATISTICS.keys()
     assert set(re.findall(r"`([a-z_]+)`", page.split("\n## ")[0])) <= peers.stats().keys()
 
 
