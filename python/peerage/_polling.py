@@ -47,7 +47,9 @@ class PolledDatabase:
         return self._choice.covers([table])
 
     def tick(self) -> None:
-        """It runs on the callback thread, which waits neither for the database nor for the fleet."""
+        """Start a poller if this process should have one and has none.
+
+        This runs each second on the callback thread, so it must wait neither for the database nor for the fleet."""
         node, life = self._node, self._node.life
         if self._life != life:
             self._poller, self._life = None, life
@@ -68,7 +70,9 @@ class PolledDatabase:
         return self._node.life == life != self._left_life and self._node.is_running and self._takes_part()
 
     def _takes_part(self) -> bool:
-        """Nobody polls in tests. A guest leaves it to the workers, also if it has yet to find them on other hosts."""
+        """Return whether this process may poll.
+
+        Nobody polls in tests. A guest leaves it to the workers, even if it has yet to find them on other hosts."""
         node = self._node
         if node.is_under_test or self._source.is_under_test():
             return False

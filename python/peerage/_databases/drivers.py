@@ -33,9 +33,10 @@ REPLICA_PROBES = {"postgresql": "SELECT pg_catalog.pg_is_in_recovery()", "mysql"
 
 
 class LostConnection(BaseException):
-    """Carries the driver's error for a query of ours past our own handlers, to the application's statement.
+    """Wraps the driver's error if one of peerage's own queries finds the connection lost.
 
-    That statement would have raised this error. On the closed connection, it would now raise another."""
+    It passes peerage's handlers, so that the application's statement raises that error, as it would have without
+    peerage. If the statement were sent on the closed connection, it would raise a different one."""
 
     def __init__(self, error: Exception) -> None:
         self.error = error

@@ -54,7 +54,8 @@ class HeldHeader:
         self._header = NO_HEADER
 
     def keep(self, header: Header, is_committed: Callable[[], bool]) -> None:
-        """`is_committed` says whether all the rows that the run may have read are committed."""
+        """Keep a header until `release`. `is_committed` says whether all rows that the run may have read are
+        committed."""
         self._header, self._is_committed, self._sealed = header, is_committed, time.monotonic()
 
     def release(self, node: Node, place: Place) -> Header | None:

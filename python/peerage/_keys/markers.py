@@ -23,7 +23,9 @@ def first_needed(function: Callable[..., Any], parameters: Iterable[Parameter]) 
 
 
 def _may_read(function: Callable[..., Any], name: str) -> bool:
-    """A route does not read a dependency that only checks the request, as in `_=Depends(require_login)`."""
+    """Return whether the function may read this parameter.
+
+    A route does not read a dependency that only checks the request, as in `_=Depends(require_login)`."""
     if not inspect.isfunction(function) or hasattr(function, "__wrapped__"):
         return True
     return name in function.__code__.co_cellvars or any(

@@ -138,7 +138,7 @@ class Autostart:
 
 
 def _say_is_worker(master_pid: int) -> None:
-    """Tell the worker that this one replaces that it may wait for it."""
+    """Show that this process is a worker, so that a leaving worker waits for it and hands it its entries."""
     from ._masters import identity, vouch_for
 
     if master := identity(master_pid):

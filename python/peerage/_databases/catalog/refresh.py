@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 
 CATALOG_S = 300.0
 READING_S = 5.0             # the longest that other threads wait for the one that reads
-RETRY_S = 10.0              # after a failure, for the connection that had it
-FAILURES_MAX = 3            # after so many in a row, all connections wait that long
+RETRY_S = 10.0              # a connection that has failed to read the catalog waits so long before it tries again
+FAILURES_MAX = 3            # after so many failures in a row, all connections wait for RETRY_S
 DOUBTS_MAX = 32             # the most times in CATALOG_S that an unknown name has the catalog read
 NAMES_MAX = 10_000          # the most unknown names that are remembered
 SEARCHED_MAX = 16           # the most new names for which the remembered statements are searched
@@ -56,7 +56,7 @@ class Options(NamedTuple):
 
     site: Site
     skipped: Skipped
-    slices: SiteSlices | None = None        # it follows rows
+    slices: SiteSlices | None = None        # None unless rows are followed
 
 
 class Reading:
@@ -142,7 +142,9 @@ class Database:
                 if not reading.catalog.knows(name)]
 
     def claim(self) -> bool:
-        """Return whether it is the caller's turn to `read`. A claim ends by itself, because a fork inherits it."""
+        """Make the caller the one thread that may `read`, and return False if another thread is reading.
+
+        A claim expires after READING_S, because a forked child inherits it without the thread that would end it."""
         if (now := time.monotonic()) < self._claimed_until:
             return False
         self._claimed_until = now + READING_S

@@ -24,14 +24,14 @@ class AliasSource:
                             given["NAME"] or options.get("service"))
 
     def is_under_test(self) -> bool:
-        """Django's runner could not drop or copy a database that has a connection of ours."""
+        """Return whether Django's tests are running. Their runner can't drop or copy a database while we poll it."""
         return hasattr(getattr(sys.modules.get("django.test.utils"), "_TestState", None), "saved_data")
 
     def run(self, work: Callable[[], None]) -> None:
         work()
 
     def connect(self) -> Connection:
-        """Call the driver itself, because a backend's `get_new_connection` may take a connection from its pool."""
+        """Open a connection through the driver itself. A backend's `get_new_connection` may take one from its pool."""
         wrapper = connections.create_connection(self._alias)
         wrapper.settings_dict = wrapper.settings_dict | self._address
         driver = wrapper.Database  # type: ignore[attr-defined]

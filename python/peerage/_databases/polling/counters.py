@@ -70,7 +70,7 @@ class Unfit(Exception):
 
 
 class Replica(Unfit):
-    """A replica does not count the writes that it replays."""
+    """Says that the server is a replica, which does not count the writes that it replays."""
 
 
 class Poll(NamedTuple):
@@ -129,7 +129,7 @@ class Counters:
             connection.autocommit = False
 
     def poll(self) -> Poll:
-        """Raise Unfit, or the driver's error, if that fails. The connection is of no further use then."""
+        """Read the counters once. If that fails, raise Unfit or the driver's error; the connection is then useless."""
         self._seconds = 0.0
         self._check_server()
         life, version = self._select(LIFE, CATALOG_VERSION)

@@ -72,7 +72,10 @@ class LastSnapshot:
         self._stored = None
 
     def advance(self, snapshot: Snapshot) -> None:
-        """Note a snapshot after its invalidation. A new epoch is stored at once, because a successor would drop all."""
+        """Remember a snapshot whose changes have been invalidated, and store it if that is due.
+
+        One with a new epoch is stored at once. A successor that found the old epoch would invalidate all tables
+        again."""
         self.snapshot, age = snapshot, time.monotonic() - self._stored_at
         if self._stored is None or self._stored.epoch != snapshot.epoch or age > REFRESH_S:
             self._save(snapshot)

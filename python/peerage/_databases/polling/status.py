@@ -37,10 +37,10 @@ class Status(NamedTuple):
     began_at: float = 0.0       # the first attempt; 0 before it
     succeeded_at: float = 0.0
     poller: str = ""
-    failure: str = ""           # of the last poll
+    failure: str = ""           # why the last poll has failed
     is_replica: bool = False
     unmatched: Sequence[str] = ()
-    warned_at: float = 0.0      # of a failure
+    warned_at: float = 0.0      # when a failure was last logged
     warned_unfit: str = ""      # the reason that the log has given
 
     def updated_by(self, told: Status) -> Status:

@@ -33,7 +33,9 @@ class EngineSource:
         return False        # SQLAlchemy has no test runner
 
     def run(self, work: Callable[[], None]) -> None:
-        """An async driver gets an event loop of its own, so that the application's loop never waits for a poll."""
+        """Call the function in this thread.
+
+        An async driver gets an event loop of its own, so that the application's loop never waits for a poll."""
         if not self._is_async:
             work()
             return
@@ -45,8 +47,10 @@ class EngineSource:
 
 
 def _name_of(engine: Engine) -> str:
-    """If the URL leaves the place to `connect_args` or `creator`, equal URLs may mean different databases. Such engines
-    are numbered, in the order in which every worker makes them."""
+    """Return a name for the engine's database that is the same in all workers.
+
+    If `connect_args` or `creator` says where the database is, equal URLs may mean different databases. Such engines are
+    numbered, in the order in which every worker makes them."""
     url = engine.url
     host = url.host or url.query.get("host")
     name = name_of(host, url.port or url.query.get("port"), url.database or "")

@@ -40,7 +40,7 @@ from .invalidation import NO_WRITES, Writes
 
 Handle = TypeVar("Handle")      # the library's own object for a connection
 
-POLL_S = 0.005      # between two looks at a catalog that another thread is reading
+POLL_S = 0.005      # how often a waiting thread checks whether another one has finished reading the catalog
 
 _WITHOUT_CATALOG = {Kind.DYNAMIC: ANYTHING._replace(cause="a statement is a TRUNCATE or an EXECUTE"),
                     Kind.DEFINITION: REDEFINITION}
@@ -68,7 +68,7 @@ class Connection(Generic[Handle]):
         self._last = NOTHING                    # the tables of the statement that runs
         self._sent_at = 0.0                     # when that was sent, if it is one that `after` may follow
         self._prepared = "", NO_WRITES          # the name and the writes of the last transaction that it has prepared
-        self._retry_at = 0.0                    # after it has failed to read the catalog
+        self._retry_at = 0.0                    # when it may read the catalog again after a failure
         self._server: tuple[Reading, bool] | None = None        # whether it leads to a replica, as of that reading
 
     # -- what a library says of its connection -----------------------------------------------------

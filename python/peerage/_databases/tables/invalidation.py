@@ -41,7 +41,7 @@ class Member(Protocol):
     """Has what the tables need of this process's member of the fleet (node.py)."""
 
     native: Node
-    enabled: bool   # it has peers
+    enabled: bool   # the peer layer is on
     life: int       # how often the native node was replaced
 
     @property
@@ -114,7 +114,10 @@ class Site:
 
     @property
     def membership(self) -> int | None:
-        """Stands for the time since a guest has joined. Unlike a worker, it hears of no earlier change of a schema."""
+        """A number that changes each time this guest joins the fleet, or None if the process is no joined guest.
+
+        A guest does not hear of migrations from before it joined, so a catalog that it has read under another number is
+        outdated."""
         node = self.node
         return node.life if node.enabled and node.is_running and node.is_guest else None
 
@@ -123,7 +126,8 @@ class Site:
         return self.node.enabled and not self.node.is_running
 
     def join(self) -> None:
-        """Start the node, as the next commit would. It blocks, and that commit reports a failure."""
+        """Start the node now, and block until it has joined. A failure is ignored, because the commit will report
+        it."""
         with contextlib.suppress(Error):
             self.node.ready()
 

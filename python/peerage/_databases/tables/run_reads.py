@@ -100,8 +100,9 @@ class Reads:
         self._run.withhold()
 
     def add(self, tables: frozenset[str], since: Moments | None = None, *, are_whole: bool = True) -> None:
-        """Add tables before they are read. Their rows may be as old as `since`. Unless they `are_whole`, `slices` has
-        heard of their query."""
+        """Add tables to the run before they are read. Their rows may be as old as `since`.
+
+        If `are_whole` is false, `slices` has seen their query, and decides which of their rows count."""
         if are_whole and self.slices is not None:
             self.slices.add_whole(tables)
         for table in self._skipped.remove_from(tables - self._tables):
@@ -147,7 +148,7 @@ class Reads:
         self.add_named(name for row in rows for adapter in adapters for name in adapter.tables_of(row))
 
     def finish(self, results: int) -> None:
-        """Call it before the run's results are sealed."""
+        """Complete the record of what the run has read. Call it before the run's results are sealed."""
         usage = self._run.terms.usage
         for table, names, description in self.slices.finish(list(self._tables), results) if self.slices else ():
             for name in names:

@@ -31,7 +31,7 @@ _unwatched: dict[frozenset[str], str] = {}      # the tables that an unwatched e
 
 
 class Unfollowed:
-    """Collects such inputs of one run, unless its function has acknowledged them."""
+    """Collects one run's uses of the clock and of cached values, unless its function has acknowledged them."""
 
     def __init__(self, terms: Terms) -> None:
         self._terms = terms

@@ -21,7 +21,9 @@ class Writers(set[Transaction]):
         return all(writer.has_committed for writer in list(self))
 
     def hold(self, node: Node, terms: Terms, place: Place, items: list[Item], share: Share) -> None:
-        """Have the last of them share a result at its commit. With `transactions=True`, run_watcher.py does that."""
+        """Hand a result to these transactions, so that it is shared when the last of them commits.
+
+        In a cache with `transactions=True`, run_watcher.py does that instead."""
         holders = {writer for writer in list(self) if writer.is_open()}
         if holders and items[0].value_type != PASS_TYPE:
             result = HeldResult(
