@@ -117,6 +117,8 @@ struct fault_period *timeline_add(struct timeline *);
 struct violation history_check(struct history *, const struct timeline *);
 /* Return whether the second tier may be the only one to have this value. Call it after history_check. */
 bool history_may_rest_on_tier(const struct history *, const struct timeline *, int64_t value);
+/* Return whether this value is that of a set which may have reached only the second tier. */
+bool history_may_show_late(const struct history *, const struct timeline *, int64_t value);
 
 /* history_text.c */
 
