@@ -7,6 +7,7 @@ and took 10 s to join them for 5,000 tables. Views, rules, policies and parsed r
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from .fact_kinds import Fact, Rows
@@ -50,6 +51,8 @@ TRIGGERS = f"SELECT tgrelid::int8, tgfoid::int8 FROM pg_catalog.pg_trigger WHERE
 PARTITIONS = "SELECT inhparent::int8, inhrelid::int8 FROM pg_catalog.pg_inherits"
 KEYS = """SELECT confrelid::int8, conrelid::int8, confupdtype::text, confdeltype::text FROM pg_catalog.pg_constraint
           WHERE contype = 'f'"""
+
+_QUERY = re.compile(r"\b(?:select|table)\b", re.IGNORECASE)
 
 
 def read_facts(rows: Rows) -> list[Fact]:
@@ -97,16 +100,26 @@ def _uses(rows: Rows, relations: dict[int, str], routines: dict[int, tuple[str, 
         if table in relations and (role != "view" or table in views):       # a materialized view has its own rows
             kind = role if role in ("view", "policy") else "trigger"
             users[system_table, oid] = kind, relations[table], VERBS if role == "rule" else ""
-    for system_table, oid, is_routine, used in rows(USES):
+    uses = rows(USES)
+    for system_table, oid, is_routine, used in uses:
         if (user := users.get((system_table, oid))) is not None and used in (routines if is_routine else relations):
             kind, name, verbs = user
             yield kind, name, f"{routines[used][1]}()" if is_routine else verbs + relations[used]
-    for system_table, oid, numbers in rows(STRINGS):
-        if (user := users.get((system_table, oid))) is None:
+    strings = [((system_table, oid), _text_of(numbers)) for system_table, oid, numbers in rows(STRINGS)]
+    # A string is only a value, as in kind = 'comment', unless its object has a query in a string, or calls a routine
+    # that is not built in.
+    may_run = {(system_table, oid) for system_table, oid, is_routine, _ in uses if is_routine}
+    may_run.update(owner for owner, text in strings if _QUERY.search(text))
+    for owner, text in strings:
+        if owner not in may_run or (user := users.get(owner)) is None:
             continue
         kind, name, _ = user
-        text = bytes(int(number) & 0xFF for number in numbers.split()[4:]).decode(errors="replace")
         # The strings of a policy mostly name settings, such as 'app.tenant', so only a query counts there. Those of a
         # view count as its policy, because a write to the view does not reach their tables.
         if kind != "policy" or "select" in text.lower():
             yield "policy" if kind == "view" else kind, name, "'" + text.replace("'", "''") + "'"
+
+
+def _text_of(numbers: str) -> str:
+    """Return the string whose bytes a tree lists."""
+    return bytes(int(number) & 0xFF for number in numbers.split()[4:]).decode(errors="replace")

@@ -6,8 +6,8 @@ import re
 
 from .lexer import lex
 
-# Most queries have none of these parts, and need no lexer.
-_HINTS = "now", "current_", "curdate", "curtime", "sysdate", "stamp", "localtime", "today", "utc_", "()"
+# Most queries have none of these parts, and need no search.
+_HINTS = "now", "current_", "curdate", "curtime", "sysdate", "_timestamp", "localtime", "today", "utc_", "()"
 _CALL = re.compile(
     r"\b(?:now|curdate|curtime|sysdate|timeofday|(?:statement|clock|transaction)_timestamp)\s*\("
     r"|\b(?:unix_timestamp|unixepoch|julianday|datetime|date)\s*\(\s*\)"
@@ -23,6 +23,8 @@ def reads_clock(sql: str) -> bool:
     """Return whether a statement asks the database for the present time. Other strings and quoted names never count."""
     lowered = sql.lower()
     if not any(map(lowered.__contains__, _HINTS)):
+        return False
+    if not ("'now'" in lowered or "'today'" in lowered or _CALL.search(lowered)):      # the lexer may double a miss
         return False
     code, _ = lex(sql)
     strings = (sql[slice(*found.span(found.lastindex or 0))].lower() for found in _TIME_STRING.finditer(code))

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from .tables import WatchedConnection
     from .transactions import Tracked
 
-KEY = "peerage"     # of our record in the `info` of a connection or session
+KEY = "peerage.record"      # in the `info` of a connection or session, where the application has its own keys
 
 
 class ConnectionRecord:

@@ -81,7 +81,8 @@ class WatchedConnection(Connection[sqlalchemy.Connection]):
     def follow(self, context: DefaultExecutionContext, sql: str, transaction: Transaction | None) -> None:
         """Note a statement that is about to run, and arrange to hear of its end if that is needed."""
         if collecting.get() is not None:
-            run_reads.note_parameters(sql, context.parameters[0] if context.parameters else ())
+            parameters = getattr(context, "parameters", ())     # the context of a default or a sequence has none
+            run_reads.note_parameters(sql, parameters[0] if parameters else ())
         if self.before(context.root_connection, sql, transaction) and STATEMENT not in vars(context):
             vars(context).update(dict.fromkeys(("post_exec", STATEMENT), _Statement(self, context, sql, transaction)))
 

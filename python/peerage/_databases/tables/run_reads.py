@@ -13,7 +13,7 @@ from ...terms import DATABASE_LIBRARIES
 from ...usage import OWN_WRITE, shown
 from .. import libraries
 from ..catalog.refresh import skipped
-from ..catalog.touched_tables import ALL, Touched
+from ..catalog.touched_tables import ALL, HIDDEN, Touched
 from ..listeners import guarded
 from ..moments import Moments
 from ..sql import names_for
@@ -105,6 +105,8 @@ class Reads:
         If `are_whole` is false, `slices` has seen their query, and decides which of their rows count."""
         if are_whole and self.slices is not None:
             self.slices.add_whole(tables)
+        if HIDDEN in tables and self._skipped.remove_from(tables) != tables:
+            tables -= {HIDDEN}      # a write to a skipped table includes it too
         for table in self._skipped.remove_from(tables - self._tables):
             name = name_of(table)
             self._run.add_mark(name, name if len(self._tables) < LABELS_MAX else PREFIX)
