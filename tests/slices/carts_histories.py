@@ -7,7 +7,7 @@ import random
 import carts_schema
 from rig import DEADLINE_S, until
 
-STEPS = 20
+STEPS, REFILL_STEPS = 20, 10
 
 # In a line, {p} and {q} are persons, {c} and {d} are carts, lines or nodes, {s} is a shop, and {n} is a new number.
 DJANGO_READS = """
@@ -91,6 +91,7 @@ SQLALCHEMY_WRITES = """
     run(sa.update(C), [dict(id={c}, n={n}), dict(id={d}, n={n})])
     run(sa.update(C).where(C.person_id == {p}).values(n=C.n + 1))
     run(sa.update(C).where(C.person_id == {p}).values(person_id={q}))
+    run(sa.update(C).where(C.person_id.in_([1, 2, 3])).values(person_id=4))
     run(sa.update(C).where(C.person_id == 4).values(n={n}))
     run(sa.update(C).where(C.id == {c}).values(person_id=C.person_id % 3 + 1))
     run(sa.update(C).where(C.id == {c}, sa.text('n < 0 OR n > 0')).values(n={n}))
@@ -204,12 +205,19 @@ class History:
         self.do(waiter, f"attempt('end(commits={not error})')")
         self.check(mover, reads)
 
-    def run(self):
+    def refill(self):
+        """Bring back the rows, because writes to deleted ones show nothing."""
+        self.log.append("the first rows are back")
         carts_schema.fill(self.connection)
         self.workers[0](f"peerage.invalidate_tables(*{carts_schema.TABLES}) and None")
         self.check()
-        steps = [self.write] * 6 + [self.transaction, self.transaction, self.race, self.write_beside_whole_tables]
-        for _ in range(STEPS):
+
+    def run(self):
+        steps = [self.write] * 6 + [self.transaction, self.transaction, self.race, self.race]
+        steps.append(self.write_beside_whole_tables)
+        for step in range(STEPS):
+            if step % REFILL_STEPS == 0:
+                self.refill()
             self.random.choice(steps)()
             self.check()
 
