@@ -15,6 +15,7 @@ DJANGO_READS = """
     own({q})
     rows(carts.filter(pk={c}))
     rows(carts.filter(pk__in=[{d}, 5, 6]))
+    rows(carts.filter(pk__in=[1, 2, 3, 4]))
     rows(carts.filter(pk=300))
     rows(carts.filter(pk__in=[*range(400, 660), {c}]))
     rows(carts.filter(shop=S[{s}]))
