@@ -136,6 +136,7 @@ def first_failure(removal: Removal, seeds: int, workers: list[Worker], connectio
     finally:
         replace("", "")
         workers[3]("(Now.block or Now.session) and end(commits=False)")
+        workers[0]("answer.invalidate_all() and None")      # its results may not even follow their tables
 
 
 def main() -> int:
