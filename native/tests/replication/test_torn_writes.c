@@ -313,6 +313,31 @@ static void a_copy_carries_no_receipts(void **state)
     assert_int_equal(count_after_retry(TORN_RULE_RECEIPTS), 3);
 }
 
+/* The leaver takes the owner for dead, and hands a new value to the backup alone. That one has stalled meanwhile, and
+ * never hears of the death. */
+static void a_node_that_was_absent_passes_a_handoff_on_to_the_other_replica(void **state)
+{
+    struct fleet_config config = config_without(0);
+
+    (void)state;
+    config.nodes = 3;
+    struct fleet *f = fleet_new(&config);
+    unsigned owner = fleet_rank(f, KEY, 0), backup = fleet_rank(f, KEY, 1), leaver = fleet_rank(f, KEY, 2);
+    fleet_set_members(f, leaver, 1u << leaver, 0);
+    fleet_set(f, leaver, KEY, "new", TTL_MS);
+    fleet_run(f, SETTLE_MS);
+    replication_doubt(node_replication(fleet_node(f, backup)), true, fleet_now_ms(f));
+    fleet_drain(f, leaver);
+    fleet_set_members(f, leaver, 1u << leaver | 1u << backup, 0);
+    fleet_run(f, SETTLE_MS);
+    assert_true(fleet_holds_value(f, backup, KEY, "new"));
+    fleet_kill(f, leaver);
+    fleet_set_all_members(f, 1u << owner | 1u << backup);
+    fleet_run(f, SETTLE_MS);
+    assert_true(fleet_holds_value(f, owner, KEY, "new"));
+    fleet_free(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -325,6 +350,7 @@ int main(void)
         cmocka_unit_test(a_worker_that_is_killed_while_it_shuts_down_has_vanished),
         cmocka_unit_test(a_guest_drops_its_copies_too),
         cmocka_unit_test(a_copy_carries_no_receipts),
+        cmocka_unit_test(a_node_that_was_absent_passes_a_handoff_on_to_the_other_replica),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
