@@ -92,6 +92,7 @@ def test_the_statistics_the_health_check_the_doctor_and_the_diagnosis_tell_of_th
         assert f'peerage_polling{{database="{database}",worker="{address}"}} 1\n' in text
         assert f'peerage_poll_age_seconds{{database="{database}"}} ' in text
 
+    assert logged(workers, "matches misspelt") == 1
     _, said = command(peer_env, "doctor", "--json")
     found = {each["kind"]: each["said"] for each in said["findings"] if each["about"] == "polls"}
     assert found.keys() == {"poll", "poll-unmatched"}
