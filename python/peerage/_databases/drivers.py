@@ -22,8 +22,8 @@ PG_TERMINATED = "57P"       # the class of errors with which a server process sa
 CLOSED_BEFORE_S = 0.1       # a connection that fails so soon was closed before the statement was sent
 MYSQL_LOST = 2006, 2013, 2055       # the client's codes for a lost connection
 MARIADB_PROBE = "SELECT @@in_transaction"
-# MySQL lacks that variable, and some of its drivers hide the status flag. So a setting gets the value that it has,
-# which MySQL refuses inside a transaction.
+# MySQL has no variable that shows an open transaction, and some of its drivers hide the status flag. So this probe
+# assigns a setting its own value, which MySQL refuses inside a transaction.
 MYSQL_PROBE = "SET SESSION session_track_gtids = @@SESSION.session_track_gtids"
 ER_UNKNOWN_SYSTEM_VARIABLE, ER_VARIABLE_NOT_SETTABLE_IN_TRANSACTION = 1193, 1766
 
@@ -46,7 +46,7 @@ class Fate(enum.Enum):
     """Says what has become of a transaction's writes."""
 
     INTACT = enum.auto()
-    ABORTED = enum.auto()       # only a rollback to a savepoint can save the earlier ones
+    ABORTED = enum.auto()       # the earlier writes survive only after a rollback to a savepoint
     UNDONE = enum.auto()        # the writes are gone, and further statements begin a new transaction
     UNKNOWN = enum.auto()
 

@@ -35,9 +35,10 @@ class Notes(collections.deque[tuple[bytes, int, int, int]]):
     last_number = 0
 
 
-is_needed = False       # a function may get arguments that are older than its run
+is_needed = False       # true once some function may get arguments that were loaded before its run
 
-# The caller's notes, and up to which number they are its own. The threads and tasks of a request have ALL in common.
+# The caller's notes, and the number of the last note that it has made itself. That number is ALL in a request, whose
+# threads and tasks share all notes.
 mine: contextvars.ContextVar[tuple[Notes, int] | None] = contextvars.ContextVar("peerage.own", default=None)
 
 
@@ -104,7 +105,8 @@ def repeating(invalidations: Iterable[tuple[Node, Sequence[Change]]]) -> Iterato
     begun = [_begin_at(node, list(places)) for node, places in by_node.items()]
     yield
     for node, places, before in filter(None, begun):
-        with contextlib.suppress(Error, RuntimeError):      # the latter if another thread of the request adds a note
+        # RuntimeError means that another thread of the request is adding a note.
+        with contextlib.suppress(Error, RuntimeError):
             after = node.last_invalidations(places)
             if found and after[-1] - before[-1] <= len(places):
                 numbers = _numbers_of(found[0], places, before)
@@ -130,7 +132,9 @@ def sole_invalidator_until(node: Node, places: list[Place], since: int, own: tup
     if own is None:
         return since
     names, versions = {name for name, _ in places}, node.last_invalidations(places)[:-1]
-    replaced: dict[int, int] = {}       # not by name, because a key shows the version of its channel too
+    # For each version that the caller has made, the one before it. Names don't matter here, because a key also shows
+    # the version of its channel.
+    replaced: dict[int, int] = {}
     for name, version, before, number in list(own[0]):
         if name in names and number <= own[1] and before < version:
             replaced[version] = max(before, replaced.get(version, 0))

@@ -25,7 +25,7 @@ from .rows import Age
 from .withheld_results import Result
 
 GLANCE_VALUES_MAX = 32          # the most values of an ignored argument that each miss searches for rows
-IGNORED_VALUES_MAX = 10_000     # the same, once the call has been invalidated
+IGNORED_VALUES_MAX = 10_000     # the limit of that search once the call has been invalidated
 
 _first_moments: Moments = {}        # when each node got its first function that needs ages
 _modules_seen = 0
@@ -211,7 +211,7 @@ class Inputs:
 
     def recall(self, node: Node, terms: Terms, place: Place, tags: Callable[[], bytes]) -> Hit | None:
         """Return the result that was withheld for these outdated objects, if it is still good."""
-        if self._large:     # before the run, which may refresh a row that it has read
+        if self._large:     # search them before the run, which may refresh a row after it has read it
             self._finish_search(node, place, tags(), 0)
         homes = [(age.results, name) for age, name in self._ages.items() if age.results]
         for results, name in [(self._request.results, ""), *homes] if self._request else homes:

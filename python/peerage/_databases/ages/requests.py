@@ -39,7 +39,7 @@ class RequestAge:
             own_invalidations.begin_request()
 
     def __exit__(self, *_: object) -> None:
-        self.is_open = False        # a task that outlives the request is on its own
+        self.is_open = False        # a task that outlives the request no longer belongs to it
         self.results.clear()
         if _current.get() is self:
             _current.set(self._outer)

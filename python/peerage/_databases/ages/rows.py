@@ -33,10 +33,11 @@ class Age:
 
 # The age of each row, by the library's state of that row. On the row itself, an age would be pickled with it.
 ages: weakref.WeakKeyDictionary[Any, Moments | Age] = weakref.WeakKeyDictionary()
-dated: weakref.WeakKeyDictionary[type, int] = weakref.WeakKeyDictionary()       # each class with its number
+# The classes whose rows get an age, each with a number that says since when.
+dated: weakref.WeakKeyDictionary[type, int] = weakref.WeakKeyDictionary()
 # The generated columns that a save has outdated, by the state of their row.
 generated: weakref.WeakKeyDictionary[Any, set[str]] = weakref.WeakKeyDictionary()
-numbers = itertools.count()     # orders the dating of classes and the beginnings of requests
+numbers = itertools.count()     # tells whether a class got into `dated` before a request began
 
 _unwatched = dict(ADAPTERS)
 _lock = threading.RLock()

@@ -14,7 +14,8 @@ from ...terms import Terms
 
 BYTES_MAX = 64 << 20
 BYTES_OF_ENTRY = 500        # the estimated memory of an entry, beside its key and value
-REPORTED_CALLS = 10         # the log names an outdated argument after so many calls, which a mere race rarely has
+# The log names an outdated argument after this many calls, so that it stays silent about a mere race.
+REPORTED_CALLS = 10
 
 
 class Result(NamedTuple):
@@ -22,10 +23,10 @@ class Result(NamedTuple):
 
     node: Node
     item: Item
-    ages: list[Any]             # those of its outdated rows and sessions
+    ages: list[Any]             # the ages of the outdated rows and sessions among the call's arguments
     others: list[Any] | None    # its other arguments, if its request is outdated
     made: float
-    moment: int                 # up to then, the node knows of no invalidation after the run began
+    moment: int                 # the node knows of no invalidation between the run's start and this moment
 
     def is_for(self, node: Node, ages: Collection[object], others: list[object]) -> bool:
         """Return whether a call with these ages and other arguments may get this result."""
@@ -61,10 +62,11 @@ class Withheld(dict[bytes, Result]):
             *place, item.tags, result.moment, 0
         ):
             return None
-        self[place[0]] = result._replace(moment=moment)       # the node forgets old invalidations
+        # Check from this moment next time, because the node forgets old invalidations.
+        self[place[0]] = result._replace(moment=moment)
         try:
             return Hit((decode(item.value_type, item.content, terms.pickle), "local", 0, False))
-        except Exception:       # then the function runs again
+        except Exception:       # if the value can't be decoded, the function runs again
             return None
 
     def count_call(self, terms: Terms, holder: str) -> None:

@@ -13,7 +13,8 @@ from collections.abc import Iterator
 from .fact_kinds import Fact, Rows
 
 FIRST_OWN_OID = 16384       # smaller ones belong to the system
-VERBS = "update delete "    # in front of a name, they say that an object may write it in any way
+# Before a table's name in a fact, these verbs say that the routine or rule may write that table in any way.
+VERBS = "update delete "
 ACTIONS = "c", "n", "d"     # of a foreign key: CASCADE, SET NULL and SET DEFAULT
 
 RELATIONS = f"""SELECT oid::int8, relname::text, relkind::text FROM pg_catalog.pg_class
@@ -87,7 +88,8 @@ def _add_routines(rows: Rows, facts: set[Fact]) -> dict[int, tuple[str, str, str
             facts.add((routines[oid][0], name, body))
         elif is_volatile and takes_text:
             facts.add(("runs_text", name, ""))
-    # The text of a query does not show which overload it calls. One that is STABLE or IMMUTABLE speaks for all of them.
+    # A query's text does not show which overload of a routine it calls. If one overload is STABLE or IMMUTABLE, all of
+    # them count as writing nothing.
     facts.update(("query_safe", name, "") for _, name, _ in routines.values() if name in declared and name not in own)
     return routines
 

@@ -29,7 +29,7 @@ CATALOG_S = 300.0
 READING_S = 5.0             # the longest that other threads wait for the one that reads
 RETRY_S = 10.0              # a connection that has failed to read the catalog waits so long before it tries again
 FAILURES_MAX = 3            # after so many failures in a row, all connections wait for RETRY_S
-DOUBTS_MAX = 32             # the most times in CATALOG_S that an unknown name has the catalog read
+DOUBTS_MAX = 32             # how often within CATALOG_S an unknown name may cause a new reading of the catalog
 NAMES_MAX = 10_000          # the most unknown names that are remembered
 SEARCHED_MAX = 16           # the most new names for which the remembered statements are searched
 MEMO_CHARACTERS_MAX = 4 << 20
@@ -67,8 +67,10 @@ class Reading:
         self.until = time.monotonic() + CATALOG_S
         self.keys: dict[str, Table] = {}        # they are read only if the database follows rows
         self.memo: dict[str, Touched] = {}
-        self.plain: dict[str, Touched] = {}     # the queries without a routine among them, and the plain writes
-        self._distinct: dict[Touched, Touched] = {}     # one query may read a thousand partitions, so these are shared
+        # The part of `memo` with the queries that call no routine, and with the plain writes.
+        self.plain: dict[str, Touched] = {}
+        # Equal sets of tables are stored once, because a query may read a thousand partitions.
+        self._distinct: dict[Touched, Touched] = {}
         self._characters = 0
         self._has_forgotten = False     # `memo` lacks some statements
 
@@ -110,7 +112,7 @@ class Database:
         self._failures = 0      # how many readings in a row have failed
         self._retry_at = self._doubts_until = self._claimed_until = 0.0
         self._doubts = 0
-        self._unknown: set[str] = set()     # the names for whose sake the catalog has been read
+        self._unknown: set[str] = set()     # the unknown names that have already caused a reading
         self.site.databases.add(self)
 
     @property
@@ -122,7 +124,7 @@ class Database:
         if (reading := self.reading) is None:
             return None
         if self.site.membership not in (None, reading.membership) or self.site.is_redefined_since(reading.moment):
-            reading.plain = {}      # so that the next statement finds the catalog due
+            reading.plain = {}      # the next statement then takes the slow path, which reads the catalog again
             return None
         return reading
 

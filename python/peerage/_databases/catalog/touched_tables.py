@@ -33,7 +33,8 @@ class Touched(NamedTuple):
     writes: frozenset[str] = frozenset()
     redefines: bool = False     # the catalog may change
     has_calls: bool = False     # it may call a routine
-    cause: str = ""             # why it `writes` ALL, for the log. A migration has none, and no cause has a value
+    # Why the statement writes all tables, for the log. It is empty for a migration, and never quotes a value.
+    cause: str = ""
     indirect: frozenset[str] = frozenset()      # those that it also reaches through the catalog, such as by a view
     hides_clock: bool = False       # a view, policy or routine that it reaches uses the present time
 
@@ -51,7 +52,8 @@ class _Names:
         self._by_word: dict[str, list[tuple[str, list[str]]]] = collections.defaultdict(list)
         for name in self.all:
             if (words := words_of(name)) != [name]:
-                words = words[:-1] if len(name.encode()) > NAME_BYTES_MAX - 4 else words      # the last may be cut
+                # PostgreSQL may have cut the last word of such a long name.
+                words = words[:-1] if len(name.encode()) > NAME_BYTES_MAX - 4 else words
                 self._by_word[max(words, key=len, default="")].append((name, words))
 
     def among(self, words: frozenset[str], calls: frozenset[str] | None = None) -> set[str]:
@@ -69,7 +71,8 @@ class Catalog:
         self.facts = frozenset(facts)
         self._texts: dict[str, dict[str, list[str | None]]] = {kind: {} for kind in (*KINDS, *INVERSES.values())}
         for kind, name, text in self.facts:
-            folded = text.casefold() if text and kind in LINKS else text        # the case of a dollar quote counts
+            # Other texts keep their case, because the tags of dollar quotes are case-sensitive.
+            folded = text.casefold() if text and kind in LINKS else text
             self._texts[kind].setdefault(name.casefold(), []).append(folded)
             if text and (inverse := INVERSES.get(kind)):
                 self._texts[inverse].setdefault(text.casefold(), []).append(name.casefold())
@@ -185,7 +188,7 @@ class _Walk:
         self._checked: set[str] = set()     # the tables that foreign keys read
         self._written: set[_Write] = set()
         self._visited: set[tuple[str, str, bool]] = set()
-        self._steps: list[_Step] = []       # those that are yet to be followed, like `_writes`
+        self._steps: list[_Step] = []       # the definitions that the walk has yet to follow
         self._writes: list[_Write] = []
         self._is_query = self._reads_all = self._reads_hidden = False
         self._causes: set[str] = set()      # why it writes all tables

@@ -109,7 +109,8 @@ def _dating(iterate: Iterate) -> Iterate:
     def dated_rows(iterable: query.BaseIterable[Model], paths: list[Path]) -> Iterator[Model]:
         began, since, ages = moments(), None, rows.ages
         for row in iterate(iterable):
-            if since is None:       # `queryset.db` would ask the routers again, which may take replicas in turn
+            # Avoid `queryset.db`: it asks the routers again, and a router may rotate its replicas.
+            if since is None:
                 since = _in_snapshot(began, row)
             for path in paths:
                 found: Model | None = row

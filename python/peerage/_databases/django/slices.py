@@ -33,11 +33,14 @@ from .transactions import blocks_of_test_case, tables_of
 
 PATCH = "django.slices"
 
-_OF_TUPLES: set[type] = set()       # from Django 5.2 on, for composite keys and for each prefetch of a foreign key
+# The lookups that compare tuples of columns. Django 5.2 and later use them for composite keys, and to prefetch by a
+# foreign key.
+_OF_TUPLES: set[type] = set()
 with contextlib.suppress(ImportError):
     _OF_TUPLES.update(pkgutil.resolve_name(f"django.db.models.fields.tuple_lookups:{name}")
                       for name in ("TupleExact", "TupleIn"))
-# A subclass may mean something else. Django 4.2 has no lookup of its own for integers.
+# Only these exact classes count as `=`, because a subclass may mean something else. Django 4.2 has no lookup of its own
+# for integers.
 _EQUALITIES = {lookups.Exact, getattr(lookups, "IntegerFieldExact", lookups.Exact), lookups.In, RelatedExact, RelatedIn,
                *_OF_TUPLES}
 _PLACEHOLDERS = re.compile(r"\(*%s(?:\)?, \(?%s)*\)*")
@@ -101,7 +104,7 @@ class _Statement:
     def __init__(self, compiler: Any) -> None:
         self.compiler = compiler
         self._compiled: Compiled | None = None
-        self._noted = ""        # the text that the watch has seen, which is the compiler's own
+        self._noted = ""        # the statement's text as the compiler made it, before any change of ours
 
     def run(self, execute_sql: Callable[[], object]) -> object:
         compiler, wrappers = self.compiler, self.compiler.connection.execute_wrappers
@@ -195,7 +198,7 @@ class _Insert(_Statement):
                 is_wrapped = hasattr(field, "get_placeholder") or hasattr(field, "get_placeholder_sql")
                 insert.give(field.column, (UNKNOWN if is_wrapped else row[at] for row in rows))
         if (returning := self.compiler.returning_fields) and 0 < cursor.rowcount <= VALUES_MAX:
-            cursor.scroll(0, "absolute")        # if the driver can't, it raises before any row is lost
+            cursor.scroll(0, "absolute")        # a driver that can't rewind raises here, before any row is consumed
             returned = cursor.fetchall()
             cursor.scroll(0, "absolute")
             for at, field in enumerate(returning):

@@ -72,7 +72,8 @@ class _Atomic(Transaction):
         blocks = connection.atomic_blocks
         if self._depth:
             return bool(blocks[self._depth : self._depth + 1] == [self._block])
-        return not (blocks and getattr(blocks[0], "_from_testcase", False))     # that shows only after its beginning
+        # A TestCase marks its atomic block only after entering it, so the mark is checked each time.
+        return not (blocks and getattr(blocks[0], "_from_testcase", False))
 
     def is_in_reach(self) -> bool:
         """Return True in its own thread, and in a task, which can come back to that thread by `sync_to_async`."""
@@ -115,13 +116,14 @@ def _reads_snapshots(connection: BaseDatabaseWrapper) -> bool:
     """Return whether a connection's transactions miss what others commit after they have begun."""
     if connection.vendor == "postgresql" and "isolation_level" not in connection.settings_dict["OPTIONS"]:
         if connection.alias not in _server_levels:
-            with contextlib.suppress(Exception), connection.connection.cursor() as cursor:      # it may be aborted
+            # The query fails if the transaction is aborted.
+            with contextlib.suppress(Exception), connection.connection.cursor() as cursor:
                 cursor.execute("SHOW default_transaction_isolation")
                 _server_levels[connection.alias] = cursor.fetchone()[0]
         return is_snapshot(_server_levels.get(connection.alias, "unknown, so perhaps a snapshot"))
     level = getattr(connection, "isolation_level", None)
     if connection.vendor == "postgresql" and isinstance(level, int) and not hasattr(level, "name"):
-        return level in (2, 3)      # psycopg2's numbers
+        return level in (2, 3)      # psycopg2's numbers for REPEATABLE READ and SERIALIZABLE
     return is_snapshot(level) if level else connection.vendor in ("sqlite", "mysql")
 
 

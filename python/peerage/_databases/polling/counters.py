@@ -36,7 +36,8 @@ LIFE = """(SELECT concat_ws(' ', oid, extract(epoch FROM pg_postmaster_start_tim
                   extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()),
                   extract(epoch FROM pg_stat_get_db_stat_reset_time(oid)))
            FROM pg_database WHERE datname = current_database())"""
-# Each change of a row gives it a new xmin. Many are harmless, such as a GRANT, so this only has the tables listed anew.
+# Each change of a row in the catalog gives it a new xmin. Many changes are harmless, such as a GRANT, so a new version
+# only makes the poller list the tables again.
 CATALOG_VERSION = f"""(SELECT sum(hashtext(concat(id, ' ', version))) FROM (
     SELECT oid, xmin FROM pg_class WHERE {LASTING} AND relkind IN ('r', 'p', 'm', 'v')
     UNION ALL SELECT inhrelid, xmin FROM pg_inherits UNION ALL SELECT oid, xmin FROM pg_namespace

@@ -50,7 +50,7 @@ class Poller:
         self._address, self._is_wanted = address, is_wanted
         self._turn, self._last = Turn(store), LastSnapshot(store)
         self._status = Status(began_at=time.time())
-        self._reader: Reader | None = None      # while it is polling
+        self._reader: Reader | None = None      # set while this worker polls
         self._stuck: list[Reader] = []
         self._wakeup, self._is_stopped = greenlets.Wakeup(), False
         self._thread = greenlets.start_thread("poll", self._run)
@@ -70,7 +70,7 @@ class Poller:
 
     def _run(self) -> None:
         while self._goes_on():
-            with contextlib.suppress(Error):        # the fleet does not answer, and a turn of ours runs out
+            with contextlib.suppress(Error):        # if the fleet does not answer, our turn expires by itself
                 if (told := self._turn.of_another()) is not None:
                     self._status = self._status.updated_by(told)
                 elif self._turn.take(status := self._status._replace(poller=""), TURN_S):

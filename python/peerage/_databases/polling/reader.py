@@ -53,7 +53,8 @@ class Reader:
             self._tell(Failure(error))
 
     def _serve(self) -> None:
-        self._asked.wait(math.inf)      # or the first `ask` could erase a failure to connect
+        # Connect only after the first `ask`, which would otherwise erase a failure to connect.
+        self._asked.wait(math.inf)
         if self._is_closed:
             return
         with delaying_forks():

@@ -91,7 +91,8 @@ class SiteSlices:
             if self._has_new_members:
                 self._has_new_members = False
                 others = {member.node_id for member in native.members() if not (member.self or member.observer)}
-                if not others <= self._met:     # the answers need the callback threads, so this one must not wait
+                # Ask in a new thread, because the answers need the callback thread that runs this.
+                if not others <= self._met:
                     greenlets.start_thread("releases", self._warn_of_older_release)
                 self._met = others
 

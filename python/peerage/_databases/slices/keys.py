@@ -14,11 +14,12 @@ from typing import NamedTuple
 from ..catalog.fact_kinds import Rows
 from ..catalog.postgresql import FIRST_OWN_OID
 
-VALUES_MAX = 256        # of one key, in a statement or a commit. More count as unknown
+VALUES_MAX = 256        # the most values of one key in a statement or commit; more count as unknown
 
-Values = frozenset[str] | None      # None: unknown
+Values = frozenset[str] | None      # the values of one key, or None if they are unknown
 
-# The pattern finds a role that may delete rows, and may not lock them.
+# The pattern searches the table's privileges for a role that has DELETE (d) without UPDATE (w), and so may not lock
+# rows.
 TABLES = f"""SELECT oid::int8, relname::text, relnatts::int, coalesce(relacl::text !~ '=[^w/]*d[^/]*/', true)
              FROM pg_catalog.pg_class WHERE oid >= {FIRST_OWN_OID} AND relkind IN ('r', 'p', 'f', 'm', 'v')"""
 # A trigger or rule may write other values than a statement has. Under a policy or a column's privileges, reading the
@@ -80,7 +81,7 @@ class Table(NamedTuple):
 
     name: str
     keys: Mapping[str, Key]     # by their columns
-    obstacle: str = ""          # why it has none
+    obstacle: str = ""          # why the table has no keys
     primary: str | None = None  # the key that is unique by itself
     candidates: frozenset[str] = frozenset()    # the columns that are keys, or that a migration could make keys
     width: int = 0              # how many columns it has ever had

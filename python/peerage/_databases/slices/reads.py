@@ -11,8 +11,10 @@ from . import names
 from .keys import NO_KEY, Table
 from .occurrences import Occurrence
 
-NAMES_MAX = 2048            # of one run. Its largest tables count whole beyond that
-LIST_NAMES_MAX = 200_000    # the same for all results of a list together, since each gets all names of the run
+# The most slices that one run follows. Beyond that, its tables with the most slices count whole.
+NAMES_MAX = 2048
+# The limit for all results of a list together, since each of them gets all slices of the run.
+LIST_NAMES_MAX = 200_000
 
 UNEXPLAINED = "a statement is raw SQL, or writes"
 NO_ROWS = "its database follows no rows"
@@ -69,8 +71,8 @@ class RunSlices:
     That is early enough, because the ledger compares each name with the news since the run's start."""
 
     def __init__(self) -> None:
-        self._queries: list[Query] = []     # an adapter may yet explain them
-        self._whole: dict[str, str] = {}    # with the reasons
+        self._queries: list[Query] = []     # the queries whose restrictions an adapter may still report
+        self._whole: dict[str, str] = {}    # the tables that count whole, each with the reason
         self._names: dict[str, set[str]] = {}
         self._columns: dict[str, set[str]] = {}
 

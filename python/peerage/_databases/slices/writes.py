@@ -14,7 +14,8 @@ class Written:
     """Holds the values of the keys in all rows that a transaction has written."""
 
     def __init__(self) -> None:
-        self._unexplained: collections.Counter[str] = collections.Counter()     # the statements, for each table
+        # For each table, how many of its writes have not had their key values reported yet.
+        self._unexplained: collections.Counter[str] = collections.Counter()
         self._values: dict[str, tuple[Table, dict[str, Values]]] = {}
 
     def add_statement(self, tables: Iterable[str]) -> None:

@@ -24,7 +24,8 @@ def reads_clock(sql: str) -> bool:
     lowered = sql.lower()
     if not any(map(lowered.__contains__, _HINTS)):
         return False
-    if not ("'now'" in lowered or "'today'" in lowered or _CALL.search(lowered)):      # the lexer may double a miss
+    # Try a plain search first, because the lexer can double the cost of a miss.
+    if not ("'now'" in lowered or "'today'" in lowered or _CALL.search(lowered)):
         return False
     code, _ = lex(sql)
     strings = (sql[slice(*found.span(found.lastindex or 0))].lower() for found in _TIME_STRING.finditer(code))

@@ -51,12 +51,14 @@ _ALL_DIALECTS = [_POSTGRESQL, _MYSQL, _SQLITE]
 _COMMENT_EDGE = re.compile(r"/\*|\*/")
 _EXECUTABLE_START = re.compile(r"/\*m?!\d*")
 _NEXT_WORD = re.compile(r"[\s(]*(\w*)")
-# It passes only over comments that end at the same place in every dialect. That is ten times as fast as the lexer.
+# This finds the first word ten times as fast as the lexer. It skips only comments that end at the same place in every
+# dialect.
 _FIRST_WORD = re.compile(r"(?:[\s(]|--[^\n\r]*\r?\n|/\*(?!M?!)[^*/]*(?:(?:\*(?!/)|/(?!\*))[^*/]*)*\*/)*(\w*)")
 _DO_BLOCK = re.compile(r"\bdo\s*(?:language\s+plpgsql\s*)?(?:e|u&)?('_*')")
 _OTHER_LANGUAGE = re.compile(r"\bdo\s+language\b(?!\s+plpgsql\b)|'\s*language\b(?!\s+plpgsql\b)")
 
-# Its start and end, the quote that stands around it in the code (a comment has none), and whether its end is certain.
+# A string or comment: its start, its end, the quote that replaces it in the code (none for a comment), and whether its
+# end is certain.
 _Token = tuple[int, int, str, bool]
 
 

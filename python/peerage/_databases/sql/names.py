@@ -53,7 +53,7 @@ def sources_of(sql: str, database: str = "") -> set[str]:
     """Return the names that a statement uses as tables or views of the application.
 
     Names of CTEs, functions and system tables are left out. So is a FROM that belongs to a function, as in EXTRACT."""
-    # Without a dialect, a backtick shows MySQL's.
+    # If the database is unknown, a backtick suggests MySQL.
     code, _ = lex(sql, database or ("mysql" if "`" in sql else ""))
     names, has_query = set(), [False]       # whether a query has begun, for each open bracket
     for clause in _CLAUSE.finditer(code):

@@ -31,7 +31,8 @@ def watch_classes() -> list[type]:
     A listener for new mappers could only be added to a list that an event may be reading, so a method is wrapped."""
     with install("sqlalchemy.models") as patch:
         patch.wrap(registry, "_flag_new_mapper", _then(_on_mapper))
-    registries: Any = getattr(mapperlib, "_all_registries", tuple)()  # without it, a class is dated at its first miss
+    # If SQLAlchemy lacks this private function, a class's rows get ages from its first miss on.
+    registries: Any = getattr(mapperlib, "_all_registries", tuple)()
     return [mapper.class_ for each in registries for mapper in each.mappers]
 
 

@@ -14,7 +14,8 @@ from sqlalchemy.util import greenlet_spawn
 
 from ..polling.source import Connection, name_of
 
-_numbers: weakref.WeakKeyDictionary[Dialect, int] = weakref.WeakKeyDictionary()     # of the engines with a vague URL
+# These numbers tell apart the engines whose URL does not identify a database.
+_numbers: weakref.WeakKeyDictionary[Dialect, int] = weakref.WeakKeyDictionary()
 _next_number = itertools.count(1)
 
 

@@ -36,11 +36,11 @@ from .connections import driver_of, has_autocommit_on, record_of
 
 PATCH = "sqlalchemy.slices"
 SHAPE = "_peerage_shape"        # the attribute of a compiled statement that has its `_Shape`
-FIRST_BATCH = "_peerage_insert"     # that of a context that has the `Insert` of its first batch
-RESULT = "_setup_result_proxy"      # the method of a context that follows its last statement
+FIRST_BATCH = "_peerage_insert"     # the attribute in which an execution context keeps the `Insert` of its first batch
+RESULT = "_setup_result_proxy"      # the method that an execution context runs after its last statement
 
 _PLACEHOLDER = re.compile(r"%\((\w+)\)s(?:::(?:INTEGER|BIGINT|SMALLINT|UUID))?")
-_STYLES = {"numeric_dollar": "${}", "format": "%s", "pyformat": "%s"}       # of the drivers' placeholders
+_STYLES = {"numeric_dollar": "${}", "format": "%s", "pyformat": "%s"}       # the placeholder for each paramstyle
 
 _dialects: weakref.WeakSet[Dialect] = weakref.WeakSet()     # those of the engines that follow rows
 
@@ -315,7 +315,8 @@ def _deleted_ids(context: Any, write: _Write, change: Change) -> list[str]:
 def _finish_delete(table: str, change: Change, ids: list[str], context: Any) -> None:
     if ids and (primary := change.table.primary) is not None:
         order = f'ORDER BY array_position({_array(context, change, primary, 2)}, "{primary}"{_cast(change, primary)})'
-        table_lock = f"WITH peerage_lock AS (DELETE FROM {table} WHERE false)"      # the DELETE takes that one first
+        # Take the table's lock before the locks of the rows, as the DELETE itself would.
+        table_lock = f"WITH peerage_lock AS (DELETE FROM {table} WHERE false)"
         query = f"{table_lock} {_query_for(context, table, change, [primary])} {order} FOR UPDATE"
         rows = _fetch(context, query, ids, ids)
         if len(rows) == len(set(ids)):      # a missing row may be added before the DELETE

@@ -148,7 +148,7 @@ class Objects:
         self._read: frozenset[str] = frozenset()
         self._attached: frozenset[str] = frozenset()    # the names in the models of rows that came without a query
         self._reader: weakref.ref[Reads] | None = None     # the run that has used the session last
-        # When that run began to use it: the names in the models of its objects, and `_read`.
+        # What the session held when that run began to use it: the tables of its objects' models, and `_read`.
         self._held: frozenset[str] = frozenset()
         self._earlier: frozenset[str] = frozenset()
 

@@ -57,7 +57,8 @@ class Tracked(Transaction):
     sessions_in = staticmethod(sessions.sessions_in)
     is_async = False
     _has_autocommit_on: bool | None = None
-    _unflushed: tuple[int, Callable[[], bool]] = 0, bool        # a run's number, and the check of what it has read
+    # A run's number, and a function that tells whether the unflushed changes which it has read still stand.
+    _unflushed: tuple[int, Callable[[], bool]] = 0, bool
 
     def __init__(self, session: Session | None = None) -> None:
         super().__init__()
@@ -168,7 +169,7 @@ class Tracked(Transaction):
         if changed > UNFLUSHED_MAX:
             result.is_void |= has_used_session
         elif changed or (added and is_checked):
-            if self._unflushed[0] != result.number:     # once for a list of ids
+            if self._unflushed[0] != result.number:     # the results of a list of ids share one check
                 self._unflushed = result.number, sessions.unflushed_stay(self._session(), with_added=is_checked)
             result.conditions.append(self._unflushed[1])
         if added or changed:
@@ -255,7 +256,8 @@ def _on_error(context: ExceptionContext) -> None:
 def _existing_record(connection: Connection | PoolProxiedConnection) -> ConnectionRecord | None:
     try:
         return connection.info[KEY]  # type: ignore[no-any-return]
-    except (KeyError, AttributeError, NotImplementedError, TypeError, SQLAlchemyError):     # it may be the driver's own
+    # The connection may be closed, unwatched, or one of the driver and not of SQLAlchemy.
+    except (KeyError, AttributeError, NotImplementedError, TypeError, SQLAlchemyError):
         return None
 
 

@@ -20,8 +20,8 @@ from .. import sql
 
 PARAMETERS_MAX = 1000       # the most parameters of one query that are looked at
 DISTANCES_S = 86_400, 3600, 900, 60     # a round distance is a multiple of one of these
-# The n-th run convinces if its evidence has a chance below this, divided by n squared. These sum up to a bound for all
-# runs of a function.
+# After n runs, a function counts as using the clock if the chance that its timestamps matched by coincidence is below
+# CHANCE_MAX / n**2. These thresholds have a finite sum, which bounds the chance of a false warning.
 CHANCE_MAX = 1e-5
 
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d\.\d{6}(?:Z|[+-]\d\d:\d\d)?")     # as for SQLite and MySQL
@@ -32,8 +32,8 @@ class _Evidence:
     """Holds what the runs of one function have shown."""
 
     runs: int = 0
-    chance: float = 1.0     # that stored times would look like those of its last runs
-    last: float = 0.0       # the last of these times. Concurrent runs may all have the same stored one
+    chance: float = 1.0     # the chance that timestamps from stored data would look like those of the last runs
+    last: float = 0.0       # the latest such timestamp; concurrent runs may all have the same stored one
 
 
 _evidence: weakref.WeakKeyDictionary[Usage, _Evidence] = weakref.WeakKeyDictionary()
@@ -45,8 +45,9 @@ class ClockUse:
     def __init__(self) -> None:
         self._began = time.time()
         self._is_certain = False
-        self._times = 0                     # how many times its queries had
-        self._likest = 1.0, 0.0             # the one that is most like a distance from now: its chance, and itself
+        self._times = 0                     # the number of timestamps among the parameters of the run's queries
+        # The timestamp whose round distance from now is least likely to be a coincidence, as (chance, timestamp).
+        self._likest = 1.0, 0.0
 
     def note_use(self) -> None:
         """Note that a query has reached a view or routine that uses the present time."""

@@ -53,7 +53,7 @@ class State(enum.Enum):
 
     IDLE = enum.auto()      # no transaction is known, so the driver is asked after a write
     MANAGED = enum.auto()   # the library will report the end
-    MANUAL = enum.auto()    # nobody will, so once it has written, the driver is asked after each statement
+    MANUAL = enum.auto()    # nobody will report the end, so after a write, the driver is asked after each statement
 
 
 class Connection(Generic[Handle]):
@@ -66,10 +66,11 @@ class Connection(Generic[Handle]):
         self._begun: Moments | None = None      # when a BEGIN statement has opened the transaction
         self._transaction: Transaction | None = None        # the one that has been told of `writes`
         self._last = NOTHING                    # the tables of the statement that runs
-        self._sent_at = 0.0                     # when that was sent, if it is one that `after` may follow
+        self._sent_at = 0.0                     # when that statement was sent, if `after` needs to know
         self._prepared = "", NO_WRITES          # the name and the writes of the last transaction that it has prepared
         self._retry_at = 0.0                    # when it may read the catalog again after a failure
-        self._server: tuple[Reading, bool] | None = None        # whether it leads to a replica, as of that reading
+        # Whether the connection leads to a replica, and the reading of the catalog at which that was asked.
+        self._server: tuple[Reading, bool] | None = None
 
     # -- what a library says of its connection -----------------------------------------------------
 

@@ -68,7 +68,7 @@ NO_WRITES, ANY_WRITES = Writes(), Writes(frozenset({ALL}), redefines=True)
 
 Sender = Callable[[Change], Outcome]        # carries out a change through a member, and blocks until it is confirmed
 
-sites: dict[Member, Site] = {}        # those of the nodes for which some database is watched
+sites: dict[Member, Site] = {}        # the site of each node for which a database is watched
 
 
 def name_of(table: str) -> bytes:
@@ -104,7 +104,9 @@ class Site:
         self.databases: weakref.WeakSet[Database] = weakref.WeakSet()
         self.slices: SiteSlices | None = None       # it is set once one of them follows rows
         self._owed: list[Writes] = []       # the invalidations that the next tick sends
-        self._unknown: dict[Writes, tuple[float, float]] = {}       # when each has ended, and when it is repeated next
+        # The writes whose outcome is unknown: when the client stopped waiting, and when their invalidation is repeated
+        # next.
+        self._unknown: dict[Writes, tuple[float, float]] = {}
         self._lost = node.life, 0       # the node's life, and how many workers it had lost at the last tick
         self._is_failing = False    # the last invalidation has failed, and the log has said so
 

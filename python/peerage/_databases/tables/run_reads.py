@@ -83,7 +83,7 @@ class Reads:
         self.node, self._skipped = node, skipped(run.terms.skip_tables)
         self._run = run
         self._tables: set[str] = set()
-        self._written: frozenset[str] = frozenset()     # by the run itself
+        self._written: frozenset[str] = frozenset()     # the tables that the run itself has written
         self.writers, self.unfollowed = Writers(), unfollowed.Unfollowed(run.terms)
         adapt()
         if libraries.SQLALCHEMY in wanted:
@@ -106,7 +106,7 @@ class Reads:
         if are_whole and self.slices is not None:
             self.slices.add_whole(tables)
         if HIDDEN in tables and self._skipped.remove_from(tables) != tables:
-            tables -= {HIDDEN}      # a write to a skipped table includes it too
+            tables -= {HIDDEN}      # a write to a skipped table would invalidate this name too
         for table in self._skipped.remove_from(tables - self._tables):
             name = name_of(table)
             self._run.add_mark(name, name if len(self._tables) < LABELS_MAX else PREFIX)

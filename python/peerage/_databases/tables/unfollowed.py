@@ -26,7 +26,7 @@ KEYS_MAX = 1000             # the most values of one run that are looked at
 # The packages between the code that asks for a value and our backend.
 _PASSING_ON = "peerage.", "django.core.cache.", "flask_caching.", "cachelib."
 
-_followers: weakref.WeakSet[Usage] = weakref.WeakSet()      # those whose runs have read a table
+_followers: weakref.WeakSet[Usage] = weakref.WeakSet()      # the functions whose runs have read a table
 _unwatched: dict[frozenset[str], str] = {}      # the tables that an unwatched engine has written, with the log's line
 
 

@@ -176,7 +176,7 @@ class RequestScope:
     """Holds the transactions and invalidations that the threads and tasks of one request have in common."""
 
     def __init__(self) -> None:
-        self.is_open = True     # a task that outlives the request is on its own
+        self.is_open = True     # a task that outlives the request no longer belongs to it
         self.transactions: list[Transaction] = []
         # Invalidations outside a transaction. A session has none before its first use, but its write may follow.
         self.early: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)

@@ -34,7 +34,7 @@ class HeldResult:
     has_used_objects: bool          # the run has used a session's objects, which may have unflushed changes
     sessions: frozenset[object]     # the sessions that its call was given. A call with others does not get it
     number: int                     # the number that its run got when it began
-    moment: int                     # up to then, the node knows of no invalidation
+    moment: int                     # the node knows of no invalidation of the result up to this moment
     is_refreshed: bool              # the invalidation of its own refresh is yet to come
     made: float = dataclasses.field(default_factory=time.monotonic)
     is_void: bool = False           # a rollback to a savepoint has undone what it read
@@ -64,10 +64,10 @@ class HeldResult:
                 answer: Hit | BaseException | None = errors.rebuild(item.content)
             else:
                 answer = Hit((decode(item.value_type, item.content, self.terms.pickle), "local", 0, False))
-        except Exception:       # then the function runs again
+        except Exception:       # if the value can't be decoded, the function runs again
             return None
         if len(self.items) == 1:
-            self.moment = moment        # the node forgets old invalidations
+            self.moment = moment        # check from this moment next time, because the node forgets old invalidations
         for watcher in watchers.get():
             watcher.note_reads(self.read, has_queried=self.has_queried, has_used_objects=self.has_used_objects)
         return answer

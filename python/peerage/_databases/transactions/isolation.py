@@ -28,7 +28,8 @@ class Calls(NamedTuple):
 
     def tagged(self, key: Hashable) -> bytes:
         """Return the tags of a call as the engine takes them."""
-        with contextlib.suppress(TypeError, ValueError):        # a result with such tags is reported
+        # Invalid tags are reported later, when the result is packed.
+        with contextlib.suppress(TypeError, ValueError):
             return self.terms.names.tags(self.tags(key))
         return b""
 

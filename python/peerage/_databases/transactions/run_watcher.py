@@ -30,7 +30,8 @@ class Watcher(Isolation):
         self._has_queried = self._has_used_objects = False
         self._sessions: dict[str, frozenset[object]] = {}       # the sessions that the call was given, by library
         self._read: Reads = {}
-        self._holders: set[Transaction] = set()     # the transactions for whose sake the run has no load
+        # The transactions because of which this run can't be shared with other callers.
+        self._holders: set[Transaction] = set()
 
     # -- before the run ------------------------------------------------------------------------------
 

@@ -86,15 +86,18 @@ class Transaction:
         self.began = moments()
         self.writes = 0         # how many writes no rollback has undone
         self.is_aborted = self.has_ended = self.has_committed = self.reads_snapshot = False
-        # Before the last statement: `writes` and `is_aborted`. If that is a rollback, the invalidations that it drops.
+        # What restores the state if the last statement fails: `writes` and `is_aborted` from before it, and for a
+        # rollback, the invalidations that it drops.
         self._before: tuple[int, bool, list[PastInvalidation] | None] = 0, False, None
         self._savepoints: dict[str, Savepoint] = {}
         self.invalidations: list[PastInvalidation] = []
-        self._off: dict[bytes, int] = {}                # each name that they turn off, with the first one's index
+        # The names that these invalidations cover, each with the index of its first one.
+        self._off: dict[bytes, int] = {}
         self.invalidated: dict[bytes, int] = {}         # by name, the number of the last one, also if it was undone
         self.sole_invalidator_until: Moments = {}       # up to then, nobody else has invalidated anything
         self.results: dict[bytes, HeldResult] = {}
-        self._dependent: list[tuple[int, HeldResult]] = []  # results that may have read so many writes
+        # The dependent results, each with the number of writes that it may have read.
+        self._dependent: list[tuple[int, HeldResult]] = []
         self._result_bytes = 0
 
     def is_open(self) -> bool:
