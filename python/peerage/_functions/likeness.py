@@ -65,8 +65,10 @@ def running_class_body() -> Mapping[str, object] | None:
 
 
 def _is_method(cached: Any) -> bool:
-    """Return whether it is a member of the class in whose body it was made. If it was made in none, `self` says so."""
-    if (definition := vars(cached).get("definition")) is None:
+    """Return whether it is a member of the class in whose body it was made. If it was made in none, `self` says so.
+
+    For a function without parameters, a class is only a namespace."""
+    if (definition := vars(cached).get("definition")) is None or not definition.signature.parameters:
         return False
     if definition.class_body is None:
         return definition.signature.parameter_names[:1] == ["self"]

@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import inspect
+import sys
 from collections.abc import Callable, Iterable, Mapping
 from contextvars import ContextVar
 from types import MethodType
@@ -72,9 +73,16 @@ def _of_class(backend: PeerageCache, name: str) -> Any:
 
 
 def _is_inherited(backend: PeerageCache, name: str) -> bool:
-    """Return whether the class has the original verb. A tracer's wrapper on the base class must not lose the tenant."""
-    found, original = getattr(type(backend), name), _originals[name]
-    return found is original or (found is getattr(backend._direct, name) and inspect.unwrap(found) is original)
+    """Return whether the class has the verb of its base, unless that is a mock.
+
+    Any other patch of the base may be a tracer's wrapper, which would call the original and so lose the tenant."""
+    found = getattr(type(backend), name)
+    return found is _originals[name] or (found is getattr(backend._direct, name) and not _is_mock(found))
+
+
+def _is_mock(verb: Verb) -> bool:
+    """Return whether this is a mock, or the function that `autospec` puts around one."""
+    return isinstance(getattr(verb, "mock", verb), getattr(sys.modules.get("unittest.mock"), "NonCallableMock", ()))
 
 
 def _unless_replaced(name: str, verb: Verb) -> Verb:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import hashlib
-from typing import Any
+from typing import Any, cast
 
 from django.db.models import Model, QuerySet
 from django.db.models.query import ModelIterable
@@ -66,7 +66,9 @@ def _identity(value: Any, evaluates: bool) -> Any:
 def _classes_beside_sql(rows: QuerySet[Model]) -> list[str]:
     """Return the classes that tell querysets of the same SQL apart, such as a proxy model. Most querysets have none."""
     options = rows.model._meta
-    classes = [type(rows), vars(rows)["_iterable_class"], *[rows.model] * (options.proxy or not options.managed)]
+    # A lazy object passes these two names on, unlike `type` and `vars`.
+    classes = [rows.__class__, cast("Any", rows)._iterable_class]
+    classes += [rows.model] * (options.proxy or not options.managed)
     return [class_identity(cls) for cls in classes if cls not in (QuerySet, ModelIterable)]
 
 

@@ -75,6 +75,7 @@ class Meta(WatchedDict):
     """Replaces `request.META` or the ASGI scope, and adds each key that is read to the set `read`."""
 
     csrf_template = ""      # the first template that has asked for a CSRF token
+    is_listed = False       # a listing of `request.headers` records ALL too, but reaches no other key
 
     def __init__(self, meta: Mapping[str, Any], read: set[str]) -> None:
         super().__init__(meta)
@@ -82,11 +83,12 @@ class Meta(WatchedDict):
 
     def _note(self, name: Any) -> None:
         self._read.add(str(name))
+        self.is_listed |= name == ALL
         if name == CSRF_SECRET and not self.csrf_template:        # Django's `get_token` looks for it first
             self.csrf_template = rendering_template()
 
     def _note_all(self) -> None:
-        self._read.add(ALL)
+        self._note(ALL)
 
     def __bool__(self) -> bool:
         """Test for emptiness without recording a read, because no request has an empty META."""
