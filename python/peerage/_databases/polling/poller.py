@@ -129,8 +129,8 @@ class Poller:
         if not writes.tables or self._site.invalidate(writes):
             self._last.advance(poll.snapshot)
             if unmatched := [entry for entry in poll.unmatched if entry not in self._status.unmatched]:
-                log.warning("No polled table of the database %s matches %s. Check the list of tables that other programs "
-                            "write", printable(self._source.name), printable(", ".join(unmatched)))
+                log.warning("No polled table of the database %s matches %s. Check the list of tables that other "
+                            "programs write", printable(self._source.name), printable(", ".join(unmatched)))
             self._status = self._status._replace(
                 poller=self._address, succeeded_at=time.time(), failure="", is_replica=False, unmatched=poll.unmatched,
                 warned_unfit="")
