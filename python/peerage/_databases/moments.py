@@ -27,7 +27,8 @@ def moments() -> Moments:
         try:
             if (node := reference()) is not None:
                 found[reference] = node.moment()
-        except Error:       # a statement must not fail for that. What it loads then counts as old
+        # A statement must not fail because a node can't report its moment. The data that it loads then counts as old.
+        except Error:
             continue
     return found
 

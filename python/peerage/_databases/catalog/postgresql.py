@@ -19,8 +19,8 @@ ACTIONS = "c", "n", "d"     # of a foreign key: CASCADE, SET NULL and SET DEFAUL
 
 RELATIONS = f"""SELECT oid::int8, relname::text, relkind::text FROM pg_catalog.pg_class
                 WHERE oid >= {FIRST_OWN_OID} AND relkind IN ('r', 'p', 'f', 'm', 'v')"""
-# A routine with BEGIN ATOMIC is stored as a tree, in which a command type from 2 to 5 is a write. Before PostgreSQL 14
-# that column does not exist, so `to_jsonb` reads it.
+# A routine with BEGIN ATOMIC is stored as a parse tree in `prosqlbody`, where the command types 2 to 5 are writes.
+# PostgreSQL 13 and older lack that column, so it is read through `to_jsonb`.
 ROUTINES = f"""SELECT p.oid::int8, proname::text, provolatile = 'v' AS is_volatile,
                       lanname IN ('c', 'internal') AS is_in_c, 'text'::regtype = ANY (proargtypes) AS takes_text,
                       CASE WHEN lanname IN ('sql', 'plpgsql') THEN prosrc END AS body,

@@ -63,7 +63,8 @@ class Tracked(Transaction):
     def __init__(self, session: Session | None = None) -> None:
         super().__init__()
         self._session: Callable[[], Any] = _nothing if session is None else weakref.ref(session)
-        self.root: Callable[[], Any] | None = None      # SQLAlchemy's own transaction of its connection
+        # A weak reference to SQLAlchemy's transaction object, once there is a connection.
+        self.root: Callable[[], Any] | None = None
         self.loaded_since = self.began
         self.nested: dict[int, Savepoint] = {}      # a session sends its SAVEPOINT only with the next statement
 
@@ -249,7 +250,7 @@ def _on_error(context: ExceptionContext) -> None:
     # While it streams rows, asyncpg raises its own exceptions.
     if context.is_disconnect or isinstance(error, context.dialect.loaded_dbapi.Error) or hasattr(error, "sqlstate"):
         transaction.note_error(Fate.UNDONE if context.is_disconnect else None)
-        if context.execution_context is not None:       # otherwise a fetch has failed
+        if context.execution_context is not None:       # without that context, the error came from fetching rows
             transaction.note_failed_statement()
 
 

@@ -24,7 +24,8 @@ DISTANCES_S = 86_400, 3600, 900, 60     # a round distance is a multiple of one 
 # CHANCE_MAX / n**2. These thresholds have a finite sum, which bounds the chance of a false warning.
 CHANCE_MAX = 1e-5
 
-_TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d\.\d{6}(?:Z|[+-]\d\d:\d\d)?")     # as for SQLite and MySQL
+# A timestamp in a string, which is how SQLite and MySQL get it as a parameter.
+_TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d\.\d{6}(?:Z|[+-]\d\d:\d\d)?")
 
 
 @dataclasses.dataclass(slots=True)

@@ -30,7 +30,8 @@ log = logging.getLogger("peerage")
 
 PREFIX, SCHEMA = TABLE_SOURCE.encode(), SCHEMA_SOURCE.encode()
 CHANNEL = PREFIX.removesuffix(b"/")
-ROWS_SCHEMA = SCHEMA + b".rows"     # takes the place of SCHEMA for the results that follow rows (slices/fleet.py)
+# Results depend on this name instead of SCHEMA if their process tracks reads and writes by row (slices/fleet.py).
+ROWS_SCHEMA = SCHEMA + b".rows"
 
 UNKNOWN_OUTCOME_S = 300.0       # for so long, a write whose client has stopped waiting may yet take effect
 

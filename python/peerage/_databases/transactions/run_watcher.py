@@ -90,7 +90,8 @@ class Watcher(Isolation):
         self._read.update((each, since) for each in self._mine if (since := each.memory()) is not None)
         self._token = watchers.set((*watchers.get(), self))
         self._refreshing = [each for each in self._mine if each.has_changes()] if self._calls.is_refresh else []
-        for each in self._refreshing:       # the functions that it calls may have results from before the write
+        # A refresh bypasses the cache for the functions that it calls, whose results may be from before the write.
+        for each in self._refreshing:
             each.refreshes += 1
             invalidating.add(each)
 
