@@ -125,7 +125,7 @@ def test_an_offer_ends_on_time_without_a_further_run_or_a_warning(shop):  # noqa
                 "    name, end = models.TextField(), models.DateTimeField()\n"
                 "    class Meta: app_label = 'peerage'\n"
                 "with connection.schema_editor() as editor: editor.create_model(Offer)\n"
-                + block("TABLES.md", "def active_offers") +
+                + block("UNFOLLOWED.md", "def active_offers") +
                 "from datetime import timedelta\n"
                 "start = timezone.now().replace(minute=10)\n"
                 "timezone.now = lambda: start\n"
