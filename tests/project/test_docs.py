@@ -104,7 +104,7 @@ def commands(source):
             while words and (re.fullmatch(r"[A-Z_][A-Z_0-9]*=.*", words[0]) or
                              words[0] in ("export", "sudo", "env")):
                 words.pop(0)
-            if words and not re.fullmatch(r"[A-Z_][A-Z_0-9]*=.*", words[0]):
+            if words and words[0] not in ("for", "do", "done") and not re.fullmatch(r"[A-Z_][A-Z_0-9]*=.*", words[0]):
                 yield words
 
 
