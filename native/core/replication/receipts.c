@@ -99,6 +99,20 @@ bool receipts_find(struct span receipts, const struct write_command *c, struct r
     return false;
 }
 
+bool receipts_cover(struct span receipts, struct span others)
+{
+    struct report unused;
+
+    if (span_equal(receipts, others))
+        return true;
+    for (size_t at = 0; at + RECEIPT_BYTES <= others.bytes; at += RECEIPT_BYTES) {
+        struct write_command c = receipts_latest(span_of(others.at + at, RECEIPT_BYTES));
+        if (!receipts_find(receipts, &c, &unused))
+            return false;
+    }
+    return true;
+}
+
 struct blob *receipts_with(const struct replication *r, struct span receipts, const struct write_command *c,
                            const struct report *result)
 {

@@ -49,6 +49,19 @@ static void the_promises_hold_in_rare_schedules(void **state)
         assert_true(write_chaos(seeds[i], 1, &(struct write_options){.is_tidy = true, .explains = true, .out = stdout}));
 }
 
+static void the_promises_hold_in_rare_overlaps(void **state)
+{
+    static const uint64_t seeds[] = {
+        1593,           /* a former replica answers with a delete and its old receipts */
+        1763,           /* a new worker takes over while the only one stalls before a record */
+        3820,           /* a worker spends a code and shuts down while the other stalls */
+    };
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_COUNT(seeds); i++)
+        assert_true(write_chaos(seeds[i], 1, &(struct write_options){.fault = "mix", .explains = true, .out = stdout}));
+}
+
 static void without_any_one_rule_a_promise_breaks(void **state)
 {
     static const struct {
@@ -191,6 +204,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_promises_hold_under_every_fault),
         cmocka_unit_test(the_promises_hold_in_rare_schedules),
+        cmocka_unit_test(the_promises_hold_in_rare_overlaps),
         cmocka_unit_test(without_any_one_rule_a_promise_breaks),
         cmocka_unit_test(the_simulator_notices_each_missing_rule_for_torn_writes),
         cmocka_unit_test(a_write_without_copies_takes_two_requests_at_4_and_at_1000_members),

@@ -100,6 +100,58 @@ static void nobody_copies_a_value_that_waits_for_its_record(void **state)
     fleet_free(f);
 }
 
+/* The stall is too short to make the worker doubt its entries, but long enough for a new worker to recover without it. */
+static void an_incr_that_has_stalled_before_its_record_does_not_undo_that_of_a_new_worker(void **state)
+{
+    struct fleet_journal_config *journal;
+
+    (void)state;
+    for (uint32_t stall_ms = 1200; stall_ms <= 2400; stall_ms += 400) {
+        struct fleet *f = one_worker(1, &journal);
+        fleet_update(f, 0, KEY, WRITE_ADD, 0, 1, TTL_MS);
+        fleet_run(f, SETTLE_MS);
+        fleet_journal_trap(f, WORKER, 0, stall_ms);
+        const struct fleet_change *stalled = fleet_update(f, 0, KEY, WRITE_INCR, 1, 0, TTL_MS);
+        fleet_run(f, 10);
+        assert_int_equal(fleet_journal_untrap(f), WORKER);
+        fleet_boot(f, 1u << 1);
+        fleet_run(f, 1100);
+        const struct fleet_change *other = fleet_update(f, 1, KEY, WRITE_INCR, 1, 0, TTL_MS);
+        fleet_run(f, 50);
+        assert_true(other->done && !stalled->done);
+        fleet_run(f, SETTLE_MS);
+        assert_true(stalled->done && stalled->said == WRITE_YES);
+        assert_int_equal(stalled->sum + other->sum, 2 + 3);
+        fleet_free(f);
+    }
+}
+
+/* The other worker takes the stalled one for dead, so it does not say goodbye. */
+static void a_code_stays_spent_although_its_spender_has_ended_during_a_stall(void **state)
+{
+    struct fleet_journal_config *journal;
+
+    (void)state;
+    for (uint64_t seed = 1; seed <= 8; seed++) {
+        struct fleet *f = one_worker(seed, &journal);
+        fleet_boot(f, 1u << 1);
+        fleet_run(f, SETTLE_MS);
+        fleet_set(f, 0, KEY, "code", TTL_MS);
+        fleet_run(f, 1000);
+        fleet_stall(f, WORKER, SETTLE_MS + 2000);
+        const struct fleet_change *first = fleet_delete(f, 1, KEY);
+        fleet_run(f, SETTLE_MS);
+        assert_true(first->done && first->said);
+        (seed % 4 ? fleet_shut_down : fleet_crash)(f, 1u << 1);
+        fleet_run(f, 2050);
+        const struct fleet_change *second = fleet_delete(f, 0, KEY);
+        fleet_run(f, SETTLE_MS);
+        assert_true(second->done);
+        assert_int_equal(second->said, 0);
+        fleet_free(f);
+    }
+}
+
 #define FOUR_WORKERS 15u
 #define SESSIONS 40u
 
@@ -416,6 +468,8 @@ int main(void)
         cmocka_unit_test(a_guest_finds_its_own_set_while_a_new_worker_recovers),
         cmocka_unit_test(a_slow_disk_keeps_the_journal),
         cmocka_unit_test(nobody_copies_a_value_that_waits_for_its_record),
+        cmocka_unit_test(an_incr_that_has_stalled_before_its_record_does_not_undo_that_of_a_new_worker),
+        cmocka_unit_test(a_code_stays_spent_although_its_spender_has_ended_during_a_stall),
         cmocka_unit_test(reads_and_deletes_wait_as_long_as_the_recovery_goes_on),
         cmocka_unit_test(a_former_owner_lets_no_function_run_while_the_replicas_recover),
         cmocka_unit_test(a_function_runs_apart_when_a_recovery_takes_long),

@@ -5,6 +5,7 @@
 
 #include <cmocka.h>
 
+#include "core/replication/replication_state.h"
 #include "core/replication/wal.h"
 #include "sim/fleet_gossip.h"
 
@@ -313,6 +314,40 @@ static void a_copy_carries_no_receipts(void **state)
     assert_int_equal(count_after_retry(TORN_RULE_RECEIPTS), 3);
 }
 
+/* A former replica that has got the notice of a delete answers a COLLECT with that delete and its old receipts. */
+static void a_known_delete_takes_no_receipt_away(void **state)
+{
+    struct fleet *f = fleet_without(0);
+    unsigned owner = fleet_rank(f, KEY, 0), backup = fleet_rank(f, KEY, 1);
+    struct replication *r = node_replication(fleet_node(f, owner));
+    struct span key = span_text(KEY);
+
+    (void)state;
+    fleet_update(f, owner, KEY, WRITE_ADD, 0, 1, TTL_MS);
+    fleet_run(f, SETTLE_MS);
+    struct blob *early = blob_copy(receipts_of(r, key));
+    fleet_update(f, backup, KEY, WRITE_INCR, 1, 0, TTL_MS);
+    fleet_run(f, SETTLE_MS);
+    fleet_delete(f, owner, KEY);
+    fleet_run(f, SETTLE_MS);
+    struct blob *all = blob_copy(receipts_of(r, key));
+    assert_int_equal(blob_span(all).bytes, 2 * RECEIPT_BYTES);
+
+    struct replica deleted = replica_here(r, &(struct replica){.item = {.key = key, .channel_hash = hash_name(r, key)}});
+    deleted.receipts = blob_span(early);
+    assert_true(replica_merge(r, &deleted, FROM_PEER));
+    assert_true(span_equal(receipts_of(r, key), blob_span(all)));
+
+    /* But it brings those that are missing. */
+    receipts_keep(r, key, blob_span(early), false);
+    deleted.receipts = blob_span(all);
+    assert_true(replica_merge(r, &deleted, FROM_PEER));
+    assert_true(span_equal(receipts_of(r, key), blob_span(all)));
+    blob_unref(early);
+    blob_unref(all);
+    fleet_free(f);
+}
+
 /* The leaver takes the owner for dead, and hands a new value to the backup alone. That one has stalled meanwhile, and
  * never hears of the death. */
 static void a_node_that_was_absent_passes_a_handoff_on_to_the_other_replica(void **state)
@@ -350,6 +385,7 @@ int main(void)
         cmocka_unit_test(a_worker_that_is_killed_while_it_shuts_down_has_vanished),
         cmocka_unit_test(a_guest_drops_its_copies_too),
         cmocka_unit_test(a_copy_carries_no_receipts),
+        cmocka_unit_test(a_known_delete_takes_no_receipt_away),
         cmocka_unit_test(a_node_that_was_absent_passes_a_handoff_on_to_the_other_replica),
     };
 
