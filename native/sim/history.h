@@ -41,6 +41,7 @@ struct fault_period {
     uint64_t patient_until_ms;  /* until then, no living node counts as dead, and no read has waited PEER_LOAD_TIMEOUT */
     uint32_t sides[2];          /* nodes, as bits; all others are the third side */
     uint32_t lost;              /* the nodes that have ended without a handoff; 0: unknown */
+    uint32_t lost_side;         /* a side of a partition whose only host was lost before the heal */
     uint32_t may_empty;         /* the smaller sides, if the absence came near the horizon */
     bool must_empty;            /* the absence went well beyond the horizon, so those sides must empty themselves */
     bool has_journal;
@@ -119,6 +120,9 @@ struct violation history_check(struct history *, const struct timeline *);
 bool history_may_rest_on_tier(const struct history *, const struct timeline *, int64_t value);
 /* Return whether this value is that of a set which may have reached only the second tier. */
 bool history_may_show_late(const struct history *, const struct timeline *, int64_t value);
+/* Return whether a worker that has started at this time may have a mark that reached only the second tier during the
+ * last fault. Call it after history_check. */
+bool history_may_mark_late(const struct history *, const struct timeline *, uint64_t started_ms);
 
 /* history_text.c */
 
