@@ -237,6 +237,22 @@ def test_a_task_on_a_background_loop_has_the_local_of_the_view_that_made_it(monk
         thread.join(), background.close()
 
 
+def test_tenants_that_ended_threads_have_left_under_their_ids_do_not_count():
+    left_over, mine = ["south", "north", "north"], threading.local()       # as in a dict by `threading.get_ident`
+
+    def tenant():
+        if not hasattr(mine, "tenant"):
+            mine.tenant = left_over.pop(0) if left_over else "public"
+        return mine.tenant
+
+    def view():
+        mine.tenant = "north"
+        return async_to_sync(request_thread.KeySource().make)(tenant, tenant)
+
+    with ThreadPoolExecutor(1) as request:
+        assert request.submit(view).result() == "north"
+
+
 def test_a_site_can_declare_that_its_keys_need_no_thread():
     threads = set()
 

@@ -37,6 +37,7 @@ log = logging.getLogger("peerage")
 SETTING = "PEERAGE_KEYS_NEED_THREAD"
 STEPS, STEP_S = 10, 0.1     # the wait for the thread; a stall of the event loop costs only one step
 CHOICES_MAX = 4096
+NEW_THREADS = 8     # how many new threads must agree with the request's thread, before that counts as having no tenant
 CURE = f"If no key depends on that thread, set {SETTING} = False"
 WAITS = ("An async call waits for its request's thread, which has the tenant. If that thread waits for the call, both "
          "hang; use async_to_sync")
@@ -234,8 +235,24 @@ async def _knowing_place(make: Callable[[], Any], here: Any, there: Any) -> Plac
     If both do, the loop's counts only if this task has set it. A thread-local of the loop's thread may be left from
     the import of a module.
     """
-    bare = await _without_tenant(make)
-    return Place.LOOP if here != bare and (there == bare or _is_set_by_task(make, here)) else Place.THREAD
+    if here == (bare := await _without_tenant(make)):
+        return Place.THREAD
+    if _is_set_by_task(make, here) or (there == bare and await _is_same_on_new_threads(make, bare)):
+        return Place.LOOP
+    return Place.THREAD
+
+
+async def _is_same_on_new_threads(make: Callable[[], Any], value: Any) -> bool:
+    """Return whether `make` gives this value on several new threads, which all live at once.
+
+    A single one may get the id of an ended thread, for which a dict of the application still has a tenant.
+    """
+    executors = [ThreadPoolExecutor(1) for _ in range(NEW_THREADS)]
+    try:
+        return all([value == await _on_thread_of(executor, make) for executor in executors])
+    finally:
+        for executor in executors:
+            executor.shutdown(wait=False)
 
 
 def _is_set_by_task(make: Callable[[], Any], here: Any) -> bool:
@@ -246,6 +263,10 @@ async def _without_tenant(make: Callable[[], Any]) -> Any:
     """Return what `make` gives on a new thread, which has this task's context and no tenant of its own."""
     executor = ThreadPoolExecutor(1)
     try:
-        return await sync_to_async(_tried, thread_sensitive=False, executor=executor)(make)
+        return await _on_thread_of(executor, make)
     finally:
         executor.shutdown(wait=False)
+
+
+async def _on_thread_of(executor: ThreadPoolExecutor, make: Callable[[], Any]) -> Any:
+    return await sync_to_async(_tried, thread_sensitive=False, executor=executor)(make)
