@@ -64,6 +64,13 @@ bool store_look_up(struct store *s, const struct store_item *name, uint64_t now_
     return e && !hit->gone;
 }
 
+uint64_t store_buried_version(const struct store *s, struct span key, uint64_t now_ms)
+{
+    const struct tombstone *t = tombstones_find(&s->lasting, siphash_span(&s->hash_key, key), now_ms);
+
+    return t ? t->version : 0;
+}
+
 struct tombstones *store_tombstones(struct store *s, bool lasting)
 {
     return lasting ? &s->lasting : &s->brief;

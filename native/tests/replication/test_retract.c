@@ -41,6 +41,33 @@ static void a_delete_outlasts_the_retraction_of_the_writes_that_followed_it(void
     }
 }
 
+/* The caller has sent its write again by the time that the backup answers. */
+static void a_delete_outlasts_the_retraction_of_a_retry(void **state)
+{
+    const char *key = "(without";
+    struct fleet *f = fleet_new(&(struct fleet_config){.nodes = 2, .latency_ms = 1, .timeout_ms = 250,
+                                                       .load_timeout_ms = 10000, .seed = 1});
+    unsigned owner = fleet_rank(f, key, 0), backup = 1 - owner;
+
+    (void)state;
+    fleet_set(f, owner, key, "logged in", TTL_MS);
+    fleet_run(f, 100);
+    fleet_silence(f, backup, true);
+    const struct fleet_change *logout = fleet_delete(f, owner, key);
+    fleet_run(f, 5000);
+    assert_true(logout->done);
+    fleet_update(f, owner, key, WRITE_ADD, 0, 1, TTL_MS);
+    fleet_run(f, 3000);
+    assert_true(fleet_holds(f, owner, key));
+    fleet_set_members(f, backup, 1u << backup, 0);
+    fleet_silence(f, backup, false);
+    fleet_run(f, 15000);
+    fleet_set_all_members(f, 3);
+    fleet_run(f, 5000);
+    assert_false(fleet_holds(f, owner, key) || fleet_holds(f, backup, key));
+    fleet_free(f);
+}
+
 static void a_set_outlasts_the_retraction_of_the_writes_that_followed_it(void **state)
 {
     static const char *const keys[] = {"with copies", "(without"};
@@ -147,6 +174,7 @@ static void a_refused_write_leaves_nothing_in_redis(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_delete_outlasts_the_retraction_of_a_retry),
         cmocka_unit_test(a_set_outlasts_the_retraction_of_the_writes_that_followed_it),
         cmocka_unit_test(a_delete_outlasts_the_retraction_of_the_writes_that_followed_it),
         cmocka_unit_test(a_retracted_write_neither_voids_the_journal_nor_wins_in_it),
