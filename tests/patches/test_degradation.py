@@ -374,5 +374,5 @@ def test_a_program_goes_on_without_a_patch(patch, setting, change):
 
 @pytest.mark.quick
 def test_each_patch_is_broken_by_a_case_of_this_file():
-    tables = TRANSACTIONS + TABLES + SLICES + ROWS + RENEWAL + REQUESTS + SERVERS + OTHERS
+    tables = TRANSACTIONS + TABLES + SLICES + ROWS + RENEWAL + EXPIRY + REQUESTS + SERVERS + OTHERS
     assert {case[0] for case in tables} == set(CATALOG)
