@@ -108,6 +108,8 @@ def _lacks_private_name(failure: pytest.ExceptionInfo[BaseException]) -> bool:
     error, place = failure.value, Path(failure.traceback[-1].path)
     if place.name == "monkeypatch.py":
         return isinstance(error, AttributeError | ImportError)
+    if isinstance(error, AttributeError) and isinstance(error.obj, _Gone):
+        return True
     if not isinstance(error, AttributeError) or not place.is_relative_to(HERE / "tests"):
         return False
     return bool(re.match(r"_[^_]", error.name or "")) and type(error.obj).__module__.startswith("peerage")
