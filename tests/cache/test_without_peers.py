@@ -131,6 +131,7 @@ CASES = {
     "dependent": ({"dependent": True}, "outer outer invalidate outer", 4),
     "tables": ({"tables": True}, "query query write query", 2),
     "skip_tables": ({"tables": True, "skip_tables": ["item"]}, "query write query", 1),
+    "acknowledge": ({"tables": True, "acknowledge": ["clock"]}, "query query write query", 2),
 }
 
 

@@ -557,8 +557,7 @@ def test_libraries_are_watched_only_for_the_functions_and_rows_that_need_it():
         settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
         django.setup()
         from django.core.handlers.base import BaseHandler
-        from django.db.models import FilteredRelation
-from django.db import connection, models
+        from django.db import connection, models
 
         def watched():
             wrapped = (BaseHandler.get_response, models.query.ModelIterable.__iter__,

@@ -46,7 +46,8 @@ def uses_of(header, with_values):
         call = f"{'' if result == 'void ' else 'return '}{name}({', '.join(names)});"
         yield f"{result}use_{name}({','.join(declared) or 'void'}) {{ {call} }}"
     for struct, body in re.findall(r"^(struct \w+) {(.*?)};", text, re.DOTALL | re.MULTILINE):
-        for field in re.findall(r"(\w+)\)?(?:\[[^]]*\])?[,;]", body):
+        public = re.sub(r"unsigned \w+ : [^;]*;", "", body)       # bit fields are internal, and have no size
+        for field in re.findall(r"(\w+)\)?(?:\[[^]]*\])?[,;]", public):
             yield f'_Static_assert(sizeof((({struct} *)0)->{field}), "");'
     enums = re.findall(r"^enum \w+ {(.*?)};", text, re.DOTALL | re.MULTILINE)
     for name in re.findall(r"PEERAGE_\w+", " ".join(enums)) + re.findall(r'#define (\w+) [\d"]', text):

@@ -71,7 +71,7 @@ def _is_method(cached: Any) -> bool:
     if (definition := vars(cached).get("definition")) is None or not definition.signature.parameters:
         return False
     if definition.class_body is None:
-        return definition.signature.parameter_names[:1] == ["self"]
+        return bool(definition.signature.parameter_names[:1] == ["self"])
     return any(member is cached for member in list(definition.class_body.values()))
 
 

@@ -160,4 +160,4 @@ class Counters:
         [text] = row.values() if isinstance(row, Mapping) else row
         *found, seconds = json.loads(text.decode(errors="replace") if isinstance(text, bytes) else text)
         self._seconds += max(seconds, 0)
-        return found
+        return list(found)

@@ -119,14 +119,15 @@ class _Statement:
 
     def __init__(self, record: WatchedConnection, context: DefaultExecutionContext, sql: str,
                  transaction: Transaction | None) -> None:
-        self._record, self._context, self._post_exec = record, context, context.post_exec
+        self._record, self._context = record, context
+        self._post_exec: Callable[[], None] = context.post_exec
         self._sql, self._transaction = sql, transaction
 
     def __call__(self) -> None:
         context = self._context
         self._post_exec()
         if self._record.commits_after_fetch(context.root_connection, context.cursor):
-            context.cursor = Fetched(context.cursor)  # type: ignore[assignment]
+            context.cursor = Fetched(context.cursor)  # type: ignore[assignment, unused-ignore]
         self.end(None)
 
     def end(self, error: BaseException | None) -> None:

@@ -50,7 +50,8 @@ def language() -> str | None:
         return _get_language()
     active: Any = _of_language.get("_active")        # Django replaces it when settings change
     if type(active) is _LOCAL and type(storage := active._storage) is _STORAGE and storage._data.get(None) is None:
-        return settings.LANGUAGE_CODE
+        default: str = settings.LANGUAGE_CODE
+        return default
     return _REAL_LANGUAGE()
 
 
