@@ -58,7 +58,8 @@ TABLES = {
     "main_job": Table("", beside("cachebox", "cachetools"), {
         "a small result": "local_hit_decorated", "50 rows, `readonly=True`": "result_hit_dicts_readonly",
         "50 rows, with a copy for each caller": "result_hit_dicts"}),
-    "followed_rows": Table("", {"following rows": "ours", "whole tables": "tables", "tags, invalidated by hand": "tags"}, {
+    "followed_rows": Table("", {
+        "following rows": "ours", "whole tables": "tables", "tags, invalidated by hand": "tags"}, {
         "hit rate": "shop_hits"}),
     "remote_hit": Table("", {"peerage": "ours", "redis-py": "redis-py", "redis-py, Unix socket": "redis-py Unix"}, {
         "a result of 1 KB": "owner_hit_sync_1k", "a result of 56 KB": "owner_hit_sync_56k"}),
