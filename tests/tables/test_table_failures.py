@@ -84,7 +84,7 @@ def test_a_write_counts_that_the_server_carries_out_after_the_clients_timeout(sh
     assert shop.do(READ) == [[0]]
     shop.place.execute("ROLLBACK")
     until(lambda: shop.do(READ) == [[1]])
-    assert shop.do("[sorted(writes.tables) for _, writes in sent].count(['other'])") == 1
+    assert shop.do("sum('other' in writes.tables for _, writes in sent)") == 1
 
 
 @pytest.mark.parametrize(("library", "kind"), [
