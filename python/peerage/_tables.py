@@ -5,12 +5,13 @@ from __future__ import annotations
 import importlib
 from collections.abc import Iterable
 
-from . import asking
-from ._changes import Report
-from ._databases.tables import watching
-from .node import Node
+# A master of 0.7.0 imports this path. It must be told to restart before any import of ours can fail.
+importlib.reload(importlib.import_module("peerage._release"))
 
-importlib.reload(importlib.import_module("peerage._release"))       # a master of 0.7.0 imports this path
+from . import asking  # noqa: E402
+from ._changes import Report  # noqa: E402
+from ._databases.tables import watching  # noqa: E402
+from .node import Node  # noqa: E402
 
 
 def watch(library: str, node: Node, skip_tables: Iterable[str], engine: object = None, *, rows: bool = False) -> None:
