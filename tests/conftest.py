@@ -15,6 +15,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from pathlib import Path
 
@@ -140,6 +141,19 @@ def keeps_the_clock(request):
     yield
     if request.node.get_closest_marker("moves_clock") is None:
         assert clock_lead_s() < before + 5, "a test that calls advance() needs the marker moves_clock"
+
+
+@pytest.fixture
+def caplog(caplog):
+    """pytest's caplog, without what other libraries log in threads that earlier tests have left running."""
+    older = set(threading.enumerate()) - {threading.current_thread()}
+
+    def is_of_this_test(record):
+        return record.name.startswith("peerage") or threading.current_thread() not in older
+
+    caplog.handler.addFilter(is_of_this_test)
+    yield caplog
+    caplog.handler.removeFilter(is_of_this_test)
 
 
 @pytest.fixture(scope="session")

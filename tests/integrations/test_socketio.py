@@ -31,10 +31,19 @@ def start(serve, stack):
         until(lambda: server.logged("running on") or server.logged("Booting worker"))
         client = socketio.SimpleClient(reconnection=False)
         until(lambda: connect(client, server.port), what="no connection")
-        stack.callback(client.client.eio.disconnect, abort=True)
+        stack.callback(disconnect, client.client.eio)
         return server, client
 
     return start
+
+
+def disconnect(client):
+    """Disconnect, and end the client's writer. It can miss its signal to stop, and would log an error half a minute later."""
+    writer, queue = client.write_loop_task, client.queue
+    client.disconnect(abort=True)
+    queue.put(None)
+    if writer is not None:
+        writer.join()
 
 
 def connect(client, port):
