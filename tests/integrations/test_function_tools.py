@@ -365,9 +365,14 @@ def test_a_computed_field_sees_the_return_annotation(decorators):
         def label(self) -> str:
             return "square"
 
-    assert Square(side=3).model_dump() == {"side": 3, "area": 9, "outline": 12.0, "label": "square"}
+        @pydantic.computed_field
+        @cached
+        def corners(self) -> int:
+            return 4
+
+    assert Square(side=3).model_dump() == {"side": 3, "area": 9, "outline": 12.0, "label": "square", "corners": 4}
     fields = Square.model_json_schema(mode="serialization")["properties"]
-    assert [field["type"] for field in fields.values()] == ["integer", "integer", "number", "string"]
+    assert [field["type"] for field in fields.values()] == ["integer", "integer", "number", "string", "integer"]
 
 
 def test_a_mock_of_a_bound_method_knows_its_parameters(decorators):

@@ -6,7 +6,7 @@ import pytest
 from rig.releases import PRESENT, V0_7
 
 PROGRAM = """
-import inspect, django
+import copy, functools, inspect, django
 from django.conf import settings
 
 settings.configure(
@@ -58,16 +58,33 @@ cache.set_many({"price": 1})
 Tenants.tenant = "south"
 print("traced", cache.get_many(["price"]))
 
+def traced(member):
+    return functools.wraps(member)(lambda *args: member(*args)) if inspect.isfunction(member) else member
+
 class Shop:
+    def __cache_key__(self):
+        return 1
+
+    @traced
+    @peerage.cache("shop").cached(ttl=60)
+    def price(self, product):
+        return 10
+
     @peerage.cache("shop").cached(ttl=60)
     def default_currency():
         return "EUR"
 
-print("function", inspect.isfunction(Shop.default_currency))
+    @peerage.cache("shop").cached(ttl=60)
+    def rate(currency: str):
+        return 1
+
+print("function", inspect.isfunction(Shop.default_currency) and inspect.isfunction(Shop.rate))
+print("traced method", Shop().price(7), Shop().price.invalidate(7).existed)
+print("copy", Shop().price(7), copy.copy(Shop().price.invalidate)(7).existed)
 """
 
 
 @pytest.mark.parametrize("release", [V0_7, PRESENT])
 def test_the_program_prints_the_same_in_both_releases(run, release):
     assert run(release, PROGRAM, os.environ).splitlines() == [
-        "lazy-queryset 1", "listed-headers 1", "traced {}", "function True"]
+        "lazy-queryset 1", "listed-headers 1", "traced {}", "function True", "traced method 10 True", "copy 10 True"]

@@ -15,12 +15,13 @@ It must not pass for one where a real function would then take its place, since 
 
 from __future__ import annotations
 
+import builtins
 import functools
 import inspect
 import sys
 from collections.abc import Mapping
 from types import FrameType, FunctionType
-from typing import Any
+from typing import Any, get_origin
 
 from .._native import CachedFunction
 
@@ -37,7 +38,7 @@ def passing_for(kind: type) -> Any:
         asker = sys._getframe().f_back
         if asker and _rebuilds(asker):
             return type(self)
-        if kind is not CachedMethod and not (kind is FunctionType and _is_method(self)):
+        if kind is not CachedMethod and not (kind is FunctionType and _is_method(self, asker)):
             return kind
         # Django asks for the class before it consults its serializers, so no process has to import them in advance.
         if found := getattr(sys.modules.get("django.db.migrations.serializer"), "__dict__", None):
@@ -64,15 +65,30 @@ def running_class_body() -> Mapping[str, object] | None:
     return frame.f_locals if frame is not None and "__qualname__" in frame.f_locals else None
 
 
-def _is_method(cached: Any) -> bool:
-    """Return whether it is a member of the class in whose body it was made. If it was made in none, `self` says so.
+def _is_method(cached: Any, asker: FrameType | None) -> bool:
+    """Return whether a cached function is a member of the class in whose body it was made.
 
-    For a function without parameters, a class is only a namespace."""
+    While that body runs, or if there was none, a first parameter named `self` says so. For a function that can't
+    take an object of the class, the class is only a namespace."""
     if (definition := vars(cached).get("definition")) is None or not definition.signature.parameters:
         return False
+    takes_self = bool(definition.signature.parameter_names[:1] == ["self"])
     if definition.class_body is None:
-        return bool(definition.signature.parameter_names[:1] == ["self"])
-    return any(member is cached for member in list(definition.class_body.values()))
+        return takes_self
+    if definition.class_body is running_class_body():
+        # A decorator that makes properties, as Pydantic's `computed_field` does, skips what it takes for a descriptor.
+        caller = asker.f_back if asker else None
+        return takes_self and not (caller and caller.f_code is inspect.ismethoddescriptor.__code__)
+    is_member = any(member is cached for member in list(definition.class_body.values()))
+    return is_member and (takes_self or not _is_builtin(definition.signature.parameters[0].annotation))
+
+
+def _is_builtin(annotation: object) -> bool:
+    """Return whether an annotation names a built-in class other than `object`, as `int` and `"list[str]"` do."""
+    if isinstance(annotation, str):
+        annotation = getattr(builtins, annotation.partition("[")[0], None)
+    annotation = get_origin(annotation) or annotation
+    return isinstance(annotation, type) and annotation.__module__ == "builtins" and annotation is not object
 
 
 @functools.cache
