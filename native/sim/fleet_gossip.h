@@ -35,8 +35,9 @@ void fleet_trap_step(struct fleet *, unsigned i, const char *key, unsigned steps
 /* Take the trap away. A node that it has caught stays stalled for its time. */
 void fleet_untrap_step(struct fleet *);
 bool fleet_is_mid_step(const struct fleet *, unsigned i);
-/* Stop the first of these nodes that tells of a write or is about to append one, after `steps` such steps
- * (fleet_tears.c). Some of that step's writes to Redis are lost, so the node must be killed. */
+/* Catch one of these nodes in the middle of a write (fleet_tears.c). Of the steps in which they send a write or are
+ * about to append one, `steps` pass, and the next one stalls its node. Some of that step's writes to Redis are lost, so
+ * the caller must kill the node. */
 void fleet_catch_write(struct fleet *, uint32_t nodes, unsigned steps);
 bool fleet_has_caught_write(const struct fleet *);
 void fleet_stop_catching(struct fleet *);

@@ -1,5 +1,6 @@
-/* Crashes in the middle of a step. A process that is killed has handed only some of its last frames to the system, and
- * those may arrive after the news of its end. Its append and its last writes to Redis may be missing too. */
+/* Simulates crashes in the middle of a step. A killed process has handed only some of its last frames to the kernel,
+ * and those frames may arrive after the news of its death. Its last append to the journal and its last writes to Redis
+ * may be missing too. */
 #include <stdlib.h>
 
 #include "core/replication/wal.h"
@@ -7,7 +8,8 @@
 #include "sim/fleet_state.h"
 
 #define CAUGHT_MS 1000u         /* the caller kills a caught node long before this time is over */
-#define DELAY_BITS_MAX 9u       /* a late frame takes up to 256 ms longer, which is within its budget */
+/* A late frame takes up to 256 ms longer, which is within the time that a write is allowed. */
+#define DELAY_BITS_MAX 9u
 
 void fleet_catch_write(struct fleet *f, uint32_t nodes, unsigned steps)
 {
@@ -50,7 +52,8 @@ static bool is_frame_of(const struct fleet *f, const struct event *e, uint32_t n
     return false;
 }
 
-/* Frames that were taken out of the network, and go back in once the events are no longer being visited. */
+/* Delayed frames. They are taken out of the list of events, and posted again after the loop over that list has
+ * ended. */
 struct late_frames {
     struct event *at;
     size_t count;

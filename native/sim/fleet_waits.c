@@ -1,5 +1,5 @@
-/* The reasons for which a call of a fleet may wait: a stall of its own node, the files, and progress towards an
- * answer. write_waits.c bounds the rest. */
+/* Records what may justify a long wait of a call: a stall of the caller's own node, a wait for the journal's files, and
+ * progress towards an answer. write_waits.c checks each call's wait against these records. */
 #include <stdlib.h>
 
 #include "sim/fleet_journal.h"

@@ -45,7 +45,7 @@ struct fault_period {
     uint32_t may_empty;         /* the smaller sides, if the absence came near the horizon */
     bool must_empty;            /* the absence went well beyond the horizon, so those sides must empty themselves */
     bool has_journal;
-    bool has_slow_disk;         /* so a write may be retried although its owner lives */
+    bool has_slow_disk;         /* the disk is slow, so a write may be retried although its owner lives */
 };
 
 enum op_verb {
@@ -66,16 +66,18 @@ struct op {
     uint64_t begin_ms, end_ms;  /* a load ends when its function begins; a call with an unknown
                                    result when it can have no more effect */
     uint64_t deadline_ms;       /* if its caller has died: the time after which no owner runs it; else 0 */
-    uint64_t lag_ms;            /* how far its node's clock was behind, because it had met nobody since a step back */
+    /* How far its node's clock was behind, because the wall clock was set back and the node had met no other since. */
+    uint64_t lag_ms;
     uint64_t undone_ms;         /* when a power loss may have taken it back; or 0 */
     int64_t value;              /* read or written; 0: none */
     int64_t offered;            /* what an add or incr stores if there is no value */
     uint32_t ttl_ms;            /* 0: longer than the run */
     bool by_window;             /* a get or a failed add that has read a neighbour's memory */
     bool confirmed;             /* two nodes have confirmed it, and none was unreached */
-    bool has_second;            /* two nodes have confirmed it, whoever was unreached */
+    bool has_second;            /* two nodes have confirmed it, even if others were unreached */
     const struct fault_period *period;      /* set by the checker: the fault that the call overlaps */
-    enum fault_level level;                 /* set by the checker: how far that fault weakens the promises for it */
+    /* Set by the checker: how far that fault weakens the promises for the call. */
+    enum fault_level level;
     const struct op *consumer;              /* set by the checker: the atomic change that has consumed this write */
 };
 

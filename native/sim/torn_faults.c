@@ -1,9 +1,9 @@
-/* Crashes of write_chaos.h in the middle of a write (core/replication/torn_writes.h). Random calls seldom meet that
- * moment, and the next write of the key would hide what it has left. So the victim makes writes of its own, and their
- * keys rest afterwards. */
+/* Faults of write_chaos.h that kill a node in the middle of a write (core/replication/torn_writes.h). Random calls
+ * seldom meet that moment, and the next write of the key would hide the damage. So the node that is about to be killed
+ * makes writes of its own, and the clients leave those keys alone afterwards. */
 #include "sim/write_faults.h"
 
-#define SPREAD_MS 40u           /* a write or a read has ended after so long, unless another fault delays it */
+#define SPREAD_MS 40u           /* a write or a read ends within this time, unless another fault delays it */
 #define LONG_LOAD_MS 600u
 
 static bool has_copies(const struct write_run *r, unsigned key) { return key_has_copies(span_text(r->keys[key].key)); }
@@ -64,8 +64,8 @@ static enum op_verb draw_verb(struct write_run *r, unsigned key)
     return key_use(key) == USE_COUNT && run_below(r, 2) ? OP_INCR : verbs[run_below(r, ARRAY_COUNT(verbs))];
 }
 
-/* Let the node write this key and perhaps others, and return in one of the steps in which it tells of them. The node is
- * mostly the caller too, because any other caller repeats the write. */
+/* Let the node write this key and perhaps others, and return while it is sending one of those writes. The node is
+ * usually the caller too, because a caller that survives would repeat the write. */
 static void write_until_caught(struct write_run *r, unsigned node, unsigned key, enum op_verb verb)
 {
     fleet_catch_write(r->fleet, 1u << node, run_below(r, 1u << run_below(r, 3)));
@@ -137,7 +137,7 @@ static unsigned draw_key_with_copies(struct write_run *r, bool is_loaded)
     return key;
 }
 
-/* Kill the owner of a key with copies, or that of the marks, while it tells of a write. */
+/* Kill the owner of a key with copies, or the owner of the marks, while it is sending a write to other nodes. */
 static void torn_crash(struct write_run *r, struct fault_period *p)
 {
     unsigned key = draw_key_with_copies(r, false);
@@ -148,7 +148,8 @@ static void torn_crash(struct write_run *r, struct fault_period *p)
     lose_writer(r, p, node);
 }
 
-/* Kill the owner of a result of which another node has a copy. Its successor must get that before it is dropped. */
+/* Kill the owner of a result of which another node has a copy. The new owner must get the result from that copy before
+ * the survivors drop their copies. */
 static void orphaned_result(struct write_run *r, struct fault_period *p)
 {
     unsigned key = draw_key_with_copies(r, true), node = owner_of(r, fleet_channel(r->keys[key].key));
@@ -169,8 +170,8 @@ static void orphaned_result(struct write_run *r, struct fault_period *p)
         run_fail(r, key, "a result was lost although a survivor had a copy");
 }
 
-/* Restart the owner of a count, and increment that meanwhile. Returns the nodes that have been its replicas, and have
- * its receipts. */
+/* Restart the owner of a count, and increment the count while the owner is down. Returns the nodes that were the
+ * count's replicas meanwhile, and so have its receipts. */
 static uint32_t count_without_owner(struct write_run *r, unsigned key, unsigned owner)
 {
     struct span channel = fleet_channel(r->keys[key].key);
@@ -189,8 +190,9 @@ static uint32_t count_without_owner(struct write_run *r, unsigned key, unsigned 
     return replicas;
 }
 
-/* Let a caller miss the answer to its incr, and stall. A former replica misses the notice, and later gets a copy of the new
- * count. Then the owner crashes, so that this node is a replica again when the caller retries. */
+/* Check that a late retry of an incr does not count twice. The caller misses the answer to its incr, and stalls. A
+ * former replica misses the notice, and later gets a copy of the new count. Then the owner crashes, so the former
+ * replica is a replica again when the caller retries. */
 static void late_retry(struct write_run *r, struct fault_period *p)
 {
     unsigned key = USE_COUNT + 2 * KEY_USES * run_below(r, RUN_KEYS / (2 * KEY_USES));

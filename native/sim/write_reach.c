@@ -1,5 +1,5 @@
-/* Finds the keys of write_chaos.h that a stall puts out of reach. Only those lose their promises, as in a partition,
- * and only from that moment on. */
+/* Finds the keys of write_chaos.h that a stall puts *out of reach*, which means that all their living replicas stall.
+ * From that moment on, such a key has only the promises that hold in a partition. Other keys keep their promises. */
 #include "sim/write_faults.h"
 
 uint32_t run_rank(struct write_run *r, unsigned viewer, struct span channel, unsigned rank)
@@ -55,7 +55,7 @@ void reach_follow(struct write_run *r)
             reach->is_parted = is_out_of_reach(r, pair, stalled);
             if (reach->is_parted)
                 history_weaken(&r->keys[key], LEVEL_SPLIT, r->reach.followed_ms);
-            if (stalled)        /* no repair ends meanwhile */
+            if (stalled)        /* no repair can end during a stall, so the pair is still needed */
                 pair->needed_ms = now_ms(r);
         }
     }

@@ -1,13 +1,15 @@
-/* A bound for the wait of each verb in write_chaos.h. The time for which the caller's own process stalls does not count. */
+/* Checks that no call of write_chaos.h waits longer than its verb may. Stalls of the caller's own process don't
+ * count. */
 #include "sim/write_state.h"
 
-/* A call that waits for no silent worker takes at most so many PEER_TIMEOUTs: three failovers, and a stand-in's rounds. */
+/* A call that waits for no silent worker takes at most this many PEER_TIMEOUTs: three failovers, and a stand-in's
+ * rounds. */
 #define FAILOVER_TIMEOUTS 16u
 
 enum wait {
     WAIT_FAILOVERS,             /* the call goes around silent workers */
     WAIT_LIMITED,               /* it may also wait for PEER_LOAD_TIMEOUT */
-    WAIT_PATIENT,               /* it may wait for PEER_LOAD_TIMEOUT after each progress */
+    WAIT_PATIENT,               /* it may wait until PEER_LOAD_TIMEOUT has passed without progress */
 };
 
 static enum wait wait_of(const struct write_run *r, const struct client_call *call, bool meets_files)
@@ -45,7 +47,7 @@ void write_waits_check(struct write_run *r, const struct client_call *call, uint
     uint64_t begin_ms = call->op.begin_ms, stalled_ms = fleet_stalled_ms(r->fleet, call->op.node) - call->stalled_ms;
     uint64_t bound_ms = FAILOVER_TIMEOUTS * (uint64_t)r->config.timeout_ms + stalled_ms;
 
-    /* An outer function waits for each of the inner ones, whose calls are checked by themselves. */
+    /* A dependent function waits for each function that it calls, and those calls are checked separately. */
     if (end_ms <= begin_ms + bound_ms || call->is_outer)
         return;
     enum wait wait = wait_of(r, call, fleet_awaited_files(r->fleet, begin_ms, end_ms));

@@ -1,16 +1,19 @@
-/* Ends a result's wait for a recovery.
+/* Limits how long the caller of a cached function waits for a recovery from the journal.
  *
- * A read waits while a file may still bring its key, for as long as the recovery makes progress (ownership/view.h). A
- * session needs that. The result of a cached function does not, because running the function gives a right answer. So a
- * caller that asks for a result waits at most PEER_LOAD_TIMEOUT. Then it runs its function *apart*: nobody joins that
- * load, and nothing keeps its result, which a recovered write might outdate. A caller without a function gets a miss.
+ * During a recovery, a read waits as long as a file may still hold its key and the recovery makes progress
+ * (ownership/view.h). A session needs that wait, because a miss would log its user out. A cached function does not,
+ * because running the function gives a right answer. So a caller that asks for a function's result waits at most
+ * PEER_LOAD_TIMEOUT. Then it runs the function *apart*: no other caller joins that load, and its result is not stored,
+ * because a recovered write might outdate it. A caller without a function gets a miss.
  *
- * The caller's own node decides, so the limit holds once, whichever nodes hold the call back and whatever their release.
- * All callers of a node share it. Otherwise a request that makes five calls would wait five times.
+ * The caller's own node enforces the limit. So the waits at several nodes don't add up, and those nodes may run any
+ * release. All callers of a node share one limit, because otherwise a request that makes five calls would wait five
+ * times.
  */
 #include "core/cache/cache_state.h"
 
-/* Return whether this node's own recovery has lasted for PEER_LOAD_TIMEOUT. The node's start may have waited for it. */
+/* Return whether this node's own recovery has lasted for PEER_LOAD_TIMEOUT. That time includes any wait during the
+ * node's start. */
 static bool is_own_recovery_long(const struct view *v, uint64_t now_ms)
 {
     return view_is_recovering(v, now_ms) && v->waits && now_ms >= v->waits_until_ms;

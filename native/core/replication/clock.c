@@ -14,7 +14,9 @@
 
 #define STEP_MAX 512u           /* a version exceeds the last by a random number of steps below this */
 #define LAG_MS 2u  /* a clock stays so far behind a faster one, or rounding would let them drive each other on */
-#define FAR_MS 16u /* a clock that is further behind takes the other's time exactly, which happens once */
+/* A clock that is more than FAR_MS behind takes the other clock's time exactly, without the lag. It does so only once,
+ * because it is no longer far behind afterwards. */
+#define FAR_MS 16u
 
 static uint64_t beyond(uint64_t version, uint64_t steps)
 {
@@ -54,8 +56,9 @@ uint64_t versions_successor(struct replication *r, uint64_t found, uint64_t age_
     return beyond(found, age_ms);
 }
 
-/* Move the clock forward to `time_ms` or just behind it, if it is slower. After the wall clock was set back, each new
- * worker takes its time from a peer or a file. A lag would add up along that chain, and reorder the writes of two sides. */
+/* Move the clock forward if it is behind `time_ms`: exactly to that time if it is far behind, and otherwise to LAG_MS
+ * before it. After the wall clock was set back, each new worker takes its time from a peer or a file. If each of them
+ * kept a lag, the lags would add up, and reorder the writes on the two sides of a partition. */
 static void catch_up(struct replication *r, uint64_t time_ms)
 {
     struct lifetime *life = &r->side.lifetime;

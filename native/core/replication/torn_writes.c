@@ -22,10 +22,10 @@ static void doubt_flights(struct replication *r)
         flights_forbid_copies(r->config.flights);
 }
 
-/* A guest may own keys without sharing the journal. */
 void torn_note_vanished(struct replication *r, const struct partner *p)
 {
     r->torn.state = TORN_SETTLING;
+    /* A guest may own keys without sharing the journal, so its last writes may be in no file. */
     r->torn.may_be_unfiled |= !r->view->has_journal || p->last.guest;
     doubt_flights(r);
     if (doubts_copies(r) && !keeps_torn_rule(r, TORN_RULE_SETTLE_FIRST))
@@ -68,7 +68,7 @@ bool torn_wants_marks(const struct replication *r)
 
 bool torn_doubts_former_entries(const struct replication *r) { return doubts_copies(r); }
 
-/* A notice needs no such help, because the backup or the journal had its write before. */
+/* A notice is not passed on, because the backup or the journal had its write before the notice was sent. */
 void torn_pass_on(struct replication *r, const struct replica *e, uint64_t sender_id)
 {
     bool is_notice = e->item.is_copy && !e->is_mark;
