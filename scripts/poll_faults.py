@@ -2,12 +2,13 @@
 """Checks that the writes of other programs are noticed, while the worker that polls comes and goes.
 
     scripts/poll_faults.py                      20 rounds, and then ten minutes of recycling without writes
-    scripts/poll_faults.py --seed 7 --direct    other draws, and the site connects past PgBouncer
+    scripts/poll_faults.py --seed 7 --direct    other random choices, and the site connects without PgBouncer
     PATH=DIR:$PATH scripts/poll_faults.py       with the PostgreSQL whose pg_ctl is in DIR
 
-Three workers of gunicorn cache one sum for each table, as an ordinary user of the database. A round draws an event and
-some writers, who write just before or just after it. Each write must show, and the fleet must have one connection
-between requests. A round in which the poller stays or is recycled must cost no other result.
+Three workers of gunicorn cache one sum for each table. They connect as an ordinary user of the database. Each round
+picks an event, such as killing the worker that polls, and some other programs that write just before or just after it.
+Each write must show in the cached sums, and between requests the whole fleet must have just one connection. If the
+polling worker stays or is recycled, the results of the tables that nobody wrote must stay cached.
 
 It needs PostgreSQL 15 or newer, PgBouncer and the extra `test`. Exit status: 0, or 1 if a check has failed.
 """
@@ -25,7 +26,7 @@ from rig import until
 from rig.polled_site import TABLES, WRITERS, PolledSite
 
 EVENTS = "nothing", "recycle", "reload", "kill", "restart"
-HARMLESS = "nothing", "recycle"     # the others may invalidate everything
+HARMLESS = "nothing", "recycle"     # the other events may invalidate all results
 RECYCLE_S = 8
 
 
@@ -38,7 +39,7 @@ def happen(site: PolledSite, event: str, poller: int) -> list[int]:
         workers = site.server.children()
         site.server.send_signal(signal.SIGHUP)
         return workers
-    if event == "restart":      # as after a crash, it forgets its counters
+    if event == "restart":      # an immediate restart loses the counters, as a crash does
         site.postgres.control("restart", "-m", "immediate")
     return []
 
@@ -57,7 +58,8 @@ def run_round(site: PolledSite, event: str, early: list[str], late: list[str]) -
     for writer in early:
         site.write(writer)
     gone = happen(site, event, poller)
-    site.results()      # so that the later writes find results, also if the event has dropped all
+    # Fill the cache again, so that the later writes have results to invalidate even if the event has dropped all.
+    site.results()
     for writer in late:
         site.write(writer)
     true = site.true_sums()
@@ -75,7 +77,7 @@ def run_round(site: PolledSite, event: str, early: list[str], late: list[str]) -
 
 
 def run_rounds(site: PolledSite, seed: int, rounds: int) -> None:
-    """Each event comes once in five rounds."""
+    """Run random rounds, in which each event comes once in every five."""
     draw = random.Random(seed)
     events: list[str] = []
     for number in range(rounds):
@@ -88,7 +90,7 @@ def run_rounds(site: PolledSite, seed: int, rounds: int) -> None:
 
 def recycle_quietly(site: PolledSite, seconds: float) -> None:
     """Recycle the poller again and again, while nobody writes."""
-    time.sleep(11)      # the sessions in the pool report what they have kept back
+    time.sleep(11)      # let the pool's sessions report their earlier writes, which takes up to 10 s
     before, end, count = site.await_hits(), time.monotonic() + seconds, 0
     while time.monotonic() < end:
         gone = happen(site, "recycle", site.await_poller())

@@ -9,8 +9,8 @@ simulator's checker judges the history of every key.
     scripts/write_faults.py --seconds 60 --fault split --longest 3
     scripts/write_faults.py --seconds 300 --fault torn-write --old-workers 3
 
-`torn-write` kills a worker in the middle of a write, which needs a C compiler. Workers of the last release keep their
-weaker promises. So beside new workers they write and are killed, but only the new ones read.
+`torn-write` kills a worker in the middle of a write, and needs a C compiler. `--old-workers` runs some workers on
+0.7.0, which promises less about such a crash. So in a mixed fleet they write and are killed, but only new workers read.
 The hosts are network namespaces, so it needs root, ip and nft. Several runs can run concurrently. All hosts share one
 clock, and no fault reaches the horizon: `peerage-sim --writes` covers skew and long absences.
 The server is the first redis-server or valkey-server in PATH.

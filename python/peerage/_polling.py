@@ -1,4 +1,4 @@
-"""Connects the polling of databases (_databases/polling) to a node, which that package does not import."""
+"""Connects the polling of databases (_databases/polling) to a node. That package may not import the node itself."""
 
 from __future__ import annotations
 
@@ -15,11 +15,16 @@ from ._native import ClosedError, Error
 from .cache import Cache
 from .node import Node
 
-FORMAT = 1      # of the turn and the snapshot. Workers with different formats each have a poller
+# The format of the two values that the pollers share: the turn, which says who polls, and the snapshot of the last
+# poll. Workers with different formats share neither, so each format has its own poller.
+FORMAT = 1
 
 
 def poll(node: Node, source: Source, choice: Choice) -> None:
-    """Let this node share in polling a database whose tables it watches. A second call for the same changes nothing."""
+    """Let this node take part in polling a database whose tables it watches.
+
+    A second call for the same database and tables changes nothing.
+    """
     key = hashlib.sha256(repr((source.name, choice.listed, choice.skipped)).encode()).hexdigest()[:16]
     if key not in node.figures.polled:
         node.figures.polled[key] = polled = PolledDatabase(node, key, source, choice)
@@ -27,13 +32,14 @@ def poll(node: Node, source: Source, choice: Choice) -> None:
 
 
 class PolledDatabase:
-    """Keeps a poller running while this process should have one: anew after a fork or a restart of the node."""
+    """Keeps a poller running while this process should have one, and starts a new one after a fork or a restart."""
 
     def __init__(self, node: Node, key: str, source: Source, choice: Choice) -> None:
         self._node, self._key, self._source, self._choice = node, key, source, choice
         self._cache = Cache(node, "peerage.polls", FORMAT, (), False, {})
         self._poller: Poller | None = None
-        self._life = self._left_life = -1       # those of the node in which the poller has begun, and has been stopped
+        # The values of `node.life` for which the current poller was started, and for which one was last stopped.
+        self._life = self._left_life = -1
 
     def report(self) -> Report | None:
         """Return the state of the polling, or None if this process takes no part in it."""
@@ -56,7 +62,7 @@ class PolledDatabase:
             node.before_leaving(self._stop)
         if (self._poller and self._poller.is_alive) or not self._is_wanted(life):
             return
-        with contextlib.suppress(Error, RuntimeError):      # the latter: no thread can be started now
+        with contextlib.suppress(Error, RuntimeError):      # RuntimeError: no thread can be started now
             if not any(member.self and member.joining for member in node.native.members()):
                 self._poller = Poller(sites[node], self._source, self._choice, FleetStore(node, self._cache, self._key),
                                       node.native.address() or f"process {os.getpid()}", lambda: self._is_wanted(life))
@@ -72,7 +78,9 @@ class PolledDatabase:
     def _takes_part(self) -> bool:
         """Return whether this process may poll.
 
-        Nobody polls in tests. A guest leaves it to the workers, even if it has yet to find them on other hosts."""
+        No process polls during tests. A guest leaves the polling to the workers, even if it has not yet found those on
+        other hosts.
+        """
         node = self._node
         if node.is_under_test or self._source.is_under_test():
             return False
@@ -85,10 +93,11 @@ class PolledDatabase:
 
 
 class FleetStore:
-    """Keeps the turn and the snapshot in the fleet's cache, during one life of the node.
+    """Keeps the turn and the snapshot in the fleet's cache, until the node leaves or restarts.
 
-    A process without peers keeps nothing, and so always has the turn: no other's invalidations would reach it, even if
-    they share a Redis."""
+    A process without peers stores nothing, and so always has the turn. It must poll for itself, because the
+    invalidations of another process would not reach it, even if the two share a Redis.
+    """
 
     def __init__(self, node: Node, cache: Cache, prefix: str) -> None:
         self._node, self._cache, self._prefix = node, cache, prefix
@@ -110,7 +119,7 @@ class FleetStore:
             self._cache.delete(self._whole(key))
 
     def _whole(self, key: str) -> str:
-        """Return the key in the cache. Raise if the node has left, because a call of the cache would start it again."""
+        """Return the full key. Raise if the node has left, because using the cache would start the node again."""
         if self._node.life != self._life or not self._node.is_running:
             raise ClosedError("the node has left")
         return f"{self._prefix} {key}"

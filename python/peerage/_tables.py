@@ -1,11 +1,12 @@
-"""Connects the following of tables (_databases/tables) to a node, which that package does not import."""
+"""Connects `tables=True` (_databases/tables) to a node. That package may not import the node itself."""
 
 from __future__ import annotations
 
 import importlib
 from collections.abc import Iterable
 
-# A master of 0.7.0 imports this path. It must be told to restart before any import of ours can fail.
+# A server's master that still holds 0.7.0 may import this file. `_release.py` must ask it for a restart before one of
+# the imports below fails with an obscure error.
 importlib.reload(importlib.import_module("peerage._release"))
 
 from . import asking  # noqa: E402
@@ -20,7 +21,7 @@ def watch(library: str, node: Node, skip_tables: Iterable[str], engine: object =
 
 
 def invalidate(node: Node, tables: Iterable[str]) -> Report:
-    """Invalidate tables through the nodes that watch some, or else through this one."""
+    """Invalidate tables through each node that watches a database, or through `node` if none does."""
     report = watching.invalidate(lambda change: asking.change(node, change), tables)
     node.note_table_write()
     return report

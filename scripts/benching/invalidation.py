@@ -1,4 +1,4 @@
-"""Rows about invalidations: their cost without the journal, and that of `invalidate_all` for many results."""
+"""Measures what an invalidation costs without the journal, and what `invalidate_all` costs for many results."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ BATCH = 1000
 
 
 def invalidation(size: Size) -> Iterator[Row]:
-    """Two fleets of four take turns, in random order. Each worker has a copy of each result."""
+    """Time invalidations in two fleets of four workers, one with the journal and one without.
+
+    The fleets take turns in random order. Each worker has a copy of each result.
+    """
     workers = ["invalidation_node"] * 4
     with fleet(size, workers, 4, PEER_JOURNAL="false") as off, fleet(size, workers, 4) as on:
         fleets = {"ours": off, "journal": on}

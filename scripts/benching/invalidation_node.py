@@ -1,4 +1,4 @@
-"""A worker for the rows of invalidation.py: it has results, and invalidates them."""
+"""A worker for the benchmarks of invalidation.py. It caches results, and invalidates them."""
 
 from __future__ import annotations
 

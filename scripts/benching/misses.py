@@ -1,8 +1,9 @@
-"""The rows `miss_cost_*`: the CPU time that a miss adds to a Django function of one query, in all processes together.
+"""Measures the CPU time that a miss adds to a Django function with one query, summed over all processes.
 
 One worker calls, and the others are idle. The baseline is what a site writes by hand: `cache.get` and `cache.set` on
 django-redis over TCP. All contenders take turns, and each figure is the median over the rounds of the difference to the
-bare query. The rows that end in `_pays` have the hit ratio at which caching takes as much CPU time as it saves.
+bare query. The rows are named `miss_cost_*`. Those that end in `_pays` have the hit ratio at which caching takes as
+much CPU time as it saves.
 """
 
 from __future__ import annotations

@@ -1,5 +1,7 @@
-"""A worker for misses.py. Its database is SQLite in memory. With BENCH_POSTGRES_PORT it is that server, and rows are
-followed."""
+"""A worker for misses.py.
+
+Its database is SQLite in memory. If BENCH_POSTGRES_PORT is set, it uses that PostgreSQL server, and follows rows.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,7 @@ import peerage
 
 from .nodes import owners
 
-CALLS = 8           # in one turn
+CALLS = 8           # how many calls of a contender are timed together
 PRODUCTS = 100
 
 
@@ -74,10 +76,13 @@ def _cpu_clock(pid: int) -> int:
 
 
 class Caller:
-    """Calls the contenders, each time with new numbers."""
+    """Calls the contenders, each time with new arguments, so that the first calls miss."""
 
     def prepare(self, others: list[int], warm_calls: int) -> None:
-        """`others` are the processes whose CPU time counts too. Each function gets hits, so that no diagnosis runs."""
+        """Set up Django, and warm up the contenders. `others` are the further processes whose CPU time counts.
+
+        The warm-up gives each function hits. Otherwise the diagnosis of functions that never hit would add its time.
+        """
         _configure()
         from django.db import connection
 
@@ -105,13 +110,14 @@ class Caller:
         for number in numbers:
             call(number)
         here = time.thread_time() - began
-        time.sleep(0.002)       # the owners and backups finish
+        time.sleep(0.002)       # let the owners and backups finish their work
         return (here + self._elsewhere() - before) / len(numbers) * 1e6
 
 
 def main() -> None:
     peers, caller = peerage.get_peers(), Caller()
-    peers.cache("bench", dependent=True)        # so each worker keeps a ledger, also one that loads no Django
+    # This makes each worker keep a ledger, even a worker that never loads Django.
+    peers.cache("bench", dependent=True)
     commands: dict[str, Callable[..., object]] = {
         "start": lambda: peers.start() and None, "ready": lambda: len(owners(peers)), "prepare": caller.prepare,
         "time": caller.time}

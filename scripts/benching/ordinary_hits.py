@@ -105,7 +105,8 @@ def _rows_of(kind: str, cache: peerage.Cache, size: Size) -> Iterator[Row]:
         subjects = {"ours": _calling(kind, ours, case.argument), "cachebox": _calling(kind, theirs, case.argument)}
         yield _row(f"{kind}_{name}", subjects, 2000, case.goal, size)
     for name, locale in LOCALES.items():
-        yield contextvars.Context().run(_django_row, kind, name, locale, size)      # which has activated nothing
+        # In a new context, no language or time zone is active.
+        yield contextvars.Context().run(_django_row, kind, name, locale, size)
 
 
 def _django_row(kind: str, name: str, locale: Locale, size: Size) -> Row:

@@ -1,5 +1,7 @@
-"""What polling for the writes of other programs costs the database's server, and how soon each kind of writer is
-noticed. The site is that of scripts/poll_faults.py: three workers of gunicorn."""
+"""Measures what polling costs the database's server, and how soon the writes of each kind of program are noticed.
+
+The site is the same as in scripts/poll_faults.py: three workers of gunicorn.
+"""
 
 from __future__ import annotations
 
@@ -72,7 +74,10 @@ def _percent(site: PolledSite, seconds: int, statement: str) -> float:
 
 
 def other_writes_cpu(size: Size) -> Iterator[Row]:
-    """Each further table has a primary key and a row. A TRUNCATE has the next poll list all tables again."""
+    """Measure the server's CPU time for polls, with more and more tables that each have a primary key and one row.
+
+    TRUNCATE is measured separately, because it makes the next poll list all tables again.
+    """
     with contextlib.ExitStack() as stack:
         site, made, seconds = _site(stack), 0, size.calls(20, 2)
         for count in TABLES:

@@ -1,5 +1,8 @@
-"""What following rows gains in a shop on PostgreSQL, beside whole tables, tags and two caches of Django's ORM. Each
-contender is a process that gets the same requests on the same rows. Another row is about a large import."""
+"""Compares following rows with whole tables, tags and two caches of Django's ORM, in a shop on PostgreSQL.
+
+Each contender is a process that gets the same requests on the same rows. `shop_import` measures what a large import
+costs in memory and in lost results.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""A Django shop for shop.py. BENCH_CACHE says how it caches, BENCH_PORT and BENCH_REDIS where its servers are."""
+"""A Django shop for shop.py.
+
+BENCH_CACHE says how it caches. BENCH_PORT is the port of PostgreSQL, and BENCH_REDIS the URL of Redis.
+"""
 
 from __future__ import annotations
 
@@ -67,7 +70,7 @@ def _cached(function: Callable[[int], object]) -> Callable[[int], object]:
 
 
 def _end(function: str, pk: int) -> None:
-    """Invalidate by hand, if that is the contender."""
+    """Invalidate a result by its tag, if this process is the contender that uses tags."""
     if CACHE == "tags":
         invalidate_tag(f"{function}:{pk}")
 
@@ -150,7 +153,7 @@ def _noting_statements() -> Iterator[list[object]]:
 
 
 def serve(requests: int, users: int) -> dict[str, object]:
-    """Fill the cache, and then draw requests. A read that sends no statement is a hit."""
+    """Fill the cache, and then serve random requests. A read that sends no statement counts as a hit."""
     _make_tables(users)
     for pk in range(1, users + 1):
         for function in user, cart, orders, catalogue:
@@ -180,7 +183,7 @@ def time_hit(calls: int) -> float:
 
 
 def count_quiet_runs() -> int:
-    """Return how many results have to be computed that an import of orders does not concern."""
+    """Read 200 users, and return how many of them missed. An import of orders should invalidate none of them."""
     with _noting_statements() as statements:
         for pk in range(1, 201):
             user(pk)

@@ -68,7 +68,10 @@ def _commit_of_misses(name: str, process: nodes.Process, size: Size) -> Row:
 
 
 def tables_unfollowed(size: Size) -> Iterator[Row]:
-    """Measure what Django's `get` pays for the warning of an older cache, and a commit that shares its results."""
+    """Measure Django's `get` with and without its check for a run around it, and a commit that shares results.
+
+    That check serves the warning that a function with `tables=True` reads values from another cache.
+    """
     with contextlib.closing(nodes.Process({"ENABLE_PEERS": "0"}, NODE)) as process:
         rounds = [{who: process("get", who == "ours", size.calls(10_000, 2)) for who in ("ours", "without the check")}
                   for _ in range(3 * size.rounds)]

@@ -128,7 +128,10 @@ def _time_get(is_checked: bool, calls: int) -> float:
 
 
 def _time_commit_of_misses(tables: bool, misses: int) -> float:
-    """Return the milliseconds of a commit that shares so many results: CPU time, unless there are other workers."""
+    """Return the milliseconds of a commit that shares `misses` results.
+
+    That is CPU time in a process without peers, and wall time in a fleet.
+    """
     _subjects()
     from django.db import connection, transaction
 

@@ -126,7 +126,7 @@ class Clients:
 
     @contextlib.contextmanager
     def paused(self) -> Iterator[None]:
-        """Begin no random call during the block, and let those end first that have begun."""
+        """Wait for the random calls that are under way, and begin no new one during the block."""
         with self._lock:
             self.wait()
             yield

@@ -32,7 +32,7 @@ def bits(nodes: Sequence[int]) -> int:
 
 
 class Faults:
-    """Starts the workers, and injects the faults. `old_count` of the workers run the last release."""
+    """Starts the workers, and injects the faults. `old_count` of the workers run 0.7.0 (`LAST`)."""
 
     def __init__(self, cluster: Cluster, clients: Clients, redis: RedisServer | None, longest_s: float,
                  old_count: int = 0) -> None:  # fmt: skip
@@ -119,8 +119,9 @@ class Faults:
     def torn_write(self, period: Period) -> None:
         """Kill a worker at one of the sends of its write, while all workers have a copy of the old value.
 
-        The writer is mostly the key's owner, and else a caller that may tell the others itself. Nobody writes until the
-        audit, because the repair of any other write would drop the copies too.
+        The writer is usually the key's owner. Otherwise it is any worker, to which the owner may delegate telling the
+        others. Nobody else writes until the audit, because the repair of any other write would also drop the copies,
+        and so hide a fault.
         """
         clients, verb = self.clients, self.random.choice(["set", "delete", "mark", "incr"])
         key = self.random.choice([key for key in KEYS if key.cache == "pages"

@@ -1,4 +1,7 @@
-"""Puts the names that a run has used in front of its result, at once or when a transaction commits."""
+"""Builds the header of a dependent result, which lists the keys, tags and tables that its run has used.
+
+The header goes in front of the result at once, or at the commit if a transaction holds the result back.
+"""
 
 from __future__ import annotations
 
@@ -13,10 +16,13 @@ from ..terms import FOREVER_MS
 
 
 class Header(NamedTuple):
-    """Holds the sealed names of a run (native/core/store/uses.h). It is empty if the result can't be shared."""
+    """Holds the encoded names that a run has used (native/core/store/uses.h).
+
+    `names` is empty if the result can't be shared.
+    """
 
     names: bytes = b""
-    ttl_ms: int | None = None       # the shortest that a used result has left
+    ttl_ms: int | None = None       # the shortest ttl that is left of any result that the run has used
 
     def limit(self, ttl_ms: int) -> int:
         """Return a result's ttl, shortened so that it outlives no result that it has used."""
@@ -43,10 +49,12 @@ NO_HEADER = Header()
 
 
 class HeldHeader:
-    """Keeps the header of a result that a transaction holds, for the commit.
+    """Keeps the header of a result that a transaction holds back, until that transaction commits.
 
-    The commit invalidates its tables before it shares its results. So the ledger refuses a result that has read one of
-    them, as it does one that was slow on its way. The comparison in `release` only spares the messages."""
+    A commit invalidates its tables before it shares its results. So the ledger refuses a result that has read one of
+    those tables, as it refuses any result that an invalidation has overtaken. `release` makes the same check in this
+    process, only to avoid sending a result that would be refused.
+    """
 
     __slots__ = ("_header", "_is_committed", "_sealed")
 

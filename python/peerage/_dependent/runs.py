@@ -31,9 +31,11 @@ class Run(Collector):
 
     def __init__(self, node: Node) -> None:
         self.terms: Terms
-        self.tables: Any = None                 # with `tables=True`, its Reads (_databases/tables/run_reads.py)
+        # With `tables=True`, the tables that the run has read (`Reads` in _databases/tables/run_reads.py).
+        self.tables: Any = None
         self.is_private = False                 # it has used data that only its caller may see
-        self.oldest_moment: int | None = None   # of the oldest data that it may have read (_databases/moments.py)
+        # When the oldest data that the run may have used was read (_databases/moments.py).
+        self.oldest_moment: int | None = None
         self.refusal = ""                       # why no run of this call can be stored
 
     def withhold(self) -> None:
@@ -85,13 +87,13 @@ def current() -> Run | None:
 
 
 def note_values(keys: Iterable[bytes]) -> None:
-    """Tell a run that follows tables that a framework's cache has found these full keys for it."""
+    """Tell the current run that it has found these full keys in a framework's cache, if the run follows tables."""
     if (run := current()) is not None and (tables := run.tables) is not None:
         tables.unfollowed.note_values(keys)
 
 
 def note_own_values(keys: Iterable[bytes]) -> None:
-    """Tell a run that follows tables that it writes or computes the values of these full keys itself."""
+    """Tell the current run that it writes or computes the values of these full keys itself, if it follows tables."""
     if (run := current()) is not None and (tables := run.tables) is not None:
         tables.unfollowed.note_own_values(keys)
 
@@ -105,11 +107,11 @@ class Uses:
     def __init__(self, node: Node, terms: Terms, outer: Run | None) -> None:
         self._node, self._terms, self._outer = node, terms, outer
         self.header = NO_HEADER
-        self.held = HeldHeader()        # for the present run, if a transaction holds its result
+        self.held = HeldHeader()        # the header of the current run, if a transaction holds its result back
         self._is_sealed = False
 
     def __enter__(self) -> None:
-        if self._is_sealed:     # a list of ids may take several runs
+        if self._is_sealed:     # one call of `cached_many` may run its function several times
             self.header, self.held = NO_HEADER, HeldHeader()
         self.run, self._is_sealed = Run(self._node), False
         self.run.terms = self._terms
@@ -129,8 +131,11 @@ class Uses:
         restore(self._token)
 
     def seal(self, made: Collection[list[Item]], place: Place, *, is_withheld: bool) -> bool:
-        """Put the header in front of each value that the run has made, in place. Return False if others must not get
-        them now. `place` is that of any of its calls. `is_withheld`: a transaction or an old argument has kept one."""
+        """Put the header in front of each value in `made`, in place. Return False if others must not get them now.
+
+        `place` is the place of any one of the run's calls. `is_withheld` says that a result is kept from others
+        already, because of a transaction or an outdated argument.
+        """
         run, outer, self._is_sealed = self.run, self._outer, True
         if is_withheld and outer is not None:
             outer.withhold()
@@ -142,7 +147,7 @@ class Uses:
             run.withhold()
         header = Header(*run.seal())
         refusal = run.refusal or REASONS.get(run.flaws & UNHEARD or run.flaws & TOO_MANY, "")
-        items = [item for each in made for item in each if item.value_type >= 0]        # the others are errors
+        items = [item for each in made for item in each if item.value_type >= 0]        # a negative type is an error
         refusal = refusal or _why_too_large(header, items)
         if header.names and not refusal:
             header = self._hold_or_share(header, items)
@@ -159,7 +164,10 @@ class Uses:
         return bool(self.header.names or (refusal and items))
 
     def _hold_or_share(self, header: Header, items: list[Item]) -> Header:
-        """Keep the header of a good result for a commit. Return it, unless the result has to wait for that."""
+        """Return the header with which a result can be shared now, and keep it for a later commit too.
+
+        If the run may have read uncommitted rows, the returned header has no names, so the result is not shared yet.
+        """
         if (tables := self.run.tables) is None:
             self.held.keep(header, lambda: True)
             return header

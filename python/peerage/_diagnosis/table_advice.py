@@ -5,7 +5,9 @@ from __future__ import annotations
 from ..usage import OWN_WRITE
 from .rows import WorkerRow
 
-SOLE_KEY_NEW_MAX = 2        # a single key counts as new once more if its owner changes
+# A function with a single key has at most this many `new` misses: the first one, and another if the key's owner
+# changes.
+SOLE_KEY_NEW_MAX = 2
 
 OF_ALL_TABLES = ("follow an invalidation of all tables. The log names its cause, unless that is a change of the "
                  "schema, as by temporary tables, or a worker's crash.")
@@ -23,7 +25,7 @@ def of_own_writes(total: WorkerRow, cause: str) -> str | None:
 
 
 def of_busy_table(total: WorkerRow, table: str) -> str:
-    """Return the advice for a function whose results end by the writes of others to this table."""
+    """Return the advice for a function whose results are invalidated by other code's writes to this table."""
     cause, is_own = f"follow a write to a table, most often to `{table}`.", table in total["tables"]
     if table in total["polled"]:
         return (f"{cause} That table is polled, so each of your own writes invalidates it twice, and as a whole even "
@@ -34,7 +36,8 @@ def of_busy_table(total: WorkerRow, table: str) -> str:
     where = "" if is_own else " of the cached function that reads it"
     by_tag = ("needs only a few of its rows, follow rows on PostgreSQL, with PEERAGE_WATCH_ROWS or "
               f"watch_tables(rows=True), or name it in `skip_tables=`{where}, and invalidate those results by a tag.")
-    if is_own and total["misses"]["new"] <= SOLE_KEY_NEW_MAX:       # one result for all callers mostly needs all rows
+    # A function with only one result usually needs all rows of the table.
+    if is_own and total["misses"]["new"] <= SOLE_KEY_NEW_MAX:
         return (f"{cause} If the writes change only a column that the result does not need, such as a counter, move "
                 "that to a table of its own. If the result sums up the whole table, use a short `ttl` in place of "
                 f"`tables=True`. Only if it {by_tag}")

@@ -114,7 +114,7 @@ class Readings:
                                           if name == "self" else "")))
 
     def check_response(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> None:
-        """Warn if a route ignores the response that its framework passes to it."""
+        """Warn if the key ignores the `Response` argument that a framework passes to a route."""
         if self._signature.ignored and (classes := responses.classes()):
             for name, value in (*zip(self._positional, args, strict=False), *kwargs.items()):
                 if issubclass(type(value), classes):
@@ -140,7 +140,11 @@ class Readings:
         return self._with(args, kwargs, lacking) if lacking else None
 
     def _with_other_sessions(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> list[Arguments]:
-        """Return the call with a session, with None and with the default, unless it has a row. Each has a key."""
+        """Return three forms of the call: with a session, with None, and with the default of the session parameter.
+
+        An invalidation must reach them all, because their keys may differ. Return no form if the call passes something
+        that is part of the key in the session's place, such as a row.
+        """
         name = self._signature.session
         [parameter] = [p for p in self._parameters if p.name == name]
         at = self._positional.index(name) if name in self._positional[: len(args)] else None

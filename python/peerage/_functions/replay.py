@@ -50,7 +50,8 @@ class Replay:
         await carry_out(changes)
         if begun is None or self._result is MISS:
             return
-        token = own_invalidations.mine.set(None)      # what the caller has invalidated during the run counts too
+        # Forget the caller's own earlier invalidations, so that one made during the run withholds the result too.
+        token = own_invalidations.mine.set(None)
         try:
             own_invalidations.end(begun)
             with contextlib.suppress(Error):        # the caller has its result

@@ -5,9 +5,10 @@ shares, and `invalidate` deletes the call under each listed prefix. Versions tha
 and take one place in that list together. A fifth place pushes out the one that started longest ago, whose results then
 go by one mark. A mark for each invalidation would overflow the nodes' tables.
 
-Neither a call nor an invalidation waits for a list that no worker can give. A version that is listed late drops the
-results that it has stored meanwhile. An invalidation goes by the list as last read, and a thread drops the results of
-any further versions once the list is known.
+If no worker can provide the list, neither a call nor an invalidation waits for it. A version that is therefore listed
+late drops the results that it has stored meanwhile, because invalidations may have missed them. An invalidation uses
+the list as it was last read. Once the list is available, a thread drops all results of the versions that the
+invalidation has missed.
 
 The list has spaces between its places, and tabs between neighbours. Release 0.4.0 splits it at both.
 """
@@ -38,7 +39,8 @@ LISTS = "peerage.versions"  # the name of the cache that holds the lists of vers
 
 _NAMES = Names(LISTS)
 _TERMS = Terms(_NAMES, None, 0, 0, 0, None, None, False)
-_PROMPTLY = SKIP_LOADS | RESULT | HASTY     # such a lookup raises UnreachableError if no worker knows
+# With these flags, a lookup raises UnreachableError if no worker knows the value, and does not wait.
+_PROMPTLY = SKIP_LOADS | RESULT | HASTY
 
 
 def mark_of(prefix: bytes) -> Change:
@@ -60,7 +62,7 @@ class Versions:
         self._due, self._node_life = 0.0, -1        # a restarted node may join another fleet
         self._is_new = True
         self._is_late = False       # results may have been stored while this version was not listed
-        self._catching_up_life = -1     # the life of the node for which `_catch_up` waits
+        self._catching_up_life = -1     # the value of `node.life` when the running `_catch_up` began, or -1
 
     @property
     def _is_shared(self) -> bool:
@@ -121,7 +123,10 @@ class Versions:
             return self._others_so_far()
 
     def _others_so_far(self) -> list[bytes]:
-        """Return the other versions as last read, and let a thread reach the rest. A process that ends waits for it."""
+        """Return the other versions as last read, and start a thread that drops the results of any further versions.
+
+        The thread is no daemon, so a process waits for it before it exits.
+        """
         known = self._others(MISS)
         if self._catching_up_life != self._node.life:
             self._catching_up_life = self._node.life

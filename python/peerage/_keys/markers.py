@@ -1,4 +1,4 @@
-"""Recognizes the defaults of FastAPI, such as `Depends(...)` and `Header()`, which only say what it will pass."""
+"""Recognizes FastAPI's *markers*: defaults such as `Depends(...)` and `Header()`, which say what FastAPI will pass."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ KINDS = ("fastapi.params", "Depends"), ("pydantic.fields", "FieldInfo")
 
 
 def is_marker(default: object) -> bool:
-    """Return whether a default is no value that its function could use."""
+    """Return whether a default is a marker, and so no value that the function could use."""
     return any(issubclass(type(default), getattr(sys.modules.get(module), name, ())) for module, name in KINDS)
 
 
 def first_needed(function: Callable[..., Any], parameters: Iterable[Parameter]) -> str:
-    """Return the name of a parameter that the function may read, and whose default is a marker, or ""."""
+    """Return the name of the first parameter whose default is a marker and which the function may read, or ""."""
     return next((each.name for each in parameters if is_marker(each.default) and _may_read(function, each.name)), "")
 
 

@@ -1,6 +1,7 @@
 """Recognizes the `Response` that FastAPI or Django Ninja hands to a route, for its status, headers and cookies.
 
-It has no key. To ignore it is no cure, because a hit does not run the route, and so sets nothing.
+Such a response can't be part of a key. Ignoring it does not help either: a hit does not run the route, so nothing would
+set the status, headers and cookies.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import typing
 from inspect import Parameter
 
 CLASSES = ("starlette.responses", "Response"), ("django.http.response", "HttpResponseBase")
-NAMES = "Response", "HttpResponse"      # in annotations that are not evaluated
+NAMES = "Response", "HttpResponse"      # the class names to look for in annotations that are strings
 LOSS = ("a hit loses the status, headers and cookies that the function sets there. Cache a function that returns "
         "only the data, and call it from the route")
 

@@ -27,7 +27,9 @@ class _Origins(dict[bytes, bytes]):
 async def find_spared(caller: Caller, attempt: Attempt, places: Mapping[Hashable, Place]) -> dict[Hashable, Hit]:
     """Return the stored results of these calls that have read no table in `attempt.written`. It waits for no load.
 
-    For a call without a result, it takes the load and passes it on. The commit needs its basis to share the result."""
+    For a call without a stored result, it takes the load and passes it on to the next caller at once. That yields the
+    load's basis, which the commit needs to share the result (native/core/cache/basis.c).
+    """
     node, found = attempt.node, {}
     origins: Any = _Origins()
     flags, loader = (LOADS | SKIP_LOADS, UNCOUNTED) if attempt.shares_late else (SKIP_LOADS, b"")

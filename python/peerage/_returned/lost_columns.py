@@ -1,7 +1,8 @@
-"""Tells a column that a row has lost from one that its query has not selected.
+"""Distinguishes a column that a row has lost from a column that the row's query has not selected.
 
-A row loses a column by `Session.expire`, or when a flush leaves its value to the server. Callers expect to read such a
-column, which would raise on a detached hit. SQLAlchemy lists both kinds as expired, so a patch notes each loss.
+A row loses a column by `Session.expire`, or when a flush leaves the column's value to the server. Callers expect to
+read such a column, but on the detached row of a hit that read would raise. SQLAlchemy lists both kinds of column as
+expired, so a patch notes each loss.
 """
 
 from __future__ import annotations
@@ -12,12 +13,17 @@ from typing import Any
 
 from .._patches import install
 
-KEY = "_peerage_has_lost"       # in the state's `__dict__`, of which pickle takes only SQLAlchemy's own entries
+# The name of the flag in the `__dict__` of a row's state. It is never stored, because a state pickles only SQLAlchemy's
+# own entries.
+KEY = "_peerage_has_lost"
 
 
 @functools.cache
 def watch() -> int | None:
-    """Note losses from now on. Return the number after which SQLAlchemy counts later queries, or None if it fails."""
+    """Install the patch that notes losses, and return a query id that is lower than those of all later queries.
+
+    Return None if the patch fails.
+    """
     number = None
     with install("sqlalchemy.expiry") as patch:
         from sqlalchemy.orm import InstanceState, loading
@@ -37,9 +43,10 @@ def _noting(expire: Callable[..., None]) -> Callable[..., None]:
 
 
 def has_lost_column(state: Any) -> bool:
-    """Return whether a row lacks a column, unless it is certain that its query has not selected that one.
+    """Return whether a row may have lost a column: it lacks one, and its query may have selected that column.
 
-    No query is expected to load a deferred column, or that of a subclass."""
+    Deferred columns and the columns of subclasses don't count, because a query need not load them.
+    """
     lacking = state.expired_attributes.difference(state.dict)
     if not lacking or not any(
             column.key in lacking and not column.deferred for column in state.mapper.base_mapper.column_attrs):

@@ -92,7 +92,7 @@ def _members(name: str, value: Any, seen: dict[int, str]) -> Iterator[tuple[str,
 
 
 def _code_of(value: object) -> str | None:
-    """Return what identifies a function or the class of a bundle, without their members."""
+    """Return a text that identifies a function, or the class of a namespace or dataclass, without the members."""
     if type(value) is FunctionType:
         return readable_digest((module_name(value), value.__code__))
     cls: type = type(value)

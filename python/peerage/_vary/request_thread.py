@@ -5,8 +5,9 @@ connections and thread-locals, so a tenant that lives there is unknown on the lo
 may in turn be unknown on the thread. So both places are asked, and the thread counts unless only the loop knows a
 tenant.
 
-asgiref's `Local` lives in the context, but shows only on a thread to which asgiref has carried it. A loop that got its
-task by `run_coroutine_threadsafe` is no such thread, so the loop adopts those values before it is asked.
+asgiref keeps the values of a `Local` in the context, but shows them only on a thread to which it has carried that
+context itself. It has not done so for a loop that got its task by `run_coroutine_threadsafe`. So `adopt_locals` makes
+the values visible on the loop before the loop is asked.
 
 The thread may itself be waiting for the call, so it gets one second to answer. A verb waits longer only if a thread's
 answer has once been the one that counts, and the loop knows no tenant.
@@ -37,7 +38,8 @@ log = logging.getLogger("peerage")
 SETTING = "PEERAGE_KEYS_NEED_THREAD"
 STEPS, STEP_S = 10, 0.1     # the wait for the thread; a stall of the event loop costs only one step
 CHOICES_MAX = 4096
-NEW_THREADS = 8     # how many new threads must agree with the request's thread, before that counts as having no tenant
+# The request's thread counts as having no tenant only if this many new threads give the same answer as it does.
+NEW_THREADS = 8
 CURE = f"If no key depends on that thread, set {SETTING} = False"
 WAITS = ("An async call waits for its request's thread, which has the tenant. If that thread waits for the call, both "
          "hang; use async_to_sync")
@@ -78,7 +80,7 @@ def is_wanted() -> bool:
 
 
 def adopt_locals() -> None:
-    """Show this thread what the task's context has of each `Local`, as `sync_to_async` does when it returns."""
+    """Make the `Local` values of the task's context visible on this thread, as `sync_to_async` does when it returns."""
     if restore := getattr(asgiref.sync, "_restore_context", None):
         restore(contextvars.copy_context())
 
@@ -245,7 +247,8 @@ async def _knowing_place(make: Callable[[], Any], here: Any, there: Any) -> Plac
 async def _is_same_on_new_threads(make: Callable[[], Any], value: Any) -> bool:
     """Return whether `make` gives this value on several new threads, which all live at once.
 
-    A single one may get the id of an ended thread, for which a dict of the application still has a tenant.
+    One thread would not be enough. It may reuse the id of a thread that has ended, and the application may still keep a
+    tenant under that id.
     """
     executors = [ThreadPoolExecutor(1) for _ in range(NEW_THREADS)]
     try:

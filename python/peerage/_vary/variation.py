@@ -70,9 +70,11 @@ class Variation:
         return self._has_own or self._supplies_tenant()
 
     def source(self) -> KeySource | None:
-        """Return the way to the request's thread, or None if that thread can't have a tenant for these keys.
+        """Return the `KeySource` that asks the request's thread, or None if that thread can't have a tenant here.
 
-        Async code calls it before it asks the functions, which may then see a tenant that the task has inherited."""
+        This also makes the task's `Local` values visible. So async code calls it before the functions of `vary`, which
+        then see a tenant that the task has inherited.
+        """
         if "django.db" not in sys.modules or not (self._may_read_thread or self._scope_needs_thread()):
             return None
         from . import request_thread

@@ -138,7 +138,7 @@ class Autostart:
 
 
 def _say_is_worker(master_pid: int) -> None:
-    """Show that this process is a worker, so that a leaving worker waits for it and hands it its entries."""
+    """Show that this process is a worker, so that a leaving worker waits for it and hands its entries over."""
     from ._masters import identity, vouch_for
 
     if master := identity(master_pid):

@@ -9,7 +9,7 @@ An unlocked file does not prove that the master has ended, since the master may 
 the first process that finds the file unlocked extends it by a byte, and the wait for a new worker counts from that
 modification time. A new worker empties the file again.
 
-Each worker locks the byte at its own pid. So the lock also tells the master's other workers that it is one of them.
+Each worker locks the byte whose offset is its own pid. So the locks also show which children of the master are workers.
 """
 
 from __future__ import annotations
@@ -66,9 +66,10 @@ def vouch_for(master: str) -> None:
 
 
 def is_worker_of(master: str, pid: int) -> bool:
-    """Return whether another process has vouched for the master, and so has said that it is one of its workers."""
+    """Return whether the process `pid` holds its lock in the master's file, which shows that it is a worker."""
     with contextlib.suppress(OSError):
-        # This process would lose its own lock if it closed any descriptor of the file.
+        # Use the descriptor that stays open, because closing any descriptor of the file would release this process's
+        # lock.
         fd = _lock_for_life(private_folder("masters") / f"{master}.{_namespaces()}", os.getpid())
         os.lseek(fd, pid, os.SEEK_SET)
         return _is_locked(fd, 1)
@@ -99,8 +100,10 @@ def _namespaces() -> str:
 
 @functools.cache
 def _lock_for_life(path: Path, pid: int) -> int:
-    """Lock this process's own byte of the file, and return the descriptor. Unlike with `flock`, a forked child does not
-    keep the lock alive."""
+    """Lock this process's own byte of the file, and return the descriptor.
+
+    This uses `lockf`, because with `flock` a forked child would keep the lock alive.
+    """
     while True:
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)
         try:
@@ -132,8 +135,10 @@ def _is_vouched_for(path: Path, patience_s: float) -> bool:
 
 
 def _is_locked(fd: int, length: int = 0) -> bool:
-    """Return whether another process holds a lock on the file, or on its next `length` bytes. A test by locking could
-    block a new worker."""
+    """Return whether another process holds a lock on the file, or on its next `length` bytes.
+
+    This takes no lock itself, because that could keep a new worker from taking its own.
+    """
     try:
         os.lockf(fd, os.F_TEST, length)
     except (BlockingIOError, PermissionError):      # POSIX allows either for a lock that is held

@@ -18,8 +18,9 @@ class PrivateCache:
     """Watches for writes that no worker will see. Make it at the node's start, when the stacks show what this
     process is.
 
-    A command of Django or Flask is warned of any write. Another program may want a cache of its own, but not if it
-    deletes before it has stored anything, or writes to a watched table."""
+    A command of Django or Flask is warned of any write. Any other program may want a cache of its own. So it is warned
+    only if it deletes before it has stored anything, or writes to a watched table.
+    """
 
     def __init__(self, native: _native.Node, has_secret: bool) -> None:
         self._native, self._is_command = native, is_command()
@@ -29,10 +30,10 @@ class PrivateCache:
             warn_once(UNUSED_SECRET)
 
     def note_table_write(self) -> None:
-        """Warn of a commit to a watched database, whose invalidation the workers need."""
+        """Warn that the workers will not hear of this process's commit to a watched database."""
         if self._is_suspect:
             self._is_suspect = False
-            if recognise().kind == "other":     # a script may have started its server since
+            if recognise().kind == "other":     # a script may have become a server since the node started
                 self._is_watched = False
                 warn_once(UNSHARED_WRITE)
 

@@ -73,9 +73,12 @@ class Version:
         return _hashed(packed)
 
     def find_rows(self) -> None:
-        """Read the row as `digest` does, for a caller that needs only `rows`, `siblings` and `left_out`."""
+        """Walk the row and its related rows as `digest` does, but compute no digest.
+
+        That is enough for a caller that needs only `rows`, `siblings` and `left_out`.
+        """
         if not self._model.is_expired(self.rows[0]):
-            with contextlib.suppress(Exception):        # `digest` has put the reason into the key
+            with contextlib.suppress(Exception):        # `digest` has met this error already, and handled it
                 for row in self.rows:
                     self._read_row(row, False)
 

@@ -45,7 +45,10 @@ def note_originals(base: type) -> None:
 
 
 def route(backend: PeerageCache, base: type) -> None:
-    """Give the backend its own version of each verb that must go through an override of `base`, unless it has one."""
+    """Put a wrapper on the backend instance for each verb that must go through its subclass's overrides of `base`.
+
+    A verb that the instance has already stays as it is.
+    """
     cls: type = type(backend)
     overridden = frozenset(name for name in TWINS if getattr(cls, name) is not getattr(base, name))
     for name, verb in _verbs(cls, overridden).items():
@@ -67,15 +70,20 @@ def _verbs(cls: type, overridden: frozenset[str]) -> dict[str, Verb]:
 
 
 def _of_class(backend: PeerageCache, name: str) -> Any:
-    """Return what `backend.name` would be without the backend's own version. A mock, for one, takes no `self`."""
+    """Return what `backend.name` would be without the wrapper on the instance.
+
+    The attribute is bound only if it is a descriptor, because a mock, for example, takes no `self`.
+    """
     found = next(vars(cls)[name] for cls in type(backend).__mro__ if name in vars(cls))
     return found.__get__(backend, type(backend)) if hasattr(type(found), "__get__") else found
 
 
 def _is_inherited(backend: PeerageCache, name: str) -> bool:
-    """Return whether the class has the verb of its base, unless that is a mock.
+    """Return whether the backend's class inherits this verb from its base, and no mock has replaced it there.
 
-    Any other patch of the base may be a tracer's wrapper, which would call the original and so lose the tenant."""
+    Any other patch of the base counts as inherited. It may be a tracer's wrapper, which would call the original verb,
+    bypass the overrides, and so lose the tenant.
+    """
     found = getattr(type(backend), name)
     return found is _originals[name] or (found is getattr(backend._direct, name) and not _is_mock(found))
 
@@ -86,7 +94,7 @@ def _is_mock(verb: Verb) -> bool:
 
 
 def _unless_replaced(name: str, verb: Verb) -> Verb:
-    """Leave a call to the class if that has another verb at this moment, by an override or by a test's patch."""
+    """Wrap `verb` so that it steps aside while the class has its own verb, from an override or a test's patch."""
     def call(backend: PeerageCache, /, *args: Any, **kwargs: Any) -> Any:
         if _is_inherited(backend, name):
             return verb(backend, *args, **kwargs)

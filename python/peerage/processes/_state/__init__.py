@@ -9,7 +9,7 @@
     heartbeat_keeper.py keeps the server from killing a worker that waits for the cache
     step_back.py        a worker that its server is about to kill
     last_worker.py      the warning that set values are lost; `stranded.py` protects those of a guest
-    stalled_nodes.py    finds a worker of this host that has stalled, for such a guest
+    stalled_nodes.py    lets a guest find a worker of this host that has stalled
 
 docs/RESTARTS.md is the manual, and docs/dev/JOURNAL.md has the design.
 """

@@ -1,8 +1,9 @@
-"""Finds the stalled nodes of this host, which a guest that looks for workers would take for no node at all.
+"""Finds the stalled nodes of this host. Without this search, a guest could not tell a stalled worker from no worker.
 
-The system accepts connections for a stalled process. A running node greets each connection at once, also if it is of
-another fleet, and an ended node refuses it. Many other programs accept and stay silent too. So only the ports of known
-nodes are tried: those that stand in the name of a node's Unix socket (native/shell/system/sockets.h).
+A node has stalled if a connection to it is accepted and no greeting follows, because the kernel accepts connections for
+a stalled process. A running node greets each connection at once, even if it belongs to another fleet, and the port of
+an ended node refuses it. Many other programs also accept and stay silent. So this module tries only the ports that
+appear in the name of a node's Unix socket (native/shell/system/sockets.h).
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ from .sites import DEFAULT_PORT
 from .successors import PORT_RANGE
 
 GREETING_S = 0.5        # a running node greets a new connection within this time
-MEETING_S = 0.1         # a worker that wakes up meets a guest within this time, because the guest's requests wait there
+# A worker whose stall ends meets a guest within this time, because the guest's requests are already queued for it.
+MEETING_S = 0.1
 
 _UNIX_SOCKET = re.compile(r"(/tmp/peerage-\d+/\d+-\S+:(\d+))$", re.MULTILINE)
 _UDP_WITH_BACKLOG = re.compile(r"^ *\d+: \w+:(\w{4}) \S+ \w+ \w+:0*[1-9A-F]", re.MULTILINE)
@@ -36,10 +38,10 @@ class StalledNodes:
         self._native, self._ports = native, range(first, first + settings.get("port_range", PORT_RANGE))
         self._has_unix_sockets: bool = settings.get("unix_sockets", True)
         self._stalled: set[int] = set()
-        self._greeted: dict[int, float] = {}        # when each other node first greeted
+        self._greeted: dict[int, float] = {}        # by port: when the node there first greeted
 
     def exist(self) -> bool:
-        """Return whether such a node was found, and has neither joined nor ended since. It may block for GREETING_S."""
+        """Return whether a stalled node was found, and has neither joined nor ended since. May block for GREETING_S."""
         host = self._native.address().rpartition(":")[0]
         members = {member.address for member in self._native.members()}
         unmet = {port: path for port, path in self._list().items()
@@ -60,7 +62,8 @@ class StalledNodes:
         """Return the ports of this host's nodes, each with the path of its Unix socket or an empty text.
 
         /proc also lists the sockets of other users, and of a service that has a /tmp of its own. Without Unix sockets,
-        a stalled node shows by the datagrams of this guest that it has not read."""
+        this returns the UDP ports with unread datagrams, because a stalled node does not read those of this guest.
+        """
         if not self._has_unix_sockets:
             return {int(port, 16): "" for port in _UDP_WITH_BACKLOG.findall(_table("udp") + _table("udp6"))}
         listed = _table("unix") or "\n".join(glob.glob(f"/tmp/peerage-{os.geteuid()}/*"))
@@ -76,7 +79,7 @@ def _table(name: str) -> str:
 
 
 def _is_silent(path: str, address: tuple[str, int]) -> bool:
-    """Return whether the node accepts a connection and does not greet. TCP is the second choice."""
+    """Return whether the node accepts a connection and does not greet. The Unix socket is tried first, then TCP."""
     internet = socket.AF_INET6 if ":" in address[0] else socket.AF_INET
     ways: list[tuple[int, str | tuple[str, int]]] = [(internet, address)]
     if path.startswith(f"/tmp/peerage-{os.geteuid()}/"):

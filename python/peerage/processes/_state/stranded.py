@@ -1,5 +1,6 @@
-"""Protects the writes of a guest that has found no worker, although one may run: PEERS or Redis names other hosts, or
-a node of this host has stalled.
+"""Protects the writes of a guest that has found no worker, although one may be running.
+
+A worker may be running if PEERS or Redis names other hosts, or if a node of this host has stalled.
 
 Such a guest keeps its writes itself, so they are *stranded*: they would end with it.
 
@@ -59,7 +60,11 @@ class StrandedWrites:
         return (self._may_have_other_hosts and misses_hosts(self._native)) or self._stalled_nodes.exist()
 
     def _is_look_due(self) -> bool:
-        """Return whether a write should look for missing workers. Commands that run without any must stay fast."""
+        """Return whether a write should look for missing workers.
+
+        The search for stalled nodes is slow, so it runs only once in LOOK_S. That keeps a command fast while no worker
+        runs.
+        """
         now = time.monotonic()
         if now < self._look_at:
             return self._may_have_other_hosts and misses_hosts(self._native)

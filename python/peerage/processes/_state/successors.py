@@ -5,9 +5,10 @@ to recover the journal, and reads would wait for that. During a handoff, reads g
 
 No server tells a worker that it reloads. So a worker counts as replaced if its master has lately started a process.
 
-A master may also start commands and helpers. So a worker waits only for a process that says that it is a worker, by a
-lock (`_masters.py`) or through its server. A worker of 0.7.0 takes that lock only when its node starts. A process that
-runs the same program as this worker has a few seconds to say so.
+A master may also start commands and helpers. So a leaving worker waits only for a process that is known to be a worker,
+either by its lock (`_masters.py`) or by a sign of the server (`ServerAdapter.is_worker`). A worker of 0.7.0 takes that
+lock only when its node starts. A process that runs the same program as this worker or its master is waited for during
+its first UNDECLARED_S, even without a lock or a sign.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ LARGE_SETS = 50_000         # below both sizes a recovery takes a fraction of a 
 LARGE_BYTES = 256 << 20
 RECENT_S = 60.0             # a successor has started at most so long ago: this worker's last requests came in between
 BOOT_S_MAX = 30.0           # a successor that has not joined by this age is not waited for
-UNDECLARED_S = 3.0          # a worker has this time from its start to say that it is one
+UNDECLARED_S = 3.0          # a new worker has this long after its start to show that it is a worker
 POLL_S = 0.1
 PORT_RANGE = 16             # the default of PEER_PORT_RANGE
 
@@ -72,13 +73,13 @@ class Successors:
     def _may_be_worker(self, pid: int, age_s: float) -> bool:
         if is_worker_of(identity(self._master_pid), pid) or any(server.is_worker(pid) for server in SERVERS):
             return True
-        if any(server.next_master(self._master_pid) == pid for server in SERVERS):      # it starts the successors
+        # A new master will start the successors.
+        if any(server.next_master(self._master_pid) == pid for server in SERVERS):
             return True
         return age_s < UNDECLARED_S and _program_of(pid) in (_program_of(os.getpid()), _program_of(self._master_pid))
 
     def _ages(self, age_s_max: float) -> dict[int, float]:
-        """Return the age in seconds, by its pid, of each living new child of the master that is younger than
-        `age_s_max`."""
+        """Map the pid of each living new child of the master to its age in seconds, if that is below `age_s_max`."""
         ages: dict[int, float] = {}
         with contextlib.suppress(OSError):      # without /proc there are none
             now, ticks_per_s = _uptime(), os.sysconf("SC_CLK_TCK")

@@ -1,6 +1,6 @@
-"""Tells the objects on a request apart by their class or their code, where they hold no data that would.
+"""Identifies the objects on a request by their class or their code, for those that hold no data to tell them apart.
 
-Middleware may choose a strategy for each visitor: an object of another class, or another function.
+Middleware may give each visitor an object of another class, or another function. A page must then vary on that choice.
 """
 
 from __future__ import annotations
@@ -22,7 +22,10 @@ def class_identity(cls: type) -> str:
 
 @functools.lru_cache(maxsize=1024)
 def contents_of_class(cls: type) -> str:
-    """Return a digest of a class that a function has made, since others may have its name. Any other class gives ""."""
+    """Return a digest of a class that a function has made, or "" for any other class.
+
+    Several such classes may have the same name, so the name alone does not identify them.
+    """
     if not is_made(cls):
         return ""
     from ...._safety_net.held import class_digest  # a site with `vary` seldom needs the safety net
@@ -33,12 +36,15 @@ def contents_of_class(cls: type) -> str:
 
 @functools.lru_cache(maxsize=256)
 def request_identity(cls: type) -> str:
-    """Return the identity of a request's class, or "" for those of the frameworks, so WSGI and ASGI share pages."""
+    """Return the identity of a request's class.
+
+    It is "" for the classes of Django and REST framework, so that WSGI and ASGI workers share their pages.
+    """
     return "" if package_of(cls) in FRAMEWORKS and not is_made(cls) else class_identity(cls)
 
 
 def function_identity(function: object, holder: object) -> str | None:
-    """Return the text that identifies a function of a request or view, or None if it holds too much beside that."""
+    """Return the text that identifies a function on a request or view, or None if what it holds is too large."""
     if type(function) is not FunctionType:
         return _readable_digest(function)
     if is_named(function) or getattr(type(holder), function.__name__, None) is function:

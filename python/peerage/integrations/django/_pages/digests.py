@@ -66,7 +66,7 @@ def _identity(value: Any, evaluates: bool) -> Any:
 def _classes_beside_sql(rows: QuerySet[Model]) -> list[str]:
     """Return the classes that tell querysets of the same SQL apart, such as a proxy model. Most querysets have none."""
     options = rows.model._meta
-    # A lazy object passes these two names on, unlike `type` and `vars`.
+    # `rows` may be a lazy object, which forwards these two attributes. `type` and `vars` would see only the wrapper.
     classes = [rows.__class__, cast("Any", rows)._iterable_class]
     classes += [rows.model] * (options.proxy or not options.managed)
     return [class_identity(cls) for cls in classes if cls not in (QuerySet, ModelIterable)]

@@ -1,8 +1,11 @@
 """Says which keys of `request.META` are inputs of a page.
 
-A key that a view reads by its name is an input, unless it follows from the URL or is the id of the request. A view that
-lists META reads all keys. The values of servers differ for each request then, so only the others count. An id or a
-server's value counts after all if the page shows it.
+A key that a view reads by its name is an input, unless it follows from the URL or is the id of the request.
+
+A view that lists or copies META reads all keys. The keys that web servers add are then no inputs, because their values
+differ for each request.
+
+A request id or a server's key becomes an input after all if its value appears in the page.
 """
 
 from __future__ import annotations
@@ -32,6 +35,6 @@ def counts_by_name(key: str) -> bool:
 
 def counts_in_listing(key: str, is_client: bool) -> bool:
     """Return whether a key is an input of a view that lists or copies META."""
-    # Middleware of WSGI leaves a client's claims under a name with a dot.
+    # WSGI middleware may store an API client's claims under a name with a dot, so for clients such keys are inputs.
     is_of_server = key.startswith("wsgi.") if is_client else "." in key
     return not is_of_server and not key.startswith(OF_SERVERS) and key not in OF_TRACING

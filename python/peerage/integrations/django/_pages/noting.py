@@ -75,7 +75,9 @@ class Meta(WatchedDict):
     """Replaces `request.META` or the ASGI scope, and adds each key that is read to the set `read`."""
 
     csrf_template = ""      # the first template that has asked for a CSRF token
-    is_listed = False       # a listing of `request.headers` records ALL too, but reaches no other key
+    # Whether the view has listed META itself. `ALL in read` can't tell that, because a listing of `request.headers`
+    # records ALL too, although it reads only the headers.
+    is_listed = False
 
     def __init__(self, meta: Mapping[str, Any], read: set[str]) -> None:
         super().__init__(meta)

@@ -139,9 +139,10 @@ class Inspection:
     def _of_csrf_secret(self, names: list[str]) -> list[Obstacle]:
         """Return the obstacle for a page that has read or shows the visitor's CSRF secret.
 
-        A page that varies on the cookies reaches no other visitor. For it, this adds the secret to `names`, its inputs.
+        A page that varies on the cookies reaches no other visitor, so it has no such obstacle. The secret is then added
+        to `names`, the list of the page's inputs.
         """
-        if self._watch.has_made_token:      # that is an obstacle of its own
+        if self._watch.has_made_token:      # `personal_parts` reports that obstacle
             return []
         if not (self._inputs.has_asked_for_secret() or self._watch.shows_secret(self._shown)):
             return []
@@ -215,7 +216,7 @@ def _lack(value: str | None) -> str:
 
 
 def _classes_of_keyless(read: dict[str, str | None]) -> list[str]:
-    """Return, as names of inputs, the classes of the request's attributes that have no key."""
+    """Return an input name for the class of each attribute of the request whose value has no key."""
     keyless = [parse_name(name) for name, value in read.items() if value == OPAQUE]
     return [name.text + OF_CLASS for name in keyless
             if name.kind is InputKind.ATTRIBUTE and name.source in ("request", "api")]

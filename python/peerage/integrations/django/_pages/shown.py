@@ -1,4 +1,4 @@
-"""Searches a response for a visitor's values, which may have reached the view by a way that nothing watches."""
+"""Searches a response for a visitor's values, because a view may get them by a way that peerage does not watch."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ from django.middleware import csrf
 from django.utils.html import escape, escapejs
 
 TEXTS = str, bytes, UUID        # the classes whose values can be searched for
-SHORT = 8       # a shorter text must be a whole word, because it may be part of another by chance
+# A text with fewer bytes counts only as a whole word, because it may occur inside another word by chance.
+SHORT = 8
 MASKED_TOKEN = re.compile(rb"(?<![a-zA-Z0-9])[a-zA-Z0-9]{64}(?![a-zA-Z0-9])")
 
 

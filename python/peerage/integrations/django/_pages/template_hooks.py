@@ -17,7 +17,8 @@ from ...._warnings import warn_once
 def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
     """Render a response, and warn if that is too early for a hook of the site's middleware.
 
-    A template that fails may lack what such a hook adds. The response is then returned as it is, for Django to render.
+    A template may fail because it lacks what such a hook adds. The response is then returned unrendered, so that Django
+    renders it after the hooks have run.
     """
     hooks = "" if getattr(response, "is_rendered", False) else _with_hooks(tuple(settings.MIDDLEWARE or ()))
     if not hooks:
@@ -28,7 +29,8 @@ def render_early(response: SimpleTemplateResponse, view: str) -> HttpResponse:
     try:
         return response.render()
     except Exception as error:
-        if isinstance(error, DatabaseError) or getattr(response, "is_rendered", True):      # a transaction must see it
+        # A database error must reach its transaction. An error after the rendering has nothing to do with the hooks.
+        if isinstance(error, DatabaseError) or getattr(response, "is_rendered", True):
             raise
         return response
 

@@ -171,8 +171,9 @@ class Watch:
     def _has_nonce(self, shown: Shown, was_read: bool) -> bool:
         """Return whether the view has made a CSP nonce, or the response contains one.
 
-        Django and django-csp make their nonce at first use. Other middleware makes one for each request. Context
-        processors read `request.csp_nonce` for every page, so `was_read` decides only for a nonce that is no text.
+        Django and django-csp make their nonce at its first use, but other middleware makes one for each request.
+        Context processors read `request.csp_nonce` for every page, so a read does not prove that the page has the
+        nonce. Therefore the response is searched for it, and `was_read` decides only if the nonce is no text.
         """
         if getattr(self._plain, "_csp_nonce", None) and not self._had_nonce:
             return True
