@@ -71,8 +71,8 @@ REMOVALS = {
     "3: SQLAlchemy, the tenant's table": Removal(
         SQLALCHEMY, "table = restrictions.target_of(context.statement)", "table = write.table.name"),
     "5: unexplained statements": Removal(WRITES, "if not self._unexplained[name]}", "}"),
-    "5: readers use the table's name": Removal("tables/run_reads.py", "            self._run.add_mark(name, name if",
-                                               "            self.slices or self._run.add_mark(name, name if"),
+    "5: readers use the table's name": Removal("tables/run_reads.py", "            self.run.add_mark(name, name if",
+                                               "            self.slices or self.run.add_mark(name, name if"),
     "5: upserts": Removal(TEXT, '_UPSERT.search(text.lower())', "False"),
     "5: a write's bare OR": Removal(TEXT, "return not doubt_about(text) and not", "return not"),
     "5: cascades": Removal(CONNECTION, " - write[1].indirect", ""),

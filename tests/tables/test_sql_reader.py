@@ -6,9 +6,12 @@ import time
 
 import pytest
 
-from peerage._databases import sql as reader
 from peerage._databases.catalog.touched_tables import ALL, Catalog
-from peerage._databases.sql import Effect, Kind, code_of, effect_of, first_word, kind_of, sources_of
+from peerage._databases.sql import transaction_effects as effects
+from peerage._databases.sql.lexer import code_of, first_word
+from peerage._databases.sql.names import sources_of, words_of
+from peerage._databases.sql.statement_kinds import Kind, kind_of
+from peerage._databases.sql.transaction_effects import Effect, effect_of
 from peerage._databases.sql.two_phase import step_of
 
 pytestmark = pytest.mark.quick
@@ -37,7 +40,7 @@ def test_the_code_has_no_strings_quoted_names_or_comments(dialect, text, code):
     ("postgresql", "DO $$ run('update') $$ LANGUAGE plperl"), ("postgresql", "DO LANGUAGE plperl $$ run('update') $$"),
     ("postgresql", "DO $a$ DO $$ update $$ $a$")])
 def test_all_of_a_text_counts_if_it_can_be_read_in_two_ways(dialect, text):
-    assert "update" in reader.words_of(code_of(text, dialect))
+    assert "update" in words_of(code_of(text, dialect))
 
 
 @pytest.mark.parametrize(("dialect", "text", "word"), [
@@ -62,10 +65,10 @@ def test_the_effect_on_a_transaction(sql, effect, name):
 
 def test_comments_do_not_hide_the_end_of_a_transaction():
     for sql in "COMMIT", "end work;", "/* a */ COMMIT -- b", "COMMIT # a":
-        assert reader.commits(sql) and reader.ends(sql), sql
-    assert reader.ends("ROLLBACK /* a */") and not reader.commits("ROLLBACK")
-    assert not any(map(reader.ends, ["ROLLBACK TO a", "COMMIT AND CHAIN", "COMMIT; BEGIN"]))
-    assert reader.may_commit("SELECT 1; COMMIT") and not reader.may_commit("SELECT 'commit'")
+        assert effects.ends(sql, by_commit=True) and effects.ends(sql), sql
+    assert effects.ends("ROLLBACK /* a */") and not effects.ends("ROLLBACK", by_commit=True)
+    assert not any(map(effects.ends, ["ROLLBACK TO a", "COMMIT AND CHAIN", "COMMIT; BEGIN"]))
+    assert effects.may_commit("SELECT 1; COMMIT") and not effects.may_commit("SELECT 'commit'")
     assert step_of("COMMIT /* a */ PREPARED 'One phase;' -- b") == (2, "'One phase;'")
     assert step_of("COMMIT -- after prepare transaction") == step_of("XA COMMIT 'a' ONE PHASE") == (0, "")
 
@@ -120,9 +123,9 @@ def test_only_tables_count_as_sources(sql):
 
 def read_in_every_way(sql, dialect):
     """Call each function of the reader, and return the tables of the statement."""
-    for function in effect_of, first_word, sources_of, reader.must_follow_closely:
+    for function in effect_of, first_word, sources_of, effects.must_follow_closely:
         function(sql, dialect)
-    for function in reader.begins, reader.ends, reader.may_commit, step_of:
+    for function in effects.begins, effects.ends, effects.may_commit, step_of:
         function(sql)
     return Catalog([("table", "t0", ""), ("dialect", dialect, "")]).touched_by(sql, kind_of(sql, dialect))
 
@@ -142,7 +145,7 @@ def test_drawn_texts_raise_nothing_and_keep_their_length_and_their_first_write()
             assert len(code) == len(text), (dialect, text)
             assert read_in_every_way(f"UPDATE t0 SET n = 1; {text}", dialect).writes & {"t0", ALL}, (dialect, text)
             # Without a dialect, no word is lost that one of them takes for code.
-            assert set(filter(str.isalpha, reader.words_of(code))) <= set(reader.words_of(code_of(text))), text
+            assert set(filter(str.isalpha, words_of(code))) <= set(words_of(code_of(text))), text
 
 
 @pytest.mark.parametrize("filler", [

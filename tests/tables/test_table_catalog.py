@@ -8,10 +8,11 @@ import schemas
 from drawn_statements import SETTINGS, Drawer
 from rig.mariadb import MYSQLD
 
-from peerage._databases.catalog.facts import read_facts
+from peerage._databases.catalog.refresh import read_facts
 from peerage._databases.catalog.touched_tables import ALL, Catalog
 from peerage._databases.drivers import Driver
-from peerage._databases.sql import Effect, Kind, effect_of, kind_of
+from peerage._databases.sql.statement_kinds import Kind, kind_of
+from peerage._databases.sql.transaction_effects import Effect, effect_of
 
 SEEDS = int(os.environ.get("PEERAGE_TEST_SEEDS", 1))
 KINDS = "sqlite", "postgresql", "mariadb"

@@ -6,7 +6,7 @@ from test_table_rules import BUMP, COUNT, READ, SUM, shop  # noqa: F401
 
 from peerage._databases.catalog import refresh
 from peerage._databases.catalog.touched_tables import Catalog
-from peerage._databases.sql import Kind
+from peerage._databases.sql.statement_kinds import Kind
 
 ELSEWHERE = f"in_thread(query, {SUM!r})"
 COUNT_READINGS = """
@@ -148,7 +148,7 @@ def test_watching_tables_does_not_change_a_record_that_holds_its_session(shop): 
 def test_statements_on_many_partitions_are_all_remembered():
     parts = [f"event_{day}" for day in range(1095)]
     facts = [("table", name, "") for name in ("event", *parts)] + [("partition", "event", name) for name in parts]
-    reading = refresh.Reading(Catalog(facts), 0, None, refresh.skipped(()))
+    reading = refresh.Reading(Catalog(facts), 0, None, None)
     for number in range(100):
         assert len(reading.touched_by(f"SELECT {number} FROM event", Kind.QUERY).reads) == 1096
     assert len(reading.plain) == 100

@@ -14,7 +14,7 @@ import asyncio
 import contextlib
 import enum
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
 LIBPQ_IDLE, LIBPQ_ACTIVE, LIBPQ_FAILED, LIBPQ_BROKEN = 0, 1, 3, 4
@@ -61,9 +61,34 @@ class Cursor(Protocol):
     def close(self) -> None: ...
 
 
-class Driver(NamedTuple):
-    """Asks the database driver about one connection."""
+class Fetched:
+    """Stands in for a cursor, and fetches its rows at once. SQLite commits a write only after its last row."""
 
+    def __init__(self, cursor: Cursor) -> None:
+        vars(self).update(cursor=cursor.cursor if type(cursor) is Fetched else cursor, _rows=iter(cursor.fetchall()))
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("execute"):
+            vars(self)["_rows"] = iter(())
+        return getattr(self.cursor, name)
+
+    def __setattr__(self, name: str, value: object) -> None:
+        setattr(self.cursor, name, value)
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self.fetchone, None)
+
+    def fetchone(self) -> Any:
+        return next(self._rows, None) or self.cursor.fetchone()     # the cursor may have run another statement since
+
+    def fetchmany(self, size: int | None = None) -> list[Any]:
+        return [row for _, row in zip(range(self.cursor.arraysize if size is None else size), self, strict=False)]
+
+    def fetchall(self) -> list[Any]:
+        return list(self)
+
+
+class Driver(NamedTuple):
     database: str       # the kind of database, as Django and SQLAlchemy name it
     connection: Any
     cursor: Callable[[], Cursor]    # makes a blocking cursor, also for an async driver

@@ -20,7 +20,7 @@ from .._warnings import warn_once
 from ..terms import DATABASE_LIBRARIES
 
 if TYPE_CHECKING:
-    from .ages.rows import Age
+    from .ages.withheld_results import Age
     from .catalog.refresh import Options
     from .moments import Moments
     from .transactions.transaction import Transaction
@@ -33,8 +33,6 @@ Record = TypeVar("Record", covariant=True)      # the library's subclass of `tab
 
 
 class TransactionAdapter(Protocol):
-    """Reports a library's transactions and statements."""
-
     def enter_open(self) -> None:
         """Add the open transactions of this thread to the caller's context."""
 
@@ -46,9 +44,9 @@ class TransactionAdapter(Protocol):
 
 
 class SessionAdapter(Protocol[Session]):
-    """Tells how old the data of a library's sessions is. sqlalchemy/session_ages.py explains each function."""
+    """Tells how old the data of a session is. Only sqlalchemy/ages.py has these functions, and explains each."""
 
-    def watch(self) -> None: ...
+    def watch_sessions(self) -> None: ...
     def is_session(self, value: object, /) -> bool: ...
     def behind(self, value: object, /, *, opens: bool) -> Session | None: ...
     def is_empty(self, session: Session, /) -> bool: ...
@@ -57,10 +55,6 @@ class SessionAdapter(Protocol[Session]):
 
 
 class AgeAdapter(Protocol):
-    """Reports when a library loads and saves rows."""
-
-    SESSIONS: SessionAdapter[Any] | None
-
     def watch_classes(self) -> list[type]:
         """Return the present model classes, and notice later ones."""
 
@@ -72,8 +66,6 @@ class AgeAdapter(Protocol):
 
 
 class TableAdapter(Protocol[Record]):
-    """Reports the tables of a library's statements and rows."""
-
     def watch(self, options: Options, engine: Any, /) -> None:
         """Watch an engine. Django has none, and watches all its databases."""
 
@@ -84,7 +76,7 @@ class TableAdapter(Protocol[Record]):
         """Hear of a statement on a connection that has no record."""
 
     def tables_of(self, row: object, /) -> Iterable[str]:
-        """Return the tables of a row and of its loaded relations. A row of another library has none."""
+        """Return the tables of a row, its subqueries and its loaded relations. A row of another library has none."""
 
 
 class Library(Generic[Record]):
@@ -104,7 +96,6 @@ class Library(Generic[Record]):
         return self.transactions is not None and f"{self.name}.transactions" not in failures
 
     def load(self, topic: str) -> Any:
-        """Import the adapter for a topic."""
         return importlib.import_module(f"{__package__}.{self.name}.{topic}")
 
     def watch(self) -> None:

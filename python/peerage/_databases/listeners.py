@@ -1,4 +1,4 @@
-"""Keeps the errors of our listeners from the application."""
+"""Attaches our listeners to a library's methods, and keeps their errors from the application."""
 
 from __future__ import annotations
 
@@ -15,6 +15,24 @@ LIBRARY_HAS_CHANGED = AttributeError, TypeError     # what our code raises if a 
 
 P = ParamSpec("P")
 T = TypeVar("T")
+
+
+def calling(*, before: Callable[..., object] | None = None,
+            after: Callable[..., object] | None = None) -> Callable[[Callable[P, T]], Callable[P, T]]:
+    """Return a decorator that calls a listener before or after a method, with the method's arguments."""
+    def decorate(method: Callable[P, T]) -> Callable[P, T]:
+        @functools.wraps(method)
+        def watched(*args: P.args, **kwargs: P.kwargs) -> T:
+            if before is not None:
+                before(*args, **kwargs)
+            result = method(*args, **kwargs)
+            if after is not None:
+                after(*args, **kwargs)
+            return result
+
+        return watched
+
+    return decorate
 
 
 def listener_of(patch: str) -> Callable[[Callable[P, None]], Callable[P, None]]:

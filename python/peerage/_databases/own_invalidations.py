@@ -77,19 +77,7 @@ def end(begun: Pending) -> None:
             notes = Notes((), NOTES_MAX)
         number = notes.last_number = number + 1
         mine.set((notes, number))
-    if len(places) == 1:
-        notes.append((places[0][0], after[0], before[0], number))
-    else:
-        notes.extend([(name, after[at], before[at], number) for at, (name, _) in enumerate(places)])
-
-
-@contextlib.contextmanager
-def during(node: Node, changes: Sequence[Change]) -> Iterator[None]:
-    """Note the block's invalidation as the caller's own."""
-    begun = is_needed and begin(node, changes)
-    yield
-    if begun:
-        end(begun)
+    notes.extend([(name, after[at], before[at], number) for at, (name, _) in enumerate(places)])
 
 
 @contextlib.contextmanager

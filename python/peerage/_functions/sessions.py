@@ -11,7 +11,7 @@ from typing import Any
 from .. import checks
 from .._databases.ages import argument_ages, rows
 from .._databases.moments import moments
-from .._databases.sqlalchemy import session_ages
+from .._databases.sqlalchemy import ages
 from .._keys.signatures import POSITIONAL
 from .._loading import single
 from .._loading.callers import Caller
@@ -31,7 +31,7 @@ def _check_terms(terms: Terms, called: str) -> None:
         raise ValueError(f"{called}: session= needs pickle=True, because rows are stored as pickles; add it")
     if terms.reading & READING_READONLY:
         raise ValueError(f"{called}: session= gives each caller rows of its own, so pass readonly=False")
-    session_ages.watch()
+    ages.watch_sessions()
 
 
 class SessionOption:
@@ -43,7 +43,7 @@ class SessionOption:
         if at_owner:
             raise ValueError(f"{self._called}: the caller's session is not at the owner; leave at_owner= out")
         if not isinstance(named, str):
-            if not session_ages.is_session(named):
+            if not ages.is_session(named):
                 raise TypeError(f"{self._called}: session= takes the name of a parameter, such as 'db' or 'self.db', "
                                 f"or a scoped session, not {checks.kind(named)}")
             return
@@ -86,9 +86,9 @@ class Visit:
         """`given` is a session of any kind, a row, which stands for its session, or None."""
         if hasattr(type(given), "_sa_class_manager"):
             given = given._sa_instance_state.session
-        if given is not None and not session_ages.is_session(given):
+        if given is not None and not ages.is_session(given):
             raise TypeError(f"{called}: session= needs a session of SQLAlchemy, and got {checks.kind(given)}")
-        self.session: Any = None if given is None else session_ages.behind(given, opens=True)
+        self.session: Any = None if given is None else ages.behind(given, opens=True)
         self._origin, self._since = Origin(self.session), moments()
         self._has_run = False       # the function has returned for this caller
 
@@ -97,7 +97,7 @@ class Visit:
         if (prepared := joining.prepare(value, self.session)) is None:
             return None
         if prepared.rows:
-            session_ages.note_use(self.session, self._since)
+            ages.note_use(self.session, self._since)
             prepared.join(self.session)
             rows.ages.update({row._sa_instance_state: self._since for row in prepared.rows if type(row) in rows.dated})
         return (prepared.value,)

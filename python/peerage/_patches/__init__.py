@@ -1,7 +1,7 @@
 """Installs and records every lasting change that peerage makes to another library or to the interpreter.
 
     with install("sqlalchemy.get") as patch:
-        patch.wrap(Session, "get", _noting_get)
+        patch.wrap(Session, "get", calling(before=_on_get))
 
 A patch never makes the program fail. If the block raises, `install` takes back what `patch` has changed, logs one
 line, and lets the program go on.

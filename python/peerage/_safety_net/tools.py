@@ -109,9 +109,7 @@ def _of_orm_session(session: Any) -> Any:
     changes = [*session.new], [*session.dirty], [*session.deleted]
     options = getattr(session, "execution_options", None)
     binds = session.binds if hasattr(session, "binds") else session._Session__binds     # before SQLAlchemy 2.1
-    # Leave out the entry that peerage itself adds to `info` (_databases/sqlalchemy/connections.py).
-    info = {name: value for name, value in session.info.items() if name != "peerage.record"}
-    return session.bind, dict(binds), info, changes, options, _listeners(session.dispatch)
+    return session.bind, dict(binds), dict(session.info), changes, options, _listeners(session.dispatch)
 
 
 def _of_session_maker(maker: Any) -> Any:

@@ -11,24 +11,24 @@ from typing import Any
 
 from ..._changes import Item, Place
 from ..._keys.rows.arguments import Objects
-from ..._keys.rows.models import Model, behind, model_of
+from ..._keys.rows.models import ADAPTERS, Model, behind, model_of
 from ..._keys.rows.versions import ATOMS, RELATED_MAX
 from ..._native import Hit, Node
 from ..._patches import failures
-from ...keys import MARKS
 from ...terms import Terms
 from .. import libraries, own_invalidations
 from ..moments import Moments, add_node, moments
+from ..transactions.invalidations import places_of
 from . import requests, rows
 from .ignored_arguments import search
-from .rows import Age
-from .withheld_results import Result
+from .withheld_results import Age, Result
 
 GLANCE_VALUES_MAX = 32          # the most values of an ignored argument that each miss searches for rows
 IGNORED_VALUES_MAX = 10_000     # the limit of that search once the call has been invalidated
 
 _first_moments: Moments = {}        # when each node got its first function that needs ages
 _modules_seen = 0
+_unwatched = requests.WATCHERS | {module: functools.partial(rows.watch, name) for module, name in ADAPTERS.items()}
 
 
 def watch(node: Node) -> None:
@@ -37,8 +37,9 @@ def watch(node: Node) -> None:
         add_node(node)
         _first_moments.update({**moments(), **_first_moments})
     own_invalidations.is_needed = True
-    requests.watch()
-    rows.watch()
+    for module in list(_unwatched):
+        if module in sys.modules and (start := _unwatched.pop(module, None)):
+            start()
 
 
 def inputs_of(node: Node, objects: Objects | None, ignored: list[object], session: object = None) -> Inputs | None:
@@ -51,18 +52,16 @@ def inputs_of(node: Node, objects: Objects | None, ignored: list[object], sessio
         _modules_seen = len(sys.modules)
         watch(node)     # the program may have imported a library since
     found = Inputs(objects, ignored, session)
-    return found if found.matter else None
+    return found if found.need_check else None
 
 
 def _sessions() -> libraries.SessionAdapter[Any] | None:
     """Return the adapter for SQLAlchemy's sessions, or None if the program has none."""
-    adapter = libraries.BY_NAME[libraries.SQLALCHEMY].ages
-    return None if adapter is None or "sqlalchemy.sessions" in failures else adapter.SESSIONS
+    adapter: Any = libraries.BY_NAME[libraries.SQLALCHEMY].ages
+    return None if "sqlalchemy.sessions" in failures else adapter
 
 
 class Inputs:
-    """Holds the ages of the arguments that one call's key does not cover."""
-
     needs_rows = False      # tables are watched, so each row matters, also one without an age
 
     def __init__(self, objects: Objects | None, ignored: list[object], session: object = None) -> None:
@@ -82,6 +81,8 @@ class Inputs:
         self._add(found)
         if session is not None and (sessions := _sessions()) and sessions.has_rows(session):
             self._ages[sessions.age_of(session) or Age(dict(_first_moments))] = type(session).__name__
+        self.need_check = bool(self._ages or self.loaded_rows or self._others or self._large
+                               or (objects and objects.needs_check))
 
     @classmethod
     def as_old_as(cls, since: Moments) -> Inputs:
@@ -89,12 +90,6 @@ class Inputs:
         made = cls(None, [])
         made._ages[Age(since)] = "result"
         return made
-
-    @property
-    def matter(self) -> bool:
-        """Whether anything has to be checked before the call's result is shared."""
-        has_rows = self._ages or self.loaded_rows
-        return bool(has_rows or self._others or self._large or (self.objects and self.objects.needs_check))
 
     def _add(self, values: list[object], *, is_late: bool = False) -> None:
         """Note the ages of arguments. `is_late`: earlier calls may have had them, without anybody looking."""
@@ -135,7 +130,7 @@ class Inputs:
             return None
         if (age := rows.age_of(state)) is not None:
             return age
-        since = None if self._request is None else self._request.since
+        since = None if self._request is None else self._request.age.since
         if is_given:
             if not model.is_new(row) and self._counts_as_old(row, is_late=is_late):
                 since = dict(_first_moments)
@@ -151,7 +146,7 @@ class Inputs:
         if request is None and (number is None or not hasattr(type(row), "__cache_key__")):
             return True
         is_newly_dated = number is None or (request is not None and number > request.number)
-        return rows.was_loaded_unseen(row, may_predate=is_late or is_newly_dated)
+        return any(each.was_loaded_unseen(row, may_predate=is_late or is_newly_dated) for each in rows.adapters())
 
     def _finish_search(self, node: Node, place: Place, tags: bytes, load_id: int) -> None:
         """Search the large arguments too, if the call has ever been invalidated. Until then, no row can be too old."""
@@ -167,20 +162,18 @@ class Inputs:
         that leaves out the large arguments which have not been searched."""
         if is_thorough and self._large:
             self._search_large()
-        times = [age.since for age in self._ages] + ([self._request.since] if self._request and self._others else [])
-        return min((each.get(weakref.ref(node), 0) for each in times), default=None)
+        ages = [*self._ages, self._request.age] if self._request and self._others else self._ages
+        return min((age.since.get(weakref.ref(node), 0) for age in ages), default=None)
 
     def is_overtaken(self, node: Node, terms: Terms, place: Place, tags: bytes, load_id: int) -> bool:
         """Return whether somebody else has invalidated the call since its oldest argument was loaded."""
         self._finish_search(node, place, tags, load_id)
-        if (since := self.oldest_moment(node)) is None:
-            return False
-        if not node.invalidated_since(*place, tags, since, load_id):
+        if (since := self.oldest_moment(node)) is None or not node.invalidated_since(*place, tags, since, load_id):
             return False
         if any(map(rows.awaits_refresh, self._rows)):       # the caller's own save has not made such a row current
             return True
         own = own_invalidations.mine.get() or self._own
-        own_until = own_invalidations.sole_invalidator_until(node, _names_of(terms, place, tags), since, own)
+        own_until = own_invalidations.sole_invalidator_until(node, places_of(terms, place, tags), since, own)
         return own_until == since or node.invalidated_since(*place, tags, own_until, load_id)
 
     # -- withheld results ----------------------------------------------------------------------------
@@ -198,32 +191,24 @@ class Inputs:
 
         ages = sorted((age for age in self._ages if is_outdated(age.since.get(reference, 0))),
                       key=lambda age: age.since.get(reference, 0))
-        if self._request and self._others and is_outdated(self._request.since.get(reference, 0)):
-            results, others, name = self._request.results, self._others, ""
+        if self._request and self._others and is_outdated(self._request.age.since.get(reference, 0)):
+            home, others, name = self._request.age, self._others, ""
             if (sessions := _sessions()) and any(map(sessions.is_session, others)):
-                sessions.watch()        # so that the next session has an age of its own
+                sessions.watch_sessions()       # so that the next session has an age of its own
         elif ages:
-            results, others, name = ages[0].results, None, self._ages[ages[0]]
+            home, others, name = ages[0], None, self._ages[ages[0]]
         else:
             return
-        results.add(place[0], Result(node, item, ages, others, time.monotonic(), moment))
-        results.count_call(terms, name)
+        home.add(place[0], Result(node, item, ages, others, time.monotonic(), moment))
+        home.count_call(terms, name)
 
     def recall(self, node: Node, terms: Terms, place: Place, tags: Callable[[], bytes]) -> Hit | None:
         """Return the result that was withheld for these outdated objects, if it is still good."""
         if self._large:     # search them before the run, which may refresh a row after it has read it
             self._finish_search(node, place, tags(), 0)
-        homes = [(age.results, name) for age, name in self._ages.items() if age.results]
-        for results, name in [(self._request.results, ""), *homes] if self._request else homes:
-            found = results.get(place[0])
-            if found and found.is_for(node, self._ages, self._others) and (hit := results.read(found, terms, place)):
-                results.count_call(terms, name)
+        for home, name in [(self._request.age, ""), *self._ages.items()] if self._request else self._ages.items():
+            found = home.results.get(place[0])
+            if found and found.is_for(node, self._ages, self._others) and (hit := home.read(found, terms, place)):
+                home.count_call(terms, name)
                 return hit
         return None
-
-
-def _names_of(terms: Terms, place: Place, tags: bytes) -> list[Place]:
-    """Return the names that can invalidate a result: its key, channel, cache, function and tags."""
-    key, channel = place
-    marks = terms.names.prefix, b",".join(key.split(b":")[:2]), *filter(None, tags.split(b","))
-    return [(key, b""), *([(channel, channel)] if channel else []), *((name, MARKS) for name in marks)]

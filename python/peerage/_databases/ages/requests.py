@@ -13,9 +13,9 @@ from typing import Any
 from ..._patches import install
 from .. import own_invalidations
 from ..listeners import listener_of
-from ..moments import Moments, moments
+from ..moments import moments
 from . import rows
-from .withheld_results import Withheld
+from .withheld_results import Age
 
 _current: contextvars.ContextVar[RequestAge | None] = contextvars.ContextVar("peerage.request_age", default=None)
 _of_flask: weakref.WeakKeyDictionary[Any, RequestAge] = weakref.WeakKeyDictionary()     # by Flask's request object
@@ -26,13 +26,12 @@ class RequestAge:
 
     A request within another, such as an eager task, is as old as the outer one."""
 
-    __slots__ = ("_notes", "_outer", "is_open", "number", "results", "since")
+    __slots__ = ("_notes", "_outer", "age", "is_open", "number")
 
     def __enter__(self) -> None:
         outer = self._outer = current()
-        self.since: Moments = moments() if outer is None else outer.since
+        self.age: Age = Age(moments() if outer is None else outer.age.since)
         self.number: int = next(rows.numbers) if outer is None else outer.number
-        self.results = Withheld()
         self.is_open, self._notes = True, own_invalidations.mine.get()
         _current.set(self)
         if outer is None:
@@ -40,7 +39,7 @@ class RequestAge:
 
     def __exit__(self, *_: object) -> None:
         self.is_open = False        # a task that outlives the request no longer belongs to it
-        self.results.clear()
+        self.age.results.clear()
         if _current.get() is self:
             _current.set(self._outer)
             own_invalidations.mine.set(self._notes)
@@ -118,15 +117,8 @@ def _as_async_request(respond: Callable[..., Awaitable[object]]) -> Callable[...
 
 # The frameworks that are not watched yet, each by a module that shows that it is in use. Other ASGI applications have
 # the middleware `Transactions`.
-_unwatched: dict[str, Callable[[], None]] = {
+WATCHERS: dict[str, Callable[[], None]] = {
     "celery": _watch_celery,
     "django.db.models": _watch_django,
     "flask.app": _watch_flask,
 }
-
-
-def watch() -> None:
-    """Notice the requests of the frameworks that the program has imported."""
-    for module in _unwatched.keys() & sys.modules.keys() if _unwatched else ():
-        if start := _unwatched.pop(module, None):
-            start()

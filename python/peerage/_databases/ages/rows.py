@@ -7,29 +7,15 @@ those of the rows that a function has been given as ignored arguments.
 from __future__ import annotations
 
 import itertools
-import sys
 import threading
 import weakref
 from typing import Any
 
-from ..._keys.rows.models import ADAPTERS, model_of
+from ..._keys.rows.models import model_of
 from ..._patches import install
 from .. import libraries
 from ..moments import Moments
-from .withheld_results import Withheld
-
-
-class Age:
-    """Holds when a row was loaded or a session began, and its withheld results.
-
-    A row gets one when a function is first given it, and another after it is loaded anew."""
-
-    __slots__ = ("results", "since")
-
-    def __init__(self, since: Moments) -> None:
-        self.since = since
-        self.results = Withheld()
-
+from .withheld_results import Age
 
 # The age of each row, by the library's state of that row. On the row itself, an age would be pickled with it.
 ages: weakref.WeakKeyDictionary[Any, Moments | Age] = weakref.WeakKeyDictionary()
@@ -39,22 +25,19 @@ dated: weakref.WeakKeyDictionary[type, int] = weakref.WeakKeyDictionary()
 generated: weakref.WeakKeyDictionary[Any, set[str]] = weakref.WeakKeyDictionary()
 numbers = itertools.count()     # tells whether a class got into `dated` before a request began
 
-_unwatched = dict(ADAPTERS)
 _lock = threading.RLock()
 
 
-def watch() -> None:
-    """Date the classes with `__cache_key__` of the libraries that the program has imported, also future ones."""
-    for module in [module for module in list(_unwatched) if module in sys.modules]:
-        if name := _unwatched.pop(module, None):
-            with install(f"{name}.models"):
-                library = libraries.BY_NAME[name]
-                library.ages = adapter = library.load("ages")
-                for cls in adapter.watch_classes():
-                    date_if_declared(cls)
+def watch(name: str) -> None:
+    """Date the classes with `__cache_key__` of one library, also future ones."""
+    with install(f"{name}.models"):
+        library = libraries.BY_NAME[name]
+        library.ages = adapter = library.load("ages")
+        for cls in adapter.watch_classes():
+            date_if_declared(cls)
 
 
-def _adapters() -> list[libraries.AgeAdapter]:
+def adapters() -> list[libraries.AgeAdapter]:
     return [library.ages for library in libraries.BY_NAME.values() if library.ages is not None]
 
 
@@ -68,13 +51,8 @@ def date(cls: type) -> None:
     with _lock:
         if cls not in dated:
             dated[cls] = next(numbers)
-            for adapter in _adapters():
+            for adapter in adapters():
                 adapter.watch_rows(cls)
-
-
-def was_loaded_unseen(row: object, *, may_predate: bool) -> bool:
-    """Return whether a row without an age came from the database before its class was dated, and so is no copy."""
-    return any(adapter.was_loaded_unseen(row, may_predate=may_predate) for adapter in _adapters())
 
 
 def age_of(state: object) -> Age | None:
@@ -92,7 +70,11 @@ def awaits_refresh(row: object) -> bool:
     return bool(model and (generated.get(model.state(row)) or model.holds_expression(row)))
 
 
-def forget_results(state: object) -> None:
-    """Drop a row's withheld results, because a part of it was loaded or saved. The row keeps its age."""
-    if isinstance(found := ages.get(state), Age):
+def renew(state: object, since: Moments | None) -> None:
+    """Drop a row's withheld results, because it was loaded or saved, and record that it was up to date at `since`.
+
+    None means that only a part of the row was loaded or saved, so it keeps its age."""
+    if since is not None:
+        ages[state] = since
+    elif isinstance(found := ages.get(state), Age):
         ages[state] = found.since

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from ..._changes import Item, Place
 from ..._keys.rows.versions import ATOMS
 from ..._native import Hit, Node, decode
 from ..._warnings import warn_once
 from ...terms import Terms
+from ..moments import Moments
 
 BYTES_MAX = 64 << 20
 BYTES_OF_ENTRY = 500        # the estimated memory of an entry, beside its key and value
@@ -19,16 +20,14 @@ REPORTED_CALLS = 10
 
 
 class Result(NamedTuple):
-    """Holds a result that only calls with the same outdated objects may get."""
-
     node: Node
     item: Item
-    ages: list[Any]             # the ages of the outdated rows and sessions among the call's arguments
-    others: list[Any] | None    # its other arguments, if its request is outdated
+    ages: list[Age]             # the ages of the outdated rows and sessions among the call's arguments
+    others: list[object] | None     # its other arguments, if its request is outdated
     made: float
     moment: int                 # the node knows of no invalidation between the run's start and this moment
 
-    def is_for(self, node: Node, ages: Collection[object], others: list[object]) -> bool:
+    def is_for(self, node: Node, ages: Collection[Age], others: list[object]) -> bool:
         """Return whether a call with these ages and other arguments may get this result."""
         own = self.others
         has_others = own is None or (len(own) == len(others) and all(map(_are_same, own, others)))
@@ -39,31 +38,31 @@ def _are_same(value: object, other: object) -> bool:
     return value is other or (type(value) is type(other) and type(value) in ATOMS and value == other)
 
 
-class Withheld(dict[bytes, Result]):
-    """Maps keys to results. When it is full, it drops them all."""
+class Age:
+    """Holds when a row was loaded or a session or request began, and the results that are withheld for it."""
 
     _bytes = 0
     _calls = 0      # how many calls have left a result here, or have got one
 
+    def __init__(self, since: Moments) -> None:
+        self.since = since
+        self.results: dict[bytes, Result] = {}
+
     def add(self, key: bytes, result: Result) -> None:
         if self._bytes > BYTES_MAX:
-            self.clear()
-            self._bytes = 0
+            self.results, self._bytes = {}, 0
         self._bytes += BYTES_OF_ENTRY + len(key) + len(result.item.content)
-        self[key] = result
+        self.results[key] = result
 
     def read(self, result: Result, terms: Terms, place: Place) -> Hit | None:
         """Return one of these results as a hit, unless it has expired or was invalidated."""
-        node, item = result.node, result.item
-        moment = node.moment()
+        node, item, since, moment = result.node, result.item, result.moment, result.node.moment()
         if item.ttl_ms <= (time.monotonic() - result.made) * 1000:
             return None
-        if node.invalidated_since(b"", b"", b"", result.moment, 0) and node.invalidated_since(
-            *place, item.tags, result.moment, 0
-        ):
+        if node.invalidated_since(b"", b"", b"", since, 0) and node.invalidated_since(*place, item.tags, since, 0):
             return None
         # Check from this moment next time, because the node forgets old invalidations.
-        self[place[0]] = result._replace(moment=moment)
+        self.results[place[0]] = result._replace(moment=moment)
         try:
             return Hit((decode(item.value_type, item.content, terms.pickle), "local", 0, False))
         except Exception:       # if the value can't be decoded, the function runs again

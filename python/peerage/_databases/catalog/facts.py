@@ -1,4 +1,4 @@
-"""Runs the queries that read a catalog. `postgresql.py`, `mysql.py` and `sqlite.py` have their texts.
+"""Defines the facts in which each database system describes its catalog, and runs the queries that read them.
 
 The queries run on a connection of the application. They lock none of its tables, and a failure leaves its transaction
 as it was.
@@ -11,22 +11,31 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
 from ..drivers import Driver
-from . import mysql, postgresql, sqlite
-from .fact_kinds import Fact, Rows
 
-READERS = {"postgresql": postgresql.read_facts, "mysql": mysql.read_facts, "mariadb": mysql.read_facts,
-           "sqlite": sqlite.read_facts}
 SAVEPOINT = "peerage_catalog"
 
 T = TypeVar("T")
+Rows = Callable[[str], list[Any]]       # runs a query, and returns its rows as tuples
 
+# A fact has a kind, a name and a text. A text of None is hidden from this user, or is in another language than SQL.
+Fact = tuple[str, str, str | None]
 
-def read_facts(driver: Driver, *, is_in_transaction: bool) -> list[Fact]:
-    """Return the facts of a connection's database. Raise whatever the driver raises."""
-    if (read := READERS.get(driver.database)) is None:
-        raise NotImplementedError("only PostgreSQL, MariaDB, MySQL and SQLite are supported, "
-                                  f"and not {driver.database}")
-    return read_with(read, driver, is_in_transaction=is_in_transaction)
+KINDS = (
+    "table",            # it has rows of its own
+    "view",             # the text says what it reads, and what a write to it reaches
+    "policy",           # the text says what else a query of this table or view reads
+    "trigger",          # the text runs when the table or view is written
+    "routine",          # the text runs when the routine is called
+    "reader",           # the same, for a routine that declares that it writes nothing itself
+    "query_safe",       # the routines of this name write nothing when a query calls them
+    "runs_text",        # a routine without a body in SQL that may run a statement that it is given, such as dblink_exec
+    "partition",        # the text names a table whose rows this one includes
+    "reference",        # the text names a table with a foreign key to this one
+    "on_update",        # the same, if an update of this table changes that one
+    "on_delete",        # the same, if a delete does
+    "dialect",          # the name says how the server reads quotes and comments
+    "hidden_triggers",  # the server may have triggers that it does not list for this user
+)
 
 
 def read_with(read: Callable[[Rows], T], driver: Driver, *, is_in_transaction: bool) -> T:

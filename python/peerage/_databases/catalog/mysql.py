@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from ..sql import sources_of
-from .fact_kinds import Fact, Rows
+from ..sql.names import sources_of
+from .facts import Fact, Rows
 
 _OWN = "NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys')"
 # These are not one UNION, whose parts would need the same collation.

@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from .fact_kinds import Fact, Rows
+from .facts import Fact, Rows
 
 FIRST_OWN_OID = 16384       # smaller ones belong to the system
 # Before a table's name in a fact, these verbs say that the routine or rule may write that table in any way.

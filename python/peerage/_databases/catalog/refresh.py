@@ -16,9 +16,12 @@ from ..._log_lines import printable
 from ..._warnings import warn_once
 from ...errors import text_of
 from ..drivers import Driver, LostConnection
-from ..sql import Kind, is_plain_write, sources_of, words_of
+from ..sql.names import sources_of, words_of
+from ..sql.statement_kinds import Kind
+from ..sql.transaction_effects import is_plain_write
 from ..tables.invalidation import ANY_WRITES, Site
-from .facts import read_facts
+from . import mysql, postgresql, sqlite
+from .facts import Fact, read_with
 from .touched_tables import ALL, HIDDEN, Catalog, Touched
 
 if TYPE_CHECKING:
@@ -34,26 +37,30 @@ NAMES_MAX = 10_000          # the most unknown names that are remembered
 SEARCHED_MAX = 16           # the most new names for which the remembered statements are searched
 MEMO_CHARACTERS_MAX = 4 << 20
 
+Skipped = re.Pattern[str] | None        # matches the tables that `skip_tables` names, if it names any
 
-class Skipped(NamedTuple):
-    """Holds the names and patterns of a `skip_tables`, as one regular expression."""
+_READERS = {"postgresql": postgresql.read_facts, "mysql": mysql.read_facts, "mariadb": mysql.read_facts,
+            "sqlite": sqlite.read_facts}
 
-    pattern: re.Pattern[str] | None
 
-    def remove_from(self, tables: frozenset[str]) -> frozenset[str]:
-        if (pattern := self.pattern) is None:
-            return tables
-        return frozenset(name for name in tables if name == ALL or not pattern.match(name))
+def read_facts(driver: Driver, *, is_in_transaction: bool) -> list[Fact]:
+    """Return the facts of a connection's database. Raise whatever the driver raises."""
+    if (read := _READERS.get(driver.database)) is None:
+        raise NotImplementedError("only PostgreSQL, MariaDB, MySQL and SQLite are supported, "
+                                  f"and not {driver.database}")
+    return read_with(read, driver, is_in_transaction=is_in_transaction)
 
 
 @functools.lru_cache(maxsize=1000)
-def skipped(patterns: tuple[str, ...]) -> Skipped:
-    return Skipped(re.compile("|".join(map(fnmatch.translate, patterns))) if patterns else None)
+def pattern_of(skip_tables: tuple[str, ...]) -> Skipped:
+    return re.compile("|".join(map(fnmatch.translate, skip_tables))) if skip_tables else None
+
+
+def without(skipped: Skipped, tables: frozenset[str]) -> frozenset[str]:
+    return tables if skipped is None else frozenset(name for name in tables if name == ALL or not skipped.match(name))
 
 
 class Options(NamedTuple):
-    """Holds how the application has asked to watch a database."""
-
     site: Site
     skipped: Skipped
     slices: SiteSlices | None = None        # None unless rows are followed
@@ -77,9 +84,9 @@ class Reading:
     def touched_by(self, sql: str, kind: Kind) -> Touched:
         if (found := self.memo.get(sql)) is None:
             found = self.catalog.touched_by(sql, kind)
-            if (writes := self._skipped.remove_from(found.writes)) and self.catalog.may_lack_tables:
-                writes |= self._skipped.remove_from(frozenset({HIDDEN}))        # another user may not see these tables
-            found = found._replace(reads=self._skipped.remove_from(found.reads), writes=writes)
+            if (writes := without(self._skipped, found.writes)) and self.catalog.may_lack_tables:
+                writes |= without(self._skipped, frozenset({HIDDEN}))       # another user may not see these tables
+            found = found._replace(reads=without(self._skipped, found.reads), writes=writes)
             if self._characters > MEMO_CHARACTERS_MAX:
                 self.memo, self.plain, self._distinct, self._characters, self._has_forgotten = {}, {}, {}, 0, True
             self._characters += len(sql) + 500 + (0 if found in self._distinct else 64 * len(found.reads))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from .fact_kinds import Fact, Rows
+from .facts import Fact, Rows
 
 # A virtual table may read another one, and a table with ON CONFLICT REPLACE deletes rows at any write.
 QUERY = """

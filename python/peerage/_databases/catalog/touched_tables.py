@@ -14,8 +14,12 @@ import collections
 from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
-from ..sql import NAME_BYTES_MAX, Code, Kind, first_word, reads_clock, scan, words_of
-from .fact_kinds import KINDS, Fact
+from ..sql.clock import reads_clock
+from ..sql.lexer import first_word
+from ..sql.names import NAME_BYTES_MAX, words_of
+from ..sql.statement_kinds import Kind
+from ..sql.writes import Code, scan
+from .facts import KINDS, Fact
 
 ALL = "*"       # stands for every table
 HIDDEN = "(hidden)"     # stands for the tables that MySQL and MariaDB don't list for this user. Each write includes it
@@ -77,16 +81,16 @@ class Catalog:
             if text and (inverse := INVERSES.get(kind)):
                 self._texts[inverse].setdefault(text.casefold(), []).append(name.casefold())
         self.tables = frozenset(self._texts["table"])
-        self._relations = _Names(self.tables | self._texts["view"].keys())
-        self._routines = _Names(self._texts["routine"].keys() | self._texts["reader"].keys())
+        self.relations = _Names(self.tables | self._texts["view"].keys())
+        self.routines = _Names(self._texts["routine"].keys() | self._texts["reader"].keys())
         self._codes: dict[tuple[str, str, bool], list[Code]] = {}
         self._clocks: dict[tuple[str, str], bool] = {}
         self.dialect = next(iter(self._texts["dialect"]), "")
-        self.may_lack_triggers = bool(self._texts["hidden_triggers"])
+        self.query_safe, self.may_lack_triggers = self._texts["query_safe"], bool(self._texts["hidden_triggers"])
         self.may_lack_tables = self.dialect == "mysql"
 
     def knows(self, name: str) -> bool:
-        return name in self._relations.all or name in self._routines.all
+        return name in self.relations.all or name in self.routines.all
 
     def touched_by(self, sql: str, kind: Kind) -> Touched:
         """Return the tables of a QUERY, ROWS or SCRIPT."""
@@ -114,18 +118,9 @@ class Catalog:
             self._clocks[kind, name] = any(map(reads_clock, filter(None, self._texts[kind].get(name, ()))))
         return self._clocks[kind, name]
 
-    def is_query_safe(self, routine: str) -> bool:
-        return routine in self._texts["query_safe"]
-
     def may_run_text(self, code: Code) -> bool:
         """Return whether the code calls a routine that has no facts here, and that may run a text that it is given."""
-        return not (self._texts["runs_text"].keys().isdisjoint(code.calls) and code.procedures <= self._routines.all)
-
-    def relations_in(self, code: Code) -> set[str]:
-        return self._relations.among(code.words)
-
-    def routines_in(self, code: Code) -> set[str]:
-        return self._routines.among(code.words, code.calls)
+        return not (self._texts["runs_text"].keys().isdisjoint(code.calls) and code.procedures <= self.routines.all)
 
     def linked(self, kind: str, name: str) -> Iterator[str]:
         return filter(None, self._texts[kind].get(name, ()))
@@ -239,13 +234,13 @@ class _Walk:
 
     def _follow_step(self, step: _Step) -> None:
         catalog, code = self._catalog, step.code
-        named = catalog.relations_in(code)
+        named = catalog.relations.among(code.words)
         if step.kind != "statement":
             self._indirect |= named
         for name in named:
             self._note_read(name)
-        for name in catalog.routines_in(code):
-            is_query_safe = step.is_query_safe or (self._is_query and catalog.is_query_safe(name))
+        for name in catalog.routines.among(code.words, code.calls):
+            is_query_safe = step.is_query_safe or (self._is_query and name in catalog.query_safe)
             for kind in "routine", "reader":
                 self._visit(kind, name, is_query_safe, step.name if step.kind == "trigger" else step.table)
         self._reads_all |= code.executes or code.truncates
@@ -270,7 +265,7 @@ class _Walk:
         for code in catalog.codes("view", name, self._strings_are_code):
             if code is _UNREADABLE:
                 self._causes.add(_Step(code, "view", name).cause())
-            self._writes += [_Write(base, write.updates, write.deletes) for base in catalog.relations_in(code)]
+            self._writes += [_Write(base, write.updates, write.deletes) for base in catalog.relations.among(code.words)]
         for part in catalog.linked("partition", name):      # an update may move a row, which deletes it there
             self._writes.append(_Write(part, write.updates, write.updates, is_partition=True))
         self._writes += [_Write(child, True, False) for child in catalog.linked("on_update", name) if write.updates]

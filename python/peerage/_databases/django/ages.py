@@ -19,7 +19,6 @@ from django.db.models import FilteredRelation, Model, query, signals
 
 from ..._patches import failures, install, note_failure
 from ..ages import rows
-from ..libraries import SessionAdapter
 from ..listeners import LIBRARY_HAS_CHANGED, listener_of
 from ..moments import Moments, earliest, moments
 from . import LIBRARY
@@ -28,13 +27,10 @@ from . import LIBRARY
 Path = tuple[Callable[[Model, None], Model | None], ...]
 Iterate = Callable[["query.BaseIterable[Model]"], Iterator[Model]]
 
-SESSIONS: SessionAdapter[Any] | None = None
-
 _saves: weakref.WeakKeyDictionary[Any, Moments] = weakref.WeakKeyDictionary()       # when each open save began
 
 
 def watch_classes() -> list[type]:
-    """Return the present model classes, and listen for later ones."""
     with install("django.models") as patch:
         patch.connect(signals.class_prepared, _on_class)
     found: list[type] = [Model]
@@ -48,7 +44,6 @@ def _on_class(sender: type, **_: object) -> None:
 
 
 def watch_rows(cls: type) -> None:
-    """Note from now on when the rows of a class are loaded and saved, if it is a model of Django."""
     if issubclass(cls, Model) and "django.rows" not in failures:
         _wrap_loading()
         with install("django.rows") as patch:
@@ -57,10 +52,8 @@ def watch_rows(cls: type) -> None:
 
 
 def was_loaded_unseen(row: object, *, may_predate: bool) -> bool:
-    """Return whether a row without an age came from the database before its class was dated.
-
-    Only copies show their origin. Django makes other rows without a query too, as `bulk_create` does, so the caller
-    says whether this one may be that old."""
+    # Only copies show their origin. Django makes other rows without a query too, as `bulk_create` does, so the caller
+    # says whether this one may be that old.
     is_watched = isinstance(row, Model) and "django.rows" not in failures
     return is_watched and may_predate and "_django_version" not in vars(row)
 
@@ -84,7 +77,7 @@ def _renewing(refresh: Callable[..., object]) -> Callable[..., object]:
         result = refresh(row, using, fields, *args, **kwargs)
         if names := rows.generated.get(row._state):
             names.difference_update(names.copy() if fields is None else fields)
-        _renew(row, None if since is None else _in_snapshot(since, row))
+        rows.renew(row._state, None if since is None else _in_snapshot(since, row))
         return result
 
     return refresh_from_db
@@ -94,14 +87,6 @@ def _in_snapshot(since: Moments, row: Model) -> Moments:
     """Return `since`, or the start of the snapshot of the row's connection if that is earlier."""
     adapter, alias = LIBRARY.transactions, row._state.db
     return earliest(since, adapter.snapshot_of(connections[alias]) if adapter and alias else None)
-
-
-def _renew(row: Model, since: Moments | None) -> None:
-    """Record that a row equalled the database's at `since`. With None, only a part did, so the row keeps its age."""
-    if since is None:
-        rows.forget_results(row._state)
-    else:
-        rows.ages[row._state] = since
 
 
 def _dating(iterate: Iterate) -> Iterate:
@@ -190,4 +175,4 @@ def _after_save(instance: Model, created: bool, update_fields: frozenset[str] | 
         if names := {field.attname for field in fields if getattr(field, "generated", False)} & held.keys():
             rows.generated[instance._state] = names
     is_whole = update_fields is None and held.keys() - {field.attname for field in fields} <= {"_state"}
-    _renew(instance, since if created or (is_whole and not rows.awaits_refresh(instance)) else None)
+    rows.renew(instance._state, since if created or (is_whole and not rows.awaits_refresh(instance)) else None)

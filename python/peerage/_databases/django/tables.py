@@ -12,10 +12,9 @@ from django.db.models import Model
 
 from ..._keys.rows.prefetches import PREFETCHED
 from ..catalog.refresh import Database, Options
-from ..drivers import Driver
+from ..drivers import Fetched
 from ..tables import run_reads
 from ..tables.connection import Connection
-from ..tables.fetched_cursor import Fetched
 from ..transactions.transaction import Transaction
 from .transactions import blocks_of_test_case, driver_of
 
@@ -29,10 +28,7 @@ def watch(options: Options, _engine: None) -> None:
 
 
 class WatchedConnection(Connection[BaseDatabaseWrapper]):
-    note_parameters = staticmethod(run_reads.note_parameters)
-
-    def driver(self, connection: BaseDatabaseWrapper) -> Driver:
-        return driver_of(connection)
+    driver, note_parameters = staticmethod(driver_of), staticmethod(run_reads.note_parameters)
 
     def autocommits(self, connection: BaseDatabaseWrapper) -> bool:
         if connection.autocommit and connection.vendor == "mysql":      # a statement may have turned it off
@@ -73,7 +69,6 @@ def note_unwatched(_connection: BaseDatabaseWrapper, _text: str) -> None:
 
 
 def tables_of(row: object) -> list[str]:
-    """Return the tables of a row and of its loaded relations, also empty ones."""
     if not isinstance(row, Model):
         return []
     held, meta = vars(row._state).get("fields_cache", {}), row._meta

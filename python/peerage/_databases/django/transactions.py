@@ -26,7 +26,7 @@ from .. import own_invalidations
 from ..drivers import Driver, LostConnection, text_of
 from ..listeners import guarded
 from ..moments import Moments, moments
-from ..sql import is_snapshot
+from ..sql.transaction_effects import is_snapshot
 from ..transactions.callers import keep_from_new_threads
 from ..transactions.invalidations import PastInvalidation, repeat
 from ..transactions.transaction import Transaction, note_query
@@ -39,10 +39,7 @@ _server_levels: dict[str, str] = {}     # the default isolation level of each Po
 
 
 def blocks_of_test_case(connection: BaseDatabaseWrapper) -> int:
-    count = 0
-    for block in connection.atomic_blocks:
-        count += getattr(block, "_from_testcase", False)
-    return count
+    return sum([getattr(block, "_from_testcase", False) for block in connection.atomic_blocks])
 
 
 def driver_of(connection: BaseDatabaseWrapper) -> Driver:
@@ -54,8 +51,6 @@ def _is_in_transaction(connection: BaseDatabaseWrapper) -> bool:
 
 
 class _Atomic(Transaction):
-    """Tracks a transaction of one of Django's connections."""
-
     library = LIBRARY.name
     has_statement = False
 
@@ -93,8 +88,7 @@ class _Atomic(Transaction):
         return self.began if has_one else None
 
     def note_unseen_writes(self, tables: frozenset[str]) -> None:
-        connection = self._connection()
-        if connection and (watch := _watch_of(connection)) and (record := watch.tables_of(connection)):
+        if (connection := self._connection()) and (record := tables_of(connection)):
             record.note_unseen(tables, self)
 
     def note_invalidation(self, invalidation: PastInvalidation) -> None:
@@ -148,9 +142,8 @@ class _ConnectionWatch:
     It also wraps the methods that begin and end a transaction, so that a task knows of the transaction before its first
     statement, and invalidations are repeated before the application's commit hooks."""
 
-    def __init__(self) -> None:
-        self._open: _Atomic | None = None
-        self._tables: WatchedConnection | None = None
+    _open: _Atomic | None = None
+    _tables: WatchedConnection | None = None
 
     def attach(self, connection: BaseDatabaseWrapper) -> None:
         with install("django.transactions", fall_back=LIBRARY.turn_cache_off) as patch:
@@ -164,24 +157,20 @@ class _ConnectionWatch:
     def transaction(self, connection: BaseDatabaseWrapper) -> _Atomic | None:
         """Return the connection's open transaction, which this call may be the first to notice."""
         if self._open is not None and not self._open.is_open():
-            self.end()
+            self._open.end()
+            self._open = None
         if self._open is None and _is_in_transaction(connection):
             depth = blocks_of_test_case(connection)
             if not depth or depth < len(connection.atomic_blocks):
                 self._open = _Atomic(connection, depth)
         return self._open
 
-    def end(self) -> None:
-        if self._open is not None:
-            self._open.end()
-            self._open = None
-
     def reconnect(self) -> None:
         """Forget the earlier connection, which may have been to another database."""
-        self.end()
-        if self._tables is not None:
-            self._tables.end()
-            self._tables = None
+        for record in self._open, self._tables:
+            if record is not None:
+                record.end()
+        self._open = self._tables = None
 
     def _switch_by(self, connection: BaseDatabaseWrapper, switch: Callable[..., None], /, *args: object,
                    **kwargs: object) -> None:
@@ -259,7 +248,6 @@ class _ConnectionWatch:
 
     @guarded
     def tables_of(self, connection: BaseDatabaseWrapper) -> WatchedConnection | None:
-        """Return the record of the connection's tables, or None if they are not watched."""
         if self._tables is None and LIBRARY.tables is not None:
             self._tables = LIBRARY.tables.record_for(connection)
         return self._tables
@@ -319,7 +307,6 @@ def _on_connect(connection: BaseDatabaseWrapper, **_: object) -> None:
 
 @guarded
 def enter_open() -> None:
-    """Add the open transactions of this thread's connections to the caller's context."""
     # Before the first use of a connection, `all` would read DATABASES, which may be lazy or not configured yet.
     for connection in connections.all(initialized_only=True) if "settings" in vars(connections) else ():
         earlier = _watch_of(connection)

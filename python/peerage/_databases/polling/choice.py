@@ -7,7 +7,7 @@ import re
 from collections.abc import Collection, Iterable
 
 from ... import checks
-from ..sql import names_for
+from ..sql.names import names_for
 
 
 class Choice:

@@ -11,7 +11,7 @@ import uuid
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from ..catalog.fact_kinds import Rows
+from ..catalog.facts import Rows
 from ..catalog.postgresql import FIRST_OWN_OID
 
 VALUES_MAX = 256        # the most values of one key in a statement or commit; more count as unknown

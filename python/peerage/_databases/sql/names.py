@@ -13,7 +13,8 @@ PART = r"""(?:\w[\w$]{0,255}|"(?:[^"]|""){1,255}"|`(?:[^`]|``){1,255}`|\[[^\]]{1
 NAME = rf"(?:{PART}\.){{0,2}}({PART})(?![\w$\"`]|\s*\.)"        # its group is the last part, without the schema
 MODIFIERS = r"(?:\s+(?:only|ignore|low_priority|high_priority|delayed|quick|or\s+\w+)\b){0,3}"
 
-_WORD = re.compile(r"\w+")
+words_of = re.compile(r"\w+").findall
+
 _CTE = re.compile(rf"(?:\bwith\s+(?:recursive\s+)?|,\s*)({PART})\s*(?:\([^()]*\)\s*)?"
                   r"as\s*(?:not\s+)?(?:materialized\s*)?\(")
 _CLAUSE = re.compile(
@@ -24,10 +25,6 @@ _CLAUSE = re.compile(
 _TARGET = re.compile(rf"\s+{NAME}")
 _SOURCE = re.compile(rf"[\s(]+(?!(?:select|with|values|table|lateral|dual|rows\s+from)\b){NAME}(?!\s*\()")
 _SYSTEM_TABLE = re.compile(r"(?i)\W*(?:pg_|sqlite_|(?:information_schema|performance_schema|mysql|sys)\W?\.)")
-
-
-def words_of(text: str) -> list[str]:
-    return _WORD.findall(text)
 
 
 def names_for(table: str) -> set[str]:

@@ -12,8 +12,6 @@ from .writes import WRITE_VERBS
 
 
 class Kind(enum.Enum):
-    """Says what a statement does to tables."""
-
     CONTROL = enum.auto()       # it touches no rows
     QUERY = enum.auto()         # it is a single SELECT, which writes only through routines
     ROWS = enum.auto()          # it reads or writes rows
@@ -39,7 +37,6 @@ _AROUND_INTO = re.compile(r";|\bselect\b|\b(?:insert|replace|merge)\b(?!\s*\()"
 
 
 def kind_of(sql: str, database: str = "") -> Kind:
-    """Return the kind of a statement."""
     first = first_word(sql, database)
     if first == "set" and (inner := without_options(sql, database)) is not sql:
         return kind_of(inner, database) if first_word(inner, database) != "set" else Kind.SCRIPT

@@ -11,8 +11,6 @@ from .writes import may_write
 
 
 class Effect(enum.Enum):
-    """Says what a statement does to its transaction."""
-
     READ = enum.auto()
     WRITE = enum.auto()
     CHANGE_ROWS = enum.auto()   # a write that begins a transaction with every driver. With sqlite3, DDL begins none
@@ -77,20 +75,11 @@ def begins(sql: str) -> bool:
         first_word(sql) in ("begin", "start", "xa") and bool(_BEGIN.search(_code_of_control(sql))))
 
 
-def _match_end(sql: str) -> re.Match[str] | None:
+def ends(sql: str, *, by_commit: bool = False) -> bool:
+    """Return whether the statement ends the whole transaction, and does nothing else."""
     if sql.startswith(_ORDINARY) or first_word(sql) not in ("commit", "end", "rollback", "xa"):
-        return None
-    return _END.fullmatch(_code_of_control(sql))
-
-
-def commits(sql: str) -> bool:
-    """Return whether the statement commits the transaction, and does nothing else."""
-    return bool((found := _match_end(sql)) and found["commit"])
-
-
-def ends(sql: str) -> bool:
-    """Return whether the statement commits or rolls back the whole transaction, and does nothing else."""
-    return bool(_match_end(sql))
+        return False
+    return bool((found := _END.fullmatch(_code_of_control(sql))) and (found["commit"] or not by_commit))
 
 
 def may_commit(sql: str) -> bool:

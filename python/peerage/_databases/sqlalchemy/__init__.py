@@ -1,8 +1,8 @@
 """Adapts SQLAlchemy to the interface in libraries.py."""
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
-from ..libraries import BY_NAME, SQLALCHEMY, Library
+from ..libraries import BY_NAME, SQLALCHEMY, Library, SessionAdapter
 
 LIBRARY: "Library[tables.WatchedConnection]" = BY_NAME[SQLALCHEMY]
 
@@ -10,3 +10,4 @@ if TYPE_CHECKING:       # mypy checks here that each module fits the interface
     from . import ages, tables, transactions
 
     LIBRARY.ages, LIBRARY.tables, LIBRARY.transactions = ages, tables, transactions
+    _: SessionAdapter[Any] = ages

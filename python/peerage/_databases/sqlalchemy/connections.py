@@ -9,18 +9,16 @@ from sqlalchemy.engine import Connection, Dialect
 from sqlalchemy.pool import PoolProxiedConnection
 
 from ..drivers import Driver, LostConnection
-from ..sql import is_snapshot
+from ..sql.transaction_effects import is_snapshot
 
 if TYPE_CHECKING:
     from .tables import WatchedConnection
     from .transactions import Tracked
 
-KEY = "peerage.record"      # in the `info` of a connection or session, where the application has its own keys
+KEY = "peerage.record"      # in the `info` of a connection, where the application has its own keys
 
 
 class ConnectionRecord:
-    """Holds what is known of one of the pool's connections, for as long as that is open."""
-
     transaction: Tracked | None = None
     tables: WatchedConnection | None = None
     migration: WatchedConnection | None = None      # if Alembic uses it, and its engine is not watched

@@ -14,10 +14,13 @@ import weakref
 from sqlalchemy.engine import URL, Connection, Dialect
 
 from ...processes._stacks import callers, package_of
-from .. import sql
-from ..catalog.refresh import Database
+from ..catalog.refresh import Database, without
 from ..catalog.touched_tables import ALL
-from ..sql import Kind
+from ..sql.lexer import first_word
+from ..sql.names import words_of
+from ..sql.statement_kinds import Kind, kind_of
+from ..sql.transaction_effects import READ, effect_of
+from ..sql.writes import scan
 from ..tables import unfollowed
 
 OPTION = "peerage_unwatched"        # an execution option, with which the application acknowledges the warning
@@ -59,7 +62,7 @@ def find(connection: Connection) -> OtherEngine | None:
 
 def is_migration(text: str) -> bool:
     """Return whether Alembic changes the database by this statement."""
-    return ("alembic" in sys.modules and sql.kind_of(text) not in (Kind.QUERY, Kind.CONTROL)
+    return ("alembic" in sys.modules and kind_of(text) not in (Kind.QUERY, Kind.CONTROL)
             and any(package_of(frame) == "alembic" for frame in callers(sys._getframe())))
 
 
@@ -74,7 +77,7 @@ class OtherEngine:
     def note_statement(self, connection: Connection, text: str) -> None:
         if self._has_reported or text in self._harmless or connection.get_execution_options().get(OPTION):
             return
-        followed = self.database.options.skipped.remove_from(self._written_by(text))
+        followed = without(self.database.options.skipped, self._written_by(text))
         if tables := frozenset(itertools.filterfalse(self.database.site.node.polls, followed)):
             self._has_reported = True
             unfollowed.note_unwatched_write(tables, unfollowed.calling_code(("peerage.", "sqlalchemy.", "sqlmodel.")))
@@ -85,12 +88,12 @@ class OtherEngine:
 
     def _written_by(self, text: str) -> frozenset[str]:
         """Return the lasting tables that a statement writes. The watched engine may not have read the catalog yet."""
-        kind, reading = sql.kind_of(text), self.database.reading
+        kind, reading = kind_of(text), self.database.reading
         if kind in (Kind.DEFINITION, Kind.DYNAMIC):
-            return self._changed_by_definition(sql.first_word(text), sql.words_of(text.casefold()))
-        if kind is Kind.CONTROL or sql.effect_of(text) is sql.READ:
+            return self._changed_by_definition(first_word(text), words_of(text.casefold()))
+        if kind is Kind.CONTROL or effect_of(text) is READ:
             return frozenset()
-        targets = sql.scan(text, "", is_query=False, is_script=False).targets
+        targets = scan(text, "", is_query=False, is_script=False).targets
         if reading is None:
             return targets - self._temporary
         if targets and not any(map(reading.catalog.knows, targets)):

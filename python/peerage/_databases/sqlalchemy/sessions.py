@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import gc
 import types
 import weakref
@@ -14,9 +13,9 @@ from sqlalchemy.orm import InstanceState, Session, was_deleted
 from sqlalchemy.orm.attributes import instance_state
 from sqlalchemy.util import ScopedRegistry
 
-from .connections import KEY
-
 if TYPE_CHECKING:
+    from ..ages.withheld_results import Age
+    from ..moments import Moments
     from .tables import Objects
     from .transactions import Tracked
 
@@ -27,27 +26,25 @@ SEARCH_OBJECTS = 200
 _SHARED = type, types.ModuleType, Engine, ScopedRegistry
 
 
-@dataclasses.dataclass(slots=True, eq=False)
 class SessionRecord:
-    """Holds what is known of one session."""
-
     transaction: Tracked | None = None
     objects: Objects | None = None
+    age: Age | None = None                      # since when it has had a connection or rows, if that was seen
+    last_statement: Moments | None = None       # when its last statement began
+    dialect = ""                                # the name of that statement's database system
 
 
-def transaction_of(session: Session) -> Tracked | None:
-    record: SessionRecord | None = session.info.get(KEY)
-    return None if record is None else record.transaction
+_records: weakref.WeakKeyDictionary[Session, SessionRecord] = weakref.WeakKeyDictionary()
 
 
-def set_transaction(session: Session, transaction: Tracked) -> None:
-    """Give a session a new record, because the application may have copied its `info` to another session."""
-    earlier = session.info.get(KEY)
-    session.info[KEY] = SessionRecord(transaction, earlier and earlier.objects)
+def record_of_session(session: Session) -> SessionRecord:
+    return _records.get(session) or _records.setdefault(session, SessionRecord())
 
 
-def count_unflushed(session: Session) -> tuple[int, int]:
+def count_unflushed(session: Session | None) -> tuple[int, int]:
     """Return the numbers of rows that wait for a flush: the added ones, and the changed or deleted ones."""
+    if session is None:
+        return 0, 0
     try:        # the public collections are copies, which would make a loop that adds rows quadratic
         return len(session._new), len(session.identity_map._modified) + len(session._deleted)
     except AttributeError:

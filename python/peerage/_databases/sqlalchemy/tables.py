@@ -7,7 +7,6 @@ they have loaded. So a run that meets a table of which its session has objects r
 from __future__ import annotations
 
 import asyncio
-import functools
 import weakref
 from collections.abc import Callable
 
@@ -22,18 +21,17 @@ from sqlalchemy.util import await_only
 from ..._native import collecting
 from ..._patches import install
 from ..catalog.refresh import Database, Options
-from ..drivers import Driver
-from ..listeners import guarded
+from ..drivers import Fetched
+from ..listeners import calling, guarded
 from ..tables import run_reads
 from ..tables.connection import Connection
-from ..tables.fetched_cursor import Fetched
 from ..tables.invalidation import ANY_WRITES
 from ..tables.run_reads import Reads
 from ..transactions.transaction import Transaction
 from . import other_engines, transactions
-from .connections import KEY, ask_for_level, driver_of, has_autocommit_on, record_of
-from .session_ages import has_rows
-from .sessions import SessionRecord, count_unflushed, transaction_of
+from .ages import has_rows
+from .connections import ask_for_level, driver_of, has_autocommit_on, record_of
+from .sessions import count_unflushed, record_of_session
 
 STATEMENT = "_peerage_statement"        # the attribute of a context that has its `_Statement`
 
@@ -42,8 +40,7 @@ _databases: weakref.WeakKeyDictionary[Dialect, Database] = weakref.WeakKeyDictio
 
 def watch(options: Options, engine: Engine) -> None:
     """Watch an engine from now on, and all that `execution_options` makes of it."""
-    if (database := _databases.get(engine.dialect)) is None:
-        database = _databases.setdefault(engine.dialect, Database(options))
+    database = _databases.get(engine.dialect) or _databases.setdefault(engine.dialect, Database(options))
     if database.options != options:
         raise ValueError("this engine is watched already, with other peers or skip_tables or rows; "
                          "call watch_tables once")
@@ -54,16 +51,12 @@ def watch(options: Options, engine: Engine) -> None:
 
 
 class WatchedConnection(Connection[sqlalchemy.Connection]):
+    driver, autocommits = staticmethod(driver_of), staticmethod(has_autocommit_on)
+
     def __init__(self, database: Database, *, is_async: bool) -> None:
         super().__init__(database)
         self._is_async = is_async
         self.sessions: list[weakref.ref[Session]] = []      # those that use it in the present transaction
-
-    def driver(self, connection: sqlalchemy.Connection) -> Driver:
-        return driver_of(connection)
-
-    def autocommits(self, connection: sqlalchemy.Connection) -> bool:
-        return has_autocommit_on(connection)
 
     def wait_for(self, function: Callable[[], object]) -> None:
         if self._is_async:
@@ -145,13 +138,12 @@ class _Statement:
 class Objects:
     """Holds the tables from which the objects of one session may have data."""
 
-    def __init__(self) -> None:
-        self._read: frozenset[str] = frozenset()
-        self._attached: frozenset[str] = frozenset()    # the names in the models of rows that came without a query
-        self._reader: weakref.ref[Reads] | None = None     # the run that has used the session last
-        # What the session held when that run began to use it: the tables of its objects' models, and `_read`.
-        self._held: frozenset[str] = frozenset()
-        self._earlier: frozenset[str] = frozenset()
+    _read: frozenset[str] = frozenset()
+    _attached: frozenset[str] = frozenset()     # the names in the models of rows that came without a query
+    _reader: weakref.ref[Reads] | None = None       # the run that has used the session last
+    # What the session held when that run began to use it: the tables of its objects' models, and `_read`.
+    _held: frozenset[str] = frozenset()
+    _earlier: frozenset[str] = frozenset()
 
     def note_query(self, session: Session, tables: frozenset[str], reads: Reads | None) -> None:
         if reads is not None:
@@ -178,20 +170,19 @@ class Objects:
             self._reader, self._earlier = weakref.ref(reads), self._read
 
     def _add_all(self, session: Session, reads: Reads) -> None:
-        own = transaction_of(session)
+        own = record_of_session(session).transaction
         since = {} if own is None else own.memory()
         reads.add(self._earlier, since)
         reads.add_named(self._held | self._attached, since)
         if any(count_unflushed(session)):
-            reads.withhold()
+            reads.run.withhold()
         elif own is not None and own.has_changes():
-            reads.add_writer(own)
+            reads.writers.add(own)
         self._held = frozenset()
 
 
 def _objects_of(session: Session) -> Objects:
-    record: SessionRecord = session.info.get(KEY) or session.info.setdefault(KEY, SessionRecord())
-    if record.objects is None:
+    if (record := record_of_session(session)).objects is None:
         record.objects = Objects()
     return record.objects
 
@@ -203,7 +194,6 @@ def _names_in(mapper: Mapper[object]) -> frozenset[str]:
 
 
 def tables_of(row: object) -> set[str]:
-    """Return the tables of a row, of its subqueries, and of its loaded relations, also empty ones."""
     mapper = getattr(vars(row).get("_sa_instance_state"), "mapper", None)
     if not isinstance(mapper, Mapper):
         return set()
@@ -220,7 +210,7 @@ def _on_session_connect(session: Session, _transaction: SessionTransaction, conn
 
 
 def _on_session_end(session: Session, transaction: SessionTransaction) -> None:
-    if transaction.parent is None and (record := session.info.get(KEY)) and record.objects and not has_rows(session):
+    if transaction.parent is None and (record := record_of_session(session)).objects and not has_rows(session):
         record.objects = None
 
 
@@ -229,22 +219,13 @@ def _on_attach(session: Session, row: object) -> None:
 
 
 @guarded
-def _on_lookup(session: Session, mapper: Mapper[object], reads: Reads) -> None:
-    _objects_of(session).note_lookup(session, mapper.mapper, reads)
-
-
-def _noting_lookup(lookup: Callable[..., object]) -> Callable[..., object]:
-    @functools.wraps(lookup)
-    def identity_lookup(session: Session, mapper: Mapper[object], *args: object, **kwargs: object) -> object:
-        if (reads := run_reads.current()) is not None:
-            _on_lookup(session, mapper, reads)
-        return lookup(session, mapper, *args, **kwargs)
-
-    return identity_lookup
+def _on_lookup(session: Session, /, mapper: Mapper[object], *_: object, **__: object) -> None:
+    if (reads := run_reads.current()) is not None:
+        _objects_of(session).note_lookup(session, mapper.mapper, reads)
 
 
 with install("sqlalchemy.tables") as _patch:
-    _patch.wrap(Session, "_identity_lookup", _noting_lookup, takes=("mapper",))
+    _patch.wrap(Session, "_identity_lookup", calling(before=_on_lookup), takes=("mapper",))
     event.listen(Session, "after_begin", guarded(_on_session_connect))
     event.listen(Session, "after_transaction_end", guarded(_on_session_end))
     event.listen(Session, "detached_to_persistent", guarded(_on_attach))

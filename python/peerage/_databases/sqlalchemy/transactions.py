@@ -27,16 +27,16 @@ from sqlalchemy.util import await_only
 
 from ..._patches import failures, install
 from ..drivers import Driver, Fate, text_of
-from ..listeners import guarded
+from ..listeners import calling, guarded
 from ..moments import Moments
-from ..sql import begins, commits, is_snapshot
+from ..sql.transaction_effects import begins, ends, is_snapshot
 from ..transactions.callers import followed, keep_from_new_threads
 from ..transactions.held_results import HeldResult
 from ..transactions.invalidations import PastInvalidation
 from ..transactions.transaction import Savepoint, Transaction, note_query, numbers, watchers
 from . import LIBRARY, sessions
 from .connections import KEY, ConnectionRecord, ask_for_level, driver_in_pool, driver_of, has_autocommit_on, record_of
-from .sessions import transaction_of
+from .sessions import count_unflushed, record_of_session
 
 if TYPE_CHECKING:
     from .tables import WatchedConnection
@@ -44,14 +44,8 @@ if TYPE_CHECKING:
 UNFLUSHED_MAX = 16      # the most rows that are remembered with a result, to see whether their changes stand
 
 
-def _nothing() -> Any:
-    """Return None, as a dead weak reference does."""
-
-
 class Tracked(Transaction):
-    """Tracks a transaction of a session or a connection.
-
-    A session may begin one for a single query, so this class does as little as it can until a cached function asks."""
+    """Tracks one transaction. A session may begin one for each query, so most work waits until a cached call asks."""
 
     library = LIBRARY.name
     sessions_in = staticmethod(sessions.sessions_in)
@@ -62,7 +56,7 @@ class Tracked(Transaction):
 
     def __init__(self, session: Session | None = None) -> None:
         super().__init__()
-        self._session: Callable[[], Any] = _nothing if session is None else weakref.ref(session)
+        self._session: Callable[[], Any] = (lambda: None) if session is None else weakref.ref(session)
         # A weak reference to SQLAlchemy's transaction object, once there is a connection.
         self.root: Callable[[], Any] | None = None
         self.loaded_since = self.began
@@ -77,7 +71,7 @@ class Tracked(Transaction):
 
     def leave_session(self) -> None:
         """End with the session, unless that was given a connection whose transaction goes on."""
-        self._session = _nothing
+        self._session = lambda: None
         if not self.is_open():
             if self.invalidations and self.root is not None:        # its connection was lost, so no ROLLBACK was seen
                 self.run_end(self.roll_back)
@@ -90,12 +84,12 @@ class Tracked(Transaction):
         successor.connect(connection, record := record_of(connection))
         record.has_own_begin = False
         if session is not None:
-            sessions.set_transaction(session, successor)
+            record_of_session(session).transaction = successor
         successor.enter()
 
     def run_end(self, end: Callable[[], None]) -> None:
         """Call `commit` or `roll_back`, without blocking an event loop."""
-        if self.is_async and self.has_work_at_end:
+        if self.is_async and (self.invalidations or self.results):
             await_only(asyncio.shield(asyncio.to_thread(end)))
         else:
             end()
@@ -106,7 +100,7 @@ class Tracked(Transaction):
         return not self.has_ended and getattr(self.root(), "is_active", False)
 
     def _connection(self) -> Connection | None:
-        connection = getattr((self.root or _nothing)(), "connection", None)
+        connection = getattr(self.root and self.root(), "connection", None)
         return None if connection is None or connection.closed or connection.invalidated else connection
 
     def driver(self) -> Driver | None:
@@ -144,17 +138,13 @@ class Tracked(Transaction):
                  or (connection.default_isolation_level, record_of(connection).level))
         return self.began if self.reads_snapshot or is_snapshot(level) else None
 
-    def _count_unflushed(self) -> tuple[int, int]:
-        session = self._session()
-        return (0, 0) if session is None else sessions.count_unflushed(session)
-
     def has_written(self) -> bool:
-        return self.writes > 0 or any(self._count_unflushed())
+        return self.writes > 0 or any(count_unflushed(self._session()))
 
     def memory(self) -> Moments | None:
         """Return since when the session has objects. It answers `get` from them, and a query does not renew them."""
         session = self._session()
-        has_objects = session is not None and (len(session.identity_map) or any(self._count_unflushed()))
+        has_objects = session is not None and (len(session.identity_map) or any(count_unflushed(session)))
         return self.loaded_since if has_objects else None
 
     def keep(self, result: HeldResult, *, is_dependent: bool) -> None:
@@ -162,7 +152,7 @@ class Tracked(Transaction):
         it is shared only if its run has used no session.
 
         Neither a query nor `get` sees an added row before its flush."""
-        added, changed = self._count_unflushed() if is_dependent else (0, 0)
+        added, changed = count_unflushed(self._session()) if is_dependent else (0, 0)
         is_checked = added + changed <= UNFLUSHED_MAX
         has_used_session = result.has_queried or result.has_used_objects or bool(result.sessions)
         if has_used_session and not is_checked:
@@ -201,12 +191,11 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
         return note_query(None)
     statement = given if isinstance(given, str) else text_of(given, connection.connection.driver_connection)
     record.has_own_begin |= begins(statement)
-    transaction = record.transaction
     if connection.get_transaction() is None:
         transaction = None
         note_query(None)
     else:
-        if transaction is None or not transaction.is_open():
+        if (transaction := record.transaction) is None or not transaction.is_open():
             (transaction := Tracked()).connect(connection, record)
         if record.level is None and followed and watchers.get() and not transaction.reads_snapshot:
             ask_for_level(connection, record)
@@ -219,14 +208,13 @@ def _on_statement(_cursor: object, given: object, *rest: DefaultExecutionContext
         return
     if transaction.reads_snapshot:      # a statement has raised the level, perhaps for later transactions too
         record.level = None
-    if transaction.writes and commits(statement) and has_autocommit_on(connection):
+    if transaction.writes and ends(statement, by_commit=True) and has_autocommit_on(connection):
         context.post_exec = functools.partial(  # type: ignore[method-assign]
             _after_own_commit, context.post_exec, transaction, connection)
         transaction.read_status()
 
 
 def tables_of(connection: Connection, record: ConnectionRecord) -> WatchedConnection | None:
-    """Return the record of a connection's tables, or None if they are not watched."""
     if record.tables is None and LIBRARY.tables is not None:
         record.tables = LIBRARY.tables.record_for(connection)
     return record.tables
@@ -333,9 +321,9 @@ def _after_end(ending: Tracked, is_commit: bool, has_succeeded: bool) -> None:
 
 
 def _on_session_begin(session: Session, transaction: SessionTransaction) -> None:
-    earlier = transaction_of(session)
+    earlier = (record := record_of_session(session)).transaction
     if transaction.parent is None:
-        sessions.set_transaction(session, begun := Tracked(session))
+        begun = record.transaction = Tracked(session)
         if isinstance(earlier, _Idle):
             begun.loaded_since = earlier.memory() or begun.began
             earlier.end()
@@ -345,7 +333,7 @@ def _on_session_begin(session: Session, transaction: SessionTransaction) -> None
 
 
 def _on_session_connect(session: Session, transaction: SessionTransaction, connection: Connection) -> None:
-    own, other = transaction_of(session), (record := record_of(connection)).transaction
+    own, other = record_of_session(session).transaction, (record := record_of(connection)).transaction
     if own is None or own is other:
         return
     if other is None or not other.is_open():
@@ -359,16 +347,16 @@ def _on_session_connect(session: Session, transaction: SessionTransaction, conne
 
 
 def _on_session_rollback(session: Session, transaction: SessionTransaction) -> None:
-    own = transaction_of(session)
+    own = record_of_session(session).transaction
     if own is not None and transaction.nested and (savepoint := own.nested.pop(id(transaction), None)):
         own.roll_back_to(savepoint)
 
 
 def _on_session_end(session: Session, transaction: SessionTransaction) -> None:
-    if transaction.parent is None and (own := transaction_of(session)) is not None:
+    if transaction.parent is None and (own := (record := record_of_session(session)).transaction) is not None:
         own.leave_session()
         if not session.expire_on_commit and len(session.identity_map):
-            sessions.set_transaction(session, idle := _Idle(session))
+            idle = record.transaction = _Idle(session)
             idle.loaded_since = own.loaded_since
             idle.enter()
 
@@ -380,37 +368,28 @@ def enter_open() -> None:
 @guarded
 def transactions_in(given: object) -> list[Tracked]:
     found: list[Any] = [reference() for reference in sessions.sessions_in(given)]
-    usable = [each for each in found if isinstance(each, Session) or not (each.closed or each.invalidated)]
-    return [record.transaction for each in usable if (record := each.info.get(KEY)) and record.transaction]
+    records = [record_of_session(each) if isinstance(each, Session) else each.info.get(KEY) for each in found
+               if isinstance(each, Session) or not (each.closed or each.invalidated)]
+    return [record.transaction for record in records if record and record.transaction]
 
 
 @guarded
 def snapshot_of(session: Session) -> Moments | None:
-    return None if (own := transaction_of(session)) is None else own.snapshot()
+    return None if (own := record_of_session(session).transaction) is None else own.snapshot()
 
 
 @guarded
-def _on_get(session: Session) -> None:
-    if (transaction := transaction_of(session)) is not None and (since := transaction.memory()) is not None:
+def _on_get(session: Session, /, *_: object, **__: object) -> None:
+    if watchers.get() and (own := record_of_session(session).transaction) and (since := own.memory()) is not None:
         for watcher in watchers.get():
-            watcher.note_reads({transaction: since}, has_queried=False, has_used_objects=True)
+            watcher.note_reads({own: since}, has_queried=False, has_used_objects=True)
 
 
 @functools.cache
 def watch_get() -> None:
     """Wrap `Session.get`. It may answer from the session's objects, in any thread, and no event tells."""
     with install("sqlalchemy.get", fall_back=LIBRARY.turn_cache_off) as patch:
-        patch.wrap(Session, "get", _noting_get)
-
-
-def _noting_get(get: Callable[..., object]) -> Callable[..., object]:
-    @functools.wraps(get)
-    def watched(session: Session, *args: object, **kwargs: object) -> object:
-        if watchers.get():
-            _on_get(session)
-        return get(session, *args, **kwargs)
-
-    return watched
+        patch.wrap(Session, "get", calling(before=_on_get))
 
 
 def _listen(target: Any, name: str, listener: Callable[..., None]) -> None:

@@ -16,7 +16,8 @@ from datetime import datetime, timezone
 from itertools import islice
 
 from ...usage import Usage
-from .. import sql
+from ..sql.clock import loads_session, reads_clock
+from ..sql.transaction_effects import READ, effect_of
 
 PARAMETERS_MAX = 1000       # the most parameters of one query that are looked at
 DISTANCES_S = 86_400, 3600, 900, 60     # a round distance is a multiple of one of these
@@ -55,11 +56,11 @@ class ClockUse:
         self._is_certain = True
 
     def note_query(self, text: str, parameters: object) -> None:
-        if self._is_certain or sql.effect_of(text) is not sql.READ:
+        if self._is_certain or effect_of(text) is not READ:
             return
-        self._is_certain = sql.reads_clock(text)
+        self._is_certain = reads_clock(text)
         stamps = [stamp for value in islice(_values_of(parameters), PARAMETERS_MAX) for stamp in _stamps_of(value)]
-        if stamps and not sql.loads_session(text):
+        if stamps and not loads_session(text):
             self._note_times(stamps)
 
     def _note_times(self, stamps: list[float]) -> None:

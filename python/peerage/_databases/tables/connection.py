@@ -26,13 +26,14 @@ from ... import greenlets
 from ..._log_lines import printable
 from ..._native import collecting
 from ..._warnings import warn_once
-from .. import sql
 from ..catalog.refresh import RETRY_S, Database, Reading
 from ..catalog.touched_tables import ALL, ANYTHING, NOTHING, REDEFINITION, Catalog, Touched
 from ..drivers import Cursor, Driver, Fate, LostConnection
 from ..listeners import guarded
 from ..moments import Moments, moments
-from ..sql import Kind
+from ..sql import transaction_effects as effects
+from ..sql.lexer import first_word
+from ..sql.statement_kinds import Kind, kind_of
 from ..sql.two_phase import step_of
 from ..transactions.transaction import Transaction
 from . import run_reads
@@ -114,11 +115,11 @@ class Connection(Generic[Handle]):
         self._sent_at = time.monotonic()
         if touched.writes:
             self._note_writes(touched, transaction, text)
-            return not (self._state is State.MANAGED and sql.is_plain_write(text)) or self.is_in_test(connection)
+            return not (self._state is State.MANAGED and effects.is_plain_write(text)) or self.is_in_test(connection)
         if touched is _PUT_OFF or (self.writes.tables and self._state is State.MANUAL):
             return True
         may_end_or_begin = not touched.reads or ";" in text
-        return may_end_or_begin and (bool(self.writes.tables) or self._state is not State.IDLE or sql.begins(text))
+        return may_end_or_begin and (bool(self.writes.tables) or self._state is not State.IDLE or effects.begins(text))
 
     def _examine(self, connection: Handle, text: str, transaction: Transaction | None) -> Touched:
         """Return the tables of a statement, and tell the caller's run of those that it reads."""
@@ -141,7 +142,7 @@ class Connection(Generic[Handle]):
         except Exception as error:
             warn_once(f"A statement counts for all tables, because watching it raised {type(error).__name__}")
             if reads is not None:
-                reads.withhold()
+                reads.run.withhold()
             return ANYTHING
 
     def _look_up(self, connection: Handle, text: str, transaction: Transaction | None, *,
@@ -152,12 +153,12 @@ class Connection(Generic[Handle]):
         if reading is not None and (found := reading.memo.get(text)) is not None and time.monotonic() <= reading.until:
             return self._dated(found, reading.moment)
         driver = self.driver(connection)
-        if (kind := sql.kind_of(text, driver.database)) is Kind.CONTROL:
+        if (kind := kind_of(text, driver.database)) is Kind.CONTROL:
             return self._committed_by(text)
         if kind in _WITHOUT_CATALOG:
             return _WITHOUT_CATALOG[kind]
         is_due = not redefines and time.monotonic() > self._retry_at and database.is_due(text)
-        if is_due and not sql.must_follow_closely(text, driver.database):
+        if is_due and not effects.must_follow_closely(text, driver.database):
             # SQLite does not wait for the write lock if its transaction has read before.
             if driver.database == "sqlite" and kind is not Kind.QUERY and not has_run and driver.is_inside():
                 return _PUT_OFF
@@ -207,7 +208,7 @@ class Connection(Generic[Handle]):
         each reading of the catalog."""
         if self._server is None or self._server[0] is not reading:
             driver = self.driver(connection)
-            if sql.must_follow_closely(text, driver.database):
+            if effects.must_follow_closely(text, driver.database):
                 return None
             try:
                 self._server = reading, driver.is_replica()
@@ -222,23 +223,23 @@ class Connection(Generic[Handle]):
         """Add the tables of a query to its run, or say why the run's result can't be shared."""
         reading = self.database.reading
         if self.database.site.node.native is not reads.node:
-            reads.refuse(run_reads.OTHER_PEERS)
+            reads.run.refuse(run_reads.OTHER_PEERS)
         elif (ALL in tables or reading is None) and self.database.is_unreadable:
-            reads.refuse(run_reads.UNREADABLE)
+            reads.run.refuse(run_reads.UNREADABLE)
         elif ALL in tables or reading is None or (is_replica := self._is_replica(connection, text, reading)) is None:
-            reads.withhold()
+            reads.run.withhold()
         elif is_replica:
-            reads.refuse(run_reads.REPLICA)
+            reads.run.refuse(run_reads.REPLICA)
         elif transaction is not None:
             reads.add(tables, transaction.snapshot(), are_whole=self.slices is None)
             if transaction.has_changes():
-                reads.add_writer(transaction)
+                reads.writers.add(transaction)
         elif self.is_in_test(connection):
             reads.add(tables, are_whole=self.slices is None)
         else:       # the application may have begun a transaction by a statement
             reads.add(tables, self._begun, are_whole=self.slices is None)
             if self.writes.tables:
-                reads.withhold()
+                reads.run.withhold()
 
     def note_unseen(self, tables: frozenset[str], transaction: Transaction) -> None:
         """Add tables that the application has written past its library."""
@@ -272,17 +273,17 @@ class Connection(Generic[Handle]):
         reported = None if error else driver.is_inside()
         state = self._state_after(connection, text, reported)
         is_known = error is None or driver.knows_outcome(error, time.monotonic() - self._sent_at)
-        if not is_known and (state is State.IDLE or sql.may_commit(text)):
+        if not is_known and (state is State.IDLE or effects.may_commit(text)):
             self.end(is_outcome_known=False)
         elif state is State.IDLE:
             self.end()
         elif self.is_in_test(connection):
-            self._invalidate(self.writes.tables if sql.first_word(text) == "rollback" else self._last.writes)
+            self._invalidate(self.writes.tables if first_word(text) == "rollback" else self._last.writes)
         else:
             self._state = state
-            if self._begun is None and sql.begins(text):
+            if self._begun is None and effects.begins(text):
                 self._begun = moments()
-            if sql.may_commit(text) or (reported is None and self._may_have_committed_unseen(text)):
+            if effects.may_commit(text) or (reported is None and self._may_have_committed_unseen(text)):
                 self._invalidate(self.writes.tables)
 
     def _state_after(self, connection: Handle, text: str, is_inside: bool | None) -> State:
@@ -292,13 +293,13 @@ class Connection(Generic[Handle]):
             return State.IDLE
         if not self.autocommits(connection):
             return State.MANAGED
-        has_begun = is_inside or ((self._begun is not None or sql.begins(text)) and not sql.ends(text))
+        has_begun = is_inside or ((self._begun is not None or effects.begins(text)) and not effects.ends(text))
         return State.MANUAL if has_begun else State.IDLE
 
     def _may_have_committed_unseen(self, text: str) -> bool:
         """Return whether a statement may have committed, although the transaction seems open. MySQL commits before many
         kinds of statement, and the application may have ended its own transaction through the driver."""
-        return sql.may_commit_implicitly(text) or (self._state is State.MANUAL and bool(self._last.writes))
+        return effects.may_commit_implicitly(text) or (self._state is State.MANUAL and bool(self._last.writes))
 
     @guarded
     def commits_after_fetch(self, connection: Handle, cursor: Cursor) -> bool:
@@ -343,10 +344,10 @@ def _without_catalog(text: str, kind: Kind, older: Reading | None) -> Touched:
     """Return what a statement may touch if the present catalog is unknown. An older one still tells whether a query or
     a setting calls a routine that writes."""
     found = (older or Catalog(())).touched_by(text, kind)
-    if not found.writes and (kind is Kind.QUERY or (older is not None and sql.first_word(text) == "set")):
+    if not found.writes and (kind is Kind.QUERY or (older is not None and first_word(text) == "set")):
         return _UNKNOWN_QUERY
     if found.redefines:
         return REDEFINITION
-    if older is None and sql.must_follow_closely(text):
+    if older is None and effects.must_follow_closely(text):
         return ANYTHING._replace(cause="a statement with BEGIN or SET came before the catalog could be read")
     return ANYTHING

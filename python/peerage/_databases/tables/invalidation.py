@@ -57,8 +57,6 @@ class Member(Protocol):
 
 
 class Writes(NamedTuple):
-    """Holds what a transaction has written."""
-
     tables: frozenset[str] = frozenset()
     redefines: bool = False         # the catalog may have changed
     known_at: int | None = None     # the moment of the oldest catalog by which the tables were found
@@ -78,7 +76,6 @@ def name_of(table: str) -> bytes:
 
 
 def site_of(node: Member, sender: Sender) -> Site:
-    """Return the site of a node, and make it if this is its first watched database."""
     if node not in sites and (made := Site(node, sender)) is sites.setdefault(node, made):
         add_node(node.native)
         node.on_members(made.catch_up)

@@ -12,12 +12,11 @@ from ..._patches import failures, install
 from ...terms import DATABASE_LIBRARIES
 from ...usage import OWN_WRITE, shown
 from .. import libraries
-from ..catalog.refresh import skipped
+from ..catalog.refresh import pattern_of, without
 from ..catalog.touched_tables import ALL, HIDDEN, Touched
 from ..listeners import guarded
 from ..moments import Moments
-from ..sql import names_for
-from ..transactions.transaction import Transaction
+from ..sql.names import names_for
 from . import middleware, unfollowed
 from .invalidation import PREFIX, ROWS_SCHEMA, SCHEMA, name_of, sites
 from .writers import Writers
@@ -64,7 +63,7 @@ def current() -> Reads | None:
 
 def note_unwatched_query() -> None:
     if (reads := current()) is not None:
-        reads.refuse(UNWATCHED)
+        reads.run.refuse(UNWATCHED)
 
 
 @guarded
@@ -75,13 +74,10 @@ def note_parameters(text: str, parameters: object) -> None:
 
 
 class Reads:
-    """Collects the tables of one run."""
-
     def __init__(self, node: Node, run: Run) -> None:
         if not sites:
             raise RuntimeError(f"{run.terms.function_name} has tables=True, but no database is watched. {HOW_TO_WATCH}")
-        self.node, self._skipped = node, skipped(run.terms.skip_tables)
-        self._run = run
+        self.node, self.run, self._skipped = node, run, pattern_of(run.terms.skip_tables)
         self._tables: set[str] = set()
         self._written: frozenset[str] = frozenset()     # the tables that the run itself has written
         self.writers, self.unfollowed = Writers(), unfollowed.Unfollowed(run.terms)
@@ -93,30 +89,20 @@ class Reads:
         run.add_mark(SCHEMA if self.slices is None else ROWS_SCHEMA, SCHEMA)
         run.add_mark(_ALL_NAME, _ALL_NAME)
 
-    def refuse(self, reason: str) -> None:
-        self._run.refuse(reason)
-
-    def withhold(self) -> None:
-        self._run.withhold()
-
     def add(self, tables: frozenset[str], since: Moments | None = None, *, are_whole: bool = True) -> None:
         """Add tables to the run before they are read. Their rows may be as old as `since`.
 
         If `are_whole` is false, `slices` has seen their query, and decides which of their rows count."""
         if are_whole and self.slices is not None:
             self.slices.add_whole(tables)
-        if HIDDEN in tables and self._skipped.remove_from(tables) != tables:
+        if HIDDEN in tables and without(self._skipped, tables) != tables:
             tables -= {HIDDEN}      # a write to a skipped table would invalidate this name too
-        for table in self._skipped.remove_from(tables - self._tables):
+        for table in without(self._skipped, tables - self._tables):
             name = name_of(table)
-            self._run.add_mark(name, name if len(self._tables) < LABELS_MAX else PREFIX)
+            self.run.add_mark(name, name if len(self._tables) < LABELS_MAX else PREFIX)
             self._tables.add(table)
         if since is not None:
-            self._run.note_age(since.get(weakref.ref(self.node), 0))
-
-    def add_writer(self, transaction: Transaction) -> None:
-        """Note a query within a transaction that has written. The result is withheld until that commits."""
-        self.writers.add(transaction)
+            self.run.note_age(since.get(weakref.ref(self.node), 0))
 
     def note_effects(self, touched: Touched) -> None:
         """Note what the diagnosis and the log need of a statement: its writes, and a use of the clock behind it."""
@@ -140,7 +126,7 @@ class Reads:
     def add_named(self, names: Iterable[str], since: Moments | None = None) -> None:
         """Add the tables of rows that were loaded earlier."""
         if (tables := self.behind(names)) is None:
-            self.withhold()
+            self.run.withhold()
         else:
             self.add(tables, since)
 
@@ -151,10 +137,10 @@ class Reads:
 
     def finish(self, results: int) -> None:
         """Complete the record of what the run has read. Call it before the run's results are sealed."""
-        usage = self._run.terms.usage
+        usage = self.run.terms.usage
         for table, names, description in self.slices.finish(list(self._tables), results) if self.slices else ():
             for name in names:
-                self._run.add_mark(name_of(name), name_of(table) if len(self._tables) <= LABELS_MAX else PREFIX)
+                self.run.add_mark(name_of(name), name_of(table) if len(self._tables) <= LABELS_MAX else PREFIX)
             if len(usage.slices) < LABELS_MAX or table in usage.slices:
                 usage.slices[table] = description
         if len(usage.tables) < LABELS_MAX and not self._tables <= usage.tables:
@@ -163,6 +149,6 @@ class Reads:
         for table in self._written & self._tables & usage.tables:
             usage.note(OWN_WRITE + shown(table))
         if adapt():     # the run has imported a library, so its first queries were unseen
-            self.withhold()
+            self.run.withhold()
         if _may_miss_queries():
-            self.refuse(UNFOLLOWED)
+            self.run.refuse(UNFOLLOWED)

@@ -10,9 +10,9 @@ from ..._changes import Report
 from ..._patches import install
 from .. import libraries
 from ..ages.argument_ages import Inputs
-from ..catalog.refresh import Options, skipped
+from ..catalog.refresh import Options, pattern_of
 from ..catalog.touched_tables import ALL, HIDDEN
-from ..sql import names_for
+from ..sql.names import names_for
 from ..transactions import callers
 from . import run_reads
 from .invalidation import Member, Sender, Site, Writes, send, site_of, sites
@@ -26,7 +26,7 @@ def watch(library: str, node: Member, sender: Sender, skip_tables: Iterable[str]
     """Watch the databases of a library that the program has imported. With `rows`, follow those too."""
     patterns = checks.table_names("skip_tables", skip_tables)
     site = site_of(node, sender)
-    options = Options(site, skipped(patterns), _slices_of(site) if rows else None)
+    options = Options(site, pattern_of(patterns), _slices_of(site) if rows else None)
     run_reads.wanted.add(library)
     run_reads.adapt()
     if (adapter := libraries.BY_NAME[library].tables) is not None:

@@ -8,7 +8,6 @@ sessions that are open at that time repeat it.
 
 from __future__ import annotations
 
-import collections
 import contextlib
 import contextvars
 import functools
@@ -25,16 +24,7 @@ from ...terms import Terms
 from .. import libraries
 from ..moments import add_node
 from .invalidations import PastInvalidation
-from .transaction import (
-    UNCLAIMED_MAX,
-    Transaction,
-    entered,
-    invalidating,
-    numbers,
-    present_request,
-    unclaimed,
-    watchers,
-)
+from .transaction import RequestScope, Transaction, entered, invalidating, numbers, present_request, unclaimed, watchers
 
 followed: set[str] = set()      # the libraries whose transactions some cache follows. Others are watched for `stale`
 
@@ -64,10 +54,8 @@ def repeated(node: Node, terms: Terms, changes: list[Change], *, is_wide: bool =
             transaction.note_invalidation(invalidation)
         if libraries.SQLALCHEMY in terms.transactions and not any(transaction.has_written() for transaction in mine):
             request = present_request.get()
-            if request is not None and request.is_open:
-                request.early.append(invalidation)
-            else:
-                unclaimed.append(invalidation)
+            waiting = request.early if request is not None and request.is_open else unclaimed
+            waiting.append(invalidation)
     with own_deletes(node, mine, []):
         yield
 
@@ -78,12 +66,8 @@ def own_deletes(node: Node, transactions: list[Transaction], names: list[bytes])
 
     That is certain only while nobody else has invalidated anything."""
     reference = weakref.ref(node)
-
-    def is_sole_invalidator(transaction: Transaction) -> bool:
-        since = (transaction.began | transaction.sole_invalidator_until).get(reference, 0)
-        return not node.invalidated_since(b"", b"", b"", since, 0)
-
-    sole = list(filter(is_sole_invalidator, transactions))
+    checked = {each: (each.began | each.sole_invalidator_until).get(reference, 0) for each in transactions}
+    sole = [each for each, since in checked.items() if not node.invalidated_since(b"", b"", b"", since, 0)]
     yield
     for transaction in transactions:
         transaction.invalidated.update(dict.fromkeys(names, next(numbers)))
@@ -170,28 +154,6 @@ def _outside_of_transactions(start: Callable[..., None]) -> Callable[..., None]:
         context.run(start, *args, **kwargs)
 
     return start_outside
-
-
-class RequestScope:
-    """Holds the transactions and invalidations that the threads and tasks of one request have in common."""
-
-    def __init__(self) -> None:
-        self.is_open = True     # a task that outlives the request no longer belongs to it
-        self.transactions: list[Transaction] = []
-        # Invalidations outside a transaction. A session has none before its first use, but its write may follow.
-        self.early: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
-
-    def add(self, transaction: Transaction) -> None:
-        for ended in [earlier for earlier in self.transactions if not earlier.is_open()]:
-            with contextlib.suppress(ValueError):       # another thread was faster
-                self.transactions.remove(ended)
-        self.transactions.append(transaction)
-
-    def hand_over(self, writer: Transaction) -> None:
-        """Give the request's early invalidations to a transaction that has begun to write."""
-        with contextlib.suppress(IndexError):
-            while self.is_open:
-                writer.note_invalidation(self.early.popleft())
 
 
 def note_middleware() -> None:

@@ -14,8 +14,6 @@ from .transaction import Transaction, invalidating
 
 
 class WorstCase(Transaction):
-    """Stands for all transactions of one library, in every caller."""
-
     bypasses_anything = runs_everything = True
 
     def __init__(self, library: str) -> None:

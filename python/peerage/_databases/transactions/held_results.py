@@ -14,15 +14,13 @@ from ... import errors
 from ..._changes import Place
 from ..._native import Hit, Node, decode
 from ...terms import FOREVER_MS, Item, Terms
-from .invalidations import names_of
+from .invalidations import places_of
 from .isolation import ERROR, Share
 from .transaction import Reads, Transaction, watchers
 
 
 @dataclasses.dataclass(eq=False)
 class HeldResult:
-    """Holds the packed result of one run, with all that decides who may use it."""
-
     node: Node
     terms: Terms
     place: Place
@@ -51,7 +49,7 @@ class HeldResult:
         if self.is_void or item.ttl_ms <= (time.monotonic() - self.made) * 1000:
             return False
         return all(holds() for holds in self.conditions) and all(
-            by.invalidated.get(name, 0) < self.number for name in names_of(self.terms, place, item.tags))
+            by.invalidated.get(name, 0) < self.number for name, _ in places_of(self.terms, place, item.tags))
 
     def recall(self, by: Transaction, place: Place) -> Hit | BaseException | None:
         """Return the value or exception, if it is still good. The runs around this call inherit what it has read."""

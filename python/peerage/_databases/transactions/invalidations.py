@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from ..._changes import Change, Place, Verb
 from ..._native import Error, Node
+from ...keys import MARKS
 from ...terms import Terms
 
 log = logging.getLogger("peerage")
@@ -16,18 +17,17 @@ EVERYTHING = b""        # the name that stands for all results
 
 
 class PastInvalidation(NamedTuple):
-    """Records one invalidation, so that it can be repeated."""
-
     node: Node
     changes: list[Change]
     is_wide: bool       # it turns the cache off for all functions, and not only for what it deletes
     number: int         # later ones have greater numbers
 
 
-def names_of(terms: Terms, place: Place, tags: bytes) -> set[bytes]:
-    """Return the names that can invalidate a result: its key, channel, cache, function and tags."""
-    key = place[0]
-    return {*place, terms.names.prefix, b",".join(key.split(b":")[:2]), *tags.split(b",")} - {EVERYTHING}
+def places_of(terms: Terms, place: Place, tags: bytes) -> list[Place]:
+    """Return all that can invalidate a result: its key, channel, cache, function and tags."""
+    key, channel = place
+    marks = terms.names.prefix, b",".join(key.split(b":")[:2]), *filter(None, tags.split(b","))
+    return [(key, b""), *([(channel, channel)] if channel else []), *((name, MARKS) for name in marks)]
 
 
 def repeat(invalidations: Iterable[PastInvalidation]) -> None:

@@ -1,4 +1,4 @@
-"""Watches one run for its caller's transactions: whether it may use the cache, and who gets its result."""
+"""Implements `Isolation` for a cache that follows transactions or has `stale`, by watching the queries of one run."""
 
 from __future__ import annotations
 
@@ -13,14 +13,12 @@ from .. import libraries
 from ..moments import Moments
 from .callers import all_open
 from .held_results import HeldResult
-from .invalidations import names_of
+from .invalidations import places_of
 from .isolation import ERROR, Calls, Isolation, Share
 from .transaction import Reads, Transaction, invalidating, latest, numbers, watchers
 
 
 class Watcher(Isolation):
-    """Implements `Isolation` for a cache that follows transactions or has `stale`."""
-
     def __init__(self, node: Node, calls: Calls) -> None:
         self._node, self._calls, self._terms = node, calls, calls.terms
         self._is_first_watch, self._number = libraries.watch(), next(numbers)
@@ -72,8 +70,8 @@ class Watcher(Isolation):
         return [key for key in keys if self._is_off(key, invalidators)]
 
     def _is_off(self, key: Hashable, invalidators: list[Transaction]) -> bool:
-        names = names_of(self._terms, self._calls.places[key], self._calls.tagged(key))
-        self._holders.update(found := [each for each in invalidators if each.runs_itself(names)])
+        places = places_of(self._terms, self._calls.places[key], self._calls.tagged(key))
+        self._holders.update(found := [each for each in invalidators if each.runs_itself(places)])
         return bool(found)
 
     def would_hold(self, key: Hashable) -> bool:
@@ -136,13 +134,9 @@ class Watcher(Isolation):
     def may_hide_error(self, keys: Collection[Hashable]) -> bool:
         """Return False if a write of the caller can no longer commit, or if the caller has to see its own rows."""
         self._note_unseen_queries()
-        has_lost_write = any(map(self._has_lost_write, {*self._all, *self._read}))
+        has_lost_write = any(each.is_lost() and (each in self._writers or each.has_written()) and self._is_callers(each)
+                             for each in {*self._all, *self._read})
         return not (has_lost_write or (self._has_queried and self.bypassed(keys)))
-
-    def _has_lost_write(self, transaction: Transaction) -> bool:
-        if not transaction.is_lost():
-            return False
-        return (transaction in self._writers or transaction.has_written()) and self._is_callers(transaction)
 
     def _is_callers(self, transaction: Transaction) -> bool:
         """Return False for a transaction that began and ended within the run, which is the function's own business."""
@@ -188,6 +182,7 @@ class Watcher(Isolation):
         """Return whether somebody else has invalidated the call since the reader's rows were loaded."""
         if since is None:
             return False
-        if since is reader.began and not reader.invalidated.keys().isdisjoint(names_of(self._terms, place, tags)):
+        if since is reader.began and reader.invalidated and any(
+                name in reader.invalidated for name, _ in places_of(self._terms, place, tags)):
             since = since | reader.sole_invalidator_until
         return self._node.invalidated_since(*place, tags, since.get(weakref.ref(self._node), 0), load_id)

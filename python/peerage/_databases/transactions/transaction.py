@@ -5,22 +5,23 @@ from __future__ import annotations
 import collections
 import contextlib
 import itertools
+import types
 import weakref
-from collections.abc import Iterable
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ... import greenlets
+from ..._changes import Place
 from ..._native import Error
 from .. import own_invalidations
 from ..drivers import Driver, Fate
 from ..moments import Moments, moments
-from ..sql import CHANGE_ROWS, READ, WRITE, Effect, effect_of
+from ..sql.transaction_effects import CHANGE_ROWS, READ, WRITE, Effect, effect_of
 from .invalidations import EVERYTHING, PastInvalidation, repeat
 
 if TYPE_CHECKING:
-    from .callers import RequestScope
     from .held_results import HeldResult
+    from .run_watcher import Watcher
 
 RESULTS_MAX = 10_000            # the most results that one transaction keeps
 RESULT_BYTES_MAX = 64 << 20     # the most bytes of those results, not counting the last one
@@ -37,35 +38,40 @@ unclaimed: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAI
 # The transactions of this context, and the request that it belongs to.
 entered: ContextVar[tuple[Transaction, ...]] = ContextVar("peerage.transactions", default=())
 present_request: ContextVar[RequestScope | None] = ContextVar("peerage.request", default=None)
-
-
-class QueryListener(Protocol):
-    """Hears what a run of a cached function reads."""
-
-    def note_query(self, transaction: Transaction | None) -> None: ...
-    def note_reads(self, reads: Reads, *, has_queried: bool, has_used_objects: bool) -> None: ...
-
-
 # The runs of cached functions within which the present code executes.
-watchers: ContextVar[tuple[QueryListener, ...]] = ContextVar("peerage.watchers", default=())
+watchers: ContextVar[tuple[Watcher, ...]] = ContextVar("peerage.watchers", default=())
+
+# The greatest `last_statement` of all transactions. As an attribute of their class, each new value would make Python
+# look up all their methods again.
+latest = types.SimpleNamespace(statement=0)
 
 
 class Savepoint(NamedTuple):
-    """Holds a transaction's counts and state at a savepoint."""
-
     writes: int
     invalidations: int
     is_aborted: bool
 
 
-class Latest:
-    """Holds the greatest `last_statement` of all transactions. As an attribute of their class, each new value would
-    make Python look up all their methods again."""
+class RequestScope:
+    """Holds the transactions and invalidations that the threads and tasks of one request have in common."""
 
-    statement = 0
+    def __init__(self) -> None:
+        self.is_open = True     # a task that outlives the request no longer belongs to it
+        self.transactions: list[Transaction] = []
+        # Invalidations outside a transaction. A session has none before its first use, but its write may follow.
+        self.early: collections.deque[PastInvalidation] = collections.deque(maxlen=UNCLAIMED_MAX)
 
+    def add(self, transaction: Transaction) -> None:
+        for ended in [earlier for earlier in self.transactions if not earlier.is_open()]:
+            with contextlib.suppress(ValueError):       # another thread was faster
+                self.transactions.remove(ended)
+        self.transactions.append(transaction)
 
-latest = Latest()
+    def hand_over(self, writer: Transaction) -> None:
+        """Give the request's early invalidations to a transaction that has begun to write."""
+        with contextlib.suppress(IndexError):
+            while self.is_open:
+                writer.note_invalidation(self.early.popleft())
 
 
 class Transaction:
@@ -104,7 +110,6 @@ class Transaction:
         raise NotImplementedError
 
     def driver(self) -> Driver | None:
-        """Return its connection, if it has one."""
         return None
 
     def is_in_reach(self) -> bool:
@@ -262,9 +267,9 @@ class Transaction:
         """Whether the transaction has turned the cache off for all calls."""
         return EVERYTHING in self._off or self.refreshes > 0
 
-    def runs_itself(self, names: Iterable[bytes]) -> bool:
+    def runs_itself(self, places: list[Place]) -> bool:
         """Return whether a call with these names must run its function, and not use the results of others."""
-        return self.runs_everything or (not self._off.keys().isdisjoint(names) and self.has_changes())
+        return self.runs_everything or (any(name in self._off for name, _ in places) and self.has_changes())
 
     # -- results -----------------------------------------------------------------------------------
 
@@ -285,10 +290,6 @@ class Transaction:
         self.results, self._dependent, self._result_bytes = {}, [], 0
 
     # -- the end -----------------------------------------------------------------------------------
-
-    @property
-    def has_work_at_end(self) -> bool:
-        return bool(self.invalidations or self.results)
 
     def adopt_unclaimed(self) -> None:
         """Take on the invalidations that no written transaction has claimed while this one was open. With AUTOCOMMIT,
