@@ -96,7 +96,7 @@ def with_lru_cache(member):
 def decorators(request, cache):
     source = cache if request.param == "cache" else peerage.integrations.django
     yield source.cached, source.cached_many
-    del sys.modules[MODULE]
+    sys.modules.pop(MODULE, None)       # a test that was skipped has not loaded it
     peerage.testing.clean()
 
 

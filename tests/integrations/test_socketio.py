@@ -38,7 +38,7 @@ def start(serve, stack):
 
 
 def disconnect(client):
-    """Disconnect, and end the client's writer. It can miss its signal to stop, and would log an error half a minute later."""
+    """Disconnect, and end the client's writer, which can miss its signal to stop and then logs an error much later."""
     writer, queue = client.write_loop_task, client.queue
     client.disconnect(abort=True)
     queue.put(None)
