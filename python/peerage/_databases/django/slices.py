@@ -1,9 +1,10 @@
-"""Reports the restrictions and written values of Django's statements to slices/.
+"""Reports to slices/ which key values each statement of Django's ORM reads or writes.
 
-While a compiler runs its statement, a `_Statement` is the connection's innermost execute wrapper. It sees what the
-database gets, after the statement was noted and before a commit is invalidated.
+While an SQL compiler runs its statement, a `_Statement` is the connection's innermost execute wrapper. So it sees the
+SQL that the database gets. It runs after peerage has noted the statement's tables, and before they are invalidated.
 
-An UPDATE or DELETE gets a RETURNING clause for the keys of its rows, which takes no lock and no round trip.
+To learn the keys of the rows that an UPDATE or DELETE writes, it adds a RETURNING clause. That takes no further lock
+and no further round trip.
 """
 
 from __future__ import annotations
@@ -39,18 +40,18 @@ _OF_TUPLES: set[type] = set()
 with contextlib.suppress(ImportError):
     _OF_TUPLES.update(pkgutil.resolve_name(f"django.db.models.fields.tuple_lookups:{name}")
                       for name in ("TupleExact", "TupleIn"))
-# Only these exact classes count as `=`, because a subclass may mean something else. Django 4.2 has no lookup of its own
-# for integers.
+# Only these exact classes count as `=` or IN, because a subclass may compile to any SQL. Django 4.2 does not have
+# IntegerFieldExact.
 _EQUALITIES = {lookups.Exact, getattr(lookups, "IntegerFieldExact", lookups.Exact), lookups.In, RelatedExact, RelatedIn,
                *_OF_TUPLES}
 _PLACEHOLDERS = re.compile(r"\(*%s(?:\)?, \(?%s)*\)*")
 
-Compiled = tuple[str, Sequence[object]]     # a text with its parameters
+Compiled = tuple[str, Sequence[object]]     # the SQL of a statement, and its parameters
 
 
 @contextlib.contextmanager
 def _guard() -> Iterator[None]:
-    """Keep our errors from the application. The statement then stays unexplained."""
+    """Log an error of the enclosed code instead of raising it. The statement then counts for its whole tables."""
     try:
         yield
     except Exception as error:
@@ -81,7 +82,9 @@ def _conditions(compiler: Any, where: object, alias: str) -> list[tuple[str, Seq
 
 
 def _columns_of(lookup: Any) -> list[Any]:
-    """Return the plain columns that a lookup compares. Its parameters take turns among them."""
+    """Return the columns on the left side of a lookup, or an empty list if there is any other expression.
+
+    A lookup on the columns (a, b) has its parameters in the order a, b, a, b."""
     columns = list(lookup.lhs) if type(lookup) in _OF_TUPLES and isinstance(lookup.lhs, Iterable) else [lookup.lhs]
     return columns if all(type(column) is Col for column in columns) else []
 
@@ -89,7 +92,8 @@ def _columns_of(lookup: Any) -> list[Any]:
 def _occurrences(compiler: Any) -> list[Occurrence]:
     """Return the tables in the FROM of a SELECT that has just been compiled, apart from those of `select_related`."""
     query = compiler.query
-    if query.combinator or compiler.qualify:        # it only wraps other queries, which have their own compilers
+    # A UNION, or a filter on a window function, only wraps inner queries. Their own compilers report their tables.
+    if query.combinator or compiler.qualify:
         return []
     return [Occurrence(plain_name(join.table_name), _conditions(compiler, compiler.where, alias))
             for alias, join in query.alias_map.items() if query.alias_refcount[alias]]
@@ -99,12 +103,14 @@ def _occurrences(compiler: Any) -> list[Occurrence]:
 
 
 class _Statement:
-    """Waits for the statement of one compiler. Others may come first, such as a tenant's SET search_path."""
+    """Intercepts the statement of one SQL compiler, as an execute wrapper of its connection.
+
+    Any other statement passes unchanged, such as a SET search_path that django-tenants sends first."""
 
     def __init__(self, compiler: Any) -> None:
         self.compiler = compiler
         self._compiled: Compiled | None = None
-        self._noted = ""        # the statement's text as the compiler made it, before any change of ours
+        self._noted = ""        # the SQL as the compiler made it, without added comments or RETURNING
 
     def run(self, execute_sql: Callable[[], object]) -> object:
         compiler, wrappers = self.compiler, self.compiler.connection.execute_wrappers
@@ -119,12 +125,12 @@ class _Statement:
                 vars(compiler).pop(name, None)
 
     def spies(self) -> dict[str, Callable[..., object]]:
-        """Return the methods that stand in for the compiler's own."""
+        """Return the methods that replace the compiler's own while it runs, to record what it compiles."""
         return {"as_sql": self._as_sql}
 
     def _as_sql(self, *args: object, **kwargs: object) -> object:
         made = type(self.compiler).as_sql(self.compiler, *args, **kwargs)
-        self._compiled = made[0] if type(made) is list and len(made) == 1 else made     # an INSERT comes in a list
+        self._compiled = made[0] if type(made) is list and len(made) == 1 else made     # an INSERT compiles to a list
         return made
 
     def __call__(self, execute: Callable[..., object], text: object, parameters: object, many: bool,
@@ -138,7 +144,7 @@ class _Statement:
         return self.follow(slices, str(text), send, context["cursor"])
 
     def _slices_for(self, text: object, parameters: object, connection: Any) -> ConnectionSlices | None:
-        """Return the connection's slices, if this is our compiler's statement and no other wrapper has changed it."""
+        """Return the object to report to, or None if this is another statement or another wrapper has changed it."""
         if type(self._compiled) is not tuple or parameters is not self._compiled[1] or not isinstance(text, str):
             return None
         self._noted, record = self._compiled[0], tables_of(connection)
@@ -155,7 +161,8 @@ def _send(execute: Callable[..., object], parameters: object, many: bool, contex
 class _Select(_Statement):
     def __init__(self, compiler: Any) -> None:
         super().__init__(compiler)
-        self.parts: dict[str, list[list[Occurrence]]] = {}      # each time that a SELECT of this text was compiled
+        # For the SQL of the query and of each subquery: its tables and conditions, once for each time it was compiled.
+        self.parts: dict[str, list[list[Occurrence]]] = {}
 
     def follow(self, slices: ConnectionSlices, text: str, send: Callable[[str], object], cursor: Any) -> object:
         with _guard():
@@ -165,14 +172,14 @@ class _Select(_Statement):
         return send(text)
 
     def _count(self, part: str) -> int:
-        """Count a SELECT in the statement. Django compiles some subqueries that it then leaves out."""
+        """Return how often a SELECT occurs in the final SQL. Django compiles some subqueries and then omits them."""
         return 1 if part == self._noted else self._noted.count(f"({part})")
 
 
 class _Insert(_Statement):
     def __init__(self, compiler: Any) -> None:
         super().__init__(compiler)
-        self._given: tuple[Sequence[Any], Sequence[Sequence[object]]] = (), ()      # the fields, and their rows
+        self._given: tuple[Sequence[Any], Sequence[Sequence[object]]] = (), ()      # the fields, and the rows of values
 
     def spies(self) -> dict[str, Callable[..., object]]:
         return super().spies() | {"assemble_as_sql": self._assemble_as_sql}
@@ -228,10 +235,11 @@ class _Change(_Statement):
                                   [field.column for field, _, _ in getattr(query, "values", ())])
 
     def _returning(self, change: Change) -> str:
-        """Return a clause that gives the keys of each written row, and if necessary those that it had before.
+        """Return a RETURNING clause for the keys of each written row, and if necessary for the keys that it had before.
 
-        The subquery sees the row as the statement's snapshot has it. That is the replaced version only if our own
-        transaction has ended it, as its xmax shows. If another write has come in between, it finds nothing."""
+        A subquery reads the old keys from the statement's snapshot. If another transaction has updated the row since
+        then, the snapshot's version is not the one that this statement replaced. Its xmax then differs from the new
+        version's xmin, so the subquery returns NULL, and the old keys count as unknown."""
         table = restrictions.target_of(self._noted)
         if not change.needs_rows or table is None or restrictions.has_returning(self._noted):
             return ""
@@ -262,7 +270,7 @@ def _statement_of(compiler: Any) -> _Statement | None:
         return None
     if not isinstance(compiler, (SQLInsertCompiler, SQLUpdateCompiler, SQLDeleteCompiler)):
         return None if run_reads.current() is None else _Select(compiler)
-    if blocks_of_test_case(connection):     # a test may compare the text of its statements
+    if blocks_of_test_case(connection):     # a TestCase may assert the SQL of a write, so add no RETURNING
         return None
     return _Insert(compiler) if isinstance(compiler, SQLInsertCompiler) else _Change(compiler)
 
@@ -298,7 +306,7 @@ def _noting_select(as_sql: Callable[..., Compiled]) -> Callable[..., Compiled]:
 
 
 def watch(_engine: None) -> None:
-    """Do nothing more, because the patches serve all connections."""
+    """Do nothing. Importing this module has patched Django's compilers, and all connections use those."""
 
 
 with install(PATCH) as _patch:

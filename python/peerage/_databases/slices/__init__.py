@@ -1,28 +1,37 @@
-"""Follows rows, so that a write leaves the results alone that have read only other rows. This header has the argument.
+"""Lets cached results depend on rows instead of whole tables, so that a write to other rows does not invalidate them.
 
-A *key* is an integer or UUID column of a primary or foreign key, by PostgreSQL's catalog (keys.py). Only equal values
-are equal in these types, which collations do not promise for text. A *slice* is the rows of a table that have one value
-in one key. It is a name in the ledger, as a table is, so the ledger decides every race (tables/__init__.py).
+A *key* is an integer or UUID column of a primary or foreign key, according to PostgreSQL's catalog (keys.py). Text is
+left out, because a collation can make two different strings equal. A *slice* is the set of a table's rows that have one
+value in one key, such as the orders of user 7. Like a table, a slice has a name on which a result can depend. The
+*ledger* records when each name was last invalidated, and so decides races of reads and writes (tables/__init__.py).
 
-    1. A query reads only slices of a table if the library's tree restricts each occurrence of the table by
-       `key = value` or `IN`, at the top of its WHERE. A tree may hold raw SQL, so the text has a veto: a further
-       mention, a bare OR, a comment, or a view, policy or routine that reaches the table (reads.py).
-    2. A write invalidates the old and the new slices of its rows in every key, and all who read the whole table. Values
-       that are unknown, or more than VALUES_MAX, stand for all slices of that key (writes.py).
-    3. Old values come from the statement's WHERE or from the database. An instance may be stale, so none is asked.
-    4. No lock is taken that the write would not take at that point, and no transaction is begun.
-    5. Every other write invalidates the whole table.
-    6. A busy table falls back to its whole name before the ledger overflows (names.py).
-    7. A transaction's own writes and a session's earlier objects count as whole tables.
-    8. A write of a process that follows no rows reaches every result, and the other way round (fleet.py).
+These rules keep the results correct:
 
-Take a result R that has read a slice, and a write W that changes what R's query returns. By 1, W has changed a row that
-is in the slice before or after it. By 2, 3 and 5, W invalidates the slice, its key or its table, and R uses all three.
+    1. A query depends only on slices of a table if the ORM's query tree restricts each occurrence of the table by
+       `key = value` or `IN`, at the top level of its WHERE. The tree may hold raw SQL, so the SQL text is checked too.
+       The query depends on the whole table if the text names the table more often than the tree, has an OR without
+       parentheses or a comment, or reaches the table through a view, policy or routine (reads.py).
+    2. A write invalidates the slices that its rows were in before it and are in after it, for every key. It also
+       invalidates all results that have read the whole table. If the values of a key are unknown, or more than
+       VALUES_MAX, it invalidates all slices of that key (writes.py).
+    3. A row's old values come from the statement's WHERE or from the database. They never come from a model instance,
+       which may be stale.
+    4. Looking up these values takes no lock that the write would not take at that point, and begins no transaction.
+    5. Every other write, such as raw SQL, an upsert or a cascade, invalidates the whole table.
+    6. If a process writes so many slices that the ledger could overflow, it invalidates whole tables (names.py).
+    7. A result depends on a whole table if its transaction has written that table, or if it uses objects of that table
+       that an SQLAlchemy session has loaded earlier.
+    8. Processes with and without the option invalidate each other's results (fleet.py).
 
-A statement counts for its whole tables until an adapter explains it (connection.py). So a hook that fails, or that a
-library no longer calls, costs only hits.
+Take a result R that has read a slice, and a write W that changes what R's query returns. By rule 1, W has changed a row
+that is in the slice before or after W. By rules 2, 3 and 5, W invalidates the slice, all slices of its key, or its
+table. R depends on all three names, so W invalidates R.
 
-Two guarantees of whole tables are weaker here. If W moves a row, and a later write to that row is invalidated before W
-is, the row's old slice misses both until W's invalidation arrives. And a write that nobody has seen is healed only by
-the next write to the same slice.
+An *adapter* is the code for one ORM (django/slices.py, sqlalchemy/slices.py). It *explains* a statement by reporting
+the key values that the statement reads or writes. A statement that is not explained counts as reading or writing its
+whole tables (connection.py). So a hook that fails, or that an ORM no longer calls, costs hits but no wrong answer.
+
+Two guarantees are weaker than with whole tables. If a write moves a row to another slice, results of the old slice stay
+until that write's invalidation arrives, even if a later write to the row has been confirmed by then. And after a write
+that peerage has not seen, a stale result is dropped by the next write to its slice, not by any write to its table.
 """

@@ -1,7 +1,8 @@
-"""Lets an adapter explain the statement that a connection is about to run.
+"""Lets an ORM's adapter report which rows a connection's next statement reads or writes.
 
-tables/connection.py notes each statement here, and it counts for its whole tables. Directly afterwards, the adapter may
-take it as a query, an insert or a change. It gets nothing if the rules allow no slices for that statement.
+tables/connection.py first notes each statement here, as reading or writing its whole tables. Directly afterwards, the
+adapter may call a `take_` method, and narrow the statement to rows through the object that it gets. These methods
+return None if the statement must count for whole tables.
 """
 
 from __future__ import annotations
@@ -17,10 +18,10 @@ from .writes import Change, Insert, Written
 
 
 class ConnectionSlices:
-    """Holds the slices that one connection has written, and its last statement."""
+    """Holds the key values that a connection's transaction has written, and the statement that was noted last."""
 
     def __init__(self, tables: Callable[[], Mapping[str, Table]]) -> None:
-        """`tables` returns those of the present catalog, or none if that is unknown."""
+        """`tables` returns the database's tables by name, or an empty mapping while its schema is unknown."""
         self._tables = tables
         self._written = Written()
         self._query: Query | None = None
@@ -29,7 +30,7 @@ class ConnectionSlices:
     # -- for tables/connection.py ------------------------------------------------------------------
 
     def note_query(self, text: str, touched: Touched, written: frozenset[str], run: RunSlices) -> None:
-        """Note a statement of a run. `written` are the tables of its transaction."""
+        """Note a query of a cached function. `written` are the tables that its transaction has written so far."""
         query = Query(text, touched, self._tables(), written)
         run.add_query(query)
         self._query = None if touched.writes else query
@@ -60,7 +61,10 @@ class ConnectionSlices:
         return found and Change(found, self._written, where, columns, assigned)
 
     def _take_write(self, text: str, name: str) -> Table | None:
-        """Return the table, if the statement writes it once and directly, and its text holds no surprise."""
+        """Return the table of the write that was noted last, or None if the write must invalidate the whole table.
+
+        That is so if a cascade, trigger or routine reaches the table too, or if the SQL text may write other rows than
+        the ORM's query tree says."""
         write, self._write = self._write, None
         if write is None or write[0] is not text or name not in write[1].writes - write[1].indirect:
             return None

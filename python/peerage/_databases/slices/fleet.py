@@ -1,14 +1,16 @@
-"""Lets processes that follow rows share a fleet with those that don't, such as the workers of 0.7.0 (rule 8).
+"""Lets processes that follow rows share a fleet with processes that follow only whole tables, such as those of 0.7.0.
 
-Their writes send a table's own name or `*`, and every result uses both. But a write of known rows sends neither, so it
-needs another way to reach their results. Those use one further name that a message can carry, SCHEMA:
+A write in a process without the option invalidates the table's name or `*`. Every result depends on both, so that
+direction needs nothing more. But a write of known rows invalidates neither name, and must reach the results of such a
+process in another way. These results also depend on the name SCHEMA, which can be invalidated in two ways. Deleting it
+as a key only drops the results. Marking it, as a tag is marked, also makes every process read the catalog again.
 
-    a write of known rows   deletes the key SCHEMA. That is no mark, so no catalog is read again
+    a write of known rows   deletes the key SCHEMA
     a change of the schema  marks SCHEMA and ROWS_SCHEMA
-    a result                uses ROWS_SCHEMA if its process follows rows, and else SCHEMA
+    a result                depends on ROWS_SCHEMA if its process follows rows, and otherwise on SCHEMA
 
-For a change of the schema, 0.7.0 marks only SCHEMA. Nodes remember marks for good, so each process that follows rows
-sees that at its next tick, and adds ROWS_SCHEMA. Until then, such a write has not reached the results that follow rows.
+When 0.7.0 changes the schema, it marks only SCHEMA. So each process that follows rows compares the two marks once a
+second, and marks ROWS_SCHEMA if SCHEMA is newer. Until then, the results that follow rows miss that change.
 """
 
 from __future__ import annotations
@@ -40,12 +42,12 @@ OLDER_RELEASE = (
 
 
 class SiteSlices:
-    """Follows rows for one node. Through it, the other packages get all that they need of this one."""
+    """Holds one node's state for following rows. It is the entry point to this package for the code in tables/."""
 
     def __init__(self, site: Site) -> None:
         self._site = site
         self._budget = Budget(self._count_members)
-        self._met: set[int] = set()     # the members that have been asked for their release
+        self._met: set[int] = set()     # the ids of the workers whose version of peerage has been checked
         self._has_new_members = True
 
     def start(self) -> None:
@@ -59,7 +61,7 @@ class SiteSlices:
         return ConnectionSlices(lambda: {} if (reading := database.current()) is None else reading.keys)
 
     def read_keys(self, driver: Driver, *, is_in_transaction: bool) -> dict[str, Table]:
-        """Return the tables of a connection's database. If there are none, it follows whole tables."""
+        """Read the key columns of a database's tables. If that is not possible, log why and return no tables."""
         if driver.database != "postgresql":
             warn_once(f"Whole tables are followed in a {driver.database} database, because rows need PostgreSQL")
             return {}
@@ -73,7 +75,7 @@ class SiteSlices:
             return {}
 
     def affordable(self, written: Mapping[str, Collection[str]]) -> dict[str, Collection[str]]:
-        """Return the tables whose names of slices may be sent now (rule 6)."""
+        """Return the part of `written` that fits the limit on sent names. The other tables are invalidated whole."""
         return {table: names for table, names in written.items() if self._budget.allows(table, names)}
 
     def _count_members(self) -> int:
@@ -91,7 +93,7 @@ class SiteSlices:
             if self._has_new_members:
                 self._has_new_members = False
                 others = {member.node_id for member in native.members() if not (member.self or member.observer)}
-                # Ask in a new thread, because the answers need the callback thread that runs this.
+                # This method runs on the thread that delivers the workers' answers, so another must wait for them.
                 if not others <= self._met:
                     greenlets.start_thread("releases", self._warn_of_older_release)
                 self._met = others

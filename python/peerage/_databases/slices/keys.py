@@ -1,6 +1,6 @@
-"""Reads from PostgreSQL's catalog which tables have slices, and spells the values of their keys.
+"""Reads the integer and UUID key columns of each table from PostgreSQL's catalog, and turns their values into text.
 
-Schemas are not told apart. So a name has only the keys that all its tables have, and none if one of them has none.
+Tables of the same name in different schemas count as one table, which has only the keys that all of them share.
 """
 
 from __future__ import annotations
@@ -14,16 +14,17 @@ from typing import NamedTuple
 from ..catalog.facts import Rows
 from ..catalog.postgresql import FIRST_OWN_OID
 
-VALUES_MAX = 256        # the most values of one key in a statement or commit; more count as unknown
+VALUES_MAX = 256        # if a statement or commit has more values in one key column, they count as unknown
 
-Values = frozenset[str] | None      # the values of one key, or None if they are unknown
+Values = frozenset[str] | None      # the values of one key column, or None if they are unknown
 
-# The pattern searches the table's privileges for a role that has DELETE (d) without UPDATE (w), and so may not lock
-# rows.
+# The last column is false if the table's privileges give some role DELETE (d) without UPDATE (w). PostgreSQL refuses
+# SELECT ... FOR UPDATE to such a role.
 TABLES = f"""SELECT oid::int8, relname::text, relnatts::int, coalesce(relacl::text !~ '=[^w/]*d[^/]*/', true)
              FROM pg_catalog.pg_class WHERE oid >= {FIRST_OWN_OID} AND relkind IN ('r', 'p', 'f', 'm', 'v')"""
-# A trigger or rule may write other values than a statement has. Under a policy or a column's privileges, reading the
-# keys of a written row may fail. Other kinds of storage may lack the versions of rows.
+# This finds the tables whose rows can't be followed, each with the reason. A trigger or rule may write other values
+# than the statement gives. Row security or column privileges may forbid reading the keys of a written row. Storage
+# other than PostgreSQL's heap may lack the columns xmin and xmax, by which django/slices.py finds a row's old version.
 OBSTACLES = f"""SELECT oid::int8, CASE WHEN relrowsecurity THEN 'row policies' WHEN relkind = 'p' THEN 'partitions'
                                        ELSE 'rules or another kind of storage' END
                 FROM pg_catalog.pg_class WHERE oid >= {FIRST_OWN_OID} AND relkind IN ('r', 'p', 'f', 'm', 'v')
@@ -41,22 +42,24 @@ CONSTRAINTS = f"""SELECT conrelid::int8, unnest(conkey)::int, confrelid::int8,
 
 NO_KEY = "it has no integer or UUID column in a primary or foreign key"
 
-_PLAIN_NAME = re.compile(r"[A-Za-z0-9_]{1,62}")     # it needs no escapes, and PostgreSQL has not cut it
+_PLAIN_NAME = re.compile(r"[A-Za-z0-9_]{1,62}")     # such a name needs no escaping, and was not truncated
 _INTEGER = re.compile(r"-?[0-9]{1,19}")
 _UUID = re.compile(r"[0-9a-fA-F]{8}(-?[0-9a-fA-F]{4}){4}[0-9a-fA-F]{8}")
 
 
 class Key(NamedTuple):
-    """Describes a column that cuts its table into slices."""
+    """Describes an integer or UUID column of a primary or foreign key."""
 
     is_uuid: bool
-    position: int       # among all columns that the table has ever had, from 1
+    position: int       # PostgreSQL's number of the column, which starts at 1 and counts dropped columns too
 
     def values_of(self, given: Iterable[object]) -> Values:
-        """Return what a driver gets or returns, in the one spelling that all equal values have."""
+        """Return values of this column as text, in which equal values are spelled alike, such as 7 and "07".
+
+        Return None if there are too many, or if one is not recognized as an integer or UUID."""
         found = set()
         for value in given:
-            if value is None:       # NULL is equal to nothing
+            if value is None:       # no `=` or IN matches a NULL
                 continue
             if (spelled := self._spell(value)) is None:
                 return None
@@ -73,20 +76,20 @@ class Key(NamedTuple):
         if type(value) is str and _INTEGER.fullmatch(value):
             value = int(value)
         is_integer = isinstance(value, int) and type(value) is not bool and value.bit_length() < 64
-        return int.__repr__(value) if is_integer else None      # a subclass, such as an enum, may have another text
+        return int.__repr__(value) if is_integer else None      # an enum member would print its name
 
 
 class Table(NamedTuple):
-    """Describes the tables of one name."""
+    """Describes a table, or all tables that have this name in different schemas."""
 
     name: str
-    keys: Mapping[str, Key]     # by their columns
-    obstacle: str = ""          # why the table has no keys
-    primary: str | None = None  # the key that is unique by itself
-    candidates: frozenset[str] = frozenset()    # the columns that are keys, or that a migration could make keys
-    width: int = 0              # how many columns it has ever had
-    may_lock: bool = False      # each role that may delete its rows may lock them too
-    is_referenced: bool = False     # a foreign key refers to it
+    keys: Mapping[str, Key]     # by column name
+    obstacle: str = ""          # why the table's rows can't be followed, such as its triggers
+    primary: str | None = None  # the primary key, if that is a single column among `keys`
+    candidates: frozenset[str] = frozenset()    # all integer and UUID columns, which a migration could make keys
+    width: int = 0              # the number of columns, including dropped ones
+    may_lock: bool = False      # whether each role that may delete rows may also SELECT them FOR UPDATE
+    is_referenced: bool = False     # whether a foreign key refers to this table
 
 
 def union(*parts: Values) -> Values:
@@ -99,8 +102,8 @@ def union(*parts: Values) -> Values:
 
 
 def read_tables(rows: Rows) -> dict[str, Table]:
-    """Return all tables by their names in lower case. Python joins the queries, as in catalog/postgresql.py."""
-    constrained: dict[tuple[int, int], bool] = {}       # whether each column of a constraint is unique by itself
+    """Query the catalog through `rows`, and return all tables by their names in lower case."""
+    constrained: dict[tuple[int, int], bool] = {}       # for each column of a key: whether it alone is the primary key
     referenced = set()
     for oid, position, parent, is_primary in rows(CONSTRAINTS):
         constrained[oid, position] = is_primary or constrained.get((oid, position), False)

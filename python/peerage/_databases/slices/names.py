@@ -1,14 +1,15 @@
-"""Spells the names of slices in the ledger, and limits how many of them a process sends.
+"""Builds the names by which writes invalidate the results that have read rows, and limits how many a process sends.
 
-    name                a write sends it if                         it is used by those who read
-    item                it does not know its rows                   anything of the table
-    item#               it knows its rows                           the whole table
-    item#owner_id#7     one of its rows has or had this value       this slice
-    item#owner_id       it does not know its rows' owner_id         any slice of this key
-    item#5              it knew 5 columns of the table              a slice of a later column
+    name                a write invalidates it if                   a result depends on it if it has read
+    item                its rows are unknown                        anything of the table
+    item#               its rows are known                          the whole table
+    item#owner_id#7     one of its rows has or had owner_id 7       the rows with owner_id 7
+    item#owner_id       the owner_id of its rows is unknown         rows by any owner_id
+    item#5              its process knows 5 columns of the table    rows by a column after the fifth
 
-After an unwatched migration, a reader may know a key that a writer does not. So a write says what it knew: it counts
-the columns, and names each integer or UUID column that it did not take for a key.
+After a migration that peerage has not seen, a reader may know a key column that a writer does not. The last two names
+cover that case: a write says how many columns it knows, and counts each integer or UUID column that it does not know
+as a key among those with unknown values.
 """
 
 from __future__ import annotations
@@ -18,7 +19,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 
 from .keys import Table, Values
 
-# The ledger drops all results if it hears 65,536 names between two of its sweeps, which are 20 s apart.
+# All workers together send at most this many different names in this many seconds. A node's record of invalidations
+# has room for 65,536 names and is cleaned up every 20 s. If it overflows, the node drops all results that depend on it.
 WINDOW_NAMES_MAX, WINDOW_S = 16_384, 10.0
 
 
@@ -27,14 +29,14 @@ def of_whole_table(table: str) -> str:
 
 
 def of_read(table: Table, column: str, values: Iterable[str]) -> Iterator[str]:
-    """Yield the names that a reader of these slices uses, beside the table's own."""
+    """Yield the names on which a result depends if it has read the rows with these values in this column."""
     yield f"{table.name}#{column}"
     yield from (f"{table.name}#{column}#{value}" for value in values)
     yield from (f"{table.name}#{width}" for width in range(1, table.keys[column].position))
 
 
 def of_write(table: Table, written: Mapping[str, Values]) -> Iterator[str]:
-    """Yield the names that a write of these values sends, in place of the table's own."""
+    """Yield the names that a write invalidates if its rows have or had these values in their key columns."""
     yield of_whole_table(table.name)
     yield f"{table.name}#{table.width}"
     for column in table.candidates:
@@ -45,7 +47,9 @@ def of_write(table: Table, written: Mapping[str, Values]) -> Iterator[str]:
 
 
 class Budget:
-    """Counts the different names that this process has sent in the present window. Threads may miscount a little."""
+    """Limits how many different names this process invalidates in WINDOW_S seconds.
+
+    It takes no lock, so concurrent threads may exceed the limit slightly."""
 
     def __init__(self, count_members: Callable[[], int]) -> None:
         self._count_members = count_members
@@ -53,7 +57,9 @@ class Budget:
         self._sent: dict[str, set[str]] = {}
 
     def allows(self, table: str, names: Collection[str]) -> bool:
-        """Return whether these names may be sent. No table gets more than it leaves, so a quiet one finds room."""
+        """Return whether these names fit into the limit, and count them if they do.
+
+        A table may use only as many names as remain free afterwards, so a busy table leaves room for the others."""
         if (now := time.monotonic()) > self._until:
             self._until, self._sent = now + WINDOW_S, {}
             self._left = WINDOW_NAMES_MAX // max(self._count_members(), 1)

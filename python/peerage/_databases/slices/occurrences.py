@@ -1,4 +1,4 @@
-"""Defines how an adapter reports the restrictions in a library's tree."""
+"""Defines how an ORM's adapter reports a statement's tables, and the conditions on their columns."""
 
 from __future__ import annotations
 
@@ -7,22 +7,22 @@ from typing import NamedTuple
 
 from .keys import Table
 
-UNKNOWN = object()      # stands for a value that an adapter can't tell
+UNKNOWN = object()      # stands for a value that is not known in Python, such as that of an SQL expression
 
 
 class Occurrence(NamedTuple):
     """Describes one place where a SELECT, UPDATE or DELETE takes rows from a table."""
 
     table: str
-    # The columns that the top of its WHERE compares by `=` or IN, each with the values that the driver gets.
+    # The columns that the top level of the WHERE compares by `=` or IN, each with the values that are sent for it.
     conditions: Collection[tuple[str, Iterable[object]]]
 
     def restrictions(self, table: Table) -> dict[str, frozenset[str]]:
-        """Return the values that each row has in the restricted keys."""
+        """Return the key columns that the WHERE restricts, each with the values that a matching row can have."""
         return {column: values for column, given in self.conditions
                 if column in table.keys and (values := table.keys[column].values_of(given))}
 
 
 def plain_name(name: str) -> str:
-    """Return a table's or column's name as a model has it, without its schema and quotes, and in lower case."""
+    """Return the name of a model's table or column in lower case, without its schema and quotes."""
     return name.rpartition(".")[2].strip('"').casefold()

@@ -1,4 +1,7 @@
-"""Decides which slices a query reads (rule 1), and collects those of a run."""
+"""Decides whether a query depends on whole tables, or only on slices: the rows with certain values in a key column.
+
+It also collects these dependencies for all queries of one call of a cached function.
+"""
 
 from __future__ import annotations
 
@@ -11,11 +14,13 @@ from . import names
 from .keys import NO_KEY, Table
 from .occurrences import Occurrence
 
-# The most slices that one run follows. Beyond that, its tables with the most slices count whole.
+# One call of a cached function depends on at most this many slices. Beyond that, it depends on the whole of the tables
+# that have the most slices.
 NAMES_MAX = 2048
-# The limit for all results of a list together, since each of them gets all slices of the run.
+# A call of a `cached_many` function stores all its slices with each of its results. This limits slices times results.
 LIST_NAMES_MAX = 200_000
 
+# The reasons that `peerage explain` gives if a function depends on a whole table.
 UNEXPLAINED = "a statement is raw SQL, or writes"
 NO_ROWS = "its database follows no rows"
 EARLIER_ROWS = "its rows come from an argument, a session's earlier objects or an engine without rows=True"
@@ -27,7 +32,7 @@ TOO_MANY = "a run reads too many of its rows"
 
 
 class Slices(NamedTuple):
-    """Holds the slices of one occurrence of a table."""
+    """Stands for the rows of a table that have one of these values in this column."""
 
     table: Table
     column: str
@@ -42,7 +47,7 @@ class Query:
         self.found: dict[str, list[Slices] | str] = dict.fromkeys(touched.reads, UNEXPLAINED if tables else NO_ROWS)
 
     def explain(self, occurrences: Iterable[Occurrence]) -> None:
-        """Take all occurrences of tables that the library's tree has."""
+        """Narrow the query to slices where possible. `occurrences` are all tables in the ORM's query tree."""
         by_table: dict[str, list[Occurrence]] = {name: [] for name in self.found}
         for each in occurrences:
             by_table.get(each.table, []).append(each)
@@ -67,12 +72,14 @@ class Query:
 
 
 class RunSlices:
-    """Collects the slices of one run. The run adds their names at its end, when it is known whether they are too many.
-    That is early enough, because the ledger compares each name with the news since the run's start."""
+    """Collects the slices that one call of a cached function reads.
+
+    They become dependencies only when the call ends, because only then is it known whether they are too many. No write
+    is missed meanwhile: each dependency is checked against all invalidations since the call began."""
 
     def __init__(self) -> None:
-        self._queries: list[Query] = []     # the queries whose restrictions an adapter may still report
-        self._whole: dict[str, str] = {}    # the tables that count whole, each with the reason
+        self._queries: list[Query] = []     # these are evaluated later, because `explain` may still narrow them
+        self._whole: dict[str, str] = {}    # the tables that the call depends on entirely, each with the reason
         self._names: dict[str, set[str]] = {}
         self._columns: dict[str, set[str]] = {}
 
@@ -101,7 +108,9 @@ class RunSlices:
             self._whole[table] = TOO_MANY
 
     def finish(self, tables: Iterable[str], results: int) -> Iterator[tuple[str, Iterable[str], str]]:
-        """Yield each of the run's tables with the names that it uses beside the table's own, and with a description."""
+        """Yield each table with the names on which the results depend, and with a description for `peerage explain`.
+
+        The table's plain name is left out, because the caller has added it already."""
         self._fold()
         left = min(NAMES_MAX, LIST_NAMES_MAX // max(results, 1))
         for table in sorted(tables, key=lambda table: len(self._names.get(table, ()))):

@@ -1,4 +1,4 @@
-"""Finds the slices that a write changes (rules 2, 3 and 5), and collects those of a transaction."""
+"""Collects the old and new values in the key columns of written rows, for a statement and for its transaction."""
 
 from __future__ import annotations
 
@@ -22,14 +22,14 @@ class Written:
         self._unexplained.update(tables)
 
     def explain(self, table: Table, values: Mapping[str, Values]) -> None:
-        """Take the values that one of the added statements has written. A key that is missing is unknown."""
+        """Record the key values that one statement has written. The values of a missing column count as unknown."""
         known, earlier = self._values.setdefault(table.name, (table, dict.fromkeys(table.keys, frozenset())))
-        if known == table:      # otherwise the catalog has changed within the transaction
+        if known == table:      # if the schema has changed within the transaction, the whole table is invalidated
             earlier.update({column: union(earlier[column], values.get(column)) for column in table.keys})
             self._unexplained[table.name] -= 1
 
     def names(self) -> dict[str, frozenset[str]]:
-        """Return the names to send for each table whose statements are all explained."""
+        """Return the names to invalidate, for each table whose writes have all reported their key values."""
         return {name: frozenset(names.of_write(table, values)) for name, (table, values) in self._values.items()
                 if not self._unexplained[name]}
 
@@ -42,12 +42,14 @@ class Insert:
         self._values: dict[str, Values] = {}
 
     def give(self, column: str, values: Iterable[object]) -> None:
-        """Take a column's values in all rows, as the driver has got or returned them. Other keys may have defaults."""
+        """Record a column's values in all inserted rows.
+
+        A key column that is never given counts as unknown, because the database may fill in a default."""
         if (key := self.table.keys.get(column)) is not None:
             self._values[column] = key.values_of(values)
 
     def give_as(self, other: Insert) -> None:
-        """Take the values of another batch of the same statement, which has got those of all batches."""
+        """Share the values of `other`. If an INSERT is sent in batches, the first one records the values of all."""
         self._values = other._values
 
     def finish(self) -> None:
@@ -59,7 +61,9 @@ class Change:
 
     def __init__(self, table: Table, written: Written, where: Occurrence, columns: Collection[str],
                  assigned: Iterable[str]) -> None:
-        """`columns` are those of the model. Only they may be queried, because a migration may have dropped others."""
+        """`assigned` are the columns that an UPDATE sets, and `columns` are all columns of the ORM's model.
+
+        Only the model's columns are queried later, because a migration may have dropped any other column."""
         self.table, self._written = table, written
         self.restricted = where.restrictions(table)
         self.columns = [column for column in table.keys if column in columns]
@@ -70,32 +74,36 @@ class Change:
 
     @property
     def needs_rows(self) -> bool:
-        """Whether the written rows would show further values. Without a restriction, they may be the whole table, and
-        the role may lack the privilege to read them."""
+        """Whether the written rows should be read from the database, to learn key values that the statement lacks.
+
+        They are not read if the WHERE restricts no key. Such a statement may write the whole table, and its role may
+        have no SELECT privilege."""
         return bool(self.restricted) and any(
             (self._new if column in self.assigned else self._old).get(column) is None for column in self.columns)
 
     @property
     def needs_earlier_rows(self) -> bool:
-        """Whether some old values are only in the rows' earlier versions, and the primary key finds those."""
+        """Whether an UPDATE overwrites unknown key values, in rows whose old versions the primary key can find."""
         primary = self.table.primary
         return (primary in self.restricted and primary not in self.assigned
                 and not self.assigned <= self.restricted.keys())
 
     def assign(self, column: str, values: Iterable[object]) -> None:
-        """Take the values that the statement gives to a column."""
+        """Record the values to which an UPDATE sets a column."""
         if column in self.assigned:
             self._new[column] = self.table.keys[column].values_of(values)
 
     def learn(self, rows: Sequence[Sequence[object]]) -> None:
-        """Take the `columns` of all written rows as the statement has left them. Further rows do no harm."""
+        """Record the values of `self.columns` in the updated rows after the statement, or in the deleted rows.
+
+        `rows` must include every written row. Any other row in it only invalidates more results."""
         for column, values in self._values_in(rows).items():
             known = self._new if column in self.assigned else self._old
             if known.get(column) is None:
                 known[column] = values
 
     def learn_earlier(self, rows: Sequence[Sequence[object]]) -> None:
-        """Take the `columns` of all written rows as they were directly before the statement."""
+        """Record the values that all written rows had in `self.columns` directly before the statement."""
         self._old.update(self._values_in(rows))
 
     def _values_in(self, rows: Sequence[Sequence[object]]) -> dict[str, Values]:

@@ -1,10 +1,12 @@
-"""Reports the restrictions and written values of SQLAlchemy's statements to slices/, plain and async.
+"""Reports to slices/ which key values each statement of SQLAlchemy reads or writes, for sync and async engines.
 
-A statement's shape is noted once, while it is compiled. Each execution fills in the values.
+SQLAlchemy caches compiled statements. So a statement's tables and conditions are recorded once, as a `_Shape`, while it
+is compiled. Each execution fills in the values of the parameters.
 
-SQLAlchemy sends many rows by `executemany`, which returns none. So the keys of written rows take one further query, and
-only within a transaction. It follows an UPDATE, which has locked its rows by then. Before a DELETE, it must take the
-locks itself, so it is sent only if it is certain which rows the DELETE locks, and in which order.
+SQLAlchemy writes many rows by `executemany`, which can't return rows. So the keys of written rows are read by one
+further query, and only inside a transaction. That query comes after an UPDATE, which has locked its rows by then. It
+comes before a DELETE, and must then lock the rows itself. To cause no new deadlock, it is sent only if it is certain
+which rows the DELETE would lock, and in which order.
 """
 
 from __future__ import annotations
@@ -35,25 +37,26 @@ from ..tables import run_reads
 from .connections import driver_of, has_autocommit_on, record_of
 
 PATCH = "sqlalchemy.slices"
-SHAPE = "_peerage_shape"        # the attribute of a compiled statement that has its `_Shape`
+SHAPE = "_peerage_shape"        # the attribute in which a compiled statement keeps its `_Shape`
 FIRST_BATCH = "_peerage_insert"     # the attribute in which an execution context keeps the `Insert` of its first batch
 RESULT = "_setup_result_proxy"      # the method that an execution context runs after its last statement
 
 _PLACEHOLDER = re.compile(r"%\((\w+)\)s(?:::(?:INTEGER|BIGINT|SMALLINT|UUID))?")
 _STYLES = {"numeric_dollar": "${}", "format": "%s", "pyformat": "%s"}       # the placeholder for each paramstyle
 
-_dialects: weakref.WeakSet[Dialect] = weakref.WeakSet()     # those of the engines that follow rows
+_dialects: weakref.WeakSet[Dialect] = weakref.WeakSet()     # the dialect of each engine that has rows=True
 
 
 class _Aborted(Exception):
-    """Carries the error with which a query of ours has aborted the application's transaction."""
+    """Wraps the driver's error if peerage's query for keys has failed and aborted the application's transaction."""
 
 
 @contextlib.contextmanager
 def _guard() -> Iterator[None]:
-    """Keep our errors from the application. The statement then stays unexplained.
+    """Log an error of the enclosed code instead of raising it. The statement then counts for its whole tables.
 
-    An error such as a deadlock or a timeout is passed on. The statement would have met it too, and can't go on."""
+    A database error that has aborted the transaction is raised, such as a deadlock or a lock timeout. The application's
+    statement would have met the same error, and can no longer succeed."""
     try:
         yield
     except _Aborted as aborted:
@@ -66,7 +69,7 @@ def _guard() -> Iterator[None]:
 
 
 class _From(NamedTuple):
-    """Describes an occurrence of a table, with parameters in place of values."""
+    """Describes one use of a table in a statement, with the columns that the WHERE compares with bound parameters."""
 
     table: str
     conditions: list[tuple[str, BindParameter[Any]]]
@@ -78,12 +81,12 @@ class _Write(NamedTuple):
     table: TableClause
     where: _From
     has_one_condition: bool
-    # For each column that it sets, the parameter in each row of its text. That is None for any other expression.
+    # For each column that is set, the name of its bound parameter in each row of VALUES. None stands for an expression.
     assigned: dict[str, list[str | None]]
 
 
 class _Shape:
-    """Holds the occurrences in all SELECTs of a compiled statement, and what it writes."""
+    """Holds the tables and conditions of all SELECTs in a compiled statement, and what the statement writes."""
 
     def __init__(self) -> None:
         self.selects: list[_From] = []
@@ -101,13 +104,15 @@ def _conjuncts(parts: Iterable[Any]) -> Iterator[Any]:
 
 
 def _is_plain(element: object) -> bool:
-    """Return whether SQLAlchemy itself defines an element. Another class may be compiled in any way."""
+    """Return whether an expression compiles as SQLAlchemy defines it. A subclass or `@compiles` may emit any SQL."""
     return all(cls.__module__.startswith("sqlalchemy.") and "_compiler_dispatcher" not in vars(cls)
                for cls in type(element).__mro__ if hasattr(cls, "_compiler_dispatch"))
 
 
 def _conditions(source: Any, conjuncts: Sequence[Any]) -> list[tuple[str, BindParameter[Any]]]:
-    """Return the columns of a table or alias that are compared with a parameter. The ORM's are annotated copies."""
+    """Return the columns of a table or alias that are compared by `=` or IN, each with its bound parameter.
+
+    The ORM works with annotated copies of tables, so the originals are compared."""
     return [(column.name, value) for part in conjuncts
             if isinstance(part, BinaryExpression) and part.operator in (operators.eq, operators.in_op)
             and _is_plain(part)
@@ -174,7 +179,7 @@ def _write_of(statement: Any, rows: Sequence[Sequence[Any]]) -> _Write | None:
 
 
 def _sent(context: Any, name: str | None) -> Iterator[object]:
-    """Yield a parameter's values in all sets of parameters, as the driver gets them."""
+    """Yield the values that the driver gets for a bound parameter, across an IN list and all rows of `executemany`."""
     expanded = (getattr(context, "_expanded_parameters", None) or {}).get(name, [name])
     process = context.compiled._bind_processors.get(name)
     for row in context.compiled_parameters:
@@ -196,7 +201,10 @@ def _given(context: Any, write: _Write) -> Iterator[tuple[str, Iterator[object]]
 
 
 def _on_statement(_cursor: object, text: str, *rest: Any) -> None:
-    """Explain a statement. The listener in transactions.py has noted it, because those of a class come first."""
+    """Report the key values of a statement that is about to be executed.
+
+    The listener in transactions.py has noted the statement's tables by now, because SQLAlchemy calls the listeners of a
+    class before those of an instance."""
     context = rest[-1]
     shape = getattr(getattr(context, "compiled", None), SHAPE, None)
     if shape is None or (shape.write is None and run_reads.current() is None) or PATCH in failures:
@@ -209,16 +217,16 @@ def _on_statement(_cursor: object, text: str, *rest: Any) -> None:
 
 def _is_unchanged(context: Any, text: str, parameters: Sequence[object]) -> bool:
     """Return whether this is the context's own statement, and no listener has replaced it or its parameters."""
-    if not hasattr(context, "statement"):       # it is still querying the defaults of its columns
+    if not hasattr(context, "statement"):       # SQLAlchemy is fetching a column's default before the statement
         return False
-    if context.execute_style.name == "INSERTMANYVALUES":        # SQLAlchemy makes both anew for each batch
+    if context.execute_style.name == "INSERTMANYVALUES":        # each batch gets its own SQL and parameters
         return True
     return restrictions.only_adds_comments(text, context.statement) and all(
         each is context.parameters or each is context.parameters[0] for each in parameters)
 
 
 def _explain(context: Any, shape: _Shape, slices: ConnectionSlices, text: str) -> None:
-    """Explain a statement now, or arrange that for its end."""
+    """Report a statement's key values now, or after its execution if the database has to supply some of them."""
     if (write := shape.write) is None:
         if (query := slices.take_query(text)) is not None:
             query.explain(_occurrence(context, each) for each in shape.selects)
@@ -237,7 +245,7 @@ def _explain_insert(context: Any, write: _Write, insert: Insert) -> None:
             insert.give(column, values)
     else:
         insert.give_as(first)
-    # In autocommit mode, the write is invalidated before SQLAlchemy fetches its primary keys.
+    # In autocommit mode, the invalidation is sent before SQLAlchemy fetches the new primary keys, so they stay unknown.
     if context.compiled.implicit_returning and not has_autocommit_on(context.root_connection):
         _After.add(context, functools.partial(_finish_insert, write, insert))
     else:
@@ -248,6 +256,7 @@ def _explain_change(context: Any, write: _Write, change: Change) -> None:
     for column, values in _given(context, write):
         change.assign(column, values)
     table = restrictions.target_of(context.statement)
+    # In autocommit mode, no lock lasts from our query to the statement, so another writer could change the keys.
     may_query = context.dialect.paramstyle in _STYLES and not has_autocommit_on(context.root_connection)
     if table is None or not (change.needs_rows and may_query):
         change.finish()
@@ -258,8 +267,9 @@ def _explain_change(context: Any, write: _Write, change: Change) -> None:
 
 
 class _After:
-    """Stands in for a context's last step, and then explains its statements. It refers to the context weakly, so that
-    no cycle keeps the connection."""
+    """Runs callbacks after an execution context has sent all its statements, by wrapping its method named in RESULT.
+
+    It refers to the context weakly, because a reference cycle would delay the connection's return to the pool."""
 
     def __init__(self, context: object) -> None:
         self._context = weakref.ref(context)
@@ -281,7 +291,7 @@ class _After:
 
 
 def _finish_insert(write: _Write, insert: Insert, context: Any) -> None:
-    """Add the primary keys that the database has made."""
+    """Add the primary keys that the database has generated, and report the INSERT."""
     rows = context.inserted_primary_key_rows
     returned = {each.name for each in context.compiled.implicit_returning if isinstance(each, ColumnClause)}
     for at, column in enumerate(write.table.primary_key if len(rows) == len(context.compiled_parameters) else ()):
@@ -291,7 +301,9 @@ def _finish_insert(write: _Write, insert: Insert, context: Any) -> None:
 
 
 def _finish_update(table: str, change: Change, context: Any) -> None:
-    """Read the rows by the restricted keys that the UPDATE has left alone. It holds their locks by now."""
+    """Query the keys of the rows that an UPDATE has written and still locks, and report the UPDATE.
+
+    The rows are found again by those key columns of its WHERE that it has not changed."""
     where = {column: list(values) for column, values in change.restricted.items() if column not in change.assigned}
     if where:
         query = f"{_query_for(context, table, change, where)} LIMIT {VALUES_MAX + 1}"
@@ -300,9 +312,10 @@ def _finish_update(table: str, change: Change, context: Any) -> None:
 
 
 def _deleted_ids(context: Any, write: _Write, change: Change) -> list[str]:
-    """Return the primary keys of a DELETE in its order, if locking them first changes nothing for other transactions.
+    """Return the primary keys that a DELETE names, in its order, or an empty list if locking them first is not safe.
 
-    After each row of a referenced table, the DELETE may lock rows that refer to it. So only one may be locked early."""
+    If a foreign key refers to the table, deleting a row may lock the rows that refer to it. Locking several rows first
+    would then change the order of the locks, and could cause a deadlock."""
     table = change.table
     if not (table.may_lock and write.has_one_condition and table.primary in change.restricted):
         return []
@@ -313,13 +326,14 @@ def _deleted_ids(context: Any, write: _Write, change: Change) -> list[str]:
 
 
 def _finish_delete(table: str, change: Change, ids: list[str], context: Any) -> None:
+    """Lock the rows that a DELETE is about to remove, query their keys, and report the DELETE."""
     if ids and (primary := change.table.primary) is not None:
         order = f'ORDER BY array_position({_array(context, change, primary, 2)}, "{primary}"{_cast(change, primary)})'
         # Take the table's lock before the locks of the rows, as the DELETE itself would.
         table_lock = f"WITH peerage_lock AS (DELETE FROM {table} WHERE false)"
         query = f"{table_lock} {_query_for(context, table, change, [primary])} {order} FOR UPDATE"
         rows = _fetch(context, query, ids, ids)
-        if len(rows) == len(set(ids)):      # a missing row may be added before the DELETE
+        if len(rows) == len(set(ids)):      # a missing row is not locked, and may be inserted before the DELETE runs
             change.learn(rows)
     change.finish()
 
@@ -333,7 +347,9 @@ def _array(context: Any, change: Change, column: str, number: int) -> str:
 
 
 def _query_for(context: Any, table: str, change: Change, columns: Iterable[str]) -> str:
-    """Return a query for the keys of rows, with one parameter for each column. A driver prepares it only once."""
+    """Return a query for the keys of the rows that have given values in `columns`.
+
+    Each column gets one array as its parameter, so a driver can reuse the prepared statement for any number of rows."""
     keys = ", ".join(f'"{column}"::text AS "{column}"' for column in change.columns)
     conditions = " AND ".join(f'"{column}" = ANY ({_array(context, change, column, number)})'
                               for number, column in enumerate(columns, 1))
@@ -352,7 +368,7 @@ def _fetch(context: Any, query: str, *parameters: list[str]) -> list[Sequence[ob
 
 
 def watch(engine: Engine) -> None:
-    """Follow the rows of an engine. The statements that it has compiled before have no shape."""
+    """Start to follow rows for an engine. Its cached statements are dropped, so that each gets a `_Shape`."""
     if engine.dialect.name == "postgresql" and engine.dialect not in _dialects and PATCH not in failures:
         with install(PATCH):
             for name in "do_execute", "do_executemany", "do_execute_no_params":
