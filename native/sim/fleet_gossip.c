@@ -80,6 +80,8 @@ void fleet_gossip_set_roster(struct fleet *f, unsigned i, const struct addr *add
 
 /* Faults. */
 
+#define WAIVES (SWIM_WAIVES_ZONE | SWIM_WAIVES_EARLY)
+
 static void boot_as(struct fleet *f, uint32_t nodes, uint8_t flags)
 {
     uint32_t seeds[FLEET_NODES_MAX];
@@ -88,14 +90,14 @@ static void boot_as(struct fleet *f, uint32_t nodes, uint8_t flags)
         seeds[i] = i;
     FLEET_EACH(i, nodes) {
         bool has_directory = fleet_roster_has(f, i);
-        f->gossip->sim.nodes[i].flags = has_directory ? flags & (uint8_t)~SWIM_WAIVES_ZONE : flags;
+        f->gossip->sim.nodes[i].flags = has_directory ? flags & (uint8_t)~WAIVES : flags;
         sim_start(&f->gossip->sim, i, seeds, has_directory ? 0 : f->config.nodes);
     }
 }
 
-void fleet_boot(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, SWIM_WAIVES_ZONE); }
-void fleet_boot_new_hosts(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, SWIM_WAIVES_ZONE | SWIM_NEW_HOST); }
-void fleet_boot_guests(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, SWIM_WAIVES_ZONE | SWIM_GUEST); }
+void fleet_boot(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, WAIVES); }
+void fleet_boot_new_hosts(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, WAIVES | SWIM_NEW_HOST); }
+void fleet_boot_guests(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, WAIVES | SWIM_GUEST); }
 void fleet_boot_keeping_zones(struct fleet *f, uint32_t nodes) { boot_as(f, nodes, 0); }
 
 void fleet_set_zone(struct fleet *f, unsigned node, uint32_t zone) { f->gossip->sim.nodes[node].zone = zone; }

@@ -249,7 +249,7 @@ static bool parts_hosts_beside(struct listed_member third)
     assert_non_null(v);
     for (uint8_t host = 0; host < 2; host++)
         v->members[v->count++] = (struct listed_member){.addr.ip[15] = host, .zone = 7, .announced_zone = 7,
-                                                        .waives_zone = true, .speaks_max = FRAME_VERSION};
+                                                        .waives_zone = true, .waives_early = true, .speaks_max = FRAME_VERSION};
     third.addr.port = 1;
     third.speaks_max = FRAME_VERSION;
     v->members[v->count++] = third;
@@ -269,6 +269,16 @@ static void a_zone_that_all_workers_share_counts_as_unset_if_all_members_agree(v
     assert_false(parts_hosts_beside((struct listed_member){.zone = 8, .waives_zone = true}));
     assert_false(parts_hosts_beside((struct listed_member){.zone = 7}));
     assert_false(parts_hosts_beside((struct listed_member){.zone = 7, .guest = true}));
+}
+
+static void the_zone_of_a_worker_that_owns_no_keys_does_not_count_if_all_members_agree(void **state)
+{
+    (void)state;
+    assert_true(parts_hosts_beside((struct listed_member){.zone = 8, .waives_zone = true, .waives_early = true, .draining = true}));
+    assert_true(parts_hosts_beside((struct listed_member){.zone = 8, .waives_zone = true, .waives_early = true, .joining = true}));
+    assert_false(parts_hosts_beside((struct listed_member){.zone = 8, .waives_zone = true, .waives_early = true}));
+    /* A worker of release 0.7.0. */
+    assert_false(parts_hosts_beside((struct listed_member){.zone = 8, .waives_zone = true, .draining = true}));
 }
 
 /* The port of the coordinator, of a guest at port 1 and another member at port 2. 0: none. */
@@ -440,6 +450,7 @@ int main(void)
         cmocka_unit_test(equal_scores_go_to_the_lower_address),
         cmocka_unit_test(guests_own_only_without_workers),
         cmocka_unit_test(a_zone_that_all_workers_share_counts_as_unset_if_all_members_agree),
+        cmocka_unit_test(the_zone_of_a_worker_that_owns_no_keys_does_not_count_if_all_members_agree),
         cmocka_unit_test(guests_coordinate_only_without_workers),
         cmocka_unit_test(the_first_candidate_has_the_lowest_address),
         cmocka_unit_test(a_list_knows_whether_the_candidates_are_the_same),
