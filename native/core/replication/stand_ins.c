@@ -1,0 +1,40 @@
+/* Stand-ins: the nodes that keep a write while one of its replicas is unreachable.
+ *
+ * The next in rank stands in first. But it may be on the host of the key's other holder, and one lost host would then take
+ * both. So in that case a *remote* stand-in gets the write as well: from the node that runs it (spread.c), and from a
+ * node that leaves (handoff.c).
+ *
+ * The remote one does not replace the first, because the replica may be silent for the reason that its whole host is lost.
+ * A write would then wait for one dead node after the other.
+ */
+#include "core/replication/replication_state.h"
+
+static bool can_stand_in(const struct listed_member *m)
+{
+    return m->candidate && !m->self && !m->standing.unreachable;
+}
+
+const struct listed_member *stand_ins_first(const struct member_list *list, const unsigned ranks[RANKS_MAX])
+{
+    if (can_stand_in(&list->members[ranks[0]]) || can_stand_in(&list->members[ranks[1]]))
+        return NULL;
+    for (unsigned i = 0; i < list->count; i++) {
+        const struct listed_member *m = &list->members[(ranks[2] + i) % list->count];
+        if (can_stand_in(m))
+            return m;
+    }
+    return NULL;
+}
+
+const struct listed_member *stand_ins_remote(const struct member_list *list, uint64_t channel_hash,
+                                             const struct listed_member *holder, const struct listed_member *second)
+{
+    const struct listed_member *furthest = second;
+
+    for (unsigned i = 0; !list->legacy && i < list->count; i++) {
+        const struct listed_member *m = &list->members[(channel_hash % list->count + i) % list->count];
+        if (can_stand_in(m) && m != holder && (!furthest || member_distance(holder, m) > member_distance(holder, furthest)))
+            furthest = m;
+    }
+    return furthest == second ? NULL : furthest;
+}
