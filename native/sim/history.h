@@ -73,8 +73,10 @@ struct op {
     int64_t offered;            /* what an add or incr stores if there is no value */
     uint32_t ttl_ms;            /* 0: longer than the run */
     bool by_window;             /* a get or a failed add that has read a neighbour's memory */
+    bool is_batch;              /* a set or delete of several keys at once */
     bool confirmed;             /* two nodes have confirmed it, and none was unreached */
     bool has_second;            /* two nodes have confirmed it, even if others were unreached */
+    uint32_t witnesses;         /* the nodes that have confirmed it, as bits; 0: unknown */
     const struct fault_period *period;      /* set by the checker: the fault that the call overlaps */
     /* Set by the checker: how far that fault weakens the promises for the call. */
     enum fault_level level;
